@@ -79,6 +79,7 @@ lab_programs() {
   need hostname hostname
   need tar tar
   need curl curl
+  need rsync rsync
   if [ "${1-}" = --bench ] || [ "${1-}" = --tests ]; then
     need git git
     need iperf3 iperf3
@@ -87,10 +88,14 @@ lab_programs() {
     need dnsperf dnsperf
   fi
   if [ "${1-}" = --tests ]; then
+    need getfacl acl
+    need getfattr attr
     need mmdebstrap mmdebstrap # a machine made anew: test/e2e/fresh-machine.test.ts
     need pgrep procps
     need ping iputils-ping
     need pkill procps
+    need setfacl acl
+    need setfattr attr
     need socat socat
     need ssh openssh-client
     need ssh-keygen openssh-client
