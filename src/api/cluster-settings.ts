@@ -4,8 +4,8 @@
 
 import { isAgeRecipient } from '../lib/age-recipient.ts'
 import { formatCidr, overlaps, parseCidr } from '../lib/cidr.ts'
+import { durationMs } from '../lib/go-text/units.ts'
 import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX, NODE_SUBNETS } from './defaults.ts'
-import { durationMs } from './duration-text.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
 
 export const CLUSTER_SETTING_PREFIX = 'io.swarmctl.'

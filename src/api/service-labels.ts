@@ -2,9 +2,9 @@
 // fields for them, and because every client and Compose file can set labels. The API refuses invalid values with
 // `serviceLabelProblem`; all other readers treat an invalid value as absent.
 
+import { durationMs } from '../lib/go-text/units.ts'
 import { containerLabelProblem } from './container-labels.ts'
 import { DEPENDS_ON_LABEL, dependsOnProblem } from './depends-on.ts'
-import { durationMs } from './duration-text.ts'
 import { publishProblem } from './publish-addresses.ts'
 import type { Labels } from './spec.ts'
 import { staticAddressProblem } from './static-addresses.ts'

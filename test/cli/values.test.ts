@@ -14,7 +14,14 @@ import { parseCsvRecord } from '../../src/lib/go-text/csv.ts'
 import { formatDuration, quote } from '../../src/lib/go-text/fmt.ts'
 import { compareNatural } from '../../src/lib/go-text/natural-order.ts'
 import { parseUint } from '../../src/lib/go-text/strconv.ts'
-import { bytesSize, humanDuration, parseBytes, parseCpus, parseDuration } from '../../src/lib/go-text/units.ts'
+import {
+  bytesSize,
+  durationMs,
+  humanDuration,
+  parseBytes,
+  parseCpus,
+  parseDuration,
+} from '../../src/lib/go-text/units.ts'
 
 const DIGEST = `sha256:${'a'.repeat(64)}`
 
@@ -34,6 +41,15 @@ t.test('Go durations are read in nanoseconds', async (t) => {
   for (const [text, nanoseconds] of table) t.equal(parseDuration(text), nanoseconds, text)
   for (const text of ['', '5', 's', '1x', '1.s.', '--1s', '1s2'])
     t.throws(() => parseDuration(text), { message: /^time: / }, text)
+  t.throws(() => parseDuration('1constructor'), { message: /^time: unknown unit/ })
+  t.strictSame(['1m30s', '.5s', '0', '-1s', '5', '9999999h'].map(durationMs), [
+    90_000,
+    500,
+    0,
+    undefined,
+    undefined,
+    undefined,
+  ])
 })
 
 t.test('a printed duration is read back unchanged', async () => {

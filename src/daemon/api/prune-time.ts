@@ -2,9 +2,8 @@
 
 import { refusal } from '../../api/validation/refusal.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { durationMs } from '../../lib/go-text/units.ts'
 
-const UNIT_MS: Readonly<Record<string, number>> = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1e3, m: 60e3, h: 3600e3 }
-const DURATION = /^(\d+(\.\d+)?(ns|us|µs|ms|s|m|h))+$/
 const DATE = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2}(\.\d+)?)?)?(Z|[+-]\d{2}:\d{2})?$/
 
 /**
@@ -13,10 +12,8 @@ const DATE = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2}(\.\d+)?)?)?(Z|[+-]\d{2}:\d{
  */
 export function parsePruneTime(text: string, nowMs: number): number {
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000
-  if (DURATION.test(text)) {
-    const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/g)]
-    return nowMs - parts.reduce((sum, [, count, unit]) => sum + Number(count) * (UNIT_MS[unit ?? ''] ?? 0), 0)
-  }
+  const agoMs = durationMs(text)
+  if (agoMs !== undefined) return nowMs - agoMs
   const timeMs = DATE.test(text) ? parseTime(text) : Number.NaN
   if (Number.isNaN(timeMs)) throw refusal(`failed to parse value as time or duration: ${JSON.stringify(text)}`)
   return timeMs

@@ -32,7 +32,7 @@ export function parseDuration(text: string): number {
     rest = rest.slice(number[0].length)
     const unit = /^[^0-9.]*/.exec(rest)![0]
     if (unit === '') throw new ValueError(`time: missing unit in duration ${quote(text)}`)
-    const scale = NANOSECONDS[unit]
+    const scale = Object.hasOwn(NANOSECONDS, unit) ? NANOSECONDS[unit] : undefined
     if (scale === undefined) throw new ValueError(`time: unknown unit ${quote(unit)} in duration ${quote(text)}`)
     rest = rest.slice(unit.length)
     total += BigInt(whole || '0') * scale
@@ -40,6 +40,16 @@ export function parseDuration(text: string): number {
     if (total > MAX_INT64) throw invalid()
   }
   return Number(text.startsWith('-') ? -total : total)
+}
+
+/** Parses a Go duration into milliseconds. Returns undefined for a negative duration and for any other text. */
+export function durationMs(text: string): number | undefined {
+  try {
+    return text.startsWith('-') ? undefined : parseDuration(text) / 1e6
+  } catch (error) {
+    if (error instanceof ValueError) return undefined
+    throw error
+  }
 }
 
 /** Formats an age like Docker's tables: "Less than a second", "About a minute", "3 weeks". */
