@@ -22,7 +22,7 @@ const YAML: readonly Case[] = [
   [
     'services:\n  web:\n\timage: x\n',
     '3:1',
-    'yaml: found character that cannot start any token: a tab indents no line in YAML: use spaces',
+    'yaml: found character that cannot start any token: YAML does not allow tabs for indentation: use spaces',
   ],
   ['services:\n  web:\n    image: "x\n', '3:12', 'yaml: found unexpected end of stream: the quote is not closed'],
   ['services:\n  web: {image: x}\n  web: {image: y}\n', '3:3', 'yaml: mapping key "web" already defined at line 2'],

@@ -112,7 +112,9 @@ t.test('text that docker refuses is refused with its position', async (t) => {
     'a: !!int x': '1:4: yaml: cannot decode !!str `x` as a !!int',
     'a: \u0007': '1:4: yaml: control characters are not allowed: U+0007',
     '- 1': '1:1: top-level object must be a mapping',
-    '': '1:1: top-level object must be a mapping',
+    '': '1:1: top-level object must be a mapping: the file is empty',
+    '```yaml\na: 1\n```':
+      '1:1: yaml: found character that cannot start any token: remove the ``` lines of Markdown, or quote a value that begins with `',
   }
   for (const [text, says] of Object.entries(cases)) t.match(refusal(text), `a.yml:${says}`, JSON.stringify(text))
 })

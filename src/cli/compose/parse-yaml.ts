@@ -50,7 +50,8 @@ export function parseYaml(text: string, file: string, limits: YamlLimits = COMPO
     const { root: written, count } = parseDocument(text, MAX_DEPTH)
     const root = written && builder.build(written, 0)
     if (root?.kind !== 'map') {
-      throw new ComposeError(root?.at ?? { file, line: 1, column: 1 }, 'top-level object must be a mapping')
+      const hint = text.trim() === '' ? ': the file is empty' : ''
+      throw new ComposeError(root?.at ?? { file, line: 1, column: 1 }, `top-level object must be a mapping${hint}`)
     }
     const more = count > 1 ? [`${file}: only the first of its ${count} documents is read`] : []
     return { root, warnings: [...more, ...builder.warnings] }

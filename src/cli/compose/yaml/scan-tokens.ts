@@ -4,6 +4,11 @@
 import { scanBlock, scanPlain, scanQuoted } from './scan-scalar.ts'
 import { isBlank, isBreak, isGap, type Mark, TextCursor, YamlProblem } from './text-cursor.ts'
 
+const START_HINTS: ReadonlyMap<string, string> = new Map([
+  ['\t', ': YAML does not allow tabs for indentation: use spaces'],
+  ['`', ': remove the ``` lines of Markdown, or quote a value that begins with `'],
+])
+
 export type Punctuation =
   | 'document start'
   | 'document end'
@@ -238,7 +243,7 @@ class Scanner {
     const isPlain = char === '-' ? !isBlank(following) : !'?:,[]{}#&*!|>\'"%@`\t'.includes(char)
     const isPlainInBlock = !this.#isInFlow && (char === '?' || char === ':')
     if (!isPlain && !isPlainInBlock && !'*&!\'"'.includes(char)) {
-      const hint = char === '\t' ? ': a tab indents no line in YAML: use spaces' : ''
+      const hint = START_HINTS.get(char) ?? ''
       throw new YamlProblem(at, `found character that cannot start any token${hint}`)
     }
     this.#saveKey()
