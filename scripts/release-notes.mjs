@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 const file = new URL('../CHANGELOG.md', import.meta.url)
 const { version } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'))
 const changelog = readFileSync(file, 'utf8')
-const heading = /^## Unreleased\n+(?!## )/m
+const heading = /^## Unreleased\n+(?!\n|## )/m
 if (!heading.test(changelog)) throw new Error('CHANGELOG.md lists nothing below "## Unreleased"')
 const date = new Date().toISOString().slice(0, 10)
 writeFileSync(file, changelog.replace(heading, `## Unreleased\n\n## ${version} - ${date}\n\n`))

@@ -1,6 +1,8 @@
 // Releases: "npm version" sets the version in package.json, the tag, the changelog and the programs, and the npm package contains
 // programs without dependencies.
 
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import { copyProject } from './support/project-copy.ts'
 
@@ -14,13 +16,20 @@ t.test('package.json has the version of the changelog’s newest release', async
 })
 
 t.test('"npm version" updates all versions', async (t) => {
-  const before = project.read('CHANGELOG.md')
+  const before = project.read('CHANGELOG.md').replace('## Unreleased\n\n', '$&- a change\n\n')
+  writeFileSync(join(project.path, 'CHANGELOG.md'), before)
+  await project.run('git', 'commit', '--quiet', '--all', '--message', 'a change')
   await project.run('npm', 'version', 'major')
   const { version } = manifest()
   t.equal(await project.run('git', 'describe'), `v${version}`)
   t.equal(await project.run('git', 'status', '--porcelain'), '')
   t.equal(newestRelease(), version)
   t.equal(project.read('CHANGELOG.md').replace(/## \d.*\n\n/, ''), before, 'what was unreleased stands below it')
+  await t.rejects(
+    project.run('node', 'scripts/release-notes.mjs'),
+    /lists nothing below/,
+    'an empty release is refused',
+  )
 })
 
 t.test('the npm package installs only the programs', async (t) => {
