@@ -4,6 +4,7 @@
 import t from 'tap'
 import { CONTAINER_OPTIONS, containerLabel, engineFields } from '../../src/api/container-labels.ts'
 import type { EndpointSpec } from '../../src/api/spec.ts'
+import { serviceWarnings } from '../../src/manager/control/service-warnings.ts'
 import { DirtyTasks } from '../../src/manager/orchestrator/task-dirty.ts'
 import { containerBody } from '../../src/worker/docker/container-body.ts'
 import { ask } from '../support/api-client.ts'
@@ -225,4 +226,17 @@ t.test('a changed option replaces the tasks, another changed label does not', as
   t.ok(dirty(publish('127.0.0.1'), publish('127.0.0.2'), onHost), 'a host-mode port stands in the container')
   t.notOk(dirty(publish('127.0.0.1,127.0.0.2'), publish('127.0.0.2, 127.0.0.1'), onHost))
   t.notOk(dirty(publish('127.0.0.1'), {}), 'others do not')
+})
+
+t.test('a deployment that drops an option of a stack’s service says so', async (t) => {
+  const shm = { [containerLabel('shm-size')]: '1m' }
+  const plain = { Name: 'st_db', Labels: { 'com.docker.stack.namespace': 'st' } }
+  const withShm = { ...plain, Labels: { ...plain.Labels, ...shm } }
+  t.match(
+    serviceWarnings(plain, withShm).join(),
+    /^service st_db loses io\.swarmctl\.container\.shm-size, .*deploy\.labels$/,
+  )
+  t.same(serviceWarnings(withShm, withShm), [])
+  t.same(serviceWarnings(withShm, plain), [])
+  t.same(serviceWarnings({ Name: 'db' }, { Name: 'db', Labels: shm }), [], 'a service without a stack')
 })

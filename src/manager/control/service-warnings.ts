@@ -1,7 +1,9 @@
 // Warnings about valid service specs that may not do what the user expects.
 
+import { CONTAINER_LABEL_PREFIX } from '../../api/container-labels.ts'
 import { addressesOfPort, isLoopback6 } from '../../api/publish-addresses.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { updateSettings } from '../orchestrator/service-settings.ts'
 
 /** Docker's default, if neither the spec nor the image sets an interval. */
@@ -11,7 +13,22 @@ const DEFAULT_RETRIES = 3
 /** Warnings for the client to show. An update does not repeat warnings that already applied to the spec `before`. */
 export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   const said = before ? allWarnings(before) : []
-  return allWarnings(spec).filter((warning) => !said.includes(warning))
+  return [...allWarnings(spec).filter((warning) => !said.includes(warning)), ...lostOptionsWarning(spec, before)]
+}
+
+/**
+ * `docker stack deploy` does not send keys such as `shm_size`, so it removes all labels that `swarmctl stack deploy` has made of them.
+ * Managers must not keep these labels: the request looks the same if the user has deleted `privileged` from the file.
+ */
+function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  const { Name, Labels = {} } = spec
+  const lost = Object.keys(before?.Labels ?? {}).filter(
+    (label) => label.startsWith(CONTAINER_LABEL_PREFIX) && Labels[label] === undefined,
+  )
+  if (lost.length === 0 || Labels[STACK_LABEL] === undefined) return []
+  return [
+    `service ${Name} loses ${lost.join(', ')}, so its tasks are replaced. To keep such a setting with "docker stack deploy", write the label below deploy.labels`,
+  ]
 }
 
 function allWarnings(spec: ServiceSpec): readonly string[] {
