@@ -218,9 +218,8 @@ export class Manager {
   }
 
   /**
-   * Whether this manager's state is recent enough to decide whether the node may connect: this manager leads, or has
-   * applied all entries that it knows to be committed. False if the node is the leader: a follower gets missing entries
-   * only from its leader, so it must never refuse the leader.
+   * Whether this manager may refuse the node's connection. A follower may do so only if its state is up to date. It never refuses the
+   * leader, because only the leader can update that state.
    */
   mayJudge(nodeId?: string): boolean {
     if (this.isLeader) return true

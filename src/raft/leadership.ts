@@ -184,8 +184,8 @@ export class Leadership {
     if (!progress) return
     progress.heard()
     progress.heartbeatAnswered(message.readContext)
-    // The follower has not acknowledged the whole log, so an append may be lost. The next append shows it, even if it
-    // contains no entries: the follower refuses it if earlier entries are missing.
+    // The follower is behind, so an append may have been lost. Send another one, even an empty one: if entries are missing, the follower
+    // rejects it, and the leader sends them again.
     if (progress.match < this.#context.log.lastIndex && progress.state !== 'snapshot') {
       this.#sendAppend(message.from, progress, true)
     }

@@ -4,10 +4,7 @@
 import type { Member, Message, RaftId } from './types.ts'
 
 export interface TransportHandlers {
-  /**
-   * Messages have arrived, in the order in which they were sent and with a checked format. `from` is the id that the
-   * peer has stated.
-   */
+  /** Delivers well-formed messages in the order in which they were sent. `from` is the id that the sender claims to have. */
   readonly onMessages: (from: RaftId, messages: readonly Message[]) => void
   /** Messages to `peer` were dropped or may be lost. */
   readonly onUnreachable: (peer: RaftId) => void

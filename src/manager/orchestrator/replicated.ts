@@ -38,8 +38,8 @@ function choose(
 ): { readonly kept: readonly StandingSlot[]; readonly surplus: readonly StandingSlot[] } {
   if (standing.length <= wanted) return { kept: standing, surplus: [] }
   const running = standing.toSorted((a, b) => Number(runs(b)) - Number(runs(a)) || a.slot - b.slot)
-  // The rank of a slot is its position among the service's slots on the same node; slots with the highest rank are removed first. Slots
-  // without a node and slots with several tasks are removed before all others.
+  // Remove slots from the fullest nodes first: a node's first slot has rank 1, its second rank 2, and the highest ranks go. Slots without a
+  // node or with several tasks go before all others.
   const onNode = new Map<string, number>()
   const ranked = running.map((slot) => {
     const nodeId = slot.standing.length === 1 ? slot.standing[0]!.nodeId : ''

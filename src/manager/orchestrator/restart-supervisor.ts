@@ -49,8 +49,8 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
 }
 
 /**
- * Decides about the tasks in `delayed`, which failed before their start time. Only the task with the earliest start
- * time is replaced at that time, and the others are stopped. If another task of the slot continues, all are stopped.
+ * Keeps a slot from getting several successors. The tasks in `delayed` have failed during their restart delay. The one whose delay ends
+ * first gets a successor then, unless the slot already has a working task. The others are stopped.
  * @returns whether any task is stopped
  */
 function waitForOne(plan: ServicePlan, slot: Slot, delayed: readonly Task[], succeeded: boolean): boolean {

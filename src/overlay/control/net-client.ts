@@ -59,10 +59,7 @@ export class NetClient implements DataPlane {
   #pending: DesiredChange[] = []
   #waiters: Waiter[] = []
   #sending: Promise<void> | undefined
-  /**
-   * Process id of the swarmd-net that has the whole desired state except `#pending`; 0: the complete state
-   * must be sent next.
-   */
+  /** Process id of the swarmd-net that has received the complete state and needs only changes from now on. 0 if there is none. */
   #syncedPid = 0
   #hasState = false
   #connecting: Promise<VersionAnswer> | undefined

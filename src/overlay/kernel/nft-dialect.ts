@@ -5,9 +5,9 @@ export interface NftDialect {
   /** Command that runs a script from its standard input. */
   readonly argv: readonly string[]
   /**
-   * Whether nft has a certain fault: it writes numbers in sets in the wrong byte order, unless the set has a named
-   * type. In versions with this fault, `nft monitor` also crashes on sets whose elements have counters. So these
-   * versions get no counters, and the connections of a stopping task always count as active.
+   * True for old versions of nft, which have two bugs:
+   * - They write numbers in the wrong byte order into sets without a named type.
+   * - `nft monitor` crashes on sets with counters. So they get no counters, and idle connections count as active when a task stops.
    */
   readonly swapsNumbers: boolean
 }

@@ -83,8 +83,8 @@ async function planHere(client: ApiClient, stack: string, wanted: WantedStack): 
 }
 
 /**
- * `Digest` is undefined, because a Docker Engine does not return the contents of secrets. The engine itself refuses an
- * update that would change the contents.
+ * Converts a secret or config of a Docker Engine for the plan. An engine never returns a secret's contents, so the plan gets no digest and
+ * cannot detect changed contents. The engine refuses such a change itself.
  */
 function payload({ ID, Version, Spec }: SecretJson): CurrentPayload {
   const { Name = '', Labels = {} } = Spec
