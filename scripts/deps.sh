@@ -14,6 +14,8 @@ tools=.build/tools/bin
 servers=.build/tools/servers
 # sshd: only unpacked, for the same reason
 openssh=.build/tools/openssh
+# servers that need only libc, each unpacked into .build/tools/PROGRAM: pairs of a program and its package
+plain_servers=()
 
 say() { echo "deps: $*"; }
 fail() {
@@ -58,6 +60,7 @@ unpack_busybox=
 unpack_openssh=
 # test/programs.test.ts compares these with what is started
 need() { have "$1" || packages+=("$2"); }
+need_unpacked() { [ -x ".build/tools/$1/usr/bin/$1" ] || plain_servers+=("$1:$2"); }
 
 package_programs() {
   need openssl openssl
@@ -83,9 +86,11 @@ lab_programs() {
   if [ "${1-}" = --bench ] || [ "${1-}" = --tests ]; then
     need git git
     need iperf3 iperf3
+    have caddy || need_unpacked caddy caddy
   fi
   if [ "${1-}" = --bench ]; then
     need dnsperf dnsperf
+    have etcd || need_unpacked etcd etcd-server
   fi
   if [ "${1-}" = --tests ]; then
     need getfacl acl
@@ -101,6 +106,7 @@ lab_programs() {
     need ssh-keygen openssh-client
     need sysctl procps
     need tcpdump tcpdump
+    have pebble || need_unpacked pebble pebble # an ACME server for tests
   fi
   if ! have dockerd; then
     packages+=(docker.io)
@@ -134,8 +140,8 @@ case ${1-} in
 *) lab_programs "$@" ;;
 esac
 
-if [ ${#packages[@]} -gt 0 ] || [ -n "$unpack_busybox$unpack_servers$unpack_openssh" ]; then
-  have apt-get || fail "these are missing: ${packages[*]} ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server}" \
+if [ ${#packages[@]} -gt 0 ] || [ -n "$unpack_busybox$unpack_servers$unpack_openssh${plain_servers[*]}" ]; then
+  have apt-get || fail "these are missing: ${packages[*]} ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${plain_servers[*]#*:}" \
     "this machine has no apt-get: install them with its own package manager (Debian's names), then run this again"
 fi
 
@@ -186,6 +192,17 @@ if [ -n "$unpack_busybox" ]; then
   mkdir -p "$tools"
   install -m 755 "$(find "$work/tree" -type f -path '*bin/busybox')" "$tools/busybox"
 fi
+
+for server in "${plain_servers[@]}"; do
+  folder=.build/tools/${server%:*} package=${server#*:}
+  say "unpacking Debian's $package into $folder (nothing is installed, and no server starts)"
+  fetch "$package" || { apt-get update -qq && fetch "$package"; } || fail "$package could not be fetched"
+  dpkg-deb -x "$work"/*.deb "$work/tree"
+  mkdir -p "${folder%/*}"
+  rm -rf "$folder"
+  mv "$work/tree" "$folder"
+  chmod 755 "$folder"
+done
 
 if [ -n "$unpack_openssh" ]; then
   say "unpacking Debian's openssh-server into $openssh, for the tests (nothing is installed, and no server starts)"
