@@ -3,6 +3,7 @@
 // written without a prefix length unless a comment says CIDR.
 
 import { type IpAddress, parseAddress } from '../lib/cidr.ts'
+import type { HttpRole } from './http/backend-address.ts'
 
 /**
  * What other nodes have to know about a node to send packets to it. Every node gets these records of all nodes, because
@@ -83,6 +84,8 @@ export interface OverlayEndpoint {
    * traffic from published ports to the container too.
    */
   readonly encrypted: boolean
+  /** only set on the ingress network */
+  readonly httpRole?: HttpRole
 }
 
 export interface PublishedPort {

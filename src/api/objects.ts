@@ -2,6 +2,7 @@
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
 
 import type { DataPlaneReport } from './data-plane.ts'
+import type { HttpRole } from './http/backend-address.ts'
 import type {
   ConfigSpec,
   Driver,
@@ -157,6 +158,8 @@ export interface Service extends Base {
   readonly problem?: ServiceProblem
   /** the current or last rebalancing of the service's tasks */
   readonly rebalance?: Rebalance
+  /** Only managers set the role, so no label can turn a service into the proxy, which gets private keys. */
+  readonly httpRole?: HttpRole
 }
 
 /**
@@ -232,6 +235,8 @@ export interface TaskStatus {
   readonly container: ContainerStatus | undefined
   /** host-mode ports with their actual numbers, as the engine reports them */
   readonly ports: readonly PortConfig[]
+  /** TCP ports that the image exposes; only back ends of the HTTP proxy report them */
+  readonly exposedPorts?: readonly number[]
 }
 
 export interface Attachment {
@@ -290,6 +295,8 @@ export interface Task extends Base {
   readonly logDriver?: Driver
   /** How the scheduler chose the task's node; undefined if there was no choice, as for tasks of global services. */
   readonly placement?: TaskPlacement
+  /** the service's role when the task was created */
+  readonly httpRole?: HttpRole
 }
 
 /**
@@ -356,6 +363,34 @@ export interface Config extends Base {
   readonly spec: ConfigSpec
 }
 
+/**
+ * A private key for HTTPS with its certificate. The id is `host:NAME` for a host, `root` for the authority that signs
+ * without ACME, or `account` for the ACME account, which has only a key. All times are wall times.
+ */
+export interface Certificate extends Base {
+  readonly kind: 'certificate'
+  readonly keyPem: string
+  /** the certificate, followed by its intermediates */
+  readonly certPem: string
+  /** URL of the ACME directory that issued the certificate; empty if the cluster signed it */
+  readonly issuer: string
+  readonly expiresMs: number
+  readonly renewMs: number
+  /** the unfinished ACME order, which the next leader continues */
+  readonly order?: { readonly directory: string; readonly url: string; readonly keyPem: string } | undefined
+  /** why the last order failed */
+  readonly failure?: OrderFailure | undefined
+}
+
+export interface OrderFailure {
+  readonly message: string
+  /** failures in a row */
+  readonly count: number
+  readonly retryMs: number
+  /** digest of the cluster's ACME settings at the time; other settings end the delay */
+  readonly settings: string
+}
+
 export interface ObjectsByKind {
   readonly cluster: Cluster
   readonly node: Node
@@ -364,6 +399,7 @@ export interface ObjectsByKind {
   readonly network: Network
   readonly secret: Secret
   readonly config: Config
+  readonly certificate: Certificate
 }
 
 export type ObjectKind = keyof ObjectsByKind

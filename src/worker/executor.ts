@@ -20,6 +20,8 @@ export interface ObservedContainer {
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy'
   /** host-mode ports as the engine has bound them */
   readonly ports: readonly PortConfig[]
+  /** TCP ports that the container exposes; undefined if there are none */
+  readonly exposedPorts?: readonly number[]
 }
 
 /** A task with all objects that its container needs. */

@@ -330,6 +330,7 @@ export class TaskManager implements ContainerWatcher {
           }
         : entry.status.container,
       ports: known?.state === 'running' ? known.ports : [],
+      ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
     }
     if (step.error !== '') this.#log.info({ taskId: task.id, error: step.error }, 'task failed')
     this.#options.onStatus(task, entry.status, entry.unhealthy)

@@ -23,6 +23,7 @@ const FILES: Readonly<Record<ObjectKind, string>> = {
   node: 'nodes.jsonl',
   network: 'networks.jsonl',
   secret: 'secrets.jsonl',
+  certificate: 'certificates.jsonl',
   config: 'configs.jsonl',
   service: 'services.jsonl',
   task: 'tasks.jsonl',
@@ -56,6 +57,8 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
     const hash = createHash('sha256')
     const chunks: Buffer[] = []
     const ofKind = objects.filter((object) => object.kind === kind)
+    // Older versions refuse a file that they do not know, even an empty one.
+    if (kind === 'certificate' && ofKind.length === 0) continue
     for (let at = 0; at < ofKind.length; at += OBJECTS_PER_SLICE) {
       const lines = ofKind.slice(at, at + OBJECTS_PER_SLICE).map((object) => `${JSON.stringify(object)}\n`)
       const chunk = Buffer.from(lines.join(''))
@@ -152,9 +155,10 @@ function objectOf(kind: ObjectKind, line: string, place: string): StoreObject {
   } catch (error) {
     throw damagedBackup(`${place} is no JSON`, error)
   }
-  const { kind: found, id, meta, spec } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { kind: found, id, meta, spec, keyPem } = (value ?? {}) as Readonly<Record<string, unknown>>
   const isObject = (each: unknown) => typeof each === 'object' && each !== null
-  if (found !== kind || typeof id !== 'string' || !isObject(meta) || !isObject(spec))
+  const hasContent = kind === 'certificate' ? typeof keyPem === 'string' : isObject(spec)
+  if (found !== kind || typeof id !== 'string' || !isObject(meta) || !hasContent)
     throw damagedBackup(`${place} is no ${kind}`)
   return value as StoreObject
 }

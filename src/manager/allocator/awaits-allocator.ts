@@ -8,9 +8,9 @@ export const ALLOCATOR = 'allocator'
 export const PENDING_MESSAGE = 'pending task scheduling'
 
 /** False if the allocator has nothing to allocate or release for the service. */
-export function awaitsAllocator({ spec, endpoint, problem }: Service): boolean {
+export function awaitsAllocator({ spec, endpoint, problem, httpRole }: Service): boolean {
   const networks = [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]
-  if (networks.length > 0 || (spec.EndpointSpec?.Ports ?? []).length > 0) return true
+  if (httpRole || networks.length > 0 || (spec.EndpointSpec?.Ports ?? []).length > 0) return true
   // The allocator must still release ports and addresses of the previous spec, and remove a problem that it has shown
   // on the service.
   const has = endpoint && (endpoint.ports.length > 0 || endpoint.virtualIps.length > 0)

@@ -22,9 +22,9 @@ export function publishesIngress(spec: EndpointSpec | undefined): boolean {
 function wanted(
   view: StoreView,
   networks: readonly NetworkAttachmentConfig[],
-  endpoint: EndpointSpec | undefined,
+  onIngress: boolean,
 ): readonly WantedNetwork[] {
-  const ingress = publishesIngress(endpoint) ? view.ingressNetwork() : undefined
+  const ingress = onIngress ? view.ingressNetwork() : undefined
   const own = networks.flatMap(({ Target = '', Aliases = [] }): readonly WantedNetwork[] =>
     PREDEFINED.has(Target) && !view.get('network', Target) ? [] : [{ networkId: Target, aliases: Aliases }],
   )
@@ -36,12 +36,16 @@ function wanted(
 export function networksWithVip(view: StoreView, { spec }: Pick<Service, 'spec'>): readonly string[] {
   if (spec.EndpointSpec?.Mode === 'dnsrr') return []
   const networks = spec.TaskTemplate?.Networks ?? []
-  return wanted(view, networks, spec.EndpointSpec).map(({ networkId }) => networkId)
+  return wanted(view, networks, publishesIngress(spec.EndpointSpec)).map(({ networkId }) => networkId)
 }
 
-/** networks of the task: those of its spec, and the ingress network if its service publishes ports */
+/** networks of the task: those of its spec, and the ingress network if its service publishes ports or has routes */
 export function networksOfTask(view: StoreView, service: Service, task: Task): readonly WantedNetwork[] {
-  return wanted(view, task.spec.Networks ?? [], service.spec.EndpointSpec)
+  return wanted(
+    view,
+    task.spec.Networks ?? [],
+    publishesIngress(service.spec.EndpointSpec) || task.httpRole !== undefined,
+  )
 }
 
 export function networkName(network: Network | undefined, id: string): string {

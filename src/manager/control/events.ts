@@ -1,13 +1,13 @@
 // Changes of the store in the format of `docker events`: scope swarm; type service, node, secret, config or network;
-// action create, update or remove; with the old and new values that Docker names.
+// action create, update or remove; with the old and new values that Docker names. The type certificate is our own.
 
-import type { Node, Service, StoreObject } from '../../api/objects.ts'
-import { parseTime } from '../../lib/clock.ts'
+import type { Certificate, Node, Service, StoreObject } from '../../api/objects.ts'
+import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { StoreEvent } from '../store/types.ts'
 import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
-  readonly type: 'service' | 'node' | 'secret' | 'config' | 'network'
+  readonly type: 'service' | 'node' | 'secret' | 'config' | 'network' | 'certificate'
   readonly action: 'create' | 'update' | 'remove'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
@@ -45,13 +45,19 @@ export function leadershipEvent(node: Node, isLeader: boolean, nowMs: number): C
 
 function nameOf(object: Exclude<StoreObject, { kind: 'task' | 'cluster' }>): string {
   if (object.kind === 'node') return object.spec.Name || (object.description.Hostname ?? '')
+  if (object.kind === 'certificate') return object.id.replace(/^host:/, '')
   return object.spec.Name ?? ''
 }
 
 function changes(old: StoreObject | undefined, next: StoreObject | undefined): Readonly<Record<string, string>> {
   if (old?.kind === 'service' && next?.kind === 'service') return serviceChanges(old, next)
   if (old?.kind === 'node' && next?.kind === 'node') return nodeChanges(old, next)
+  if (next?.kind === 'certificate' && next.certPem !== '') return certificateState(next)
   return {}
+}
+
+function certificateState({ issuer, expiresMs, failure }: Certificate): Readonly<Record<string, string>> {
+  return { issuer: issuer || 'cluster', expires: formatTime(expiresMs), ...(failure && { error: failure.message }) }
 }
 
 function pair(name: string, old: string | undefined, next: string | undefined): Readonly<Record<string, string>> {

@@ -45,6 +45,8 @@ function byFullName<K extends Findable>(view: StoreView, kind: K, name: string):
 
 export function nameOf(object: ObjectsByKind[Findable]): string {
   switch (object.kind) {
+    case 'certificate':
+      return object.id
     case 'task':
       return taskName(object)
     case 'node':

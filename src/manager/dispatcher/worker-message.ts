@@ -43,6 +43,10 @@ function number(value: unknown, what: string): number {
   return value
 }
 
+function isPort(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= 65_535
+}
+
 function parseStatus(value: unknown): TaskStatus {
   const status = fields(value, 'status')
   const state = text(status.state, 'state')
@@ -57,6 +61,7 @@ function parseStatus(value: unknown): TaskStatus {
         ? undefined
         : (withText(fields(status.container, 'container'), 'ContainerID') as TaskStatus['container']),
     ports: Array.isArray(status.ports) ? (status.ports as TaskStatus['ports']) : [],
+    ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
   }
 }
 

@@ -52,6 +52,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     startAfter,
     origin: detail === undefined ? origin : { ...origin, detail },
     ...(failures > 0 ? { failures } : {}),
+    ...(service.httpRole && { httpRole: service.httpRole }),
     ...(logDriver ? { logDriver } : {}),
   }
 }

@@ -48,7 +48,9 @@ function hasNewCredentials({ registryAuth, previousRegistryAuth, previousSpec }:
   return previousSpec !== undefined && registryAuth !== '' && registryAuth !== previousRegistryAuth
 }
 
-function differenceOf({ spec }: Service, task: Task): Difference {
+function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
+  // The proxy cannot reach a task from before the service's first route.
+  if (httpRole && !task.httpRole) return 'other'
   if (!sameContainerOptions(spec.Labels, task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
   const wanted = spec.TaskTemplate ?? {}

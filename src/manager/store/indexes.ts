@@ -171,6 +171,8 @@ export function claims(object: StoreObject): readonly Claim[] {
       return nodeClaims(object)
     case 'cluster':
       return clusterClaims(object)
+    case 'certificate':
+      return []
     case 'secret':
     case 'config':
       return nameClaim(object.kind, object.spec.Name)

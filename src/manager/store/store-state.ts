@@ -18,6 +18,7 @@ export class StoreState {
     network: new ObjectTable(),
     secret: new ObjectTable(),
     config: new ObjectTable(),
+    certificate: new ObjectTable(),
   }
   readonly services = new GroupedObjects<ObjectsByKind['service']>()
   readonly tasks = new GroupedObjects<Task>()
@@ -50,6 +51,9 @@ export class StoreState {
         break
       case 'secret':
         this.tables.secret.put(object)
+        break
+      case 'certificate':
+        this.tables.certificate.put(object)
         break
       case 'config':
         this.tables.config.put(object)

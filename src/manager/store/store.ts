@@ -26,7 +26,16 @@ import {
   type TransactionResult,
 } from './types.ts'
 
-export const OBJECT_KINDS = ['cluster', 'node', 'service', 'task', 'network', 'secret', 'config'] as const
+export const OBJECT_KINDS = [
+  'cluster',
+  'node',
+  'service',
+  'task',
+  'network',
+  'secret',
+  'config',
+  'certificate',
+] as const
 
 /**
  * Maximum number of objects that are hashed after each entry. It is higher than the number of changes in an entry, so that the objects of a
@@ -348,7 +357,7 @@ function stamped(object: StoreObject, meta: StoreObject['meta']): StoreObject {
 }
 
 function nameOf(object: StoreObject): string {
-  if (object.kind === 'task') return object.id
+  if (!('spec' in object) || object.kind === 'task') return object.id
   return ('Name' in object.spec && object.spec.Name) || object.id
 }
 

@@ -2,6 +2,7 @@
 // updated, so that the cost of a change does not depend on the number of records.
 
 import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/data-plane.ts'
+import { BACKEND_SUFFIX, backendAddress } from '../../api/http/backend-address.ts'
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import type { DesiredState } from '../records/desired-state.ts'
 import { encodeRecord, nameKey, TYPE } from './message.ts'
@@ -95,6 +96,7 @@ export class NameTable {
    * @param name in the notation of Query.name
    */
   find(networkIds: readonly string[], name: string): Found {
+    if (name.endsWith(BACKEND_SUFFIX)) return this.#backends(name.slice(0, -BACKEND_SUFFIX.length))
     const zones = networkIds.flatMap((id) => this.#zones.get(id) ?? [])
     let best: Found = UNKNOWN
     for (const zone of zones) {
@@ -150,6 +152,15 @@ export class NameTable {
     if (services.length === 0) return [address]
     const tasks = serving(services.flatMap((service) => [...service.tasks.values()])).addresses
     return tasks.filter(({ type }) => (type === TYPE.A) === (parsed.family === 4)).map(({ text }) => text)
+  }
+
+  /** Any container that knows a service's id can ask, but only the proxy can connect to these addresses. */
+  #backends(serviceId: string): Found {
+    const ingress = [...this.#zones.values()].find(({ network }) => network?.ingress)
+    const tasks = [...(ingress?.serviceNodes.get(serviceId)?.tasks.values() ?? [])]
+    const { addresses } = serving(tasks.filter(({ record }) => record.httpRole === 'backend'))
+    const virtual = addresses.flatMap(({ type, text }) => (type === TYPE.A ? [backendAddress(text)] : []))
+    return { kind: 'addresses', addresses: named(virtual, TASK_TTL_SECONDS) }
   }
 
   #network(id: string, record: OverlayNetwork | undefined): void {

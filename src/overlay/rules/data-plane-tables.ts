@@ -1,6 +1,7 @@
 // The fixed part of the nftables tables in the data plane's namespace. The rules route packets to tasks and isolate networks from each
 // other. The tables also declare the sets and maps that fragments fill (see fragment.ts).
 
+import { BACKEND_SUBNET } from '../../api/http/backend-address.ts'
 import {
   BRIDGE_PORT_PREFIX,
   DATA_PLANE_TABLE,
@@ -80,6 +81,9 @@ ${memberMaps()}
   # this node's address on the gateway network; empty while there is no such network
   map own4 { type ifname : ipv4_addr; }
   map own6 { type ifname : ipv6_addr; }
+  # gateway addresses of this node's HTTP proxies, and of their back ends by virtual address
+  set proxies { type ipv4_addr; }
+  map backends { type ipv4_addr : ipv4_addr; }
   # gateway addresses of tasks that are about to stop, with packet counters
   set draining4 { type ipv4_addr; counter; }
   set draining6 { type ipv6_addr; counter; }
@@ -117,6 +121,7 @@ ${memberMaps()}
     iifname . ip6 daddr vmap @vips6
     iifname "${up}" ip daddr { ${dataPlaneLinkAddress}, ${entryAddress} } meta l4proto . th dport vmap @ports4
     iifname "${up}" ip6 daddr ${dataPlaneLinkAddressV6} meta l4proto . th dport vmap @ports6
+    iifname "${GATEWAY_BRIDGE}" ip saddr @proxies dnat ip to ip daddr map @backends
   }
 
   chain forward {
@@ -130,7 +135,10 @@ ${memberMaps()}
     oifname "${GATEWAY_TUNNEL}" jump clear
     tcp flags syn tcp option maxseg size set rt mtu
     ct state established,related accept
+    # The back end is gone: a reset lets the proxy try another one at once.
+    iifname "${GATEWAY_BRIDGE}" ip saddr @proxies ip daddr ${BACKEND_SUBNET} goto ${REFUSE_CHAIN}
     ct state invalid drop
+    iifname "${GATEWAY_BRIDGE}" ip saddr @proxies ct status dnat accept
     iifname "${up}" ct status dnat accept
     iifname ${TUNNELS} oifname "${GATEWAY_BRIDGE}" accept
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" ip saddr @confined4 counter name "${ISOLATED_COUNTER}" drop
@@ -166,6 +174,8 @@ ${memberMaps()}
     type nat hook postrouting priority srcnat; policy accept;
     ip saddr . ip daddr @hairpin4 masquerade
     ip6 saddr . ip6 daddr @hairpin6 masquerade
+    # A back end on the proxy's node cannot reply across the bridge.
+    iifname "${GATEWAY_BRIDGE}" oifname "${GATEWAY_BRIDGE}" ip saddr @proxies masquerade
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" snat ip to ${entryAddress}
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" masquerade
     # A client with an address of a cluster network: the container would send its replies to that network.

@@ -15,6 +15,7 @@ import { MemberNumbers } from './members.ts'
 import { confinedFragment, networksFragment } from './network-rules.ts'
 import { peersFragment, sealedFragment } from './peer-rules.ts'
 import { portSecurityFragment } from './port-security.ts'
+import { proxyFragment } from './proxy-rules.ts'
 import { ALL_PORTS_SERVED, publishedUdpPort, type ServedPorts } from './published-ports.ts'
 import { endpointAddresses, serviceFragment } from './service-rules.ts'
 import type { FlowFlush } from './stale-flows.ts'
@@ -294,6 +295,7 @@ export class RuleSet {
     const endpoint = this.#endpoints.get(key)
     if (!endpoint) return []
     const ids = [serviceId(serviceKey(endpoint))]
+    if (endpoint.httpRole) ids.push(`http ${key}`)
     if (endpoint.encrypted) ids.push(`sealed ${key}`)
     if (endpoint.nodeNumber === self?.number) ids.push(`confined ${endpoint.taskId}`)
     return ids
@@ -346,6 +348,8 @@ export class RuleSet {
         const network = endpoint && state.networks.get(endpoint.networkId)
         return endpoint?.encrypted && network?.ingress ? sealedFragment(endpoint, network) : EMPTY_FRAGMENT
       }
+      case 'http':
+        return proxyFragment(this.#endpoints.get(key), state.self?.number)
       case 'confined':
         return this.#deriveConfined(state, key)
       case 'local': {

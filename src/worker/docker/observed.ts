@@ -15,7 +15,11 @@ export interface InspectedContainer {
     readonly Error: string
     readonly Health?: { readonly Status: string } | null
   }
-  readonly Config: { readonly Labels: Readonly<Record<string, string>> | null; readonly Tty: boolean }
+  readonly Config: {
+    readonly Labels: Readonly<Record<string, string>> | null
+    readonly Tty: boolean
+    readonly ExposedPorts?: object | null
+  }
   readonly NetworkSettings: {
     readonly Ports?: Readonly<Record<string, readonly { readonly HostPort: string }[] | null>> | null
     readonly Networks?: Readonly<Record<string, unknown>> | null
@@ -24,6 +28,7 @@ export interface InspectedContainer {
 
 export function observed(container: InspectedContainer): ObservedContainer {
   const { State: state } = container
+  const tcp = Object.keys(container.Config.ExposedPorts ?? {}).filter((key) => /^\d+(\/tcp)?$/.test(key))
   return {
     taskId: container.Config.Labels?.[TASK_ID_LABEL] ?? '',
     containerId: container.Id,
@@ -32,6 +37,7 @@ export function observed(container: InspectedContainer): ObservedContainer {
     exitCode: state.ExitCode,
     error: state.Error,
     health: healthOf(state.Health?.Status),
+    ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
     ports: [
       ...bindingsOf(container.NetworkSettings.Ports ?? {}),
       ...portsOf(container.Config.Labels?.[ENDPOINT_PORTS_KEY]).map(

@@ -1,0 +1,19 @@
+// How the HTTP proxy finds and reaches the tasks of a service with routes, its back ends. The proxy is on none of the
+// service's networks, so a new route never changes the proxy's container.
+
+/** `proxy`: the cluster's HTTP proxy; `backend`: a service with routes, whose tasks the proxy may reach. */
+export type HttpRole = 'proxy' | 'backend'
+
+/** After a service's id, this suffix gives the DNS name of the virtual addresses of its serving tasks. */
+export const BACKEND_SUFFIX = '.backends.swarmctl'
+
+/** These reserved addresses (RFC 1112) exist only between a proxy and the data plane of its node. */
+export const BACKEND_SUBNET = '240.0.0.0/8'
+
+/**
+ * The virtual address of a task, for its address on the ingress network, which is at most a /8. The proxy cannot use
+ * the real address, because the gateway bridge carries no packets between two containers.
+ */
+export function backendAddress(ingressAddress: string): string {
+  return ingressAddress.replace(/^\d+/, '240')
+}
