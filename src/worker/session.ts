@@ -71,8 +71,8 @@ export class Session {
   #heartbeat: Timer | undefined
   #silence: Timer | undefined
   #sequence = 0
-  /** when the last heartbeat was sent */
-  #sentMs = 0
+  /** The oldest heartbeat without an answer. Timing only the newest would hide all delays longer than the pause between two. */
+  #timed: { readonly sequence: number; readonly sentMs: number } | undefined
 
   constructor(options: SessionOptions) {
     this.#options = options
@@ -128,8 +128,9 @@ export class Session {
         return
       case 'heartbeat-ack':
         this.#heard()
-        if (message.sequence === this.#sequence) {
-          this.#options.onHeartbeat?.(this.#options.clock.nowMs() - this.#sentMs)
+        if (this.#timed && message.sequence >= this.#timed.sequence) {
+          this.#options.onHeartbeat?.(this.#options.clock.nowMs() - this.#timed.sentMs)
+          this.#timed = undefined
         }
         return
       case 'status-ack':
@@ -158,8 +159,9 @@ export class Session {
     const periodMs = this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * HEARTBEAT_MS_MAX
     const pauseMs = Math.min(HEARTBEAT_MS_MAX, periodMs / HEARTBEATS_PER_PERIOD)
     this.#heartbeat = this.#options.clock.setTimer(pauseMs, () => {
-      this.#sentMs = this.#options.clock.nowMs()
-      this.send({ kind: 'heartbeat', sequence: ++this.#sequence })
+      const sequence = ++this.#sequence
+      this.#timed ??= { sequence, sentMs: this.#options.clock.nowMs() }
+      this.send({ kind: 'heartbeat', sequence })
       if (!this.#over) this.#beat()
     })
   }

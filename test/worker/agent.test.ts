@@ -102,6 +102,18 @@ t.test(
   },
 )
 
+t.test('a heartbeat that is answered after the next one was sent counts with its whole delay', async (t) => {
+  const { manager, startAgent, until, clock } = world()
+  const m1 = manager('m1')
+  m1.answersHeartbeats = false
+  const { stop, agent } = startAgent([m1])
+  await until(() => m1.heardOf('heartbeat').length === 3, 'three heartbeats')
+  for (const { sequence } of m1.heardOf('heartbeat')) m1.send({ kind: 'heartbeat-ack', sequence })
+  await clock.advance(100)
+  t.ok(agent.heartbeats.maxMs >= 2000, `${agent.heartbeats.maxMs} ms`)
+  await stop()
+})
+
 t.test('a hundred tasks start with only a few batches of statuses', async (t) => {
   const { manager, startAgent, until } = world()
   const m1 = manager('m1')
