@@ -2,7 +2,6 @@
 // requests meanwhile.
 
 import { type BackupState, packBackup } from '../../api/backup/backup-archive.ts'
-import { sealInSlices } from '../../lib/age-file.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { OBJECT_KINDS } from '../../manager/store/store.ts'
 import type { StoreView } from '../../manager/store/types.ts'
@@ -14,5 +13,7 @@ import type { StoreView } from '../../manager/store/types.ts'
  */
 export async function sealedBackup(view: StoreView, recipient: string, clock: Clock): Promise<Buffer> {
   const state: BackupState = { index: view.index, objects: OBJECT_KINDS.flatMap((kind) => [...view.list(kind)]) }
+  // loaded only now, because most nodes never make a backup
+  const { sealInSlices } = await import('../../lib/age-file.ts')
   return await sealInSlices(await packBackup(state, clock), recipient, clock)
 }
