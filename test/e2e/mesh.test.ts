@@ -265,6 +265,28 @@ t.test('draining a node loses no request', async (t) => {
   await cluster.docker(n1, 'node', 'update', '--availability', 'active', 'n3')
 })
 
+/** Answers /slow after 5 s, and other requests at once with the number of slow ones. Ends at its stop signal without finishing any. */
+const SLOW_SERVER = `
+  let slow = 0
+  process.on('SIGTERM', () => process.exit())
+  require('http').createServer((request, response) => {
+    if (request.url !== '/slow') return response.end(String(slow))
+    slow++
+    setTimeout(() => response.end('done'), 5000)
+  }).listen(8080)
+`
+
+t.test('a task that stops finishes a slow request first', async (t) => {
+  await create('mesh-slow', '--publish', '8083:8080', '--entrypoint', 'node', 'hello:1', '-e', SLOW_SERVER)
+  const get = (path: string) => lab.client(['curl', '-sS', '--max-time', '60', `http://${n1.address}:8083${path}`])
+  await cluster.waitFor('the task answers', async () => (await get('/')).stdout === '0', WAIT_MS)
+  const slow = get('/slow')
+  await cluster.waitFor('the task has read the request', async () => (await get('/')).stdout === '1', WAIT_MS)
+  await cluster.docker(n1, 'service', 'scale', '-d', 'mesh-slow=0')
+  t.same(await slow, { code: 0, stdout: 'done', stderr: '' })
+  await remove('mesh-slow')
+})
+
 t.test('an update waits for a node whose swarmd-net is suspended, and loses no request', async (t) => {
   const load = startLoad(
     lab,

@@ -571,7 +571,8 @@ t.test("finds missing rules and elements in nft's listing of the host's table", 
 })
 
 t.test("reads a container's connections from its sockets", async (t) => {
-  const info = (segments: number) => `cubic rto:204 bytes_acked:3 segs_out:${segments} segs_in:1 send 9Mbps`
+  const info = (segments: number) =>
+    `cubic rto:204 bytes_acked:3 segs_out:${segments} segs_in:1 data_segs_out:1 send 9Mbps`
   const listing = [
     'LISTEN 0 511 *:80 *:* cubic cwnd:10',
     'LISTEN 0 511 0.0.0.0:40000 0.0.0.0:* cubic cwnd:10',
@@ -589,15 +590,18 @@ t.test("reads a container's connections from its sockets", async (t) => {
   t.same(inboundOf(listing, ['10.0.1.12', 'fd00:1:0::c']), { connections: 4, segments: 18, ...answered })
   t.same(inboundOf(listing, ['fd00:1::c']), { connections: 1, segments: 2, ...answered })
   t.same(inboundOf('', ['10.0.1.12']), { connections: 0, segments: 0, ...answered })
-  const requests = [
-    'LISTEN 1 511 *:80 *:* cubic cwnd:10',
-    `ESTAB 74 0 10.0.1.12:80 10.0.1.21:4001 ${info(1)} lastsnd:900 lastrcv:900 lastack:900`,
-    `ESTAB 0 0 10.0.1.12:80 10.0.1.21:4002 ${info(1)} lastsnd:4000 lastrcv:30 lastack:30`,
-    `ESTAB 0 0 10.0.1.12:80 10.0.1.21:4003 ${info(1)} lastrcv:12 lastack:4`,
-    `ESTAB 0 0 10.0.1.12:80 10.0.1.21:4004 ${info(1)} data_segs_in:1 lastsnd:900 lastrcv:900`,
-    `ESTAB 0 0 10.0.1.12:80 10.0.1.21:4005 ${info(1)} data_segs_out:4 data_segs_in:5 lastsnd:900 lastrcv:800`,
-  ].join('\n')
-  t.match(inboundOf(requests, ['10.0.1.12']), { connections: 5, unanswered: 3, unserved: 2 })
+  for (const [fact, queued, details, unanswered, unserved] of [
+    ['a request that is not read', 74, 'data_segs_in:1 lastsnd:900 lastrcv:900', 1, 1],
+    ['a first request in the tick of the handshake', 0, 'data_segs_in:1 lastsnd:824 lastrcv:824', 1, 1],
+    ['a later request', 0, 'data_segs_out:4 data_segs_in:5 lastsnd:900 lastrcv:800', 1, 0],
+    ['an answer just now', 0, 'data_segs_out:1 data_segs_in:1 lastrcv:12', 0, 0],
+    ['an answer in the tick of its request', 0, 'data_segs_out:1 data_segs_in:1 lastsnd:900 lastrcv:900', 0, 0],
+    ['a new connection without data', 0, 'lastsnd:780 lastrcv:780', 1, 0],
+    ['an old connection without data', 0, 'lastsnd:9000 lastrcv:9000', 0, 0],
+  ] as const) {
+    const line = `ESTAB ${queued} 0 10.0.1.12:80 10.0.1.21:4001 cubic segs_in:2 ${details}`
+    t.match(inboundOf(line, ['10.0.1.12']), { connections: 1, unanswered, unserved }, fact)
+  }
 })
 
 t.test('connections to virtual addresses in conntrack are noted if replies may come', async (t) => {

@@ -9,7 +9,7 @@ export interface InboundSockets {
   readonly connections: number
   /** Number of TCP segments that these connections have carried so far, in both directions. */
   readonly segments: number
-  /** Connections on which the client sent the latest data, so that it probably waits for an answer. */
+  /** Connections whose client probably waits for an answer, or is about to send its first request. */
   readonly unanswered: number
   /** Connections with data that the container has not read yet, or whose first request has no answer yet. */
   readonly unserved: number
@@ -17,6 +17,8 @@ export interface InboundSockets {
 
 /** Local ports from this number on may belong to connections that the container opened itself (net.ipv4.ip_local_port_range). */
 const CHOSEN_PORTS_FROM = 32_768
+/** A connection that has carried no data for this long is idle, like those that browsers open in advance. */
+const NEW_MS = 5_000
 const OPEN_STATES: ReadonlySet<string> = new Set(['ESTAB', 'CLOSE-WAIT', 'SYN-RECV', 'FIN-WAIT-1'])
 const SOCKET = /^(\S+)\s+(\d+)\s+\d+\s+(\S+):(\d+|\*)\s+\S+/
 
@@ -46,10 +48,22 @@ export function inboundOf(listing: string, addresses: readonly string[]): Inboun
   return {
     connections: inbound.length,
     segments: inbound.reduce((sum, { line }) => sum + segmentsOf(line), 0),
-    unanswered: open.filter(({ line, queued }) => queued > 0 || sinceMs(line, 'lastrcv') < sinceMs(line, 'lastsnd'))
-      .length,
+    unanswered: open.filter(({ line, queued }) => queued > 0 || awaitsAnswer(line) || isNew(line)).length,
     unserved: open.filter(({ line, queued }) => queued > 0 || isFirstRequest(line)).length,
   }
+}
+
+/**
+ * Whether the client sent the latest data. The times do not show this for a first request: the kernel sets both when the connection opens,
+ * and the request usually arrives within the same tick.
+ */
+function awaitsAnswer(line: string): boolean {
+  return isFirstRequest(line) || sinceMs(line, 'lastrcv') < sinceMs(line, 'lastsnd')
+}
+
+/** Whether the connection has just been opened and has carried no data yet. */
+function isNew(line: string): boolean {
+  return !/\bdata_segs_(?:in|out):/.test(line) && sinceMs(line, 'lastrcv') < NEW_MS
 }
 
 /** Whether the client has sent data and the container has sent none. `ss` omits values of 0. */
