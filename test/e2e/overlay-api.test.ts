@@ -370,6 +370,7 @@ t.test('a network that is removed and created again with its name works at once'
     t.equal((await inspect(n1, container)).NetworkSettings.Networks['oa-twice']?.NetworkID, id, `round ${round}`)
     await cluster.docker(n1, 'rm', '-f', 'oa-once')
     await removed()
+    t.match(await failure(n1, 'network', 'inspect', 'oa-twice'), /not found|No such network/, 'Compose asks this first')
   }
   t.match(await failure(n1, 'run', '--network', 'oa-twice', 'hello:1'), /network oa-twice not found/)
 
@@ -387,6 +388,27 @@ t.test('a network that is removed and created again with its name works at once'
   await cluster.docker(n1, 'network', 'connect', 'oa-twice', 'oa-stays')
   await cluster.docker(n1, 'rm', '-f', 'oa-stays')
   t.match(await cluster.docker(n1, 'network', 'prune', '-f'), /oa-twice/)
+  t.equal(await failure(n1, 'network', 'create', 'oa-twice'), 'it succeeded', 'a local network can have the name')
+  await removed()
+})
+
+t.test('a stopped container does not prevent the removal of its network, and cannot start afterwards', async (t) => {
+  const made = () => network('oa-left', '--attachable', '--subnet', '10.47.0.0/24')
+  const run = (name: string, ...args: string[]) =>
+    cluster.docker(n2, 'run', '--name', name, '--network', 'oa-left', ...args)
+  await made()
+  await run('oa-ended', 'busybox', 'true')
+  await run('oa-runs', '-d', 'busybox')
+  t.match(await failure(n1, 'network', 'rm', 'oa-left'), /is in use by task/, 'a running container does')
+  t.equal(await failure(n2, 'start', '-a', 'oa-ended'), 'it succeeded', 'the refusal has changed nothing')
+  await cluster.docker(n2, 'stop', '-t', '0', 'oa-runs')
+  await cluster.docker(n1, 'network', 'rm', 'oa-left')
+
+  await made()
+  await run('oa-next', 'busybox', 'true')
+  t.match(await failure(n2, 'start', 'oa-ended'), /network \w+ not found/, 'the new network has given its address away')
+  t.match(await cluster.docker(n1, 'network', 'prune', '-f'), /oa-left/)
+  await cluster.docker(n2, 'rm', 'oa-ended', 'oa-runs', 'oa-next')
 })
 
 const OWN_PORTS = ['published=7404,target=8080,mode=host', 'target=8080,mode=host'].flatMap((port) => [

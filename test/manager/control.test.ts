@@ -146,6 +146,26 @@ t.test('a service can only refer to existing secrets, configs and networks', asy
   t.equal(cluster.store.count('secret') + cluster.store.count('network'), 0)
 })
 
+t.test(
+  'a network is removed with the attachments of stopped containers, also with more than a transaction holds',
+  async (t) => {
+    const { cluster, control } = await newCluster()
+    const network = await createNetwork(control, { Name: 'open', Attachable: true })
+    const ids = Array.from({ length: 250 }, (_, number) => `plain${number}`)
+    for (const id of ids) {
+      const spec = { NetworkAttachmentSpec: { ContainerID: id }, Networks: [{ Target: network }] }
+      const attachments = [{ networkId: network, addresses: [], aliases: [] }]
+      await control.proposer.propose([{ kind: 'create', object: aTask(id, '', { spec, attachments }) }])
+    }
+    t.match(await refusalOf(removeNetwork(control, network, new Set(ids.slice(1)))), {
+      message: /in use by task plain0$/,
+    })
+    t.equal(cluster.store.count('task'), ids.length)
+    await removeNetwork(control, network, new Set(ids))
+    t.equal(cluster.store.count('task') + cluster.store.count('network'), 0)
+  },
+)
+
 t.test('a secret that is removed while a service is created makes the transaction fail', async (t) => {
   const { cluster, control } = await newCluster()
   const id = await createSecret(control, { Name: 's', Data: 'aGk=' })

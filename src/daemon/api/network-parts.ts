@@ -82,6 +82,11 @@ export class NetworkParts {
     return (await this.#read()) ?? []
   }
 
+  /** Removes a part from the engine, which refuses while a running container uses it. */
+  async remove({ engineId }: NetworkPart): Promise<void> {
+    await this.#engine.get(await this.#engine.versionedPath(41, `/networks/${engineId}`), 'DELETE')
+  }
+
   /** undefined if the engine answers with an error */
   async #read(): Promise<readonly NetworkPart[] | undefined> {
     const answer = await this.#engine.get(await this.#engine.versionedPath(41, '/networks'))

@@ -41,6 +41,7 @@ import { passThrough } from './pass-through.ts'
 import { parsePruneTime } from './prune-time.ts'
 import type { Route } from './router.ts'
 import { controlOf, type ServerContext } from './server-context.ts'
+import { stoppedAttachments } from './stopped-attachments.ts'
 
 const PREDEFINED: ReadonlySet<string> = new Set(['host', 'none', 'bridge'])
 const HIDDEN_NETWORKS: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS_NETWORK_NAME])
@@ -190,6 +191,8 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
     return
   }
   const part = local && networkPartOf(local)
+  // A part outlives its network for a while. Compose would take it for the network, and not create a new one.
+  if (part !== undefined && server.cluster.state().kind === 'manager') throw noSuchNetwork(call.id)
   if (part !== undefined) sendJson(call, 200, shownPart(local ?? {}, part))
   else if (PREDEFINED.has(call.id) && parameter(call, 'scope') === 'swarm') {
     // Docker shows these predefined networks with scope `swarm` too, because every node has them. Services refer to them by name, so the
@@ -221,6 +224,9 @@ async function create(server: ServerContext, call: Call): Promise<void> {
   if (!ofCluster) {
     const state = await managerState(server)
     if (state?.view.byName('network', body.Name) !== undefined) throw nameTaken(body.Name)
+    // The part of a removed cluster network may still have the name.
+    const left = state && networkPartOf((await localNetwork(server, body.Name)) ?? {})
+    if (left?.name === body.Name && !left.hidden) await server.parts.remove(left)
     await passThrough(server.engine, call.request, call.response, call.body)
     return
   }
@@ -286,7 +292,9 @@ async function prune(server: ServerContext, call: Call): Promise<void> {
   await server.onLeader(
     call,
     async (leader) => {
-      const pruned = [...(await pruneNetworks(controlOf(server, leader, call), options)), ...own]
+      const ids = leader.view.list('network').map(({ id }) => id)
+      const stopped = await stoppedAttachments(server, leader.view, ids)
+      const pruned = [...(await pruneNetworks(controlOf(server, leader, call), { ...options, stopped })), ...own]
       sendJson(call, 200, { NetworksDeleted: pruned.length === 0 ? null : pruned })
     },
     `/v${versionText(call.version)}/networks/prune${call.search}${separator}${forwarded}`,
@@ -317,7 +325,7 @@ async function remove(server: ServerContext, call: Call): Promise<void> {
   await server.onLeader(
     call,
     async (leader) => {
-      await removeNetwork(controlOf(server, leader, call), id)
+      await removeNetwork(controlOf(server, leader, call), id, await stoppedAttachments(server, leader.view, [id]))
       sendEmpty(call, 204)
     },
     `/v${versionText(call.version)}/networks/${id}`,

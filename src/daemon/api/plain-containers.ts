@@ -206,7 +206,7 @@ async function attachAll(
     if (errorCode(error) !== 'NO_SUCH_OBJECT') throw error
     // One of these networks no longer exists in the cluster, but this node may still have its part of it. The parts are removed, so that
     // the engine reports that the network does not exist.
-    for (const { part } of networks) if (part !== undefined) await removePart(server, part)
+    for (const { part } of networks) if (part !== undefined) await server.parts.remove(part)
     return []
   }
 }
@@ -294,11 +294,6 @@ async function localNetwork(server: ServerContext, term: string): Promise<JsonOb
   const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(term)}`)
   const answer = await server.engine.get(path)
   return answer.status === 200 ? asObject(parseJson(answer.body)) : undefined
-}
-
-/** Removes this node's part of a network. The engine refuses while a running container uses the part. */
-async function removePart(server: ServerContext, { engineId }: NetworkPart): Promise<void> {
-  await server.engine.get(await server.engine.versionedPath(41, `/networks/${engineId}`), 'DELETE')
 }
 
 async function inspectContainer(server: ServerContext, term: string): Promise<JsonObject | undefined> {

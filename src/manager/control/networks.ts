@@ -10,7 +10,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { reportedRoutes } from '../allocator/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../allocator/subnets.ts'
-import type { StoreView } from '../store/types.ts'
+import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
 import { equalsOne, type Filters, hasLabels } from './filters.ts'
 
@@ -94,17 +94,32 @@ export function nameTaken(name: string): CodedError {
 
 /**
  * @param id full id; the caller has looked up the name, because only the caller knows the engine's own networks too
+ * @param stopped ids of attachments whose container has stopped; they are removed with the network
  */
-export async function removeNetwork(context: ControlContext, id: string): Promise<void> {
+export async function removeNetwork(
+  context: ControlContext,
+  id: string,
+  stopped: ReadonlySet<string> = new Set(),
+): Promise<void> {
   const isKnown = context.view.get('network', id) !== undefined || context.removal?.id === id
   if (!isKnown) throw managerRefusal('NOT_FOUND', `network ${id} not found`)
-  await proposeRemoval(context, 'network', id, (network, view) => {
-    checkUnused(view, network)
-    return [{ kind: 'remove', objectKind: 'network', id }]
-  })
+  let isComplete = false
+  while (!isComplete) {
+    isComplete = true
+    await proposeRemoval(context, 'network', id, (network, view) => {
+      checkUnused(view, network, stopped)
+      const attachments = view.tasksUsingNetwork(id).filter((task) => stopped.has(task.id))
+      // The network comes last, so that no attachment outlives it if the removal needs several transactions.
+      const changes = [...attachments, network].map(
+        (one): Change => ({ kind: 'remove', objectKind: one.kind, id: one.id }),
+      )
+      isComplete = changes.length <= MAX_CHANGES_PER_ENTRY
+      return changes.slice(0, MAX_CHANGES_PER_ENTRY)
+    })
+  }
 }
 
-function checkUnused(view: StoreView, network: Network): void {
+function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<string>): void {
   const [user] = network.spec.Ingress
     ? view
         .list('service')
@@ -120,6 +135,7 @@ function checkUnused(view: StoreView, network: Network): void {
   }
   const task = view
     .tasksUsingNetwork(network.id)
+    .filter(({ id }) => !stopped.has(id))
     .find((each) => isToRun(each.desiredState) && compareTaskStates(each.status.state, 'running') <= 0)
   if (task !== undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `network ${network.id} is in use by task ${task.id}`)
@@ -130,6 +146,8 @@ export interface PruneOptions {
   readonly filters: Filters
   /** only networks that were created before this time; undefined: all */
   readonly untilMs: number | undefined
+  /** ids of attachments whose container has stopped */
+  readonly stopped: ReadonlySet<string>
 }
 
 export const PRUNE_FILTERS = ['until', 'label', 'label!']
@@ -140,7 +158,7 @@ export const PRUNE_FILTERS = ['until', 'label', 'label!']
  */
 export async function pruneNetworks(
   context: ControlContext,
-  { filters, untilMs }: PruneOptions,
+  { filters, untilMs, stopped }: PruneOptions,
 ): Promise<readonly string[]> {
   const removed: string[] = []
   for (const network of context.view.list('network')) {
@@ -149,7 +167,7 @@ export async function pruneNetworks(
     const excluded = filters.has('label!') && hasLabels(filters, 'label!', labels)
     if (ingress || isYoung || excluded || !hasLabels(filters, 'label', labels)) continue
     try {
-      await removeNetwork(context, network.id)
+      await removeNetwork(context, network.id, stopped)
       removed.push(name)
     } catch (error) {
       if (!['FAILED_PRECONDITION', 'NOT_FOUND', 'NO_SUCH_OBJECT'].includes(errorCode(error) ?? '')) throw error
