@@ -89,7 +89,7 @@ t.test('a restarted manager is locked until it gets the key, and its containers 
   const texts = [n1, n2].map((host) => fileOf(host, 'identity.json'))
   t.match(await unlock(n3, rotated), { code: 1, stderr: /invalid key provided/ })
   t.match(await unlock(n3, key), { code: 0 })
-  await reachable(n1)
+  await reachable(n3)
   await cluster.waitFor(
     'the key has reached every manager',
     async () => {
@@ -144,7 +144,8 @@ t.test('a restarted manager is locked until it gets the key, and its containers 
   await sealed(lab.hosts, false)
   await n2.restartSwarmd()
   t.equal(await stateOf(n2), 'active')
-  await reachable(n1)
+  // Ask n2 itself: for a moment, the leader still reports the old process as reachable.
+  await reachable(n2)
 })
 
 interface SwarmJson {
@@ -276,9 +277,9 @@ t.test('a kept earlier state can be listed and restored', async (t) => {
   t.match(listed, /^\d+ \n\d+ .* ago\n/)
   const states = await Promise.all(indexes.map(async (index) => cluster.swarmctl(n1, 'swarm', 'snapshots', index)))
   const wanted = indexes[states.findIndex((state) => state.includes('"security-removed"'))] ?? ''
-  t.match(await n1.swarmctl(['swarm', 'init', '--force-new-cluster', '--from-snapshot', '1']), {
+  t.match(await n1.swarmctl(['swarm', 'init', '--force-new-cluster', '--from-snapshot', '99999']), {
     code: 1,
-    stderr: /this manager has no snapshot at index 1; available: \d/,
+    stderr: /this manager has no snapshot at index 99999; available: \d/,
   })
   const anew = await n1.swarmctl(['swarm', 'init', '--force-new-cluster', '--from-snapshot', wanted])
   t.equal(anew.code, 0, anew.stderr)

@@ -15,7 +15,7 @@ wait_for() {
   done
   "$@"
 }
-! command -v node >/dev/null
+[ -z "$(command -v node || :)" ]
 
 # The engine gets a network of its own: its firewall rules must not reach the machine that runs this.
 if [ "${1-}" = --bare ]; then
