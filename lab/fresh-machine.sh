@@ -15,7 +15,8 @@ mkdir -p "$root/usr/local/lib/node_modules" "$root/project"
 cp -a "$npm" "$root/usr/local/lib/node_modules/npm"
 ln -s ../lib/node_modules/npm/bin/npm-cli.js "$root/usr/local/bin/npm"
 # build/ is copied too, so that only later changes have to be compiled
-tar -c --exclude=./node_modules --exclude=./dist --exclude='./.[bgl]*' . | tar -x -C "$root/project"
+# Hidden folders are left out: other tests create and remove their labs there meanwhile.
+tar -c --anchored --exclude=node_modules --exclude=dist -- * | tar -x -C "$root/project"
 
 settings=()
 if [ -n "${NODE_EXTRA_CA_CERTS-}" ]; then # for a proxy with its own certificate

@@ -5,14 +5,17 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { Parser } from 'tap-parser'
 
 const KILL_MS = 5_000
+/** One more than there are cores, because tests also wait for timers and disks. */
+const JOBS = Math.min(availableParallelism() + 1, 8)
 
 const { values, positionals: files } = parseArgs({
   allowPositionals: true,
-  options: { jobs: { type: 'string', default: '2' }, timeout: { type: 'string', default: '900' } },
+  options: { jobs: { type: 'string', default: String(JOBS) }, timeout: { type: 'string', default: '900' } },
 })
 const timeoutMs = Number(values.timeout) * 1_000
 const sum = { passed: 0, failed: 0, skipped: 0 }

@@ -1,7 +1,17 @@
 // Ctrl-C during "make test" and "make demo": they must end and leave nothing behind. It runs in a copy of the project with its own labs.
 
 import { spawn } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { cgroupMounts } from '../../lab/cgroups.ts'
@@ -21,18 +31,24 @@ for (const part of ['node_modules', 'dist', 'src', 'compose-examples']) {
 for (const folder of ['.build', 'run']) mkdirSync(join(copy, folder))
 for (const part of ['tools', 'lab-images']) symlinkSync(join(projectRoot, '.build', part), join(copy, '.build', part))
 
-/** Command lines of the processes that belong to the copy. */
+/** `PID COMMAND` for each process that belongs to the copy. */
 function processes(): readonly string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid)
     .flatMap((pid) => {
       try {
-        return readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ')
+        const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ')
+        return command.includes(copy) || readlinkSync(`/proc/${pid}/cwd`) === copy ? `${pid} ${command}` : []
       } catch {
         return [] // it has ended in the meantime
       }
     })
-    .filter((line) => line.includes(copy))
+}
+
+/** The cgroups that these processes have created. Other test files have cgroups of their own at the same time. */
+function cgroups(): readonly string[] {
+  const names = processes().map((line) => `swarmctl-${Number.parseInt(line, 10)}`)
+  return cgroupMounts().flatMap((mount) => names.map((name) => join(mount, name)).filter(existsSync))
 }
 
 /** Like a user's shell, except for the name of the lab, because this test run has a lab too. */
@@ -42,12 +58,13 @@ const environment = {
 }
 
 /**
- * Sends SIGINT to the whole process group, as a terminal does, when `line` was printed. Resolves with the exit code and the whole output.
+ * Sends SIGINT to the whole process group, as a terminal does, when `line` was printed. Resolves with the exit code, the whole output
+ * and the cgroups that the program had.
  */
 function interrupted(
   argv: readonly string[],
   line: string,
-): Promise<{ readonly code: number; readonly output: string }> {
+): Promise<{ readonly code: number; readonly output: string; readonly created: readonly string[] }> {
   // its own /run, because the labs of this test run have the same names
   const ownRun = ['--mount', 'bash', '-c', 'mount --bind run /run && exec "$@"', 'bash', process.execPath]
   const options = { cwd: copy, env: environment, detached: true }
@@ -55,9 +72,11 @@ function interrupted(
   return new Promise((resolve, reject) => {
     let output = ''
     let sentMs = 0
+    let created: readonly string[] = []
     const read = (chunk: Buffer): void => {
       output += chunk.toString()
       if (sentMs > 0 || !output.includes(line)) return
+      created = cgroups()
       sentMs = performance.now()
       process.kill(-(child.pid ?? 0), 'SIGINT')
     }
@@ -66,7 +85,7 @@ function interrupted(
     child.once('error', reject)
     child.once('close', (code) => {
       t.comment(`${argv.join(' ')} ended ${Math.round(performance.now() - sentMs)} ms after Ctrl-C`)
-      resolve({ code: code ?? -1, output })
+      resolve({ code: code ?? -1, output, created })
     })
   })
 }
@@ -87,8 +106,8 @@ for (const { what, argv, line, code } of [
       [],
     )
     t.notOk(readFileSync('/proc/self/mountinfo', 'utf8').includes(copy), 'no mount')
-    const cgroups = cgroupMounts().flatMap((mount) => readdirSync(mount).filter((name) => name.startsWith('swarmctl-')))
-    t.same(cgroups, [], 'no cgroup')
+    t.equal(end.created.length > 0, what !== 'unit tests', 'a lab has cgroups')
+    t.same(end.created.filter(existsSync), [], 'no cgroup')
     for (const folder of ['run/netns', 'run/swarmctl-labs'].map((name) => join(copy, name))) {
       t.same(existsSync(folder) ? readdirSync(folder) : [], [], `nothing in ${folder}`)
     }

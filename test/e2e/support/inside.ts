@@ -23,8 +23,11 @@ export async function insideOf(cluster: Cluster, service: string): Promise<reado
   const asked = cluster.manager()
   const filters = encodeURIComponent(JSON.stringify({ service: [service], 'desired-state': ['running'] }))
   const tasks = await cluster.api<readonly ShownTask[]>(asked, 'GET', `/tasks?filters=${filters}`)
-  const nodes = new Map<string, LabHost>()
-  for (const host of cluster.lab.hosts) nodes.set((await cluster.swarmState(host)).NodeID, host)
+  // Tests call this in loops, and an engine starts programs for each request for /info.
+  const listed = await cluster.api<readonly { ID: string; Description: { Hostname: string } }[]>(asked, 'GET', '/nodes')
+  const nodes = new Map(
+    listed.map(({ ID, Description }) => [ID, cluster.lab.hosts.find(({ name }) => name === Description.Hostname)]),
+  )
   return tasks
     .filter(({ Status }) => Status.State === 'running')
     .toSorted((a, b) => a.Slot - b.Slot)

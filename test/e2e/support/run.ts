@@ -1,6 +1,6 @@
 /**
- * Runs the end-to-end tests, two files at a time: one with the shared lab, and one with its own hosts or engines. More would not be
- * faster on two cores.
+ * Runs the end-to-end tests, three files at a time, because a file leaves its core idle about a third of the time. Two rows begin with
+ * the files that share a lab, and have one lab each. The third begins with the files that start their own hosts or engines.
  *   run.js [NAME...]    only the files whose path contains a NAME
  */
 import { spawn } from 'node:child_process'
@@ -17,6 +17,22 @@ interface Counts {
   readonly skipped: number
 }
 
+/** These files start first, in this order, so that none of them runs alone at the end. */
+const LONGEST: readonly string[] = [
+  'fresh-machine',
+  'mesh',
+  'overlay-life',
+  'faults',
+  'docker-cli',
+  'overlay-process',
+  'overlay',
+  'voting-app',
+  'swarm-security',
+  'overlay-rules',
+  'overlay-kernel',
+  'overlay-api',
+]
+
 /** for scripts/test.mjs, which adds up its runs */
 const countsFile = process.env.SWARMCTL_TEST_COUNTS
 /** Labs start one after another, because they build the same images. */
@@ -31,20 +47,24 @@ async function main(words: readonly string[]): Promise<number> {
     .filter((file) => words.length === 0 || words.some((word) => file.includes(word)))
     .map((file) => relative(projectRoot, join(folder, file)))
     .toSorted()
+    .toSorted((a, b) => rankOf(a) - rankOf(b))
   if (files.length === 0) {
     console.log(`there is no end-to-end test for ${words.join(' ')}`)
     return 1
   }
   const own = files.filter((file) => !sharesLab(file))
   const shared = files.filter(sharesLab)
-  const counts = await Promise.all([
-    runInLab(LAB_NAME, shared),
-    // with a second lab, it then helps with the remaining files of the other group
-    runAll(own).then(async (ended) => [...ended, ...(await runInLab(`${LAB_NAME}2`, shared))]),
-  ])
+  const labFirst = async (name: string) => [...(await runInLab(name, shared)), ...(await runAll(own))]
+  const ownFirst = async (name: string) => [...(await runAll(own)), ...(await runInLab(name, shared))]
+  const counts = await Promise.all([labFirst(LAB_NAME), labFirst(`${LAB_NAME}2`), ownFirst(`${LAB_NAME}3`)])
   const total = sum(counts.flat())
   if (countsFile) writeFileSync(countsFile, JSON.stringify(total))
   return total.failed === 0 ? 0 : 1
+}
+
+function rankOf(file: string): number {
+  const rank = LONGEST.indexOf(basename(file, '.test.js'))
+  return rank < 0 ? LONGEST.length : rank
 }
 
 function sharesLab(file: string): boolean {
@@ -59,14 +79,20 @@ async function runAll(files: string[], env: NodeJS.ProcessEnv = {}): Promise<rea
 }
 
 async function runInLab(name: string, files: string[]): Promise<readonly Counts[]> {
+  // A row takes its first file before it starts a lab, so that no lab starts in vain.
+  const first = files.shift()
+  if (first === undefined) return []
   try {
-    const coming = lastLab.then(() => (files.length > 0 ? bringUpSharedLab(console.log, name) : undefined))
+    const coming = lastLab.then(() => bringUpSharedLab(console.log, name))
     lastLab = coming.catch(() => {})
     const lab = await coming
-    return lab ? await runAll(files, { [SHARED_LAB_VARIABLE]: lab.dir }) : []
+    const env = { [SHARED_LAB_VARIABLE]: lab.dir }
+    const ended = [await runFile(first, env), ...(await runAll(files, env))]
+    await lab.down()
+    return ended
   } catch (error) {
     console.log(
-      `\nnot ok the lab of the end-to-end tests did not start\n${error instanceof Error ? error.message : error}`,
+      `\nnot ok the lab of the end-to-end tests did not start or end\n${error instanceof Error ? error.message : error}`,
     )
     return [{ passed: 0, failed: 1, skipped: 0 }]
   }

@@ -1,4 +1,5 @@
 /** A service that runs during faults, and its containers on the engines. */
+import { callApi } from '../../../lab/engine-api.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
 import type { Cluster } from './cluster.ts'
 import { waitFor } from './wait-for.ts'
@@ -19,12 +20,15 @@ export interface TaskJson {
 /** All running containers of tasks on a host's engine, with their start times. */
 export async function taskContainers(host: LabHost): Promise<readonly string[]> {
   if (!host.process('engine')) return []
-  const filter = ['--filter', 'label=com.docker.swarm.task.id', '--filter', 'status=running']
-  const listed = await host.docker(['ps', '-q', '--no-trunc', ...filter])
-  const ids = listed.stdout.split('\n').filter((id) => id !== '')
-  if (ids.length === 0) return []
-  const shown = await host.docker(['inspect', '-f', '{{.Id}} {{.State.StartedAt}}', ...ids])
-  return shown.stdout.trim().split('\n').toSorted()
+  const get = (path: string) => callApi(host.paths.engineSocket, { path })
+  const filters = encodeURIComponent(JSON.stringify({ label: ['com.docker.swarm.task.id'], status: ['running'] }))
+  const listed = JSON.parse((await get(`/containers/json?filters=${filters}`)).body) as readonly { Id: string }[]
+  const lines: string[] = []
+  for (const { Id } of listed) {
+    const { status, body } = await get(`/containers/${Id}/json`)
+    if (status !== 404) lines.push(`${Id} ${(JSON.parse(body) as { State: { StartedAt: string } }).State.StartedAt}`)
+  }
+  return lines.toSorted()
 }
 
 export function tasksOf(cluster: Cluster, asked: LabHost, service: string): Promise<readonly TaskJson[]> {
