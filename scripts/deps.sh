@@ -86,6 +86,9 @@ lab_programs() {
   if [ "${1-}" = --bench ] || [ "${1-}" = --tests ]; then
     need git git
     need iperf3 iperf3
+    need ssh openssh-client
+    need ssh-keygen openssh-client
+    have sshd || [ -x $openssh/usr/sbin/sshd ] || unpack_openssh=1
     have caddy || need_unpacked caddy caddy
   fi
   if [ "${1-}" = --bench ]; then
@@ -96,14 +99,14 @@ lab_programs() {
     need getfacl acl
     need getfattr attr
     need mmdebstrap mmdebstrap # a machine made anew: test/e2e/fresh-machine.test.ts
+    need mkfs.xfs xfsprogs
     need pgrep procps
     need ping iputils-ping
     need pkill procps
+    need restic restic
     need setfacl acl
     need setfattr attr
     need socat socat
-    need ssh openssh-client
-    need ssh-keygen openssh-client
     need sysctl procps
     need tcpdump tcpdump
     have pebble || need_unpacked pebble pebble # an ACME server for tests
@@ -112,9 +115,6 @@ lab_programs() {
     packages+=(docker.io)
   elif ! have docker; then
     packages+=(docker-cli) # Debian 13 has the client apart
-  fi
-  if [ "${1-}" = --tests ] && ! have sshd && [ ! -x $openssh/usr/sbin/sshd ]; then
-    unpack_openssh=1
   fi
   if [ "${1-}" = --tests ] && ! have chromium-headless-shell && ! have chromium && ! have chromium-browser && ! have google-chrome; then
     packages+=(chromium-headless-shell)
