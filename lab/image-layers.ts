@@ -3,11 +3,11 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { compareText } from '../src/lib/compare-text.ts'
-import { findBusybox, findPostgres, findRedis, librariesOf, type Program } from './image-sources.ts'
+import { findBusybox, findPostgres, findRedis, findServer, librariesOf, type Program } from './image-sources.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
 
-export type LayerName = 'busybox' | 'node' | 'hello' | 'voting' | 'redis' | 'postgres'
+export type LayerName = 'busybox' | 'node' | 'hello' | 'voting' | 'redis' | 'postgres' | 'caddy' | 'echo'
 
 /** A file in an image: a copy, a text, a symbolic link or a folder. `path` has no leading slash. */
 export type Entry =
@@ -21,6 +21,8 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
   busybox: busyboxLayer,
   node: async () => programs([{ path: 'usr/local/bin/node', from: process.execPath }]),
   hello: async () => [copy('srv/hello.cjs', ownFile('hello.cjs'), 0o644), copy('bin/healthy', ownFile('healthy'))],
+  caddy: async () => programs([{ path: 'usr/local/bin/caddy', from: findServer('caddy') }]),
+  echo: async () => [copy('srv/echo.cjs', ownFile('echo.cjs'), 0o644)],
   voting: async () => {
     const source = join(projectRoot, 'compose-examples/voting-app/src')
     const files = readdirSync(source).toSorted()
@@ -43,13 +45,13 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
         .filter((entry) => entry.isFile() && wanted(entry.name))
         .map((entry) => ({ path: `${folder}/${entry.name}`, from: join(root, folder, entry.name) }))
         .toSorted((a, b) => compareText(a.path, b.path))
-    const commands = ['postgres', 'initdb', 'pg_ctl', 'pg_isready', 'psql']
-    const modules = /^(plpgsql|dict_snowball|libpqwalreceiver)\.so$/
+    const commands = ['postgres', 'initdb', 'pg_ctl', 'pg_isready', 'pg_amcheck', 'psql']
+    const modules = /^(plpgsql|amcheck|dict_snowball|libpqwalreceiver)\.so$/
     const data = [
       ...files(share),
       ...files(`${share}/timezonesets`),
       ...files(`${share}/tsearch_data`),
-      ...files(`${share}/extension`, (file) => file.startsWith('plpgsql')),
+      ...files(`${share}/extension`, (file) => /^(plpgsql|amcheck)/.test(file)),
     ]
     return [
       ...users('postgres:x:70:70:postgres:/var/lib/postgresql:/bin/sh'),

@@ -24,6 +24,14 @@ export async function findBusybox(): Promise<string> {
   return busybox
 }
 
+/** A server that scripts/deps.sh has unpacked, or else the installed one. `CADDY=FILE` tries another version of Caddy. */
+export function findServer(name: 'caddy' | 'pebble'): string {
+  const folders = [join(projectRoot, '.build/tools', name, 'usr/bin'), ...(process.env.PATH ?? '').split(':')]
+  const file = process.env[name.toUpperCase()] ?? folders.map((folder) => join(folder, name)).find(existsSync)
+  if (!file) throw new Error(`there is no ${name}: run "scripts/deps.sh --tests"`)
+  return file
+}
+
 /** The redis server and its client. */
 export function findRedis(): readonly Program[] {
   // Both files are the same program. Debian has redis-check-rdb in redis-tools, a package that does not start a server

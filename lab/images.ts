@@ -11,6 +11,8 @@
  * The set `voting-app` is `base` and the images of compose-examples/voting-app/docker-stack.yml:
  * - `voting-vote`, `voting-result`, `voting-worker`, each as `:1`, `:2` and `:broken`, which is never healthy.
  * - `redis:alpine`, `postgres:15-alpine`: the real programs, with entry points like those of the official images.
+ *
+ * The set `https`: `caddy:lab` with this machine's Caddy, and `echo:1`, which describes each request.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -31,7 +33,7 @@ import { type Entry, type LayerName, layers } from './image-layers.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
 
-export type ImageSet = 'base' | 'voting-app'
+export type ImageSet = 'base' | 'voting-app' | 'https'
 
 interface Image {
   readonly tags: readonly string[]
@@ -100,7 +102,16 @@ const VOTING_APP: readonly Image[] = [
   },
 ]
 
-const SETS: Readonly<Record<ImageSet, readonly Image[]>> = { base: BASE, 'voting-app': [...BASE, ...VOTING_APP] }
+const HTTPS: readonly Image[] = [
+  { tags: ['caddy:lab'], layers: ['busybox', 'caddy'], command: ['caddy', 'run'] },
+  { tags: ['echo:1'], layers: ['busybox', 'node', 'echo'], command: ['node', '/srv/echo.cjs'], port: 8080 },
+]
+
+const SETS: Readonly<Record<ImageSet, readonly Image[]>> = {
+  base: BASE,
+  'voting-app': [...BASE, ...VOTING_APP],
+  https: HTTPS,
+}
 
 export const isImageSet = (word: string): word is ImageSet => word in SETS
 

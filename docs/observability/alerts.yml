@@ -95,6 +95,13 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: Nodes renew their certificates much earlier, so renewal fails. See the log of swarmd. Do not use this rule with `--cert-expiry` below two weeks.
+      - alert: SwarmWebCertificateNotRenewed
+        expr: max by (host) (swarmctl_web_certificate_failures) > 2 or min by (host) (swarmctl_web_certificate_expiry_seconds) < 7 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The host {{ $labels.host }} gets no new certificate
+          description: "`swarmctl route inspect {{ $labels.host }}` says why."
       - alert: SwarmDiskNearlyFull
         expr: swarmctl_data_root_free_bytes / swarmctl_data_root_size_bytes < 0.05 or swarmctl_data_root_free_bytes < 512 * 1024 * 1024
         for: 5m

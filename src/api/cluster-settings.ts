@@ -6,6 +6,7 @@ import { isAgeRecipient } from '../lib/age-recipient.ts'
 import { formatCidr, overlaps, parseCidr } from '../lib/cidr.ts'
 import { durationMs } from '../lib/go-text/units.ts'
 import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX, NODE_SUBNETS } from './defaults.ts'
+import { HTTP_SETTINGS } from './http/http-settings.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
 
 export const CLUSTER_SETTING_PREFIX = 'io.swarmctl.'
@@ -162,6 +163,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
       'remove the network with `swarmctl network rm ingress`, and create it again with `swarmctl network create -d overlay --ingress --subnet SUBNET ingress`',
     accepts: isIngressSubnet,
   },
+  ...HTTP_SETTINGS,
 ]
 
 const INGRESS_SPACE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', '198.18.0.0/15']

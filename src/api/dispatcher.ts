@@ -5,6 +5,7 @@
 
 import type { CleanUpSettings, TaskSocketKind } from './cluster-settings.ts'
 import type { DataPlaneRecord, DataPlaneReport } from './data-plane.ts'
+import type { SitesMessage } from './http/site.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { NodeDescription } from './spec.ts'
@@ -150,6 +151,8 @@ export type ManagerMessage =
       readonly leader: ManagerAddress | undefined
       readonly managers: readonly ManagerAddress[]
     }
+  /** only for workers with at least HTTP_FEATURE_LEVEL that run the HTTP proxy */
+  | SitesMessage
   | { readonly kind: 'heartbeat-ack'; readonly sequence: number }
   | { readonly kind: 'status-ack'; readonly sequence: number }
   | {

@@ -5,6 +5,7 @@
 import { durationMs } from '../lib/go-text/units.ts'
 import { containerLabelProblem } from './container-labels.ts'
 import { DEPENDS_ON_LABEL, dependsOnProblem } from './depends-on.ts'
+import { labelRoutes } from './http/route-labels.ts'
 import { publishProblem } from './publish-addresses.ts'
 import type { Labels } from './spec.ts'
 import { staticAddressProblem } from './static-addresses.ts'
@@ -108,7 +109,7 @@ export function serviceLabelProblem(labels: Labels | undefined): string | undefi
     const found = labelProblem(name, value)
     if (found) return `label ${name}: ${found}`
   }
-  return undefined
+  return labelRoutes(labels).problems[0]
 }
 
 function labelProblem(name: string, value: string): string | undefined {

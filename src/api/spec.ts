@@ -3,6 +3,7 @@
 // omits empty fields and sends null for nil; readers treat both as absent.
 
 import type { DiskPressure } from './disk-pressure.ts'
+import type { ProxyReport } from './http/site.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -311,6 +312,8 @@ export interface NodeDescription {
   readonly SwarmdVersion?: string
   /** Why this manager could not write its last scheduled backup; undefined if there is no problem. */
   readonly BackupProblem?: string
+  /** undefined if the node runs no HTTP proxy */
+  readonly Proxy?: ProxyReport
 }
 
 export interface TlsInfo {

@@ -98,6 +98,8 @@ export class LocalManager {
       storage: new RaftStorage({ records: recordStore(options), codec, clock }),
       transport: this.#transport,
       secretDrivers: options.secretDrivers,
+      orderCertificate: async (request, signal) =>
+        (await import('./acme/order-certificate.ts')).orderCertificate(request, clock, signal),
       clock,
       random,
       log,

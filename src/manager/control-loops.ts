@@ -6,6 +6,8 @@ import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Allocator } from './allocator/allocator.ts'
 import { RootRotation } from './ca/root-rotation.ts'
+import { CertificateController } from './http/certificate-controller.ts'
+import { ProxyController } from './http/proxy-controller.ts'
 import type { Controller } from './loop/controller.ts'
 import { KeyedLoop, type Subscribe } from './loop/keyed-loop.ts'
 import { TurnBudget } from './loop/turn-budget.ts'
@@ -51,6 +53,8 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new Rebalancer(),
     new JoinWatch(),
     new RootRotation(),
+    new ProxyController(),
+    new CertificateController(),
     new FeatureLevel(),
   ]
   return controllers.map((controller) => new KeyedLoop({ ...options, controller, budget }))

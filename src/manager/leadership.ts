@@ -10,6 +10,7 @@ import { Scope } from '../lib/scope.ts'
 import { Allocator } from './allocator/allocator.ts'
 import { createControlLoops } from './control-loops.ts'
 import type { Dispatcher } from './dispatcher/dispatcher.ts'
+import { AcmeOrders, type OrderCertificate } from './http/acme-orders.ts'
 import type { KeyedLoop } from './loop/keyed-loop.ts'
 import { type Consensus, RoleManager } from './membership/role-manager.ts'
 import type { Store } from './store/store.ts'
@@ -20,6 +21,7 @@ export interface LeadershipOptions {
   readonly proposer: Proposer
   readonly dispatcher: Dispatcher
   readonly consensus: Consensus
+  readonly orderCertificate: OrderCertificate | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -82,12 +84,13 @@ export class Leadership {
   }
 
   #spawnLoops(scope: Scope): void {
-    const { store, proposer, dispatcher, consensus, clock, random, log } = this.#options
+    const { store, proposer, dispatcher, consensus, orderCertificate, clock, random, log } = this.#options
     const subscribe = (listener: Parameters<Store['subscribe']>[0]) => store.subscribe(listener)
     const shared = { view: store, subscribe, proposer, clock, random, log }
     this.#allocator = new Allocator()
     this.#loops = createControlLoops({ ...shared, allocator: this.#allocator })
-    const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...this.#loops]
+    const orders = orderCertificate ? [new AcmeOrders({ ...shared, orderCertificate })] : []
+    const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...orders, ...this.#loops]
     for (const loop of loops) scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))
   }
 

@@ -19,6 +19,7 @@ import type { AddressUse } from './allocator/address-pool.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
 import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
 import type { SecretDrivers } from './dispatcher/secret-request.ts'
+import type { OrderCertificate } from './http/acme-orders.ts'
 import { Leadership } from './leadership.ts'
 import type { Problem } from './loop/controller.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
@@ -55,6 +56,8 @@ export interface ManagerOptions {
   readonly raftConfig?: RaftNodeOptions<readonly TransactionResult[]>['config']
   /** used while this manager leads; undefined: this manager has no secret drivers */
   readonly secretDrivers?: SecretDrivers | undefined
+  /** used while this manager leads; undefined: this manager has no ACME client */
+  readonly orderCertificate?: OrderCertificate
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -174,6 +177,7 @@ export class Manager {
       store: this.store,
       proposer: this.proposer,
       dispatcher: this.dispatcher,
+      orderCertificate: options.orderCertificate,
       consensus: {
         ownRaftId: options.raftId,
         members: () => this.status()?.conf.members.map(({ id }) => ({ raftId: id, nodeId: nodeOfRaftId(id) })) ?? [],

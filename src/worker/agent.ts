@@ -29,6 +29,7 @@ import type { ContainerWatcher, Executor } from './executor.ts'
 import { ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
 import { serveStream, serveTunnel } from './node-stream.ts'
+import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { type AgentMessage, Session, type SessionEnd, type Welcome } from './session.ts'
 import { StatusSender } from './status-sender.ts'
 import { StorageWriter } from './storage-writer.ts'
@@ -93,6 +94,7 @@ export class Agent {
   #streams = 0
   #leaving = false
   readonly #attachments: Attachments
+  #proxies: ProxyKeeper | undefined
   #link: DataPlaneLink | undefined
   #report: DataPlaneReport | undefined
   #toldReport: DataPlaneReport | undefined
@@ -110,7 +112,10 @@ export class Agent {
     this.#statuses = new StatusSender(options.clock)
     this.#describer = new NodeDescriber({
       ...options,
-      describe: async () => options.describe(await options.executor.describe()),
+      describe: async () => ({
+        ...options.describe(await options.executor.describe()),
+        ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
+      }),
       onChange: (description) => this.#session?.send({ kind: 'describe', description }),
     })
   }
@@ -184,7 +189,18 @@ export class Agent {
       order: (task) => this.#order(task),
       onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
       onEnded: () => this.#link?.released(),
+      proxyReady: (taskId, signal) => proxies.configured(taskId, signal),
     })
+    const runsProxy = ({ id, httpRole, desiredState }: Task): boolean =>
+      httpRole === 'proxy' && desiredState === 'running' && tasks.container(id)?.state === 'running'
+    const proxies: ProxyKeeper = new ProxyKeeper({
+      running: () => this.#assignments.tasks().flatMap((task) => (runsProxy(task) ? [task.id] : [])),
+      load: async (taskId, config, signal) => executor.configureProxy?.(taskId, config, signal),
+      onReport: () => this.#describer.refresh(),
+      clock,
+      log,
+    })
+    this.#proxies = proxies
     this.#link = new DataPlaneLink({
       nodeId,
       dataPlane: dataPlane ?? { apply: async () => {} },
@@ -199,6 +215,7 @@ export class Agent {
       this.#restore(known, tasks)
       scope.spawn('storage', () => written)
       scope.spawn('tasks', (signal) => tasks.run(signal))
+      scope.spawn('proxies', (signal) => proxies.run(signal))
       scope.spawn('engine', (signal) => executor.watch(this.#watcher(tasks), signal))
       scope.spawn('session', (signal) => this.#runSessions(tasks, scope, signal))
       const { attachmentsInUse } = this.#options
@@ -270,6 +287,7 @@ export class Agent {
     return {
       onList: (containers) => {
         tasks.onList(containers)
+        this.#proxies?.poke()
         // The engine may have restarted as another version or with other plugins.
         this.#describer.refresh()
       },
@@ -408,6 +426,9 @@ export class Agent {
       case 'attachment':
         this.#attachments.answered(message.requestId, message.answer)
         return
+      case 'sites':
+        this.#proxies?.accept(message)
+        return
       case 'withdrawn':
         tasks.withdrawn(message.taskIds)
         return
@@ -503,6 +524,7 @@ export class Agent {
 
   #onStatus(task: Task, status: TaskStatus, unhealthy: boolean): void {
     this.#writer.add([{ kind: 'status', taskId: task.id, known: { status, unhealthy } }])
+    if (task.httpRole === 'proxy') this.#proxies?.poke()
     this.#statuses.add(task.id, status)
   }
 

@@ -74,6 +74,11 @@ export interface Executor {
    */
   logs(container: ObservedContainer, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
   /**
+   * Replaces the configuration of the Caddy in the container of a proxy's task.
+   * @throws {CodedError} PROXY_REFUSED with Caddy's reason; any other error while Caddy does not answer
+   */
+  configureProxy?(taskId: string, config: string, signal: AbortSignal): Promise<void>
+  /**
    * Removes files of tasks that do not exist any more.
    * @param exists whether a task exists; called before each removal
    */

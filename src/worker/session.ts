@@ -57,6 +57,7 @@ const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
   'status-ack',
   'assignments',
   'withdrawn',
+  'sites',
   'attachment',
   'open-stream',
   'cluster',
@@ -136,6 +137,7 @@ export class Session {
       case 'status-ack':
       case 'assignments':
       case 'withdrawn':
+      case 'sites':
       case 'attachment':
       case 'open-stream':
       case 'cluster':

@@ -28,6 +28,8 @@ export interface TaskManagerOptions {
   readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
   /** Called when a container has ended or a task was removed. */
   readonly onEnded?: () => void
+  /** Resolves when the started container of an HTTP proxy can take requests. Throws as an executor does. */
+  readonly proxyReady?: (taskId: string, signal: AbortSignal) => Promise<void>
 }
 
 type Effect = Extract<Step, { kind: 'prepare' | 'start' | 'drain' | 'stop' | 'remove' }>
@@ -372,8 +374,13 @@ export class TaskManager implements ContainerWatcher {
         const complete = entry.task && order(entry.task)
         return complete ? executor.prepare(complete, signal) : 'absent'
       }
-      case 'start':
-        return executor.start(step.container, signal)
+      case 'start': {
+        const started = await executor.start(step.container, signal)
+        if (entry.task?.httpRole !== 'proxy') return started
+        this.#observe(started)
+        await this.#options.proxyReady?.(entry.taskId, signal)
+        return started
+      }
       case 'drain':
         await this.#drain(entry, signal)
         return 'unchanged'

@@ -308,6 +308,7 @@ t.test('labels are those in the source', async (t) => {
   t.same(sorted(names.filter((name) => name.startsWith('io.'))), sorted(known))
   const documented = [
     ...rowsOf('Labels'),
+    ...rowsOf('Settings', 'docs/https.md'),
     ...rowsOf('Settings of the cluster', 'docs/operations.md'),
     ...rowsOf("Containers beyond Swarm's API", 'docs/compose.md'),
   ].flatMap(([labels = []]) => labels)

@@ -49,6 +49,12 @@ export const groups: readonly GroupEntry[] = [
     load: async () => (await import('../commands/node.ts')).nodeCommands,
   },
   {
+    name: 'route',
+    summary: 'Show the HTTP routes of services',
+    section: 'Swarm Commands',
+    load: async () => (await import('../commands/route.ts')).routeCommands,
+  },
+  {
     name: 'secret',
     summary: 'Manage Swarm secrets',
     section: 'Swarm Commands',

@@ -3,6 +3,7 @@
 import { accessRoutes } from './access-routes.ts'
 import { backupRoutes } from './backup-routes.ts'
 import { containerRoutes } from './container-routes.ts'
+import { httpRoutes } from './http-routes.ts'
 import { imagePushRoutes } from './image-push.ts'
 import { networkCheckRoutes } from './network-check-routes.ts'
 import { networkRoutes } from './network-routes.ts'
@@ -39,6 +40,7 @@ export function apiRoutes(server: ServerContext, supportBundle?: () => Promise<B
     ...stackVolumeRoutes(server),
     ...rebalanceRoutes(server),
     ...whyRoutes(server),
+    ...httpRoutes(server),
     ...snapshotRoutes(server),
     ...backupRoutes(server),
     ...accessRoutes(server),

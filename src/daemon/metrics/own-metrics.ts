@@ -8,6 +8,7 @@ import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
 import { each, type Metric, one, type Reading, type Scrape } from './metric.ts'
 import { readinessOf } from './readiness.ts'
+import { ROUTE_METRICS } from './route-metrics.ts'
 
 function managerOf({ membership }: Scrape): ManagerMetrics | undefined {
   return membership?.manager?.metrics
@@ -385,4 +386,4 @@ const MACHINE: readonly Metric[] = [
   },
 ]
 
-export const OWN_METRICS: readonly Metric[] = [...MACHINE, ...CLUSTER, ...RAFT, ...WRITES]
+export const OWN_METRICS: readonly Metric[] = [...MACHINE, ...CLUSTER, ...RAFT, ...ROUTE_METRICS, ...WRITES]

@@ -9,6 +9,7 @@ import type { StoreView } from '../store/types.ts'
 import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
+import { servicesRoutingWith } from './route-checks.ts'
 
 type Kind = 'secret' | 'config'
 
@@ -59,7 +60,8 @@ export async function updateLabels(
 
 export async function removeUnused(context: ControlContext, kind: Kind, input: string): Promise<void> {
   await proposeRemoval(context, kind, input, (object: Secret | Config, view) => {
-    const users = kind === 'secret' ? view.servicesUsingSecret(object.id) : view.servicesUsingConfig(object.id)
+    const mounting = kind === 'secret' ? view.servicesUsingSecret(object.id) : view.servicesUsingConfig(object.id)
+    const users = [...new Set([...mounting, ...servicesRoutingWith(view, object)])]
     if (users.length > 0) {
       const names = users.map((service) => service.spec.Name).join(', ')
       const services = users.length === 1 ? 'service' : 'services'

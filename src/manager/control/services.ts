@@ -14,6 +14,7 @@ import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } fr
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
 import { randomName } from './random-name.ts'
+import { routeWarnings, withRoutesChecked } from './route-checks.ts'
 import { checkIngress, checkPorts, checkSize, referenceChecks, withNetworkIds } from './service-checks.ts'
 import { serviceWarnings } from './service-warnings.ts'
 
@@ -69,9 +70,9 @@ export async function createService(
       registryAuth,
       previousRegistryAuth: '',
     }
-    return [...checks, { kind: 'create', object: service }]
+    return [...checks, { kind: 'create', object: withRoutesChecked(view, service) }]
   })
-  return { id, warnings: serviceWarnings(spec) }
+  return { id, warnings: [...serviceWarnings(spec), ...routeWarnings(context.view, spec)] }
 }
 
 export interface ServiceUpdate {
@@ -111,10 +112,10 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (rollback) checkContainerOptions(view, next.spec)
     checkPorts(view, next.spec, current.id)
     checkIngress(view, next.spec)
-    warnings = serviceWarnings(next.spec, current.spec)
+    warnings = [...serviceWarnings(next.spec, current.spec), ...routeWarnings(view, next.spec)]
     return [
       ...referenceChecks(view, next.spec),
-      { kind: 'update', object: next, expectedVersion: current.meta.version },
+      { kind: 'update', object: withRoutesChecked(view, next), expectedVersion: current.meta.version },
     ]
   })
   return warnings

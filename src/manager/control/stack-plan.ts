@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../api/container-labels.ts'
+import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { Config, Network, Secret, Service } from '../../api/objects.ts'
 import { serviceLabelProblem } from '../../api/service-labels.ts'
 import type { Annotations, ServiceSpec } from '../../api/spec.ts'
@@ -17,6 +18,7 @@ import {
   type WantedStack,
 } from '../../api/stack-plan.ts'
 import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
+import { routeReader } from '../http/service-routes.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import type { StoreView } from '../store/types.ts'
 import { addressLabelsProblem } from './address-labels.ts'
@@ -96,7 +98,7 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   const current = view.byName('service', spec.Name ?? '')
   const isKnown = current && sameContainerOptions(current.spec.Labels, spec.Labels)
   const found = isKnown ? undefined : (serviceLabelProblem(spec.Labels) ?? containerOptionsProblem(view, spec))
-  const problem = found ?? addressLabelsProblem(view, spec, current)
+  const problem = found ?? labelRoutes(spec.Labels).problems[0] ?? addressLabelsProblem(view, spec, current)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
 }
 
@@ -160,6 +162,12 @@ function tasksReplaced(view: StoreView, service: Service | undefined, spec: Serv
     Target: findOptional(view, 'network', each.Target ?? '')?.id ?? each.Target ?? '',
   }))
   const TaskTemplate = { ...spec.TaskTemplate, ...(Networks ? { Networks } : {}) }
-  const dirty = new DirtyTasks({ ...service, spec: { ...spec, TaskTemplate }, specVersion: service.specVersion + 1 })
+  const role = routeReader(view)(spec).routes.length > 0 && { httpRole: 'backend' as const }
+  const dirty = new DirtyTasks({
+    ...service,
+    ...role,
+    spec: { ...spec, TaskTemplate },
+    specVersion: service.specVersion + 1,
+  })
   return running(view, service.id).filter((task) => dirty.has(task, view.get('node', task.nodeId ?? ''))).length
 }

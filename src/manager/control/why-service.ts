@@ -9,6 +9,7 @@ import { hasEnded, isLive, isRunning, newest, slotsOf } from '../orchestrator/sl
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { rebalanceStatus } from './rebalance.ts'
+import { whyRoutes } from './routes.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from './why-history.ts'
 import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
 import { restText, taskWaits } from './why-task.ts'
@@ -39,6 +40,7 @@ export function whyService(
     ...rebalancing(view, service, nowMs),
     ...failing(view, tasks),
     ...resting(view, service, tasks),
+    ...whyRoutes(view, service, nowMs),
   ]
   const waits = [...update.waits, ...tasks.flatMap((task) => taskWaits(view, task, nowMs)).slice(0, MAX_WAITS)]
   const events = [...updateEvents(service), ...newestTasks(tasks, limit).flatMap((task) => taskEvents(view, task))]

@@ -30,6 +30,7 @@ import { DriverSecrets } from './driver-secrets.ts'
 import { Liveness } from './liveness.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session } from './session.ts'
+import { SiteDispatch } from './site-dispatch.ts'
 import { StreamBroker } from './stream-broker.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
@@ -62,6 +63,7 @@ export class Dispatcher {
   readonly #liveness: Liveness
   readonly #sessions = new Map<string, Session>()
   readonly #dataPlane: DataPlaneDispatch
+  readonly #sites: SiteDispatch
   readonly #attachments: Attachments
   readonly #secrets: DriverSecrets
   readonly #streams: StreamBroker
@@ -78,6 +80,7 @@ export class Dispatcher {
     this.#log = options.log
     this.#liveness = new Liveness(() => this.heartbeatMs)
     this.#dataPlane = new DataPlaneDispatch({ ...options, sessions: this.#sessions })
+    this.#sites = new SiteDispatch({ ...options, sessions: this.#sessions })
     this.#attachments = new Attachments(options)
     this.#secrets = new DriverSecrets({
       ...options,
@@ -129,6 +132,7 @@ export class Dispatcher {
       this.#sessions.clear()
       this.#nameless.clear()
       this.#dataPlane.clear()
+      this.#sites.clear()
       await this.#secrets.end()
       await scope.close()
     }
@@ -258,6 +262,7 @@ export class Dispatcher {
     })
     this.#sendCluster(session, node)
     this.#dataPlane.begins(session)
+    this.#sites.begins(session, hello.featureLevel)
     session.sendComplete()
     const address = hello.address || hostOf(connection.remoteAddress)
     this.#write(scope, nodeId, (current) => ({
@@ -400,6 +405,7 @@ export class Dispatcher {
   #changed(events: readonly StoreEvent[]): void {
     let clusterChanged = false
     this.#dataPlane.observe(events)
+    this.#sites.observe(events)
     for (const event of events) {
       for (const object of [event.old, event.new]) {
         if (object?.kind === 'task' && object.nodeId && !this.#dataPlane.holdsBack(object.nodeId, object.id))

@@ -26,6 +26,7 @@ const HOSTNAME_BYTES_MAX = 64
 export interface FileMount {
   readonly source: string
   readonly target: string
+  readonly isWritable?: boolean
 }
 
 /** The socket that containers get in place of the engine's socket. */
@@ -245,7 +246,11 @@ export function usesVolumePlugin(spec: ContainerSpec): boolean {
  * Mounts secrets and configs through `Binds`, because `Mounts` has no option for SELinux labels. `Z` labels a file for this container only.
  */
 function labelledBinds({ files, needsLabels }: ContainerBodyOptions): readonly string[] {
-  return needsLabels ? files.filter(canBeBind).map(({ source, target }) => `${source}:${target}:ro,Z`) : []
+  return needsLabels
+    ? files
+        .filter(canBeBind)
+        .map(({ source, target, isWritable }) => `${source}:${target}:${isWritable ? 'rw' : 'ro'},Z`)
+    : []
 }
 
 function canBeBind({ target }: FileMount): boolean {
@@ -270,7 +275,7 @@ function mounts({ spec, files, needsLabels, dockerSocket }: ContainerBodyOptions
   })
   const given = files
     .filter((file) => !(needsLabels && canBeBind(file)))
-    .map(({ source, target }) => ({ Type: 'bind', Source: source, Target: target, ReadOnly: true }))
+    .map(({ source, target, isWritable }) => ({ Type: 'bind', Source: source, Target: target, ReadOnly: !isWritable }))
   return [...asked, ...given]
 }
 

@@ -16,6 +16,7 @@ import {
   type TaskOrder,
   taskFailed,
 } from '../executor.ts'
+import { loadConfig, proxyContainerSpec, proxyFolder } from '../proxy/caddy-admin.ts'
 import { attachmentsInUse } from './attachments-in-use.ts'
 import {
   bindsEngineSocket,
@@ -154,7 +155,7 @@ export class DockerExecutor implements Executor {
     const { task } = order
     const asked = task.spec.ContainerSpec
     if (!asked) throw taskFailed('this node runs containers only')
-    const spec = expandContainerSpec(order, asked)
+    const spec = expandContainerSpec(order, task.httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
     checkFeatures(spec, await this.#engine.apiVersion())
     const networks = await this.#networksOf(order)
     if (usesVolumePlugin(spec)) this.#onPlugins.add(task.id)
@@ -196,7 +197,8 @@ export class DockerExecutor implements Executor {
   ): Promise<ObservedContainer> {
     const { task } = order
     const security = await this.#securityNow()
-    const files = await this.#files.write(order, spec, security)
+    const files = [...(await this.#files.write(order, spec, security))]
+    if (task.httpRole === 'proxy') files.push(await proxyFolder(this.#files, task.id, security))
     const dockerSocket = bindsEngineSocket(spec) ? await this.#options.dockerSocket?.() : undefined
     const several = apiRank(await this.#engine.apiVersion()) >= apiRank(SEVERAL_NETWORKS_API)
     const all = networks ? (several ? networks.endpoints : withSiblings(networks)) : []
@@ -377,6 +379,10 @@ export class DockerExecutor implements Executor {
   /** Returns the ids of the attachments whose plain container exists, running or not. */
   async attachmentsInUse(attachments: readonly Task[]): Promise<ReadonlySet<string>> {
     return attachmentsInUse(this.#engine, await this.#networks.names(), attachments)
+  }
+
+  configureProxy(taskId: string, config: string, signal: AbortSignal): Promise<void> {
+    return loadConfig(this.#files, taskId, config, signal)
   }
 
   sweep(exists: (taskId: string) => boolean): Promise<void> {

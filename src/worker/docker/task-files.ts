@@ -65,6 +65,10 @@ export class TaskFiles {
     return path
   }
 
+  pathOf(taskId: string, name: string): string {
+    return join(this.#root, taskId, name)
+  }
+
   async remove(taskId: string): Promise<void> {
     await rm(join(this.#root, taskId), { recursive: true, force: true })
   }

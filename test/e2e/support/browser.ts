@@ -57,7 +57,7 @@ export class Browser {
   }
 
   /** @param before the first words of its command: with `lab.clientArgv([])` it runs on a machine outside the cluster */
-  static async start(before: readonly string[] = []): Promise<Browser> {
+  static async start(before: readonly string[] = [], more: readonly string[] = []): Promise<Browser> {
     const found = PROGRAMS.map(findProgram).find((path) => path !== undefined)
     if (!found) throw new Error('there is no Chromium in PATH: "make deps" installs it on Debian')
     const profile = mkdtempSync(join(tmpdir(), 'swarmctl-browser-'))
@@ -76,6 +76,7 @@ export class Browser {
       '--no-first-run',
       '--no-proxy-server',
       '--window-size=1000,760',
+      ...more,
       'about:blank',
     ]
     const [program = '', ...args] = [...before, found, ...flags]

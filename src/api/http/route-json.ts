@@ -1,0 +1,25 @@
+// The items in the answer of `GET /swarmd/routes`. Names are in Docker's style, and times in RFC 3339.
+
+export interface RouteJson {
+  readonly URL: string
+  readonly Host: string
+  readonly Service: string
+  readonly ServiceID: string
+  readonly Port: number
+  readonly Options: readonly string[]
+  /** number of tasks that take requests */
+  readonly Tasks: number
+  /** undefined for plain HTTP */
+  readonly Certificate?: CertificateJson
+  readonly Problems: readonly string[]
+}
+
+export interface CertificateJson {
+  /** `cluster`, `secret NAME`, or the URL of an ACME directory */
+  readonly Issuer: string
+  readonly Expires: string
+  /** undefined for a certificate from a secret */
+  readonly Renews?: string
+  /** how many orders have failed in a row */
+  readonly Failures: number
+}

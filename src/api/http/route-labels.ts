@@ -1,0 +1,154 @@
+// Reads the routes in the service label io.swarmctl.http, and their options in the labels below it.
+
+import { ValueError } from '../../lib/go-text/strconv.ts'
+import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
+import type { Labels } from '../spec.ts'
+import { type Route, type RouteOptions, routeUrl, type ServiceRoutes, UNAVAILABLE } from './route.ts'
+import {
+  folderOf,
+  hostOf,
+  invalid,
+  itemsOf,
+  nameOf,
+  numberOf,
+  orElse,
+  portOf,
+  rangesOf,
+  requireName,
+  switchOf,
+  wordOf,
+} from './route-values.ts'
+
+export const HTTP_LABEL = 'io.swarmctl.http'
+export const STICKY_COOKIE = 'swarmctl_task'
+
+const MAX_TIMEOUT_MS = 24 * 3_600_000
+
+const OPTIONS = {
+  redirect: switchOf,
+  www: switchOf,
+  'strip-prefix': switchOf,
+  'add-prefix': folderOf,
+  'basic-auth': nameOf,
+  allow: rangesOf,
+  sticky: switchOf,
+  timeout: timeoutOf,
+  'max-body': sizeOf,
+  weight: (text: string) => numberOf('percentage', text.replace(/%$/, ''), 0, 100),
+  maintenance: switchOf,
+  'maintenance-page': nameOf,
+  protocol: (text: string) => wordOf(text, 'http', 'h2c'),
+  'proxy-protocol': (text: string) => wordOf(text, 'v1', 'v2'),
+  certificate: nameOf,
+  acme: switchOf,
+} as const
+
+type Given = { readonly [Name in keyof typeof OPTIONS]?: ReturnType<(typeof OPTIONS)[Name]> }
+type Address = Pick<Route, 'scheme' | 'host' | 'path' | 'port'>
+
+/** One invalid label gives no routes at all, because it may be the one that restricts access. */
+export function labelRoutes(labels: Labels = {}): ServiceRoutes {
+  return orElse(
+    () => {
+      const given = optionsOf(labels)
+      const text = labels[HTTP_LABEL]
+      return { routes: text === undefined ? [] : inLabel(HTTP_LABEL, () => routesOf(text, given)), problems: [] }
+    },
+    (problem) => ({ routes: [], problems: [problem] }),
+  )
+}
+
+function inLabel<T>(label: string, parse: () => T): T {
+  return orElse(parse, (message) => {
+    throw new ValueError(`label ${label}: ${message}`)
+  })
+}
+
+function optionsOf(labels: Labels): Given {
+  const given: Record<string, unknown> = {}
+  for (const [label, text] of Object.entries(labels)) {
+    if (!label.toLowerCase().startsWith(`${HTTP_LABEL}.`)) continue
+    const name = label.slice(HTTP_LABEL.length + 1)
+    if (!Object.hasOwn(OPTIONS, name))
+      throw new ValueError(
+        `label ${label}: there is no such option; the options are ${Object.keys(OPTIONS).join(', ')}`,
+      )
+    given[name] = inLabel(label, () => OPTIONS[name as keyof Given](text.trim()))
+  }
+  return given
+}
+
+function routesOf(text: string, given: Given): readonly Route[] {
+  const routes = new Map<string, Route>()
+  for (const address of itemsOf(text).map(addressOf)) {
+    const key = routeUrl(address).toLowerCase()
+    if (routes.has(key)) throw new ValueError(`${routeUrl(address)} is listed twice`)
+    routes.set(key, routeOf(address, given))
+  }
+  const imply = (route: Route): void => {
+    const key = routeUrl(route).toLowerCase()
+    if (!routes.has(key)) routes.set(key, route)
+  }
+  for (const route of given.www ? [...routes.values()] : []) {
+    const { scheme, host } = route
+    if (host.startsWith('*.')) continue
+    const twin = host.startsWith('www.') ? host.slice('www.'.length) : hostOf(`www.${host}`)
+    imply({ ...route, host: twin, steps: [{ kind: 'redirect', scheme, host, permanent: true }] })
+  }
+  if (given.redirect === false) for (const route of [...routes.values()]) imply({ ...route, scheme: 'http' })
+  return [...routes.values()]
+}
+
+function addressOf(text: string): Address {
+  const [, scheme = 'https', host, early, path = '/', late] =
+    /^(?:(https?):\/\/)?([^/:]+)(?::(\d+))?(\/[^:]*)?(?::(\d+))?$/i.exec(text) ?? []
+  if (!host || (early && late)) throw invalid('route', text, 'must be [https://|http://]HOST[/path][:port]')
+  const port = early ?? late
+  const address: Address = {
+    scheme: scheme.toLowerCase() === 'http' ? 'http' : 'https',
+    host: hostOf(host),
+    path: folderOf(path),
+    port: port === undefined ? undefined : portOf(port),
+  }
+  if (address.scheme === 'https') requireName(address.host)
+  return address
+}
+
+function routeOf(address: Address, given: Given): Route {
+  const { host, path } = address
+  const steps: Route['steps'][number][] = []
+  const page = given['maintenance-page']
+  if (given.allow) steps.push({ kind: 'allow', ranges: given.allow })
+  if (given['basic-auth']) steps.push({ kind: 'users-secret', name: given['basic-auth'] })
+  if (given.maintenance) steps.push(page ? { kind: 'page-config', name: page } : UNAVAILABLE)
+  if (given['max-body']) steps.push({ kind: 'max-body', sizeBytes: given['max-body'] })
+  if (given['strip-prefix'] && path) steps.push({ kind: 'strip-prefix', prefixes: [path] })
+  if (given['add-prefix']) steps.push({ kind: 'add-prefix', prefix: given['add-prefix'] })
+  const options: RouteOptions = {
+    weight: given.weight,
+    sticky: given.sticky ? STICKY_COOKIE : undefined,
+    timeoutMs: given.timeout,
+    protocol: given.protocol,
+    proxyProtocol: given['proxy-protocol'],
+    certificate: given.certificate,
+    acme: given.acme,
+  }
+  // Traefik ranks a router by the length of its rule. The same measure lets both kinds of labels share a host.
+  const priority = `Host('${host}')${path && ` && PathPrefix('${path}')`}`.length
+  return { ...address, match: 'folder', priority, steps, options }
+}
+
+function timeoutOf(text: string): number {
+  const timeoutMs = durationMs(text) ?? 0
+  if (timeoutMs >= 1 && timeoutMs <= MAX_TIMEOUT_MS) return Math.round(timeoutMs)
+  throw invalid('duration', text, 'must be from 1ms to 24h, such as 30s')
+}
+
+function sizeOf(text: string): number {
+  const sizeBytes = orElse(
+    () => parseBytes(text),
+    () => 0,
+  )
+  if (Number.isSafeInteger(sizeBytes) && sizeBytes > 0) return sizeBytes
+  throw invalid('size', text, 'must be like 512k, 10m or 2g')
+}

@@ -1,0 +1,109 @@
+// Parses the values in route labels. All functions throw a ValueError that names the cause. No result contains a
+// brace, so none can become a placeholder in Caddy's configuration, such as {file./etc/passwd}.
+
+import { domainToASCII } from 'node:url'
+import { formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { ValueError } from '../../lib/go-text/strconv.ts'
+import type { User } from './route.ts'
+
+const MAX_ITEMS = 1_000
+const MAX_HOST = 253
+const MAX_PATH = 256
+const HOST_PART = /^[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?$/
+
+export function invalid(what: string, text: string, rule: string): ValueError {
+  return new ValueError(`invalid ${what} ${JSON.stringify(text.slice(0, 80))}: ${rule}`)
+}
+
+/** Returns the result of `parse`, or passes the text of its ValueError to `otherwise`. */
+export function orElse<T, U>(parse: () => T, otherwise: (message: string) => U): T | U {
+  try {
+    return parse()
+  } catch (error) {
+    if (error instanceof ValueError) return otherwise(error.message)
+    throw error
+  }
+}
+
+/** Splits a list at commas and line ends. */
+export function itemsOf(text: string): readonly string[] {
+  const items = text.split(/[,\r\n]/).flatMap((item) => item.trim() || [])
+  if (items.length === 0 || items.length > MAX_ITEMS)
+    throw new ValueError(`the list has ${items.length} items: must be 1 to ${MAX_ITEMS}`)
+  return items
+}
+
+export function hostOf(text: string): string {
+  const wildcard = text.startsWith('*.') ? '*.' : ''
+  const name = text.slice(wildcard.length).replace(/\.$/, '')
+  const ascii = name.length <= MAX_HOST && /^[\p{L}\p{M}\p{N}._-]+$/u.test(name) ? domainToASCII(name) : ''
+  if (ascii.length > MAX_HOST || !ascii.split('.').every((part) => HOST_PART.test(part)))
+    throw invalid(
+      'host',
+      text,
+      `must be a name such as shop.example.com or *.example.com, of at most ${MAX_HOST} characters`,
+    )
+  return `${wildcard}${ascii}`
+}
+
+/** Clients do not name an IP address in the TLS handshake, so the proxy could not choose its certificate. */
+export function requireName(host: string): void {
+  if (parseAddress(host)) throw invalid('host', host, 'HTTPS needs a name, not an address')
+}
+
+export function pathOf(text: string): string {
+  if (text.length <= MAX_PATH && /^\/[\w.~@+=/-]*$/.test(text) && !/\/\/|\/\.\.?(\/|$)/.test(text)) return text
+  throw invalid('path', text, `must be like /api/v1, with at most ${MAX_PATH} letters, digits and _.~@+=-`)
+}
+
+/** A path without its last slash; empty for `/`. */
+export function folderOf(text: string): string {
+  return pathOf(text).replace(/\/$/, '')
+}
+
+export function numberOf(what: string, text: string, least: number, most: number): number {
+  if (/^\d{1,16}$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text)
+  throw invalid(what, text, `must be a number from ${least} to ${most}`)
+}
+
+export function portOf(text: string): number {
+  return numberOf('port', text, 1, 65_535)
+}
+
+export function wordOf(text: string, ...words: readonly string[]): string {
+  if (words.includes(text.toLowerCase())) return text.toLowerCase()
+  throw invalid('value', text, `must be ${words.join(' or ')}`)
+}
+
+export function switchOf(text: string): boolean {
+  if (/^(true|false)$/i.test(text)) return text.toLowerCase() === 'true'
+  return wordOf(text, 'on', 'off') === 'on'
+}
+
+/** The name of a secret, config or cookie. */
+export function nameOf(text: string): string {
+  if (/^[\w.-]{1,128}$/.test(text)) return text
+  throw invalid('name', text, 'must have at most 128 letters, digits and _.-')
+}
+
+export function rangesOf(text: string): readonly string[] {
+  return itemsOf(text).map((item) => {
+    const [cidr, address] = [parseCidr(item), parseAddress(item)]
+    if (cidr) return formatCidr(cidr)
+    if (address) return formatAddress(address)
+    throw invalid('address', item, 'must be like 192.0.2.7 or 192.0.2.0/24')
+  })
+}
+
+/** Parses the lines of `htpasswd -B`. Errors never quote the text, which may contain a password. */
+export function usersOf(text: string): readonly User[] {
+  const users = itemsOf(text.replace(/^\uFEFF?#.*$/gm, '')).map((line, at): User => {
+    const [, name, bcrypt] = /^([\w.@+-]{1,128}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$/.exec(line) ?? []
+    if (name && bcrypt) return { name, bcrypt }
+    throw new ValueError(
+      `user ${at + 1} is not NAME:HASH in UTF-8 with a bcrypt hash of cost 4 to 14, as "htpasswd -nB NAME" prints it`,
+    )
+  })
+  if (new Set(users.map(({ name }) => name)).size < users.length) throw new ValueError('a user is listed twice')
+  return users
+}

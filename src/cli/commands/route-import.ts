@@ -1,0 +1,61 @@
+// `swarmctl route import` prints the routes that the labels of a stack file become. It needs no cluster.
+
+import { routeFeatures, routeUrl } from '../../api/http/route.ts'
+import { HTTP_LABEL, labelRoutes } from '../../api/http/route-labels.ts'
+import { sharedMiddlewares, traefikRoutes } from '../../api/http/traefik-labels.ts'
+import { convertService } from '../compose/convert-service.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Command, Context } from '../line/command.ts'
+import { type Flags, formatFlag } from '../line/flags.ts'
+import { renderListing, row } from '../output/listing.ts'
+import { composeFlags, readCompose } from './stack/compose-input.ts'
+
+/** If labels cannot be translated, the exit code is 1 and stderr names them. */
+async function run(context: Context, flags: Flags): Promise<void> {
+  const model = await readCompose(context, flags, { onWarning: (warning) => context.stderr.write(`${warning}\n`) })
+  const services = [...model.services].map(([name, service]) => ({
+    name,
+    spec: convertService('stack', name, service, model).spec,
+  }))
+  const shared = sharedMiddlewares(services.map(({ spec }) => spec.Labels))
+  const problems: string[] = []
+  const rows = services.flatMap(({ name, spec: { Labels, TaskTemplate } }) => {
+    const found =
+      Labels?.[HTTP_LABEL] === undefined ? traefikRoutes(Labels, (one) => shared.get(one)) : labelRoutes(Labels)
+    problems.push(...found.problems.map((problem) => `service ${name}: ${problem}`))
+    if (
+      Object.keys(TaskTemplate?.ContainerSpec?.Labels ?? {}).some(
+        (label) => label === HTTP_LABEL || /^traefik\./i.test(label),
+      )
+    )
+      problems.push(`service ${name}: labels of containers make no routes: move them to deploy.labels`)
+    return found.routes.map((route) =>
+      row('*route.importContext', {
+        URL: routeUrl(route),
+        Service: name,
+        Port: String(route.port ?? 'auto'),
+        Options: routeFeatures(route).join(' '),
+      }),
+    )
+  })
+  context.stdout.write(
+    renderListing({
+      format: flags.text('format'),
+      quiet: false,
+      table: '{{.URL}}\t{{.Service}}\t{{.Port}}\t{{.Options}}',
+      headers: { URL: 'URL', Service: 'SERVICE', Port: 'PORT', Options: 'OPTIONS' },
+      rows,
+    }),
+  )
+  if (problems.length > 0) throw new CliError(problems.join('\n'))
+}
+
+export const routeImportCommand: Command = {
+  name: 'import',
+  usage: '[OPTIONS]',
+  summary: 'Print the routes that the Traefik labels of a stack file become',
+  examples: '  swarmctl route import -c docker-stack.yml',
+  flags: [...composeFlags, formatFlag],
+  operands: { min: 0, max: 0 },
+  run,
+}

@@ -1,0 +1,118 @@
+// Carries out one ACME order (RFC 8555 §7.4), from whichever state it is in. swarmd imports this file, and with it the
+// library, only for its first order.
+
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import acme, { type Authorization, type Client, type Order } from 'acme-client'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
+import type { OrderRequest } from '../../manager/http/acme-orders.ts'
+import { type AcmeResponse, AcmeTransport } from './acme-transport.ts'
+
+const POLL_MS = { first: 250, max: 10_000 }
+const ORDER_TIMEOUT_MS = 600_000
+const HOOK_TIMEOUT_MS = 300_000
+
+type Account = Awaited<ReturnType<Client['createAccount']>>
+
+/** Members of the library's client that its types leave out. All its requests go through `http`. */
+interface Internals {
+  readonly api: { createAccount(request: object): Promise<{ readonly status: number; readonly data: Account }> }
+  readonly http: { request(url: string, method: string, options?: { readonly data?: unknown }): Promise<AcmeResponse> }
+}
+
+interface Ordering {
+  readonly client: Client
+  readonly request: OrderRequest
+  readonly signal: AbortSignal
+  /** waits before the next look at the order */
+  readonly pause: () => Promise<void>
+}
+
+export async function orderCertificate(request: OrderRequest, clock: Clock, signal: AbortSignal): Promise<string> {
+  const { settings, host, url } = request
+  const transport = new AcmeTransport({ trustPem: request.trustPem, clock, signal })
+  const client = new acme.Client({ directoryUrl: settings.directory, accountKey: request.accountKeyPem })
+  const { http, api } = client as unknown as Internals
+  http.request = (to, method, options) => transport.send(to, method, options?.data)
+  const deadlineMs = clock.nowMs() + ORDER_TIMEOUT_MS
+  let polls = 0
+  const pause = async (): Promise<void> => {
+    const { retryAfterMs } = transport
+    const delayMs = Math.max(retryAfterMs, Math.min(POLL_MS.first * 2 ** polls++, POLL_MS.max))
+    if (clock.nowMs() + delayMs > deadlineMs)
+      throw new CodedError('ACME_UNAVAILABLE', 'the ACME server has not finished the order', {
+        retryable: true,
+        details: { retryAfterMs },
+      })
+    await sleep(clock, delayMs, signal)
+  }
+
+  // For a known key, the server returns the existing account. `client.createAccount` would then always update it, and
+  // some servers refuse an update that changes nothing.
+  const contact = settings.email ? [`mailto:${settings.email}`] : undefined
+  const { status, data } = await api.createAccount({ termsOfServiceAgreed: true, contact })
+  if (status === 200 && contact && data.contact?.[0] !== contact[0]) await client.updateAccount({ contact })
+  let order = await (url
+    ? client.getOrder({ url } as Order)
+    : client.createOrder({ identifiers: [{ type: 'dns', value: host }] }))
+  if (!url) await request.onOrder(order.url)
+  if (order.status === 'pending') {
+    await authorize({ client, request, signal, pause }, order)
+    order = await client.getOrder(order)
+  }
+  while (order.status !== 'valid') {
+    if (order.status === 'invalid') throw refused('the order', order.error)
+    if (order.status === 'ready') {
+      const [, csr] = await acme.crypto.createCsr({ altNames: [host] }, request.keyPem)
+      await client.finalizeOrder(order, csr)
+    }
+    await pause()
+    order = await client.getOrder(order)
+  }
+  return client.getCertificate(order)
+}
+
+/** HTTP-01 needs no preparation: every proxy answers any token with the account's thumbprint. */
+async function authorize({ client, request, signal, pause }: Ordering, order: Order): Promise<void> {
+  const { dnsHook } = request.settings
+  const type = dnsHook ? 'dns-01' : 'http-01'
+  const look = async (): Promise<Authorization | undefined> => (await client.getAuthorizations(order))[0]
+  const challengeOf = (authorization: Authorization | undefined) =>
+    authorization?.challenges.find((one) => one.type === type)
+  const first = await look()
+  if (first?.status === 'valid') return
+  const challenge = challengeOf(first)
+  if (!challenge) throw new CodedError('ACME_REFUSED', `the ACME server offers no ${type} challenge`)
+  const record = [
+    `_acme-challenge.${request.host.replace(/^\*\./, '')}.`,
+    await client.getChallengeKeyAuthorization(challenge),
+  ]
+  try {
+    if (challenge.status === 'pending') {
+      if (dnsHook) await runHook(dnsHook, ['present', ...record], signal)
+      await client.completeChallenge(challenge)
+    }
+    for (let now = await look(); now?.status !== 'valid'; now = await look()) {
+      const { error, status } = challengeOf(now) ?? {}
+      // A server that is still processing the challenge tries again after an error (§8.2).
+      if (now?.status !== 'pending' || (error && status !== 'processing')) throw refused(`the ${type} challenge`, error)
+      await pause()
+    }
+  } finally {
+    // After an abort, the next leader still needs the record. A record that stays behind does no harm.
+    if (dnsHook && !signal.aborted) await runHook(dnsHook, ['cleanup', ...record], signal).catch(() => {})
+  }
+}
+
+async function runHook(program: string, args: readonly string[], signal: AbortSignal): Promise<void> {
+  try {
+    await promisify(execFile)(program, args, { signal, timeout: HOOK_TIMEOUT_MS, killSignal: 'SIGKILL' })
+  } catch (cause) {
+    throw new CodedError('ACME_HOOK_FAILED', `the DNS hook failed: ${errorMessage(cause)}`, { retryable: true, cause })
+  }
+}
+
+function refused(what: string, problem: { readonly detail?: string } | undefined): CodedError {
+  return new CodedError('ACME_REFUSED', `${what} failed: ${problem?.detail ?? 'the ACME server gave no reason'}`)
+}

@@ -1,0 +1,30 @@
+// `GET /swarmd/routes`: the HTTP routes of services. `GET /swarmd/routes/ca`: the root of the certificates that the
+// cluster signs for them.
+
+import { CodedError } from '../../lib/errors.ts'
+import { listRoutes } from '../../manager/control/routes.ts'
+import { ROOT_ID } from '../../manager/http/web-certificates.ts'
+import { sendJson } from './call.ts'
+import type { Route } from './router.ts'
+import type { ServerContext } from './server-context.ts'
+
+export function httpRoutes({ clock }: ServerContext): readonly Route[] {
+  return [
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/swarmd/routes',
+      handle: async (call, { view }) => sendJson(call, 200, listRoutes(view, clock.wallMs())),
+    },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/swarmd/routes/ca',
+      handle: async (call, { view }) => {
+        const root = view.get('certificate', ROOT_ID)
+        if (!root) throw new CodedError('NO_SUCH_OBJECT', 'the cluster creates its web CA with the first https route')
+        sendJson(call, 200, { Certificate: root.certPem })
+      },
+    },
+  ]
+}

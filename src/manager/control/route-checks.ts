@@ -1,0 +1,75 @@
+// Checks the routes of a new or updated service against the store.
+
+import { httpSettings } from '../../api/http/http-settings.ts'
+import { HTTP_FEATURE_LEVEL, routeUrl } from '../../api/http/route.ts'
+import { HTTP_LABEL } from '../../api/http/route-labels.ts'
+import { orElse } from '../../api/http/route-values.ts'
+import type { Config, Secret, Service } from '../../api/objects.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { invalidArgument } from '../../api/validation/refusal.ts'
+import { followsSettings, proxyObstacle } from '../http/proxy-service.ts'
+import { givenCertificate, namesIn, resolvedSteps, versionsOf } from '../http/route-objects.ts'
+import { type RouteReader, routeClaim, routeReader, supportsRoutes } from '../http/service-routes.ts'
+import type { StoreView } from '../store/types.ts'
+
+/**
+ * Returns the service with its role. It stays a back end while a rollback would bring its routes back.
+ * @throws {CodedError} INVALID_ARGUMENT
+ */
+export function withRoutesChecked(view: StoreView, service: Service): Service {
+  const { httpRole, ...rest } = service
+  const { spec, previousSpec } = service
+  if (httpRole === 'proxy') {
+    if (!followsSettings(spec, httpSettings(view.cluster()?.spec)) || spec.UpdateConfig?.FailureAction === 'rollback')
+      refuse(
+        `only the cluster labels ${HTTP_LABEL}.image and ${HTTP_LABEL}.placement change or roll back the proxy's image and constraints`,
+      )
+    return service
+  }
+  const read = routeReader(view)
+  const { routes, problems } = read(spec)
+  if (spec.Labels?.[HTTP_LABEL] !== undefined) {
+    if (!supportsRoutes(view))
+      refuse(`label ${HTTP_LABEL} needs feature level ${HTTP_FEATURE_LEVEL}: upgrade swarmd on all managers`)
+    if (problems[0]) refuse(problems[0])
+    if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
+  }
+  for (const route of routes)
+    orElse(() => [resolvedSteps(view, spec, route), givenCertificate(view, spec, route)], refuse)
+  checkClashes(view, service, read)
+  return routes.length > 0 || (httpRole && read(previousSpec).routes.length > 0)
+    ? { ...rest, httpRole: 'backend' }
+    : rest
+}
+
+export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
+  const { routes, problems } = routeReader(view)(spec)
+  const obstacle = routes.length > 0 && proxyObstacle(view)
+  return obstacle ? [...problems, obstacle] : problems
+}
+
+/** The services whose routes need this secret or config, because it has no other version. */
+export function servicesRoutingWith(view: StoreView, { kind, id }: Secret | Config): readonly Service[] {
+  const read = routeReader(view)
+  return view.list('service').filter(({ spec }) => {
+    const names = new Set(read(spec).routes.flatMap((route) => namesIn(route, kind)))
+    return [...names]
+      .map((name) => versionsOf(view, spec, kind, name))
+      .some((all) => all.length === 1 && all[0]!.id === id)
+  })
+}
+
+/** Checks only new routes, so that an existing clash does not block other changes. */
+function checkClashes(view: StoreView, { id, spec, previousSpec }: Service, read: RouteReader): void {
+  const claims = new Set(read(spec).routes.map(routeClaim))
+  for (const route of read(previousSpec).routes) claims.delete(routeClaim(route))
+  if (claims.size === 0) return
+  for (const other of view.list('service')) {
+    const taken = other.id !== id && read(other.spec).routes.find((route) => claims.has(routeClaim(route)))
+    if (taken) refuse(`route '${routeUrl(taken)}' is already in use by service '${other.spec.Name}' (${other.id})`)
+  }
+}
+
+function refuse(message: string): never {
+  throw invalidArgument(message)
+}

@@ -1,0 +1,102 @@
+// Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
+
+import { type AcmeSettings, httpSettings } from '../../api/http/http-settings.ts'
+import { PROXY_SERVICE, routeFeatures, routeUrl } from '../../api/http/route.ts'
+import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
+import type { Service } from '../../api/objects.ts'
+import { formatTime } from '../../lib/clock.ts'
+import { isServing } from '../dispatcher/data-plane-records.ts'
+import { orderDueMs } from '../http/acme-orders.ts'
+import { proxyNodes, proxyObstacle } from '../http/proxy-service.ts'
+import { type HostRoutes, routeTable } from '../http/route-table.ts'
+import { routeReader } from '../http/service-routes.ts'
+import { HOST_PREFIX } from '../http/web-certificates.ts'
+import type { StoreView } from '../store/types.ts'
+
+const EXPIRY_WARNING_MS = 21 * 24 * 3_600_000
+const MAX_LINES = 8
+
+export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[] {
+  const read = routeReader(view)
+  const { acme } = httpSettings(view.cluster()?.spec)
+  const general = proxyProblems(view)
+  return [...routeTable(view)].flatMap(([host, { entries, certificate }]) => {
+    const state = certificateState(view, host, certificate, acme, nowMs)
+    return entries.map(({ service, route, port, problems }): RouteJson => {
+      const secure = route.scheme === 'https' ? state : undefined
+      return {
+        URL: routeUrl(route),
+        Host: host,
+        Service: service.spec.Name ?? '',
+        ServiceID: service.id,
+        Port: port,
+        Options: routeFeatures(route),
+        Tasks: view.tasksOfService(service.id).filter((task) => task.httpRole && isServing(task)).length,
+        ...(secure && { Certificate: secure.json }),
+        Problems: [
+          ...general,
+          ...problems,
+          ...(secure?.problems ?? []),
+          ...read(service.spec).problems.slice(0, MAX_LINES),
+        ],
+      }
+    })
+  })
+}
+
+/** The sentences of `swarmctl why` about a service's routes, problems first. */
+export function whyRoutes(view: StoreView, service: Service, nowMs: number): readonly string[] {
+  if (service.httpRole === 'proxy')
+    return [...loadProblems(view), 'the cluster runs this proxy while services have routes']
+  const routes = service.httpRole ? listRoutes(view, nowMs).filter(({ ServiceID }) => ServiceID === service.id) : []
+  const problems = [...new Set(routes.flatMap(({ Problems }) => Problems))].slice(0, MAX_LINES)
+  const lines = routes.slice(0, MAX_LINES).map(({ URL, Port, Certificate }) => {
+    const certificate = Certificate
+      ? `; its certificate (${Certificate.Issuer}) is valid until ${Certificate.Expires}`
+      : ''
+    return `${URL} leads to port ${Port}${certificate}`
+  })
+  return [...new Set([...problems, ...routeReader(view)(service.spec).problems, ...lines])]
+}
+
+function proxyProblems(view: StoreView): readonly string[] {
+  const obstacle = proxyObstacle(view)
+  if (obstacle) return [obstacle]
+  return proxyNodes(view).length === 0
+    ? [`no proxy runs yet: see "swarmctl why ${PROXY_SERVICE}"`]
+    : loadProblems(view).slice(0, 1)
+}
+
+function loadProblems(view: StoreView): readonly string[] {
+  return proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
+    typeof report?.Problem === 'string' && report.Problem ? [`the proxy on ${Hostname}: ${report.Problem}`] : [],
+  )
+}
+
+function certificateState(
+  view: StoreView,
+  host: string,
+  source: HostRoutes['certificate'],
+  acme: AcmeSettings | undefined,
+  nowMs: number,
+): { readonly json: CertificateJson; readonly problems: readonly string[] } | undefined {
+  if (typeof source === 'object') {
+    const json = { Issuer: `secret ${source.name}`, Expires: timeText(source.expiresMs), Failures: 0 }
+    const isOld = source.expiresMs - nowMs < EXPIRY_WARNING_MS
+    return { json, problems: isOld ? [`the certificate in ${json.Issuer} is valid only until ${json.Expires}`] : [] }
+  }
+  const stored = view.get('certificate', `${HOST_PREFIX}${host}`)
+  if (!stored) return undefined
+  const { issuer, expiresMs, renewMs, failure } = stored
+  const json = { Issuer: issuer || 'cluster', Expires: timeText(expiresMs), Renews: timeText(renewMs), Failures: 0 }
+  if (!acme || source !== 'acme' || (issuer === acme.directory && nowMs < renewMs)) return { json, problems: [] }
+  const Renews = timeText(Math.max(nowMs, orderDueMs(stored, acme)))
+  const problem = failure
+    ? `could not obtain a certificate for ${host} (attempt ${failure.count}, next at ${Renews}): ${failure.message}`
+    : `${host} waits for a certificate from ${acme.directory}`
+  return { json: { ...json, Renews, Failures: failure?.count ?? 0 }, problems: [problem] }
+}
+
+function timeText(wallMs: number): string {
+  return formatTime(wallMs).replace(/\.\d+/, '')
+}

@@ -1,0 +1,117 @@
+// Sends the sites, with their private keys, to the nodes that run the HTTP proxy and to no others: all sites first,
+// then the changed ones.
+
+import { httpSettings } from '../../api/http/http-settings.ts'
+import { HTTP_FEATURE_LEVEL } from '../../api/http/route.ts'
+import type { Site, SitesMessage } from '../../api/http/site.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import { proxyService } from '../http/proxy-service.ts'
+import { routeTable } from '../http/route-table.ts'
+import { changesRoutes } from '../http/service-routes.ts'
+import { siteOf } from '../http/sites.ts'
+import { ACCOUNT_ID, thumbprintOf } from '../http/web-certificates.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+import { hasEndpoints, isServing } from './data-plane-records.ts'
+import type { Session } from './session.ts'
+
+export interface SiteDispatchOptions {
+  readonly view: StoreView
+  readonly sessions: ReadonlyMap<string, Session>
+  readonly clock: Clock
+}
+
+/** Each change reloads every proxy, so changes within this time go out together. */
+const GATHER_MS = 20
+const SITES_PER_MESSAGE = 100
+
+export class SiteDispatch {
+  readonly #options: SiteDispatchOptions
+  readonly #capable = new WeakSet<Session>()
+  /** sessions that have all of `#sites` */
+  #current = new WeakSet<Session>()
+  readonly #sites = new Map<string, { readonly site: Site; readonly json: string }>()
+  #thumbprint = ''
+  #timer: Timer | undefined
+
+  constructor(options: SiteDispatchOptions) {
+    this.#options = options
+  }
+
+  begins(session: Session, featureLevel: number): void {
+    if (featureLevel >= HTTP_FEATURE_LEVEL) this.#capable.add(session)
+    this.#flushSoon()
+  }
+
+  observe(events: readonly StoreEvent[]): void {
+    if (events.some((event) => changesTasks(event) || changesRoutes(event))) this.#flushSoon()
+  }
+
+  clear(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#sites.clear()
+    this.#current = new WeakSet()
+  }
+
+  #flushSoon(): void {
+    if (!proxyService(this.#options.view)) this.clear()
+    else this.#timer ??= this.#options.clock.setTimer(GATHER_MS, () => this.#flush())
+  }
+
+  #flush(): void {
+    this.#timer = undefined
+    const { view, sessions } = this.#options
+    const tasks = view.tasksOfService(proxyService(view)?.id ?? '')
+    const nodes = new Set(tasks.filter(hasEndpoints).map(({ nodeId }) => nodeId))
+    const change = this.#refresh()
+    for (const session of sessions.values()) {
+      if (!nodes.has(session.nodeId) || !this.#capable.has(session)) this.#current.delete(session)
+      else if (!this.#current.has(session)) {
+        this.#current.add(session)
+        this.#send(session, { set: [...this.#sites.values()].map(({ site }) => site), removed: [] }, true)
+      } else if (change) this.#send(session, change, false)
+    }
+  }
+
+  /** Returns undefined if nothing has changed. */
+  #refresh(): Pick<SitesMessage, 'set' | 'removed'> | undefined {
+    const { view } = this.#options
+    const table = routeTable(view)
+    const removed = [...this.#sites.keys()].filter((host) => !table.has(host))
+    for (const host of removed) this.#sites.delete(host)
+    const set: Site[] = []
+    for (const [host, routes] of table) {
+      const site = siteOf(view, host, routes)
+      const json = JSON.stringify(site)
+      if (!site || json === this.#sites.get(host)?.json) continue
+      this.#sites.set(host, { site, json })
+      set.push(site)
+    }
+    const before = this.#thumbprint
+    const account = httpSettings(view.cluster()?.spec).acme && view.get('certificate', ACCOUNT_ID)
+    this.#thumbprint = account ? thumbprintOf(account) : ''
+    return set.length + removed.length > 0 || before !== this.#thumbprint ? { set, removed } : undefined
+  }
+
+  #send(session: Session, { set, removed }: Pick<SitesMessage, 'set' | 'removed'>, complete: boolean): void {
+    for (let at = 0; at === 0 || at < set.length; at += SITES_PER_MESSAGE) {
+      session.send({
+        kind: 'sites',
+        complete: complete && at === 0,
+        more: at + SITES_PER_MESSAGE < set.length,
+        set: set.slice(at, at + SITES_PER_MESSAGE),
+        removed: at === 0 ? removed : [],
+        thumbprint: this.#thumbprint,
+      })
+    }
+  }
+}
+
+/** Tasks decide where proxies run, which port a route has, and whether a canary gets requests. */
+function changesTasks({ old, new: next }: StoreEvent): boolean {
+  const [before, after] = [old, next].map((task) => {
+    if (task?.kind !== 'task' || !task.httpRole) return false
+    return task.httpRole === 'proxy' ? hasEndpoints(task) : isServing(task)
+  })
+  return before !== after
+}

@@ -1,0 +1,58 @@
+// Gives each host with HTTPS a certificate that the cluster signs, and renews it. With ACME, this certificate serves
+// until AcmeOrders replaces it. A certificate from ACME outlives its route, because ACME servers limit new orders.
+
+import { httpSettings } from '../../api/http/http-settings.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { routeTable } from './route-table.ts'
+import { changesRoutes } from './service-routes.ts'
+import { ACCOUNT_ID, HOST_PREFIX, newHostCertificate, newKey, newWebRoot, ROOT_ID } from './web-certificates.ts'
+
+/** A certificate takes a few milliseconds, in which the leader does nothing else. */
+const CHANGES_AT_ONCE = 20
+/** Timers do not follow a wall clock that jumps, for example after a suspension. */
+export const LONGEST_WAIT_MS = 3_600_000
+
+export class CertificateController implements Controller {
+  readonly name = 'web certificates'
+
+  start(): readonly string[] {
+    return ['cluster']
+  }
+
+  affected(event: StoreEvent): readonly string[] {
+    return changesRoutes(event) ? ['cluster'] : []
+  }
+
+  reconcile(view: StoreView, _key: string, context: ReconcileContext): Decision {
+    const cluster = view.cluster()
+    const root = view.get('certificate', ROOT_ID)
+    const hosts = new Map(
+      [...routeTable(view)].filter(([, { certificate }]) => certificate === 'acme' || certificate === 'cluster'),
+    )
+    if (!cluster || (!root && hosts.size === 0)) return NOTHING
+    if (!root) {
+      const objects = [newWebRoot(cluster.id, context), newKey(ACCOUNT_ID)]
+      return { transactions: [objects.map((object) => ({ kind: 'create', object }))] }
+    }
+    const { acme } = httpSettings(cluster.spec)
+    const changes: Change[] = []
+    let requeueAtMs = context.nowMs + LONGEST_WAIT_MS
+    const isDue = (atMs: number): boolean => {
+      if (atMs > context.nowMs) requeueAtMs = Math.min(requeueAtMs, atMs)
+      return atMs <= context.nowMs && changes.length < CHANGES_AT_ONCE
+    }
+    for (const [host, { certificate }] of hosts) {
+      const old = view.get('certificate', `${HOST_PREFIX}${host}`)
+      if ((old?.issuer && acme && certificate === 'acme') || !isDue(old?.renewMs ?? 0)) continue
+      const object = { ...old, ...newHostCertificate(root, host, context) }
+      changes.push(old ? { kind: 'update', object, expectedVersion: old.meta.version } : { kind: 'create', object })
+    }
+    for (const { id, issuer, expiresMs, failure, meta } of view.list('certificate')) {
+      if (!id.startsWith(HOST_PREFIX) || hosts.has(id.slice(HOST_PREFIX.length))) continue
+      if (isDue(issuer ? expiresMs : (failure?.retryMs ?? 0)))
+        changes.push({ kind: 'remove', objectKind: 'certificate', id, expectedVersion: meta.version })
+    }
+    return { transactions: changes.length > 0 ? [changes] : [], requeueAtMs }
+  }
+}

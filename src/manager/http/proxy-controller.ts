@@ -1,0 +1,81 @@
+// Creates the proxy's service with the first route, keeps it as the cluster's settings say, and removes it with the last
+// route. Also makes back ends of services whose labels became routes later, by a setting or an upgrade.
+
+import { httpSettings } from '../../api/http/http-settings.ts'
+import type { Service } from '../../api/objects.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
+import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { followsSettings, proxyObstacle, proxyService, proxySpec } from './proxy-service.ts'
+import { changesRoutes, routeReader } from './service-routes.ts'
+
+const SERVICES_AT_ONCE = 50
+
+export class ProxyController implements Controller {
+  readonly name = 'HTTP proxy'
+  /** true while the proxy is missing, for example because another service has its ports */
+  #waits = false
+
+  start(): readonly string[] {
+    return ['cluster']
+  }
+
+  affected(event: StoreEvent): readonly string[] {
+    const isProxy = event.old?.kind === 'service' && event.old.httpRole === 'proxy'
+    const mayFree = this.#waits && (event.objectKind === 'service' || event.objectKind === 'network')
+    return isProxy || mayFree || changesRoutes(event) ? ['cluster'] : []
+  }
+
+  reconcile(view: StoreView, _key: string, { random }: ReconcileContext): Decision {
+    const settings = httpSettings(view.cluster()?.spec)
+    const read = routeReader(view)
+    const routed = view
+      .list('service')
+      .filter(({ spec, httpRole }) => httpRole !== 'proxy' && read(spec).routes.length > 0)
+    const late = routed.filter(({ httpRole }) => !httpRole).slice(0, SERVICES_AT_ONCE)
+    const changes = late.map((service) => update({ ...service, httpRole: 'backend' }, service.spec))
+    const proxy = proxyService(view)
+    const isWanted = settings.isOn && routed.length > 0
+    this.#waits = isWanted && !proxy
+    if (proxy && !isWanted) changes.push({ kind: 'remove', objectKind: 'service', id: proxy.id })
+    else if (proxy && !followsSettings(proxy.spec, settings))
+      changes.push(update(proxy, proxySpec(settings, proxy.spec)))
+    else if (this.#waits && !proxyObstacle(view)) changes.push(create(random.id(), proxySpec(settings)))
+    return { transactions: changes.map((change) => [change]) }
+  }
+}
+
+/** Starts a rolling update, as `service update` does. */
+function update(service: Service, spec: ServiceSpec): Change {
+  const object: Service = {
+    ...service,
+    spec,
+    specVersion: 0,
+    previousSpec: service.spec,
+    previousSpecVersion: service.specVersion,
+    previousRegistryAuth: service.registryAuth,
+    updateStatus: undefined,
+    updateProgress: undefined,
+  }
+  return { kind: 'update', object, expectedVersion: service.meta.version }
+}
+
+function create(id: string, spec: ServiceSpec): Change {
+  const object: Service = {
+    kind: 'service',
+    id,
+    meta: { version: 0, createdAt: '', updatedAt: '' },
+    spec,
+    specVersion: 0,
+    previousSpec: undefined,
+    previousSpecVersion: undefined,
+    endpoint: undefined,
+    updateStatus: undefined,
+    jobStatus: undefined,
+    updateProgress: undefined,
+    registryAuth: '',
+    previousRegistryAuth: '',
+    httpRole: 'proxy',
+  }
+  return { kind: 'create', object }
+}

@@ -1,0 +1,85 @@
+// The service that runs Caddy, and the reasons why it cannot run.
+
+import { storedServiceSpec } from '../../api/defaults.ts'
+import { type HttpSettings, httpSettings } from '../../api/http/http-settings.ts'
+import { PROXY_SERVICE } from '../../api/http/route.ts'
+import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
+import type { Node, Service } from '../../api/objects.ts'
+import { PREFER_LOCAL_LABEL } from '../../api/service-labels.ts'
+import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import { checkIngress, checkPorts } from '../control/service-checks.ts'
+import { isServing } from '../dispatcher/data-plane-records.ts'
+import type { StoreView } from '../store/types.ts'
+
+const port = (Protocol: 'tcp' | 'udp', number: number): PortConfig => ({
+  Protocol,
+  TargetPort: number,
+  PublishedPort: number,
+  PublishMode: 'ingress',
+})
+
+const FIRST_SPEC: ServiceSpec = {
+  Labels: { [PREFER_LOCAL_LABEL]: 'true' },
+  Mode: { Global: {} },
+  TaskTemplate: {
+    ContainerSpec: {
+      Command: ['caddy', 'run', '--config', `${PROXY_FOLDER}/${PROXY_START_FILE}`],
+      CapabilityDrop: ['ALL'],
+      CapabilityAdd: ['CAP_NET_BIND_SERVICE'],
+      StopGracePeriod: 30e9,
+      // Workers replace this mount. An older worker rejects the task with this path, and so gets no requests.
+      Mounts: [{ Type: 'bind', Source: '/run/swarmd/proxy-needs-feature-level-5', Target: PROXY_FOLDER }],
+    },
+  },
+  UpdateConfig: { Parallelism: 1, Order: 'start-first', FailureAction: 'pause', Monitor: 2e9 },
+  EndpointSpec: { Mode: 'vip', Ports: [port('tcp', 80), port('tcp', 443), port('udp', 443)] },
+}
+
+/** The settings decide image and constraints. All else stays as the user has changed it, such as limits and logs. */
+export function proxySpec(
+  { image, constraints }: HttpSettings,
+  spec: ServiceSpec = storedServiceSpec(FIRST_SPEC, PROXY_SERVICE),
+): ServiceSpec {
+  const { ContainerSpec, Placement } = spec.TaskTemplate ?? {}
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...spec.TaskTemplate,
+      ContainerSpec: { ...ContainerSpec, Image: image },
+      Placement: { ...Placement, Constraints: constraints },
+    },
+  }
+}
+
+export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constraints }: HttpSettings): boolean {
+  const sorted = (list: readonly string[] = []): string => list.toSorted().join()
+  return (
+    TaskTemplate?.ContainerSpec?.Image === image && sorted(TaskTemplate.Placement?.Constraints) === sorted(constraints)
+  )
+}
+
+export function proxyService(view: StoreView): Service | undefined {
+  const service = view.byName('service', PROXY_SERVICE)
+  return service?.httpRole === 'proxy' ? service : undefined
+}
+
+/** The nodes whose proxy takes requests. */
+export function proxyNodes(view: StoreView): readonly Node[] {
+  const tasks = view.tasksOfService(proxyService(view)?.id ?? '').filter(isServing)
+  return tasks.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []).filter(({ status }) => status.state !== 'down')
+}
+
+/** Why the cluster cannot have its proxy, as text for users; undefined if it can. */
+export function proxyObstacle(view: StoreView): string | undefined {
+  if (!httpSettings(view.cluster()?.spec).isOn) return 'no proxy runs: the cluster has the label io.swarmctl.http=off'
+  if (proxyService(view)) return undefined
+  if (view.byName('service', PROXY_SERVICE)) return `no proxy runs: another service has the name ${PROXY_SERVICE}`
+  try {
+    checkPorts(view, FIRST_SPEC)
+    checkIngress(view, FIRST_SPEC)
+    return undefined
+  } catch (error) {
+    return `no proxy runs: ${errorMessage(error).replace(/^rpc error: .*? desc = /, '')}`
+  }
+}

@@ -1,0 +1,128 @@
+// Reads the secrets and configs that routes name: users, maintenance pages and the user's own certificates.
+
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import type { Route, Step } from '../../api/http/route.ts'
+import { orElse, usersOf } from '../../api/http/route-values.ts'
+import type { KeyPair } from '../../api/http/site.ts'
+import type { Config, Secret } from '../../api/objects.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { STACK_LABEL, VERSION_OF_LABEL } from '../../api/stack-plan.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { ValueError } from '../../lib/go-text/strconv.ts'
+import { validityOf } from '../../lib/x509-node.ts'
+import type { StoreView } from '../store/types.ts'
+
+type Kind = 'secret' | 'config'
+
+export interface GivenCertificate extends KeyPair {
+  readonly name: string
+  readonly leaf: X509Certificate
+  readonly expiresMs: number
+}
+
+/** Each route carries a copy to the proxies. */
+const MAX_BYTES = 64 * 1024
+const CURVES: readonly string[] = ['prime256v1', 'secp384r1', 'secp521r1']
+
+const certificates = new WeakMap<Secret | Config, GivenCertificate>()
+
+/** The versions of the object that a label names, newest first. A stack's own object comes before others. */
+export function versionsOf(view: StoreView, spec: ServiceSpec, kind: Kind, name: string): readonly (Secret | Config)[] {
+  const stack = spec.Labels?.[STACK_LABEL]
+  const all: readonly (Secret | Config)[] = view.list(kind)
+  const named = (wanted: string) =>
+    all.filter(({ spec: { Name, Labels } }) => Name === wanted || Labels?.[VERSION_OF_LABEL] === wanted)
+  const own = stack ? named(`${stack}_${name}`) : []
+  return (own.length > 0 ? own : named(name)).sort((a, b) => compareText(b.meta.createdAt, a.meta.createdAt))
+}
+
+export function namesIn({ steps, options }: Route, kind: Kind): readonly string[] {
+  const wanted = kind === 'secret' ? 'users-secret' : 'page-config'
+  const names = steps.flatMap((step) => (step.kind === wanted ? [step.name] : []))
+  return kind === 'secret' && options.certificate ? [...names, options.certificate] : names
+}
+
+/** @throws {ValueError} */
+export function resolvedSteps(view: StoreView, spec: ServiceSpec, route: Route): readonly Step[] {
+  return route.steps.map((step): Step => {
+    if (!('name' in step)) return step
+    return step.kind === 'page-config'
+      ? { kind: 'unavailable', html: read(view, spec, 'config', step.name, textOf) }
+      : { kind: 'basic-auth', users: read(view, spec, 'secret', step.name, (secret) => usersOf(textOf(secret))) }
+  })
+}
+
+/** @throws {ValueError} */
+export function givenCertificate(view: StoreView, spec: ServiceSpec, route: Route): GivenCertificate | undefined {
+  const { scheme, host, options } = route
+  if (scheme !== 'https' || !options.certificate) return undefined
+  return read(view, spec, 'secret', options.certificate, (secret) => {
+    const given = certificates.get(secret) ?? parseCertificate(secret)
+    certificates.set(secret, given)
+    if (!covers(given.leaf, host)) throw new ValueError(`its certificate is not valid for ${host}`)
+    return given
+  })
+}
+
+export function covers(leaf: X509Certificate, host: string): boolean {
+  const names = (leaf.subjectAltName ?? '').toLowerCase().split(', ')
+  return names.includes(`dns:${host}`) || names.includes(`dns:${host.replace(/^[^.]+/, '*')}`)
+}
+
+function read<T>(
+  view: StoreView,
+  spec: ServiceSpec,
+  kind: Kind,
+  name: string,
+  parse: (object: Secret | Config) => T,
+): T {
+  const [object] = versionsOf(view, spec, kind, name)
+  if (!object) throw new ValueError(`${kind} not found: ${name}`)
+  return orElse(
+    () => parse(object),
+    (message) => {
+      throw new ValueError(`${kind} ${object.spec.Name}: ${message}`)
+    },
+  )
+}
+
+function textOf({ spec }: Secret | Config): string {
+  if (!spec.Data || spec.Templating?.Name) throw new ValueError('routes support neither drivers nor templates')
+  const bytes = Buffer.from(spec.Data, 'base64')
+  if (bytes.length > MAX_BYTES) throw new ValueError(`it has ${bytes.length} bytes, ${MAX_BYTES} at most`)
+  try {
+    return new TextDecoder(bytes[0] === 0xff ? 'utf-16le' : 'utf-8', { fatal: true }).decode(bytes)
+  } catch {
+    throw new ValueError('it is not text in UTF-8')
+  }
+}
+
+/** Refuses what Caddy cannot load, because Caddy would then refuse the routes of all services. */
+function parseCertificate(secret: Secret | Config): GivenCertificate {
+  const { key, chain } = parsePem(textOf(secret))
+  const leaf = chain.find((one) => one.checkPrivateKey(key))
+  if (!leaf) throw new ValueError('it has no certificate for its private key')
+  const { modulusLength = 0, namedCurve = '' } = key.asymmetricKeyDetails ?? {}
+  if (key.asymmetricKeyType === 'rsa' ? modulusLength < 2048 : !CURVES.includes(namedCurve))
+    throw new ValueError('its key must be RSA with at least 2048 bits, or ECDSA on P-256, P-384 or P-521')
+  if (leaf.serialNumber.startsWith('-')) throw new ValueError('its certificate has a negative serial number')
+  return {
+    name: secret.spec.Name ?? '',
+    leaf,
+    expiresMs: validityOf(leaf).untilMs,
+    certPem: [leaf, ...chain.filter((one) => one !== leaf)].map((one) => one.toString()).join(''),
+    keyPem: String(key.export({ type: 'pkcs8', format: 'pem' })),
+  }
+}
+
+function parsePem(text: string): { readonly key: KeyObject; readonly chain: readonly X509Certificate[] } {
+  const blocks: readonly string[] = text.match(/-----BEGIN [A-Z ]+-----[^-]+-----END [A-Z ]+-----/g) ?? []
+  try {
+    return {
+      key: createPrivateKey({ key: blocks.find((block) => block.includes('PRIVATE KEY')) ?? '', passphrase: '' }),
+      chain: blocks.filter((block) => block.includes('BEGIN CERTIFICATE-')).map((block) => new X509Certificate(block)),
+    }
+  } catch {
+    throw new ValueError('it must contain certificates and an unencrypted private key in PEM')
+  }
+}

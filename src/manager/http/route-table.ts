@@ -1,0 +1,90 @@
+// Derives the routes of the whole cluster from the store, by host. Routes are not stored: the labels are their only
+// source, so they follow every update and rollback of a service.
+
+import { type Route, type Step, UNAVAILABLE } from '../../api/http/route.ts'
+import { orElse } from '../../api/http/route-values.ts'
+import type { Service } from '../../api/objects.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { isServing } from '../dispatcher/data-plane-records.ts'
+import { newest } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { type GivenCertificate, givenCertificate, resolvedSteps } from './route-objects.ts'
+import { routeClaim, routeReader } from './service-routes.ts'
+
+export interface RouteEntry {
+  readonly service: Service
+  readonly route: Route
+  readonly steps: readonly Step[]
+  readonly port: number
+  /** false if an older service has the same route */
+  readonly isActive: boolean
+  readonly given: GivenCertificate | undefined
+  readonly problems: readonly string[]
+}
+
+export interface HostRoutes {
+  /** highest priority first */
+  readonly entries: readonly RouteEntry[]
+  /** Who provides the host's certificate. `acme`: the cluster's ACME server if it has one, otherwise the cluster. */
+  readonly certificate: 'none' | 'cluster' | 'acme' | GivenCertificate
+}
+
+export type RouteTable = ReadonlyMap<string, HostRoutes>
+
+const DEFAULT_PORT = 80
+
+export function routeTable(view: StoreView): RouteTable {
+  const read = routeReader(view)
+  const services = view.list('service').filter(({ httpRole }) => httpRole === 'backend')
+  // The API refuses a clash, but two requests at once or an automatic rollback can still cause one.
+  const owners = new Map<string, Service>()
+  const all: RouteEntry[] = []
+  for (const service of services.sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
+    const ports = portsOf(view, service)
+    for (const route of read(service.spec).routes) {
+      const claim = routeClaim(route)
+      const owner = owners.get(claim) ?? service
+      owners.set(claim, owner)
+      all.push(entryOf(view, service, route, owner, ports))
+    }
+  }
+  all.sort((a, b) => b.route.priority - a.route.priority)
+  const table = new Map<string, HostRoutes>()
+  for (const [host, entries] of groupBy(all, ({ route }) => route.host))
+    table.set(host, { entries, certificate: host === '' ? 'none' : certificateOf(entries) })
+  return table
+}
+
+function entryOf(
+  view: StoreView,
+  service: Service,
+  route: Route,
+  owner: Service,
+  ports: readonly number[],
+): RouteEntry {
+  const problems = owner === service ? [] : [`service ${owner.spec.Name} has the same route, and gets its requests`]
+  const failed = (message: string): undefined => void problems.push(message)
+  const steps = orElse(() => resolvedSteps(view, service.spec, route), failed) ?? [UNAVAILABLE]
+  const given = orElse(() => givenCertificate(view, service.spec, route), failed)
+  if (route.port === undefined && ports.length > 1 && !ports.includes(DEFAULT_PORT))
+    problems.push(`the container has the ports ${ports.join(', ')}: name one of them in the route`)
+  const port = route.port ?? (ports.length === 1 ? ports[0]! : DEFAULT_PORT)
+  return { service, route, steps, port, isActive: owner === service, given, problems }
+}
+
+/** The container's TCP ports that the service publishes, or else those that its image exposes. */
+function portsOf(view: StoreView, { id, spec }: Service): readonly number[] {
+  const published = (spec.EndpointSpec?.Ports ?? []).filter(({ Protocol = 'tcp' }) => Protocol === 'tcp')
+  if (published.length > 0) return [...new Set(published.flatMap(({ TargetPort }) => TargetPort ?? []))]
+  const tasks = view.tasksOfService(id)
+  const task = newest(tasks.filter(isServing)) ?? newest(tasks.filter(({ status }) => status.exposedPorts))
+  return task?.status.exposedPorts ?? []
+}
+
+function certificateOf(entries: readonly RouteEntry[]): HostRoutes['certificate'] {
+  const secure = entries.filter(({ route, isActive }) => isActive && route.scheme === 'https')
+  if (secure.length === 0) return 'none'
+  const isPrivate = secure.some(({ route: { options } }) => options.acme === false || options.certificate)
+  return secure.find(({ given }) => given)?.given ?? (isPrivate ? 'cluster' : 'acme')
+}

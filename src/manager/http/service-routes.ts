@@ -1,0 +1,62 @@
+// The routes that the labels of services ask for.
+
+import { httpSettings } from '../../api/http/http-settings.ts'
+import { HTTP_FEATURE_LEVEL, type Route, type ServiceRoutes } from '../../api/http/route.ts'
+import { HTTP_LABEL, labelRoutes } from '../../api/http/route-labels.ts'
+import { sharedMiddlewares, traefikRoutes } from '../../api/http/traefik-labels.ts'
+import type { Sections } from '../../api/http/traefik-middlewares.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+
+export type RouteReader = (spec: ServiceSpec | undefined) => ServiceRoutes
+
+const NONE: ServiceRoutes = { routes: [], problems: [] }
+const UNREACHABLE: ServiceRoutes = {
+  routes: [],
+  problems: ['the proxy cannot reach a service on the network host or none'],
+}
+
+/** Specs are immutable, so each is parsed once, unless it uses the middlewares of another service. */
+const parsed = new WeakMap<ServiceSpec, ServiceRoutes>()
+
+export function supportsRoutes(view: StoreView): boolean {
+  return (view.cluster()?.featureLevel ?? 0) >= HTTP_FEATURE_LEVEL
+}
+
+/** The reader is valid until the store changes. It ignores the Traefik labels of a service with our own label. */
+export function routeReader(view: StoreView): RouteReader {
+  if (!supportsRoutes(view)) return () => NONE
+  const { readsTraefik } = httpSettings(view.cluster()?.spec)
+  let shared: Sections | undefined
+  return (spec) => {
+    const isOwn = spec?.Labels?.[HTTP_LABEL] !== undefined
+    if (!spec || (!isOwn && !readsTraefik)) return NONE
+    const known = parsed.get(spec)
+    if (known) return known
+    let borrows = false
+    const found = isOwn
+      ? labelRoutes(spec.Labels)
+      : traefikRoutes(spec.Labels, (name) => {
+          borrows = true
+          shared ??= sharedMiddlewares(view.list('service').map((service) => service.spec.Labels))
+          return shared.get(name)
+        })
+    const isApart = spec.TaskTemplate?.Networks?.some(({ Target }) => Target === 'host' || Target === 'none')
+    if (isApart && found.routes.length > 0) return UNREACHABLE
+    if (!borrows) parsed.set(spec, found)
+    return found
+  }
+}
+
+/** What only one service can have. A canary has a claim of its own beside the service whose requests it shares. */
+export function routeClaim({ host, path, match, options }: Route): string {
+  return `${host}${path.toLowerCase()} ${match === 'exact'} ${options.weight !== undefined}`
+}
+
+/** Whether the event may change routes or the certificates that they need. */
+export function changesRoutes({ objectKind, old, new: next }: StoreEvent): boolean {
+  if (objectKind !== 'service') return ['cluster', 'secret', 'config', 'certificate'].includes(objectKind)
+  if (old?.kind === 'service' && next?.kind === 'service' && old.specVersion === next.specVersion) return false
+  const isRouting = (label: string): boolean => label === HTTP_LABEL || /^traefik\./i.test(label)
+  return [old, next].some((one) => one?.kind === 'service' && Object.keys(one.spec.Labels ?? {}).some(isRouting))
+}

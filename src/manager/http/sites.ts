@@ -1,0 +1,38 @@
+// Derives what the proxies need from the route table.
+
+import type { Backend, Site, SiteRoute } from '../../api/http/site.ts'
+import { isServing } from '../dispatcher/data-plane-records.ts'
+import type { StoreView } from '../store/types.ts'
+import type { HostRoutes, RouteEntry } from './route-table.ts'
+import { HOST_PREFIX } from './web-certificates.ts'
+
+/** undefined in the moment before the host has its first certificate */
+export function siteOf(view: StoreView, host: string, { entries, certificate }: HostRoutes): Site | undefined {
+  const active = entries.filter(({ isActive }) => isActive)
+  const routes = active.flatMap((entry) => siteRoute(view, entry, active) ?? [])
+  if (certificate === 'none') return { host, routes, certificate: undefined }
+  const pair = typeof certificate === 'object' ? certificate : view.get('certificate', `${HOST_PREFIX}${host}`)
+  return pair && { host, routes, certificate: { certPem: pair.certPem, keyPem: pair.keyPem } }
+}
+
+/** A canary has no route of its own beside the main service, so that requests cannot get around the main one's steps. */
+function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[]): SiteRoute | undefined {
+  const { scheme, path, match } = entry.route
+  const other = all.find(
+    (one) => isCanary(one) !== isCanary(entry) && one.route.path.toLowerCase() === path.toLowerCase(),
+  )
+  if (other && isCanary(entry)) return undefined
+  const route: SiteRoute = { scheme, path, match, steps: entry.steps, backend: backendOf(entry) }
+  const percent = other?.route.options.weight
+  if (!percent || !view.tasksOfService(other.service.id).some(isServing)) return route
+  return { ...route, canary: { percent, backend: backendOf(other) } }
+}
+
+function isCanary({ route }: RouteEntry): boolean {
+  return route.options.weight !== undefined
+}
+
+function backendOf({ service, port, route }: RouteEntry): Backend {
+  const { sticky, timeoutMs, protocol, proxyProtocol } = route.options
+  return { serviceId: service.id, port, sticky, timeoutMs, protocol, proxyProtocol }
+}

@@ -1,0 +1,69 @@
+// The worker's way into a proxy's container: a folder among the task's files, in which Caddy opens its admin socket.
+
+import { constants, existsSync } from 'node:fs'
+import { chown, mkdir, open, rename } from 'node:fs/promises'
+import { type IncomingMessage, request } from 'node:http'
+import { join } from 'node:path'
+import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
+import type { ContainerSpec } from '../../api/spec.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { FileMount } from '../docker/container-body.ts'
+import type { EngineSecurity } from '../docker/engine-security.ts'
+import type { TaskFiles } from '../docker/task-files.ts'
+import { ADMIN_SOCKET, START_CONFIG } from './caddy-config.ts'
+
+const FOLDER = 'proxy'
+const O_PATH = 0o10000000
+const TIMEOUT_MS = 60_000
+/** The cause stands at the end of an error of Caddy. */
+const MAX_ERROR = 300
+
+/**
+ * Each reload replaces Caddy's listening sockets. With this setting (Linux 5.14), connections that wait at an old
+ * socket move to the new one, instead of being reset.
+ */
+const MIGRATE = 'net.ipv4.tcp_migrate_req'
+
+/** The spec of a proxy's container, without the mount that `proxyFolder` replaces. */
+export function proxyContainerSpec(spec: ContainerSpec): ContainerSpec {
+  const canMigrate = existsSync(`/proc/sys/${MIGRATE.replaceAll('.', '/')}`)
+  const Mounts = (spec.Mounts ?? []).filter(({ Target }) => Target !== PROXY_FOLDER)
+  return { ...spec, Mounts, Sysctls: { ...(canMigrate && { [MIGRATE]: '1' }), ...spec.Sysctls } }
+}
+
+export async function proxyFolder(
+  files: TaskFiles,
+  taskId: string,
+  { rootUid, rootGid }: EngineSecurity,
+): Promise<FileMount> {
+  const start = await files.put(taskId, PROXY_START_FILE, JSON.stringify(START_CONFIG))
+  const source = files.pathOf(taskId, FOLDER)
+  await mkdir(source, { recursive: true, mode: 0o700 })
+  await rename(start, join(source, PROXY_START_FILE))
+  await chown(source, rootUid, rootGid)
+  return { source, target: PROXY_FOLDER, isWritable: true }
+}
+
+/** @throws {CodedError} PROXY_REFUSED with Caddy's reason; a system error while Caddy does not listen */
+export async function loadConfig(files: TaskFiles, taskId: string, config: string, signal: AbortSignal): Promise<void> {
+  // The container can write to the folder, so it could put a link to another socket of the host there. The path of a
+  // descriptor is also short enough for a socket.
+  const file = await open(join(files.pathOf(taskId, FOLDER), ADMIN_SOCKET), O_PATH | constants.O_NOFOLLOW)
+  try {
+    if (!(await file.stat()).isSocket()) throw new CodedError('PROXY_REFUSED', `${ADMIN_SOCKET} is not a socket`)
+    const headers = { host: '127.0.0.1', 'content-type': 'application/json' }
+    const options = { socketPath: `/proc/self/fd/${file.fd}`, method: 'POST', path: '/load', headers }
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      const sent = request({ ...options, signal, agent: false, timeout: TIMEOUT_MS }, resolve)
+      sent
+        .on('timeout', () => sent.destroy(new Error('Caddy does not answer')))
+        .on('error', reject)
+        .end(config)
+    })
+    let text = ''
+    for await (const chunk of answer.setEncoding('utf8')) text = `${text}${chunk as string}`.slice(-MAX_ERROR)
+    if (answer.statusCode !== 200) throw new CodedError('PROXY_REFUSED', text.trim())
+  } finally {
+    await file.close()
+  }
+}

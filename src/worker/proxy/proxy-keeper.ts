@@ -1,0 +1,137 @@
+// Keeps the configuration of this node's proxies equal to the sites that the leader has sent. A node has two proxies
+// during their update. Without the leader or the worker, a proxy keeps its last configuration.
+
+import type { ProxyReport, Site, SitesMessage } from '../../api/http/site.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { untilAborted } from '../../lib/scope.ts'
+import { stepAborted, taskFailed } from '../executor.ts'
+import { caddyConfig } from './caddy-config.ts'
+import type { Dialect } from './caddy-handlers.ts'
+
+export interface ProxyKeeperOptions {
+  /** ids of the proxy's tasks whose containers run here and need not stop */
+  readonly running: () => readonly string[]
+  readonly load: (taskId: string, config: string, signal: AbortSignal) => Promise<void>
+  readonly onReport: () => void
+  readonly clock: Clock
+  readonly log: Log
+}
+
+interface ProxyState {
+  dialect: Dialect
+  /** the last revision that Caddy has accepted or refused */
+  revision: number
+  /** undefined before Caddy has accepted a configuration */
+  thumbprint: string | undefined
+  problem: string
+}
+
+const START_POLL_MS = 25
+const START_TIMEOUT_MS = 60_000
+const RETRY_MS = 1_000
+
+export class ProxyKeeper {
+  readonly #options: ProxyKeeperOptions
+  readonly #proxies = new Map<string, ProxyState>()
+  readonly #sites = new Map<string, Site>()
+  #thumbprint = ''
+  /** false before the first sites, and between the messages of one change */
+  #isWhole = false
+  #revision = 0
+  #changed = new AbortController()
+  #report: ProxyReport | undefined
+
+  constructor(options: ProxyKeeperOptions) {
+    this.#options = options
+  }
+
+  get report(): ProxyReport | undefined {
+    return this.#report
+  }
+
+  accept({ complete, more, set, removed, thumbprint }: SitesMessage): void {
+    if (complete) this.#sites.clear()
+    for (const host of removed) this.#sites.delete(host)
+    for (const site of set) this.#sites.set(site.host, site)
+    this.#thumbprint = thumbprint
+    this.#isWhole = !more
+    this.#revision++
+    this.poke()
+  }
+
+  /** Call this when a proxy's container may have started or ended. */
+  poke(): void {
+    this.#changed.abort()
+  }
+
+  /**
+   * Waits until a started proxy has its routes, because it gets requests as soon as its task counts as running. Also
+   * resolves if the container ends.
+   * @throws {CodedError} TASK_FAILED, STEP_ABORTED
+   */
+  async configured(taskId: string, signal: AbortSignal): Promise<void> {
+    const { clock, running } = this.#options
+    const deadlineMs = clock.nowMs() + START_TIMEOUT_MS
+    while (running().includes(taskId)) {
+      const state = this.#proxies.get(taskId)
+      if (state?.thumbprint !== undefined) return
+      if (signal.aborted) throw stepAborted()
+      if (state?.revision || clock.nowMs() > deadlineMs)
+        throw taskFailed(state?.problem || 'no manager has sent the routes')
+      this.poke()
+      await sleep(clock, START_POLL_MS, signal)
+    }
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, running } = this.#options
+    signal.addEventListener('abort', () => this.poke(), { once: true })
+    while (!signal.aborted) {
+      this.#changed = new AbortController()
+      const ids = this.#revision > 0 ? running() : []
+      for (const id of this.#proxies.keys()) if (!ids.includes(id)) this.#proxies.delete(id)
+      await Promise.all(ids.map((id) => this.#configure(id, signal)))
+      this.#publish()
+      const isBehind = [...this.#proxies.values()].some(({ revision }) => revision !== this.#revision)
+      await (isBehind ? sleep(clock, RETRY_MS, this.#changed.signal) : untilAborted(this.#changed.signal))
+    }
+  }
+
+  async #configure(taskId: string, signal: AbortSignal): Promise<void> {
+    const state = this.#proxies.get(taskId) ?? { dialect: 'current', revision: 0, thumbprint: undefined, problem: '' }
+    this.#proxies.set(taskId, state)
+    const [revision, thumbprint, sites] = [this.#revision, this.#thumbprint, [...this.#sites.values()]]
+    if (!this.#isWhole || state.revision === revision) return
+    try {
+      await this.#options.load(taskId, JSON.stringify(caddyConfig(sites, thumbprint, state.dialect)), signal)
+      const lacking =
+        state.dialect === '2.6' && sites.find(({ routes }) => routes.some(({ backend }) => backend.proxyProtocol))
+      state.problem = lacking ? `${lacking.host} answers 503: the PROXY protocol needs Caddy 2.7 or later` : ''
+      state.thumbprint = thumbprint
+      state.revision = revision
+    } catch (error) {
+      // The admin socket does not tell Caddy's version.
+      if (
+        state.dialect === 'current' &&
+        /unknown field \W+(stream_close_delay|proxy_protocol)/.test(errorMessage(error))
+      ) {
+        state.dialect = '2.6'
+        return this.#configure(taskId, signal)
+      }
+      state.problem = `could not load the routes: ${errorMessage(error)}`
+      if (errorCode(error) === 'PROXY_REFUSED') state.revision = revision
+    }
+  }
+
+  #publish(): void {
+    const states = [...this.#proxies.values()].filter(({ revision }) => revision > 0)
+    const worst = states.find(({ problem }) => problem !== '') ?? states[0]
+    const report = worst && { Thumbprint: worst.thumbprint ?? '', Problem: worst.problem }
+    if (JSON.stringify(report) === JSON.stringify(this.#report)) return
+    if (report?.Problem) this.#options.log.warn({ reason: report.Problem }, 'the HTTP proxy does not serve all routes')
+    this.#report = report
+    this.#options.onReport()
+  }
+}

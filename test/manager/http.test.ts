@@ -1,0 +1,255 @@
+// Routes on the leader, on virtual time: checks of the API, the proxy's service, who gets private keys, and when
+// certificates are ordered and renewed.
+
+import { X509Certificate } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
+import t, { type Test } from 'tap'
+import { packBackup, readBackup } from '../../src/api/backup/backup-archive.ts'
+import type { Labels } from '../../src/api/spec.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
+import { CodedError } from '../../src/lib/errors.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { Scope, untilAborted } from '../../src/lib/scope.ts'
+import { createLeafCertificate, publicKeyOf } from '../../src/lib/x509.ts'
+import { issuerOf, newSerial, nodeIdentity } from '../../src/lib/x509-node.ts'
+import { clusterEvent } from '../../src/manager/control/events.ts'
+import { createNetwork } from '../../src/manager/control/networks.ts'
+import { listRoutes, whyRoutes } from '../../src/manager/control/routes.ts'
+import { createSecret, removeUnused } from '../../src/manager/control/secrets-configs.ts'
+import { createService, removeService } from '../../src/manager/control/services.ts'
+import { createControlLoops } from '../../src/manager/control-loops.ts'
+import { AcmeOrders, type OrderCertificate, type OrderRequest } from '../../src/manager/http/acme-orders.ts'
+import { proxyService } from '../../src/manager/http/proxy-service.ts'
+import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
+import { ANN } from '../support/htpasswd.ts'
+import { Dispatched, node } from './support/dispatched.ts'
+
+const HTTP = 'io.swarmctl.http'
+const DAY_MS = 24 * 3_600_000
+const ACME = { [`${HTTP}.acme`]: 'https://acme.test/dir', [`${HTTP}.acme.dns-hook`]: '/hook' }
+
+/** @param order stands for the ACME server, since days pass here; the end-to-end tests use real servers */
+async function start(t: Test, order?: OrderCertificate) {
+  const world = await Dispatched.start(...[1, 2, 3].map((number) => node(`n${number}`, { number })))
+  const { store, clock } = world
+  const random = new SeededRandom(1)
+  const shared = { view: store, subscribe: store.subscribe.bind(store), proposer: world, clock, random, log: silentLog }
+  const context = () => ({ ...shared, objectId: random.id() })
+  const done = async <T>(work: Promise<T>): Promise<T> => {
+    const result = await clock.wait(work, 1_000)
+    await clock.advance(300)
+    return result
+  }
+  let scope = new Scope()
+  const elect = async (): Promise<void> => {
+    await done(scope.close())
+    scope = new Scope()
+    setMaxListeners(0, scope.signal)
+    const orders = order ? [new AcmeOrders({ ...shared, orderCertificate: order })] : []
+    for (const loop of [...createControlLoops(shared), ...orders]) scope.spawn('loop', (signal) => loop.run({ signal }))
+    await clock.advance(300)
+  }
+  const set = (Labels: Labels, featureLevel = 5) => {
+    const cluster = store.cluster()!
+    const object = { ...cluster, featureLevel, spec: { ...cluster.spec, Labels } }
+    return done(world.propose([{ kind: 'update', object, expectedVersion: cluster.meta.version }]))
+  }
+  const request = (Name: string, Labels: Labels, more: object = {}) =>
+    createService(
+      context(),
+      {
+        Name,
+        Labels,
+        TaskTemplate: { ContainerSpec: { Image: 'web' } },
+        Mode: { Replicated: { Replicas: 0 } },
+        ...more,
+      },
+      '',
+    )
+  await set({})
+  await done(createNetwork(context(), { Name: 'ingress', Ingress: true }))
+  await elect()
+  t.teardown(() => done(scope.close()))
+  return {
+    world,
+    store,
+    clock,
+    context,
+    done,
+    elect,
+    set,
+    request,
+    create: (...given: Parameters<typeof request>) => done(request(...given)),
+    secret: (Name: string, text: string, Labels: Labels = {}) =>
+      done(createSecret(context(), { Name, Labels, Data: Buffer.from(text).toString('base64') })),
+    certificate: () => store.get('certificate', 'host:a.test'),
+    why: (name: string) => whyRoutes(store, store.byName('service', name)!, clock.wallMs()).join('\n'),
+  }
+}
+
+function issued({ host, keyPem }: OrderRequest, nowMs: number): string {
+  const random = new SeededRandom(2)
+  const root = newWebRoot('acme', { nowMs, random })
+  return createLeafCertificate({
+    issuerPem: root.certPem,
+    issuerKeyPem: root.keyPem,
+    subject: { commonName: host },
+    publicKey: publicKeyOf(keyPem),
+    dnsNames: [host],
+    serial: newSerial(random),
+    notBeforeMs: nowMs,
+    notAfterMs: nowMs + 9 * DAY_MS,
+  })
+}
+
+t.test('a clash is refused with the other service, and one between two requests at once is shown', async (t) => {
+  const { create, request, done, store } = await start(t)
+  await create('a', { [HTTP]: 'a.test/x' })
+  await t.rejects(
+    create('b', { [HTTP]: 'http://A.test/X/' }),
+    /route 'https:\/\/a.test\/x' is already in use by service 'a'/,
+  )
+  await create('b', { [HTTP]: 'a.test/x', [`${HTTP}.weight`]: '5' })
+  await done(Promise.all(['c', 'd'].map((name) => request(name, { [HTTP]: 'c.test' }))))
+  t.equal(listRoutes(store, 0).filter(({ Problems }) => /has the same route/.test(Problems.join())).length, 1)
+})
+
+t.test('below feature level 5 there are no routes', async (t) => {
+  const { create, set, store } = await start(t)
+  await set({ [`${HTTP}.traefik-labels`]: 'on' }, 4)
+  await t.rejects(create('a', { [HTTP]: 'a.test' }), /needs feature level 5/)
+  await create('a', { 'traefik.http.routers.a.rule': 'Host(`a.test`)', 'traefik.http.routers.a.tls': 'true' })
+  t.same([store.count('service'), store.count('certificate')], [1, 0])
+  await set({ [`${HTTP}.traefik-labels`]: 'on' })
+  t.has(listRoutes(store, 0), [{ URL: 'https://a.test', Certificate: { Issuer: 'cluster' } }])
+})
+
+t.test('the proxy waits for its ports and follows the settings', async (t) => {
+  const { create, set, store, done, context } = await start(t)
+  await create('old', {}, { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80 }] } })
+  t.match((await create('a', { [HTTP]: 'a.test' })).warnings, [
+    "no proxy runs: port '80' is already in use by service 'old'",
+  ])
+  await done(removeService(context(), 'old'))
+  t.ok(proxyService(store))
+  await set({ [`${HTTP}.image`]: 'caddy:next' })
+  t.equal(proxyService(store)?.spec.TaskTemplate?.ContainerSpec?.Image, 'caddy:next')
+  await set({ [HTTP]: 'off' })
+  await create('swarmctl_proxy', {})
+  await set({})
+  t.equal(proxyService(store), undefined, 'a name does not make a service the proxy')
+})
+
+t.test('keys reach only nodes with a proxy, and a change carries only its host', async (t) => {
+  const { world, create, set } = await start(t)
+  const [proxy, other, old] = [await world.session('n1', 5), await world.session('n2', 5), await world.session('n3', 4)]
+  await set({ [`${HTTP}.placement`]: 'node.id!=n2' })
+  await create('a', { [HTTP]: 'a.test' })
+  await create('b', { [HTTP]: 'b.test' })
+  await create('c', {})
+  t.same(
+    proxy.heardOf('sites').flatMap(({ set }) => set.map(({ host }) => host)),
+    ['a.test', 'b.test'],
+  )
+  t.equal(JSON.stringify(proxy.heard).match(/BEGIN PRIVATE KEY/g)?.length, 2, 'neither the root nor the account')
+  t.notMatch(JSON.stringify([other.heard, old.heard]), 'PRIVATE KEY')
+})
+
+t.test('a web certificate is neither a node nor a client, and a backup keeps it', async (t) => {
+  const { create, store } = await start(t)
+  await create('a', { [HTTP]: 'swarm-manager' })
+  const { certPem } = store.get('certificate', 'host:swarm-manager')!
+  t.not(issuerOf(certPem, [store.get('certificate', 'root')!.certPem]), store.cluster()!.rootCa.certPem)
+  t.throws(() => nodeIdentity(new X509Certificate(certPem)))
+  t.same(new X509Certificate(certPem).keyUsage, ['1.3.6.1.5.5.7.3.1'], 'for servers only')
+  const objects = [store.cluster()!, ...store.list('certificate')]
+  t.same((await readBackup(await packBackup({ index: 1, objects }, new SystemClock()))).objects, objects)
+})
+
+t.test('secrets of routes are checked, and stay until they have a newer version', async (t) => {
+  const { create, secret, done, context, why, clock } = await start(t)
+  const auth = { [HTTP]: 'a.test', [`${HTTP}.basic-auth`]: 'users', 'com.docker.stack.namespace': 's' }
+  await t.rejects(create('a', auth), /secret not found: users/)
+  await secret('users', 'ann:open')
+  await t.rejects(create('a', auth), /secret users: user 1 is not NAME:HASH/)
+  await secret('s_users', `\uFEFF# staff\r\n${ANN}\r\n`)
+  await create('a', auth)
+  await t.rejects(done(removeUnused(context(), 'secret', 's_users')), /in use by the following service: a/)
+  await secret('s_users-2', ANN, { 'io.swarmctl.version-of': 's_users' })
+  await done(removeUnused(context(), 'secret', 's_users'))
+
+  const then = { nowMs: clock.wallMs() - 80 * DAY_MS, random: new SeededRandom(3) }
+  const root = newWebRoot('own', then)
+  const { certPem, keyPem } = newHostCertificate(root, '*.b.test', then)
+  await secret('own', `${root.certPem}${certPem}${keyPem}`.replaceAll('\n', '\r\n'))
+  await secret('mixed', certPem + root.keyPem)
+  const given = (host: string, name: string) => create('b', { [HTTP]: host, [`${HTTP}.certificate`]: name })
+  await t.rejects(given('x.b.test', 'users'), /private key in PEM/)
+  await t.rejects(given('x.b.test', 'mixed'), /no certificate for its private key/)
+  await t.rejects(given('b.test', 'own'), /not valid for b.test/)
+  await given('x.b.test', 'own')
+  t.match(why('b'), 'the certificate in secret own is valid only until')
+})
+
+t.test('without ACME the cluster renews at two thirds, and orders nothing', async (t) => {
+  const { world, create, clock, certificate } = await start(t, async () => String(t.fail('an order')))
+  await world.stopLeading()
+  await create('a', { [HTTP]: 'a.test' })
+  const { keyPem } = certificate()!
+  await clock.advance(58 * DAY_MS)
+  t.equal(certificate()?.keyPem, keyPem)
+  await clock.advance(2 * DAY_MS)
+  t.not(certificate()?.keyPem, keyPem)
+})
+
+t.test('the next leader continues an order, and the certificate outlives its route', async (t) => {
+  const requests: OrderRequest[] = []
+  const leader = await start(t, async (request, signal): Promise<string> => {
+    if (requests.push(request) > 1) return issued(request, leader.clock.wallMs())
+    await request.onOrder('https://acme.test/order/1')
+    await untilAborted(signal)
+    throw new Error('aborted')
+  })
+  await leader.set({ [`${HTTP}.acme`]: 'https://acme.test/dir' })
+  await leader.create('a', { [HTTP]: 'a.test' })
+  await leader.create('private', { [HTTP]: 'b.test', [`${HTTP}.acme`]: 'off' })
+  t.equal(requests.length, 0, 'no proxy would answer the challenge')
+  await leader.set(ACME)
+  await leader.elect()
+  t.has(requests[1], { url: 'https://acme.test/order/1', keyPem: requests[0]!.keyPem })
+  await leader.done(removeService(leader.context(), 'a'))
+  await leader.create('a', { [HTTP]: 'a.test' })
+  t.same([requests.length, leader.certificate()?.issuer], [2, 'https://acme.test/dir'])
+})
+
+t.test('a failing renewal keeps the certificate, is shown, backs off and respects Retry-After', async (t) => {
+  const times: number[] = []
+  let failure: Error | undefined
+  const leader = await start(t, async (request): Promise<string> => {
+    times.push(leader.clock.wallMs())
+    if (failure) throw failure
+    return issued(request, leader.clock.wallMs())
+  })
+  const { clock, certificate } = leader
+  const errors: (string | undefined)[] = []
+  leader.store.subscribe((events) => errors.push(...events.map((event) => clusterEvent(event, 0)?.attributes.error)))
+  await leader.world.stopLeading()
+  await leader.set(ACME)
+  await leader.create('a', { [HTTP]: 'a.test' })
+  const { certPem, renewMs } = certificate()!
+  failure = new Error('no such host')
+  await clock.advance(renewMs - clock.wallMs() + 3_600_000)
+  t.equal(Math.round((times[1]! - times[0]!) / DAY_MS), 6)
+  t.equal(times.length - 1, 5, 'five attempts in the first hour')
+  t.match(leader.why('a'), /could not obtain a certificate for a.test \(attempt 5, next at .*\): no such host/)
+  t.ok(errors.includes('no such host'))
+  failure = new CodedError('ACME_UNAVAILABLE', 'limited', { details: { retryAfterMs: DAY_MS } })
+  await clock.advance(DAY_MS / 2)
+  await leader.elect()
+  failure = undefined
+  await clock.advance(DAY_MS / 2)
+  t.same([times.length, certificate()?.certPem], [7, certPem])
+  await clock.advance(DAY_MS / 2)
+  t.same([times.length, certificate()?.failure], [8, undefined])
+})

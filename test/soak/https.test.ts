@@ -1,0 +1,150 @@
+// HTTPS on five hosts, one of them without a proxy: certificates from an ACME server that fails in each way, a leader
+// that dies in an order, updates and renewals under load, and WebSockets in a browser. CADDY=FILE tries another Caddy.
+
+import t, { type Test } from 'tap'
+import { httpsLoad } from '../../lab/https-load.ts'
+import { Lab } from '../../lab/lab.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
+import { Browser } from '../e2e/support/browser.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { Web } from '../e2e/support/web.ts'
+import { startAcmeServer } from './acme-server.ts'
+
+const CERTIFICATE_SECONDS = 45
+
+const name = 'e2ehttps'
+const dir = defaultLabDir(name)
+t.setTimeout(1_800_000)
+t.teardown(() => Lab.down({ name, dir }))
+const lab = await Lab.up({ name, dir, managers: 3, workers: 2, images: 'https' })
+const cluster = await Cluster.form(lab)
+const web = new Web(cluster)
+const acme = await startAcmeServer(lab, web, lab.host('n5').address, CERTIFICATE_SECONDS)
+t.teardown(() => acme.stop())
+web.trust(acme.rootPem)
+await web.swarmctl('config', 'create', 'acme', acme.trustFile)
+await web.set('image=caddy:lab', 'placement=node.hostname!=n5', `acme=${acme.directory}`, 'acme.trust=acme')
+await web.swarmctl('network', 'create', '-d', 'overlay', '--opt', 'encrypted', 'front')
+const health = ['--health-cmd=wget -qO- 127.0.0.1:8080', '--health-interval=2s', '--health-start-period=60s']
+await web.create('web', '--replicas=2', '--network=front', ...health, '--label=io.swarmctl.http=shop.test')
+await web.tasks('swarmctl_proxy', 4)
+await web.tasks('web', 2)
+
+const route = (to: string) => web.swarmctl('service', 'update', '-d', `--label-add=io.swarmctl.http=${to}`, 'web')
+
+/** The different serial numbers that the nodes show. */
+async function serials(): Promise<readonly string[]> {
+  const script = (address: string) =>
+    `openssl s_client -connect ${address}:443 -servername shop.test </dev/null | openssl x509 -noout -serial`
+  const answers = await Promise.all(lab.hosts.map(({ address }) => lab.client(['sh', '-c', script(address)])))
+  return [...new Set(answers.map(({ stdout }) => stdout))]
+}
+
+async function losesNothing(t: Test, work: () => Promise<unknown>): Promise<void> {
+  const addresses = lab.hosts.map(({ address }) => address)
+  const load = { addresses, host: 'shop.test', ca: acme.rootPem, keepAlive: false, pauseMs: 50, maxMs: 600_000 }
+  const { answered, failures } = await httpsLoad(lab, load, work)
+  t.ok(answered > 0, `${answered} requests`)
+  t.same(failures, {})
+}
+
+t.test('five nodes serve one certificate, and its renewal loses no request', async (t) => {
+  for (const node of lab.hosts) await web.echo('https://shop.test', [], node)
+  const before = await serials()
+  await losesNothing(t, () =>
+    web.waitFor('every node has the same new certificate', async () => {
+      const [serial, ...others] = await serials()
+      return others.length === 0 && serial && !before.includes(serial)
+    }),
+  )
+})
+
+for (const [service, count] of [
+  ['web', 2],
+  ['swarmctl_proxy', 4],
+] as const) {
+  t.test(`an update of ${service} loses no request`, async (t) => {
+    const old = await web.tasks(service, count)
+    await losesNothing(t, async () => {
+      await web.swarmctl('service', 'update', '-d', '--force', service)
+      await web.waitFor(
+        'all tasks are new',
+        async () => !(await web.tasks(service, count)).some((id) => old.includes(id)),
+      )
+    })
+  })
+}
+
+t.test('a page opens a WebSocket through each node', async (t) => {
+  const hosts = lab.hosts.map((host) => `${host.name}.test`)
+  await route(hosts.join())
+  const rules = lab.hosts.map((host) => `MAP ${host.name}.test ${host.address}`)
+  // curl verifies the certificates, because Chromium has no flag for another root.
+  const browser = await Browser.start(lab.clientArgv([]), [
+    `--host-resolver-rules=${rules.join()}`,
+    '--ignore-certificate-errors',
+  ])
+  t.teardown(() => browser.close())
+  for (const host of lab.hosts) await web.echo(`https://${host.name}.test`, [], host)
+  const greeting = `new Promise((resolve) => {
+    window.socket ??= new WebSocket('wss://' + location.host)
+    socket.onmessage = socket.onclose = ({ data }) => resolve(data)
+    socket.onopen = () => socket.send('hello')
+    if (socket.readyState === WebSocket.OPEN) socket.onopen()
+    if (socket.readyState === WebSocket.CLOSED) resolve()
+  })`
+  const pages = []
+  for (const host of hosts) {
+    pages.push(await browser.open(`https://${host}/`))
+    t.equal(await pages.at(-1)!.evaluate(greeting), `hello ${lab.clientAddress}`, host)
+  }
+  const version = await web.swarmctl('exec', 'swarmctl_proxy.n1', 'caddy', 'version')
+  if (/^v?2\.6\./.test(version)) return
+  await route([...hosts, 'more.test'].join())
+  await web.echo('https://more.test')
+  t.equal(await pages[0]!.evaluate(greeting), `hello ${lab.clientAddress}`, 'it stays open when routes change')
+})
+
+for (const [mode, reason] of [
+  ['down', 'no valid answer'],
+  ['silent', 'longer than 30s'],
+  ['refusing', 'rejectedIdentifier'],
+  ['limiting', '429: rateLimited'],
+] as const) {
+  t.test(`why names an ACME server that is ${mode}, and the certificate comes later`, async (t) => {
+    acme.be(mode)
+    await route(`${mode}.test`)
+    await web.waitFor('a failure', async () => Boolean((await web.route(`${mode}.test`))?.Certificate?.Failures))
+    t.match(await web.swarmctl('why', 'web'), reason)
+    acme.be('up')
+    await web.echo(`https://${mode}.test`)
+    const [refusedMs = 0, nextMs = 0] = acme.requests('/order-plz').slice(-2)
+    if (mode === 'limiting') t.ok(nextMs - refusedMs >= 20_000, 'not before Retry-After')
+  })
+}
+
+t.test('the next leader finishes the order of one that loses its power', async (t) => {
+  const finalized = acme.requests('/finalize').length
+  acme.be('no-finalize')
+  await route('half.test')
+  await web.waitFor('the order is half done', async () => acme.requests('/finalize').length > finalized)
+  const orders = acme.requests('/order-plz').length
+  const leader = await cluster.leader()
+  await leader.powerOff()
+  acme.be('up')
+  web.manager = lab.managers.find((host) => host !== leader)!
+  await web.waitFor(
+    'the certificate',
+    async () => (await web.route('half.test'))?.Certificate?.Issuer === acme.directory,
+  )
+  t.equal(acme.requests('/order-plz').length, orders)
+  for (const node of lab.hosts) if (node !== leader) await web.echo('https://half.test', [], node)
+})
+
+t.test('a wildcard needs the DNS hook', async (t) => {
+  await route('*.wild.test')
+  await web.waitFor('a failure', async () => Boolean((await web.route('*.wild.test'))?.Certificate?.Failures))
+  t.match(await web.swarmctl('why', 'web'), 'a wildcard needs the cluster label io.swarmctl.http.acme.dns-hook')
+  await web.set(`acme.dns-hook=${acme.dnsHook}`)
+  await web.echo('https://any.wild.test')
+})

@@ -1,0 +1,80 @@
+// When a worker loads its proxy, and the parts of Caddy's configuration that test/e2e/https.test.ts cannot show.
+
+import t from 'tap'
+import type { Site, SitesMessage } from '../../src/api/http/site.ts'
+import { CodedError } from '../../src/lib/errors.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { caddyConfig } from '../../src/worker/proxy/caddy-config.ts'
+import { aboveRegex, shareRegex } from '../../src/worker/proxy/caddy-handlers.ts'
+import { ProxyKeeper } from '../../src/worker/proxy/proxy-keeper.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
+
+const site = (host: string): Site => ({ host, routes: [], certificate: undefined })
+const message = (host: string, over: Partial<SitesMessage> = {}): SitesMessage => ({
+  kind: 'sites',
+  complete: false,
+  more: false,
+  set: [site(host)],
+  removed: [],
+  thumbprint: '',
+  ...over,
+})
+const upTo = (count: number): readonly number[] => [...Array(count).keys()]
+
+t.test('Caddy contacts no ACME or OCSP server, and stores no keys', async (t) => {
+  const off = { automatic_https: { disable: true } }
+  t.has(caddyConfig([site('a.test')], '', 'current'), {
+    admin: { config: { persist: false } },
+    apps: { http: { servers: { http: off, https: off } }, tls: { disable_ocsp_stapling: true } },
+  })
+})
+
+t.test('the expressions for shares and sizes are exact', async (t) => {
+  const starts = upTo(0x1000).map((number) => number.toString(16).padStart(3, '0'))
+  const share = (regex: RegExp) => Math.round((100 * starts.filter((start) => regex.test(start)).length) / 0x1000)
+  t.same(
+    upTo(100).filter((below) => share(new RegExp(shareRegex(below + 1))) !== below + 1),
+    [],
+  )
+  for (const limit of [1, 9, 10, 909, 1024]) {
+    const regex = new RegExp(aboveRegex(limit))
+    t.same(
+      upTo(20_000).filter((size) => regex.test(String(size)) !== size > limit),
+      [],
+    )
+  }
+})
+
+t.test('a proxy gets only whole sets, is ready only with one, and a refusal is reported', async (t) => {
+  const clock = new VirtualClock()
+  const loaded: string[] = []
+  const running = ['old']
+  let failure: Error | undefined
+  const load = async (_taskId: string, config: string): Promise<void> => {
+    if (failure) throw failure
+    loaded.push([...new Set(config.match(/\w\.test/g))].join())
+  }
+  const keeper = new ProxyKeeper({ running: () => running, load, onReport: () => {}, clock, log: silentLog })
+  const stop = new AbortController()
+  const ended = keeper.run(stop.signal)
+  const ready = keeper.configured('old', stop.signal).then(() => [...loaded])
+  await clock.advance(1_000)
+  keeper.accept(message('a.test', { complete: true, more: true }))
+  await clock.advance(1_000)
+  keeper.accept(message('b.test'))
+  t.same(await clock.wait(ready, 1_000), ['a.test,b.test'])
+
+  failure = new Error('no answer')
+  keeper.accept(message('c.test', { removed: ['a.test'] }))
+  await clock.advance(100)
+  failure = undefined
+  await clock.advance(5_000)
+  t.same(loaded.slice(1), ['b.test,c.test'])
+
+  failure = new CodedError('PROXY_REFUSED', 'unknown module')
+  running.push('new')
+  await t.rejects(clock.wait(keeper.configured('new', stop.signal), 1_000), { code: 'TASK_FAILED' })
+  t.equal(keeper.report?.Problem, 'could not load the routes: unknown module')
+  stop.abort()
+  await ended
+})
