@@ -129,6 +129,13 @@ groups:
         annotations:
           summary: Manager {{ $labels.instance }} writes no backups
           description: "`swarmctl why NODE` says why. See docs/backup.md."
+      - alert: SwarmVolumeProblem
+        expr: max by (volume, node) (swarmctl_volume_problem) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Volume {{ $labels.volume }} on {{ $labels.node }} is missing, or cannot be copied or moved
+          description: "`swarmctl volume check` says why. See docs/volumes.md."
       - alert: SwarmSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(swarmctl_raft_fsync_latency_seconds_bucket[5m]))) > 0.25
         for: 10m

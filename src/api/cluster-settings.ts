@@ -8,6 +8,7 @@ import { durationMs } from '../lib/go-text/units.ts'
 import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX, NODE_SUBNETS } from './defaults.ts'
 import { HTTP_SETTINGS } from './http/http-settings.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
+import { BINDS_LABEL, PLACE_RULE, VOLUMES_LABEL, WAIT_LABEL, WAIT_RULE } from './volumes/labels.ts'
 
 export const CLUSTER_SETTING_PREFIX = 'io.swarmctl.'
 
@@ -94,6 +95,27 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
     accepted: `a number from 1 to ${MAX_REBALANCE_AT_ONCE}`,
     examples: ['1', '2', '5'],
     accepts: (value) => atOnceOf(value) !== undefined,
+  },
+  {
+    label: VOLUMES_LABEL,
+    summary: 'whether a slot returns to the node that has its volumes',
+    byDefault: 'stay; anywhere in a cluster that version 0.1 has created',
+    examples: ['stay', 'anywhere'],
+    ...PLACE_RULE,
+  },
+  {
+    label: BINDS_LABEL,
+    summary: 'whether a slot returns to the node that has its bind mounts',
+    byDefault: 'anywhere',
+    examples: ['stay', 'anywhere'],
+    ...PLACE_RULE,
+  },
+  {
+    label: WAIT_LABEL,
+    summary: 'how long a node is down before copies replace its volumes',
+    byDefault: '5m',
+    examples: ['1m', '5m', 'never'],
+    ...WAIT_RULE,
   },
   {
     label: TASK_SOCKET_LABEL,

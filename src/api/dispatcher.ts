@@ -9,6 +9,7 @@ import type { SitesMessage } from './http/site.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { NodeDescription } from './spec.ts'
+import type { VolumeNote, VolumeOrder } from './volumes/orders.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
@@ -252,6 +253,8 @@ export type StreamRequest =
    * (see Tunnel).
    */
   | { readonly kind: 'tunnel' }
+  /** a tunnel too; only for nodes whose description has `VolumeProblem` */
+  | { readonly kind: 'volume'; readonly order: VolumeOrder }
 
 /**
  * Frames on a `/bulk` connection, each encode([DISPATCHER_PROTOCOL_VERSION, frame]). The worker sends `open` first. It
@@ -270,6 +273,8 @@ export type StreamFrame =
    * terminal without frames, so the worker puts it into stdout frames.
    */
   | { readonly kind: 'data'; readonly data: Uint8Array }
+  /** a message beside the data, which needs no credit */
+  | { readonly kind: 'note'; readonly note: VolumeNote }
   | { readonly kind: 'end' }
   | { readonly kind: 'error'; readonly code: string; readonly message: string }
 

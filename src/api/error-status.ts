@@ -55,6 +55,9 @@ const STATUS: Readonly<Record<string, number>> = {
   NOT_LOCKED: 409,
   INVALID_UNLOCK_KEY: 401,
   MANAGER_KNOWN: 409,
+  // volumes
+  VOLUME_MISSING: 404,
+  VOLUME_DISK_FULL: 507,
   // backups
   BACKUP_DAMAGED: 400,
   BACKUP_NEWER: 400,

@@ -21,6 +21,7 @@ import type {
   TaskState,
   UpdateStatus,
 } from './spec.ts'
+import type { RequiredVolume, VolumeRecord } from './volumes/record.ts'
 
 export interface Meta {
   /**
@@ -79,6 +80,8 @@ export interface Cluster extends Base {
   readonly featureLevel: number
   /** The key that `swarm unlock` asks for, in base64; empty without autolock. */
   readonly unlockKey: string
+  /** Whether slots return to their volumes unless a label says otherwise. Not set in clusters that an older version has created. */
+  readonly volumesStay?: boolean
 }
 
 export interface Node extends Base {
@@ -184,7 +187,7 @@ export interface Rebalance {
   readonly atOnce: number
   /** ids of the target nodes; empty: any node */
   readonly onto: readonly string[]
-  /** whether tasks with local data move too, although the data stays on the old node */
+  /** whether tasks with local data move too */
   readonly volumes: boolean
   /** `planned`: number of moves that were planned at the start; `begun`: number of moves that have been started */
   readonly planned: number
@@ -297,6 +300,10 @@ export interface Task extends Base {
   readonly placement?: TaskPlacement
   /** the service's role when the task was created */
   readonly httpRole?: HttpRole
+  /** The worker rejects the task if one of these is gone, because the engine would create an empty volume in silence. */
+  readonly requiredVolumes?: readonly RequiredVolume[]
+  /** text for users if the task starts from a copy of its volume */
+  readonly volumeNotice?: string
 }
 
 /**
@@ -317,7 +324,7 @@ export interface TaskPlacement {
 
 /** Why managers created a task. The restart policy's limit of attempts counts only tasks with the kind `restart`. */
 export interface TaskOrigin {
-  readonly kind: 'replica' | 'node' | 'job' | 'restart' | 'update' | 'move'
+  readonly kind: 'replica' | 'node' | 'job' | 'restart' | 'update' | 'move' | 'volume'
   /** id of the task that this task replaces */
   readonly predecessorId?: string
   /**
@@ -391,6 +398,10 @@ export interface OrderFailure {
   readonly settings: string
 }
 
+export interface Volume extends Base, VolumeRecord {
+  readonly kind: 'volume'
+}
+
 export interface ObjectsByKind {
   readonly cluster: Cluster
   readonly node: Node
@@ -400,6 +411,7 @@ export interface ObjectsByKind {
   readonly secret: Secret
   readonly config: Config
   readonly certificate: Certificate
+  readonly volume: Volume
 }
 
 export type ObjectKind = keyof ObjectsByKind

@@ -7,7 +7,7 @@ export interface RebalanceRequestJson {
   readonly Services?: readonly string[]
   /** names or ids of the target nodes; empty: any node */
   readonly Nodes?: readonly string[]
-  /** whether to move also tasks with local data, which stays on the old node */
+  /** whether to move also tasks with local data */
   readonly Volumes?: boolean
   /** limit for moves in progress in the whole cluster; undefined: the cluster's setting */
   readonly AtOnce?: number

@@ -314,6 +314,8 @@ export interface NodeDescription {
   readonly BackupProblem?: string
   /** undefined if the node runs no HTTP proxy */
   readonly Proxy?: ProxyReport
+  /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no orders about volumes. */
+  readonly VolumeProblem?: string
 }
 
 export interface TlsInfo {

@@ -4,6 +4,7 @@
 import { Duplex } from 'node:stream'
 import { CodedError, errorCode } from '../lib/errors.ts'
 import type { StreamFrame } from './dispatcher.ts'
+import type { VolumeNote } from './volumes/orders.ts'
 
 const FRAME_BYTES_MAX = 64 * 1024
 /** Limit of unread data in one direction. Copying files needs a higher limit than logs (STREAM_CREDIT_BYTES). */
@@ -15,6 +16,7 @@ const AHEAD_BYTES = 256 * 1024
  * number of messages.
  */
 const GRANT_BYTES = TUNNEL_CREDIT_BYTES / 4
+const UNREAD_NOTES_MAX = 1_000
 
 export interface TunnelConnection {
   /** @throws {CodedError} CONNECTION_CLOSED */
@@ -29,6 +31,8 @@ export interface TunnelConnection {
  */
 export class Tunnel extends Duplex {
   readonly #connection: TunnelConnection
+  readonly #notes: VolumeNote[] = []
+  #onNote: () => void = () => {}
   #creditBytes = 0
   /** bytes that were received since the last `credit` frame */
   #takenBytes = 0
@@ -52,8 +56,27 @@ export class Tunnel extends Duplex {
     } else if (frame.kind === 'data') {
       this.#takenBytes += frame.data.byteLength
       this.push(frame.data)
+    } else if (frame.kind === 'note') {
+      if (this.#notes.push(frame.note) > UNREAD_NOTES_MAX)
+        this.destroy(new CodedError('MALFORMED', 'too many notes in a stream'))
+      this.#onNote()
     } else if (frame.kind === 'end') this.push(null)
     else if (frame.kind === 'error') this.destroy(new CodedError(frame.code, frame.message))
+  }
+
+  sendNote(note: VolumeNote): void {
+    this.#try({ kind: 'note', note })
+  }
+
+  /** One caller at a time. @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel */
+  async nextNote(): Promise<VolumeNote> {
+    while (this.#notes.length === 0) {
+      if (this.destroyed) throw this.errored ?? new CodedError('STREAM_LOST', 'the stream was closed')
+      await new Promise<void>((resolve) => {
+        this.#onNote = resolve
+      })
+    }
+    return this.#notes.shift()!
   }
 
   /** Call this when the connection has ended. */
@@ -85,6 +108,7 @@ export class Tunnel extends Duplex {
     this.#waiting = undefined
     waiting?.done(error ?? new CodedError('STREAM_LOST', 'the stream was closed'))
     this.#connection.close()
+    this.#onNote()
     done(error)
   }
 

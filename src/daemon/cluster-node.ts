@@ -24,6 +24,7 @@ import { CleanUp } from '../worker/docker/clean-up.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
 import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
+import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import { hostOf, localAddress } from './addresses.ts'
 import { Engine } from './api/engine.ts'
 import { ContainerAttachments } from './container-attachments.ts'
@@ -66,6 +67,7 @@ export class ClusterNode {
   readonly externalSigner: ExternalSigner
   /** attachments of plain containers (`docker run --network`) to cluster networks */
   readonly attachments: ContainerAttachments
+  readonly volumes: EngineVolumes
   /** The manager that `rejoin` is connecting to; undefined at other times. */
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
@@ -113,11 +115,19 @@ export class ClusterNode {
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.
       ...(engineAddress.kind === 'unix' && { plugins: () => drivers.list() }),
     })
+    this.volumes = new EngineVolumes({
+      engine: new EngineClient(engine),
+      runDirectory: join(options.execRoot, 'volumes'),
+      clock,
+      random,
+      log,
+    })
     this.#agent = new Agent({
       nodeId: identity.nodeId,
       dialer: this.#withLocalManager(new WsDialer({ credentials, clock })),
       executor: this.#executor,
       dataPlane,
+      volumes: this.volumes,
       storage: new LevelWorkerStorage(join(directory, 'worker'), { clock, onFull: () => disk.full() }),
       clock,
       random,
@@ -253,6 +263,7 @@ export class ClusterNode {
     const scope = new Scope(signal)
     scope.spawn('agent', (running) => this.#agent.run({ signal: running }))
     scope.spawn('attachments', (running) => this.attachments.run(running))
+    scope.spawn('volumes', (running) => this.volumes.run(running))
     scope.spawn('clean-up', (running) => this.#cleanUp.run(running))
     scope.spawn('certificate', (running) => this.#renewer.run({ signal: running }))
     scope.spawn('manager', (running) => this.#managerRole.run(running))

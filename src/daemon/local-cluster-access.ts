@@ -8,9 +8,11 @@ import type { Task } from '../api/objects.ts'
 import { Histogram } from '../lib/histogram.ts'
 import type { ExternalSigner } from '../manager/ca/external-ca.ts'
 import { makeJoinToken } from '../manager/ca/join-token.ts'
+import type { VolumeLoops } from '../manager/control/volume-upkeep.ts'
 import type { Manager } from '../manager/manager.ts'
 import type { StoreView } from '../manager/store/types.ts'
 import type { StoredSnapshot } from '../raft/raft-storage.ts'
+import type { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import type {
   AttachmentAccess,
   ClusterAccess,
@@ -76,6 +78,10 @@ export class LocalClusterAccess implements ClusterAccess {
     return this.#swarmd.node?.attachments
   }
 
+  nodeVolumes(): EngineVolumes {
+    return this.#node().volumes
+  }
+
   rotateNetworkKeys(): Promise<void> {
     return this.#options.dataPlane.rotateKeys()
   }
@@ -118,6 +124,10 @@ export class LocalClusterAccess implements ClusterAccess {
 
   requestTunnel(nodeId: string, streamId: string, waiting: ManagerAddress): void {
     requestTunnel(this.#manager(), nodeId, streamId, waiting)
+  }
+
+  volumeLoops(): VolumeLoops {
+    return this.#manager().volumeLoops()
   }
 
   snapshots(): readonly StoredSnapshot[] {

@@ -33,6 +33,8 @@ export interface ControlLoopOptions {
   readonly log: Log
   /** default: a new allocator */
   readonly allocator?: Allocator
+  /** undefined where no nodes take orders about volumes */
+  readonly volumeKeeper?: Controller
 }
 
 /**
@@ -56,6 +58,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ProxyController(),
     new CertificateController(),
     new FeatureLevel(),
+    ...(options.volumeKeeper ? [options.volumeKeeper] : []),
   ]
   return controllers.map((controller) => new KeyedLoop({ ...options, controller, budget }))
 }

@@ -8,6 +8,7 @@ import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope } from '../lib/scope.ts'
 import { Allocator } from './allocator/allocator.ts'
+import type { VolumeLoops } from './control/volume-upkeep.ts'
 import { createControlLoops } from './control-loops.ts'
 import type { Dispatcher } from './dispatcher/dispatcher.ts'
 import { AcmeOrders, type OrderCertificate } from './http/acme-orders.ts'
@@ -15,6 +16,9 @@ import type { KeyedLoop } from './loop/keyed-loop.ts'
 import { type Consensus, RoleManager } from './membership/role-manager.ts'
 import type { Store } from './store/store.ts'
 import type { Proposer } from './store/types.ts'
+import { NodeOrders } from './volumes/node-orders.ts'
+import { Surveyor } from './volumes/surveyor.ts'
+import { VolumeKeeper } from './volumes/volume-keeper.ts'
 
 export interface LeadershipOptions {
   readonly store: Store
@@ -37,6 +41,7 @@ export class Leadership {
   #term: number | undefined
   #loops: readonly KeyedLoop[] = []
   #allocator: Allocator | undefined
+  #volumes: VolumeLoops | undefined
 
   constructor(options: LeadershipOptions) {
     this.#options = options
@@ -50,6 +55,10 @@ export class Leadership {
   /** the leader's loops; empty if this manager does not lead */
   get loops(): readonly KeyedLoop[] {
     return this.#scope ? this.#loops : []
+  }
+
+  get volumes(): VolumeLoops | undefined {
+    return this.#scope && this.#volumes
   }
 
   get allocator(): Allocator | undefined {
@@ -88,9 +97,15 @@ export class Leadership {
     const subscribe = (listener: Parameters<Store['subscribe']>[0]) => store.subscribe(listener)
     const shared = { view: store, subscribe, proposer, clock, random, log }
     this.#allocator = new Allocator()
-    this.#loops = createControlLoops({ ...shared, allocator: this.#allocator })
-    const orders = orderCertificate ? [new AcmeOrders({ ...shared, orderCertificate })] : []
-    const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...orders, ...this.#loops]
+    const acme = orderCertificate ? [new AcmeOrders({ ...shared, orderCertificate })] : []
+    const orders = new NodeOrders(
+      (nodeId, order) => dispatcher.tunnel(nodeId, undefined, { kind: 'volume', order }),
+      clock,
+    )
+    const [surveyor, keeper] = [new Surveyor({ ...shared, orders }), new VolumeKeeper({ ...shared, orders })]
+    this.#volumes = { orders, surveyor, keeper }
+    this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper })
+    const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...acme, surveyor, keeper, ...this.#loops]
     for (const loop of loops) scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))
   }
 

@@ -16,6 +16,7 @@ import type { RaftMetrics } from '../raft/raft-metrics.ts'
 import { RaftNode } from '../raft/raft-node.ts'
 import { DEFAULT_RAFT_CONFIG, type RaftNodeOptions, type RaftNodeStatus } from '../raft/raft-node-types.ts'
 import type { AddressUse } from './allocator/address-pool.ts'
+import type { VolumeLoops } from './control/volume-upkeep.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
 import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
 import type { SecretDrivers } from './dispatcher/secret-request.ts'
@@ -198,6 +199,13 @@ export class Manager {
       loops: this.#leadership.loops.map((loop) => ({ name: loop.name, ...loop.depth(), problems: loop.problems() })),
       addresses: [...(this.#leadership.allocator?.addressUse() ?? [])],
     }
+  }
+
+  /** @throws {CodedError} NOT_LEADER */
+  volumeLoops(): VolumeLoops {
+    const { volumes } = this.#leadership
+    if (!volumes) throw new CodedError('NOT_LEADER', 'this manager is not the leader')
+    return volumes
   }
 
   setDisk(disk: ManagerDisk): void {

@@ -28,13 +28,14 @@ import { DataPlaneLink } from './data-plane-link.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
 import { ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
-import { serveStream, serveTunnel } from './node-stream.ts'
+import { serveStream, serveTunnel, spliced } from './node-stream.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { type AgentMessage, Session, type SessionEnd, type Welcome } from './session.ts'
 import { StatusSender } from './status-sender.ts'
 import { StorageWriter } from './storage-writer.ts'
 import { streamSource } from './stream-source.ts'
 import { TaskManager } from './task-manager.ts'
+import { type NodeVolumes, serveOrder } from './volumes/node-volumes.ts'
 import type { WorkerChange, WorkerState, WorkerStorage } from './worker-storage.ts'
 
 export type ClusterMessage = Extract<ManagerMessage, { kind: 'cluster' }>
@@ -45,6 +46,8 @@ export interface AgentOptions {
   readonly executor: Executor
   /** the data plane of this machine, which outlives the worker; undefined if the node has none */
   readonly dataPlane?: DataPlane
+  /** undefined if the node takes no orders about volumes */
+  readonly volumes?: NodeVolumes
   /** opened and closed by `run` */
   readonly storage: WorkerStorage
   readonly clock: Clock
@@ -115,6 +118,7 @@ export class Agent {
       describe: async () => ({
         ...options.describe(await options.executor.describe()),
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
+        ...(options.volumes && { VolumeProblem: await options.volumes.problem() }),
       }),
       onChange: (description) => this.#session?.send({ kind: 'describe', description }),
     })
@@ -186,6 +190,7 @@ export class Agent {
       random,
       log,
       dataPlane,
+      volumes: this.#options.volumes,
       order: (task) => this.#order(task),
       onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
       onEnded: () => this.#link?.released(),
@@ -439,8 +444,15 @@ export class Agent {
         this.#options.onClusterChange(message)
         return
       case 'open-stream':
+        // An order about volumes ends with its session, because the next leader gives its own orders.
         scope.spawn('stream', (signal) =>
-          this.#serve(message.streamId, message.request, message.manager ?? manager, tasks, signal),
+          this.#serve(
+            message.streamId,
+            message.request,
+            message.manager ?? manager,
+            tasks,
+            message.request.kind === 'volume' ? session.signal : signal,
+          ),
         )
         return
     }
@@ -543,13 +555,16 @@ export class Agent {
       return
     }
     const full = this.#streams >= STREAMS_MAX
-    const { executor, dataPlane, localApi } = this.#options
+    const { executor, dataPlane, localApi, volumes, clock } = this.#options
     const source = (inner: AbortSignal) =>
       full ? exhausted() : streamSource({ executor, dataPlane, tasks }, request, inner)
     this.#streams++
     try {
-      if (request.kind === 'tunnel' && localApi && !full) await serveTunnel(connection, streamId, localApi, signal)
-      else await serveStream(connection, streamId, source, signal)
+      if (request.kind === 'tunnel' && localApi && !full) {
+        await serveTunnel(connection, streamId, async (tunnel) => spliced(tunnel, await localApi(), signal))
+      } else if (request.kind === 'volume' && volumes && !full) {
+        await serveTunnel(connection, streamId, (tunnel) => serveOrder(volumes, request.order, tunnel, clock, signal))
+      } else await serveStream(connection, streamId, source, signal)
     } finally {
       this.#streams--
     }

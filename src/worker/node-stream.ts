@@ -68,38 +68,26 @@ export async function serveStream(
   }
 }
 
-/** Copies data between a manager's stream and a local connection until both directions have ended. Never throws. */
+/** Opens the stream as a tunnel, and lets `serve` use it. Never throws. */
 export async function serveTunnel(
   connection: Connection,
   streamId: string,
-  dial: () => Promise<Duplex>,
-  signal: AbortSignal,
+  serve: (tunnel: Tunnel) => Promise<void>,
 ): Promise<void> {
   const send = (frame: StreamFrame) => connection.send(encode([DISPATCHER_PROTOCOL_VERSION, frame]))
-  const early: StreamFrame[] = []
-  let tunnel: Tunnel | undefined
-  let isLost = false
-  connection.listen({
-    onMessage: (bytes) => {
-      const frame = parse(bytes)
-      if (!frame) connection.close()
-      else if (tunnel) tunnel.receive(frame)
-      else early.push(frame)
-    },
-    onClose: () => {
-      isLost = true
-      tunnel?.lost()
-    },
-  })
   try {
     send({ kind: 'open', streamId })
-    const local = await dial()
-    tunnel = new Tunnel({ send, close: () => connection.close() })
-    for (const frame of early) tunnel.receive(frame)
-    if (isLost) tunnel.lost()
-    await spliced(tunnel, local, signal)
+    const tunnel = new Tunnel({ send, close: () => connection.close() })
+    connection.listen({
+      onMessage: (bytes) => {
+        const frame = parse(bytes)
+        if (frame) tunnel.receive(frame)
+        else connection.close()
+      },
+      onClose: () => tunnel.lost(),
+    })
+    await serve(tunnel)
   } catch (error) {
-    if (isLost) return
     try {
       send({ kind: 'error', code: errorCode(error) ?? 'STREAM_FAILED', message: errorMessage(error) })
     } catch {
@@ -112,7 +100,7 @@ export async function serveTunnel(
 /**
  * Copies data in both directions. One direction may end while the other continues; if one connection is closed, the other is closed too.
  */
-async function spliced(one: Duplex, other: Duplex, signal: AbortSignal): Promise<void> {
+export async function spliced(one: Duplex, other: Duplex, signal: AbortSignal): Promise<void> {
   const drop = () => {
     one.destroy()
     other.destroy()

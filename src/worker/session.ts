@@ -1,6 +1,7 @@
 // A session with a manager over one connection. Handles the greeting and the heartbeats, and ends the session if the manager is silent for
 // too long. The agent handles all other messages.
 
+import { setMaxListeners } from 'node:events'
 import {
   DISPATCHER_PROTOCOL_VERSION,
   type ManagerAddress,
@@ -67,7 +68,7 @@ export class Session {
   readonly #options: SessionOptions
   readonly #ended: Promise<SessionEnd>
   #end: (end: SessionEnd) => void = () => {}
-  #over = false
+  readonly #over = new AbortController()
   #welcome: Welcome | undefined
   #heartbeat: Timer | undefined
   #silence: Timer | undefined
@@ -77,9 +78,15 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options
+    setMaxListeners(0, this.signal) // each order about volumes adds a listener
     this.#ended = new Promise((resolve) => {
       this.#end = resolve
     })
+  }
+
+  /** Aborts when the session ends. */
+  get signal(): AbortSignal {
+    return this.#over.signal
   }
 
   /** Runs until the session ends. If `signal` aborts, the worker says goodbye to the manager and the session ends. */
@@ -98,7 +105,7 @@ export class Session {
 
   /** After the end of the session, messages are dropped; important ones are repeated in the next session. */
   send(message: WorkerMessage): void {
-    if (this.#over) return
+    if (this.signal.aborted) return
     try {
       this.#options.connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
     } catch (error) {
@@ -107,7 +114,7 @@ export class Session {
   }
 
   #receive(bytes: Uint8Array): void {
-    if (this.#over) return
+    if (this.signal.aborted) return
     let message: ManagerMessage
     try {
       message = parse(bytes)
@@ -164,19 +171,19 @@ export class Session {
       const sequence = ++this.#sequence
       this.#timed ??= { sequence, sentMs: this.#options.clock.nowMs() }
       this.send({ kind: 'heartbeat', sequence })
-      if (!this.#over) this.#beat()
+      if (!this.signal.aborted) this.#beat()
     })
   }
 
   #leave(): void {
     this.send({ kind: 'goodbye', graceMs: this.#options.goodbyeGraceMs() })
-    if (this.#over) return
+    if (this.signal.aborted) return
     this.#finish({ kind: 'stopped' })
     this.#options.connection.close(1000, 'stopping')
   }
 
   #drop(reason: string): void {
-    if (this.#over) return
+    if (this.signal.aborted) return
     this.#finish({ kind: 'lost', reason })
     this.#options.connection.destroy()
   }
@@ -195,8 +202,8 @@ export class Session {
   }
 
   #finish(end: SessionEnd): void {
-    if (this.#over) return
-    this.#over = true
+    if (this.signal.aborted) return
+    this.#over.abort()
     this.#heartbeat?.cancel()
     this.#silence?.cancel()
     this.#end(end)

@@ -26,6 +26,7 @@ export interface Behaviour {
 
 interface SimulatedContainer {
   view: ObservedContainer
+  readonly task: Task
   readonly behaviour: Behaviour
   readonly graceMs: number
   readonly log: { readonly line: string; readonly time: string }[]
@@ -48,6 +49,8 @@ export class SimulatedEngine {
   #made = 0
   /** called when a running container gets its stop signal */
   onStopSignal: (taskId: string) => void = () => {}
+  /** called when a container is created, starts or ends */
+  onState: (task: Task, state: ObservedContainer['state']) => void = () => {}
 
   constructor(options: {
     readonly clock: Clock
@@ -146,6 +149,7 @@ export class SimulatedEngine {
         health: 'none',
         ports,
       },
+      task,
       behaviour,
       graceMs: (task.spec.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_MS * 1e6) / 1e6,
       log: [],
@@ -153,6 +157,7 @@ export class SimulatedEngine {
       whenEnded: [],
     }
     this.#containers.set(container.view.containerId, container)
+    this.onState(task, 'created')
     return container.view
   }
 
@@ -160,6 +165,7 @@ export class SimulatedEngine {
     const container = this.#containers.get(containerId)
     if (!container) return undefined
     if (container.view.state !== 'created') return container.view
+    this.onState(container.task, 'running')
     const { health, exit, output } = container.behaviour
     this.#change(container, { state: 'running', pid: 1_000 + this.#made, health: health ? 'starting' : 'none' })
     const time = formatTime(this.#clock.wallMs())
@@ -223,6 +229,7 @@ export class SimulatedEngine {
   #end(container: SimulatedContainer, exitCode: number, notice: 'told' | 'silent' = 'told'): void {
     for (const timer of container.timers) timer.cancel()
     container.timers = []
+    this.onState(container.task, 'exited')
     const change = { state: 'exited', exitCode, pid: 0, ports: [] } as const
     if (notice === 'told') this.#change(container, change)
     else container.view = { ...container.view, ...change }

@@ -28,6 +28,7 @@ export async function* streamSource(
       if (!dataPlane) throw new CodedError('DATA_PLANE_UNAVAILABLE', 'this node has no data plane')
       yield Buffer.from(JSON.stringify(await dataPlane.probe(request.request, signal)))
       return
+    case 'volume':
     case 'tunnel': // a tunnel carries data in both directions: see `serveTunnel`
       break
   }

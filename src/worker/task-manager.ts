@@ -12,8 +12,9 @@ import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
-import type { ContainerWatcher, Executor, ObservedContainer, TaskOrder } from './executor.ts'
+import { type ContainerWatcher, type Executor, type ObservedContainer, type TaskOrder, taskFailed } from './executor.ts'
 import { failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
+import { type NodeVolumes, volumeGone } from './volumes/node-volumes.ts'
 
 export interface TaskManagerOptions {
   readonly executor: Executor
@@ -26,6 +27,7 @@ export interface TaskManagerOptions {
   readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
   /** undefined: the node has no data plane, and tasks stop without draining */
   readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
+  readonly volumes?: Pick<NodeVolumes, 'has'> | undefined
   /** Called when a container has ended or a task was removed. */
   readonly onEnded?: () => void
   /** Resolves when the started container of an HTTP proxy can take requests. Throws as an executor does. */
@@ -368,9 +370,12 @@ export class TaskManager implements ContainerWatcher {
   }
 
   async #effect(entry: Entry, step: Effect, signal: AbortSignal): Promise<ObservedContainer | 'absent' | 'unchanged'> {
-    const { executor, order } = this.#options
+    const { executor, order, volumes } = this.#options
     switch (step.kind) {
       case 'prepare': {
+        for (const volume of entry.task?.requiredVolumes ?? []) {
+          if (volumes && !(await volumes.has(volume))) throw taskFailed(volumeGone(volume.name).message)
+        }
         const complete = entry.task && order(entry.task)
         return complete ? executor.prepare(complete, signal) : 'absent'
       }

@@ -10,6 +10,7 @@ import type { StoreObject } from '../../src/api/objects.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { tarOf } from '../../src/lib/tar.ts'
+import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { aCluster, aNode, aService, UNSTORED } from '../support/objects.ts'
 
 const clock = new SystemClock()
@@ -79,6 +80,12 @@ t.test('a truncated, modified or unrelated file is refused as damaged', async (t
 })
 
 t.test('a backup with a newer format is refused with the remedy', async (t) => {
-  const later = Buffer.from(JSON.stringify({ format: 2, version: '9.0.0' }))
+  const later = Buffer.from(JSON.stringify({ format: 3, version: '9.0.0' }))
   t.throws(() => parseManifest(later), { code: 'BACKUP_NEWER', message: /written by version 9\.0\.0.*install a newer/ })
+})
+
+t.test('a backup with volumes has format 2', async (t) => {
+  const objects = [aCluster(), newVolume('v1', { spec: { Name: 'data', Labels: {} }, nodeId: 'n1', storage: 'plain' })]
+  const backup = await readBackup(await packBackup({ index: 1, objects }, new SystemClock()))
+  t.same([backup.manifest.format, backup.objects], [2, objects])
 })

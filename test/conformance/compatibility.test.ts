@@ -309,6 +309,7 @@ t.test('labels are those in the source', async (t) => {
   const documented = [
     ...rowsOf('Labels'),
     ...rowsOf('Settings', 'docs/https.md'),
+    ...rowsOf('Labels of volumes', 'docs/volumes.md'),
     ...rowsOf('Settings of the cluster', 'docs/operations.md'),
     ...rowsOf("Containers beyond Swarm's API", 'docs/compose.md'),
   ].flatMap(([labels = []]) => labels)

@@ -13,14 +13,20 @@ import type {
   JoinRequest,
   RestoreRequest,
 } from '../../src/daemon/api/cluster-access.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
+import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { createRootCa } from '../../src/lib/x509-node.ts'
 import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import type { ExternalSigner } from '../../src/manager/ca/external-ca.ts'
+import type { VolumeLoops } from '../../src/manager/control/volume-upkeep.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
+import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
+import { Surveyor } from '../../src/manager/volumes/surveyor.ts'
+import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import type { StoredSnapshot } from '../../src/raft/raft-storage.ts'
 import { noExternalCa } from './no-external-ca.ts'
 import { aCluster, aNode } from './objects.ts'
@@ -69,6 +75,22 @@ export class ApiCluster implements ClusterAccess {
 
   state(): ClusterState {
     return this.current
+  }
+
+  /** The loops do not run, and no node takes orders. */
+  volumeLoops(): VolumeLoops {
+    if (this.current.kind !== 'manager') throw new CodedError('NOT_LEADER', 'this manager is not the leader')
+    const clock = new SystemClock()
+    const orders = new NodeOrders(
+      () => Promise.reject(new CodedError('NODE_UNREACHABLE', 'there is no other node')),
+      clock,
+    )
+    const options = { ...this.current, orders, clock, random: this.random, log: silentLog }
+    return { orders, surveyor: new Surveyor(options), keeper: new VolumeKeeper(options) }
+  }
+
+  nodeVolumes(): never {
+    throw new CodedError('ENGINE_UNAVAILABLE', 'there is no engine')
   }
 
   async readIndex(): Promise<void> {}

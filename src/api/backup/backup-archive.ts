@@ -27,8 +27,11 @@ const FILES: Readonly<Record<ObjectKind, string>> = {
   config: 'configs.jsonl',
   service: 'services.jsonl',
   task: 'tasks.jsonl',
+  volume: 'volumes.jsonl',
 }
 const KINDS = Object.keys(FILES) as readonly ObjectKind[]
+/** A backup without these keeps format 1, so that older versions can read it. */
+const KINDS_OF_FORMAT_2: readonly ObjectKind[] = ['certificate', 'volume']
 const OBJECTS_PER_SLICE = 100
 
 /** The cluster's state after the Raft log entry `index`. */
@@ -58,7 +61,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
     const chunks: Buffer[] = []
     const ofKind = objects.filter((object) => object.kind === kind)
     // Older versions refuse a file that they do not know, even an empty one.
-    if (kind === 'certificate' && ofKind.length === 0) continue
+    if (KINDS_OF_FORMAT_2.includes(kind) && ofKind.length === 0) continue
     for (let at = 0; at < ofKind.length; at += OBJECTS_PER_SLICE) {
       const lines = ofKind.slice(at, at + OBJECTS_PER_SLICE).map((object) => `${JSON.stringify(object)}\n`)
       const chunk = Buffer.from(lines.join(''))
@@ -73,7 +76,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
     parts.push({ name: FILES[kind], count: ofKind.length, sizeBytes: size, sha256: hash.digest('hex') })
   }
   const manifest: BackupManifest = {
-    format: BACKUP_FORMAT,
+    format: objects.some(({ kind }) => KINDS_OF_FORMAT_2.includes(kind)) ? BACKUP_FORMAT : 1,
     version: VERSION,
     clusterId: cluster.id,
     index,

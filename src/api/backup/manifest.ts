@@ -4,7 +4,7 @@ import { parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 
 /** Increase this if older versions cannot read the new format. New versions must still read all earlier formats. */
-export const BACKUP_FORMAT = 1
+export const BACKUP_FORMAT = 2
 
 export interface BackupPart {
   /** name of the file in the archive: "services.jsonl" */
@@ -46,7 +46,7 @@ export function parseManifest(bytes: Uint8Array): BackupManifest {
     )
   }
   if (
-    format !== BACKUP_FORMAT ||
+    (format !== 1 && format !== BACKUP_FORMAT) ||
     typeof version !== 'string' ||
     typeof clusterId !== 'string' ||
     !isCount(index) ||

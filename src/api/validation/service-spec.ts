@@ -3,6 +3,7 @@
 
 import { serviceLabelProblem } from '../service-labels.ts'
 import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../spec.ts'
+import { volumeLabelProblem } from '../volumes/labels.ts'
 import { parseConstraint } from './constraint.ts'
 import { isImageReference } from './image-reference.ts'
 import { validateDnsName } from './names.ts'
@@ -71,7 +72,7 @@ function validateCredentialSpec(task: TaskSpec): void {
  */
 export function validateServiceSpec(spec: ServiceSpec): void {
   validateDnsName(spec.Name)
-  const problem = serviceLabelProblem(spec.Labels)
+  const problem = serviceLabelProblem(spec.Labels) ?? volumeLabelProblem(spec)
   if (problem !== undefined) throw invalidArgument(problem)
   validateTask(spec)
   const isJob = spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined

@@ -172,7 +172,7 @@ const COMMON_FLAGS: readonly Flag[] = [
   {
     name: 'volumes',
     type: switchType,
-    help: 'Also move tasks with volumes or directories of their nodes, which stay behind',
+    help: 'Also move tasks with local data; named volumes move with them',
   },
 ]
 
@@ -186,8 +186,8 @@ export const serviceRebalanceCommand: Command = {
   # Move it, two tasks at a time; each new one runs before the old one stops
   ${PROGRAM} service rebalance --at-once 2 web api
 
-  # A service whose volumes have nothing in them that is needed
-  ${PROGRAM} service rebalance --volumes cache
+  # A service with its volumes
+  ${PROGRAM} service rebalance --volumes db
 
   # End it: tasks that run stay where they are
   ${PROGRAM} service rebalance --stop web`,

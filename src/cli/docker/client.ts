@@ -2,7 +2,7 @@
 
 import { type IncomingHttpHeaders, IncomingMessage, request } from 'node:http'
 import { request as requestWithTls } from 'node:https'
-import type { Duplex } from 'node:stream'
+import { type Duplex, Readable } from 'node:stream'
 import { parseExactJson, writeExactJson } from '../../lib/exact-json.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Filters } from '../line/flags.ts'
@@ -27,7 +27,7 @@ export class DaemonError extends CliError {
 export interface RequestOptions {
   readonly query?: Readonly<Record<string, string | boolean | undefined>>
   readonly filters?: Filters | undefined
-  /** Bytes are sent unchanged, any other value as JSON. */
+  /** Bytes and streams are sent unchanged, any other value as JSON. */
   readonly body?: unknown
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal
@@ -119,7 +119,10 @@ export class ApiClient {
     if (options.filters) query.set('filters', JSON.stringify(options.filters))
     const { body: given } = options
     const isBytes = given instanceof Uint8Array
-    const body = given === undefined ? undefined : Buffer.from(isBytes ? given : writeExactJson(given))
+    const body =
+      given === undefined || given instanceof Readable
+        ? undefined
+        : Buffer.from(isBytes ? given : writeExactJson(given))
     const type = isBytes ? 'application/octet-stream' : 'application/json'
     const headers = {
       ...(body && { 'Content-Type': type, 'Content-Length': body.length }),
@@ -142,7 +145,8 @@ export class ApiClient {
           resolve(socket)
         })
       }
-      sent.end(body)
+      if (given instanceof Readable) given.pipe(sent)
+      else sent.end(body)
     })
   }
 }

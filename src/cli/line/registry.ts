@@ -84,6 +84,12 @@ export const groups: readonly GroupEntry[] = [
     section: 'Management Commands',
     load: async () => [(await import('../commands/dial-stdio.ts')).dialStdioCommand],
   },
+  {
+    name: 'volume',
+    summary: 'Manage the volumes of all nodes',
+    section: 'Management Commands',
+    load: async () => (await import('../commands/volume/commands.ts')).volumeCommands,
+  },
 ]
 
 export const topCommands: readonly TopEntry[] = [

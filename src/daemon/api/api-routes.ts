@@ -21,6 +21,8 @@ import { stackVolumeRoutes } from './stack-volumes.ts'
 import { supportRoutes } from './support-routes.ts'
 import { swarmRoutes } from './swarm-routes.ts'
 import { systemRoutes } from './system-routes.ts'
+import { volumeArchiveRoutes } from './volume-archive-routes.ts'
+import { volumeRoutes } from './volume-routes.ts'
 import { whyRoutes } from './why-routes.ts'
 
 /** @param supportBundle makes a support bundle (.tar.gz) of this node */
@@ -38,6 +40,8 @@ export function apiRoutes(server: ServerContext, supportBundle?: () => Promise<B
     ...nodeStreamRoutes(server),
     ...stackRoutes(),
     ...stackVolumeRoutes(server),
+    ...volumeRoutes(server),
+    ...volumeArchiveRoutes(server),
     ...rebalanceRoutes(server),
     ...whyRoutes(server),
     ...httpRoutes(server),

@@ -245,7 +245,9 @@ export class ApiServer {
       // small request.
       if (!response.writableFinished) gone.abort()
     })
-    const body = await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
+    const body = route.streamsBody
+      ? Buffer.alloc(0)
+      : await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
     const call: Call = {
       ...target,
       request,

@@ -9,10 +9,12 @@ import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
 import type { Task } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { ExternalSigner } from '../../manager/ca/external-ca.ts'
+import type { VolumeLoops } from '../../manager/control/volume-upkeep.ts'
 import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.ts'
 import type { StoredSnapshot } from '../../raft/raft-storage.ts'
 import type { Attached } from '../../worker/attachments.ts'
 import type { ContainerNetworks, NetworkWishes, ResolverWishes } from '../../worker/docker/task-networks.ts'
+import type { EngineVolumes } from '../../worker/volumes/engine-volumes.ts'
 
 /** This machine's membership of a cluster. It may change at any time, so read it again for each request and after each `await`. */
 export type ClusterState =
@@ -173,6 +175,10 @@ export interface ClusterAccess {
    * @throws {CodedError} NODE_UNREACHABLE
    */
   requestTunnel(nodeId: string, streamId: string, manager: ManagerAddress): void
+  /** @throws {CodedError} NOT_LEADER */
+  volumeLoops(): VolumeLoops
+  /** This node's own volumes. @throws {CodedError} NOT_IN_SWARM */
+  nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore'>
   /** The snapshots of the cluster's state on this manager's disk, newest first. */
   snapshots(): readonly StoredSnapshot[]
   /** The cluster's state in the snapshot with this index. @throws {CodedError} RAFT_SNAPSHOT_UNKNOWN, NOT_MANAGER */

@@ -6,8 +6,11 @@ import type { ManagerState } from './node-state.ts'
 
 type Handle<Context extends unknown[]> = (call: Call, ...context: Context) => Promise<void>
 
-export type Route =
-  /** answered on this node, even if it is not in a cluster */
+export type Route = {
+  /** The handler reads the request's body itself. */
+  readonly streamsBody?: boolean
+} & /** answered on this node, even if it is not in a cluster */
+(
   | {
       readonly place: 'node'
       readonly method: string
@@ -30,6 +33,7 @@ export type Route =
       readonly path: string
       readonly handle: Handle<[ManagerState]>
     }
+)
 
 export interface Match {
   readonly route: Route

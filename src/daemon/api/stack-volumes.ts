@@ -1,14 +1,16 @@
-// `DELETE /swarmd/stacks/{name}/volumes`: removes a stack's volumes on all nodes. Each volume exists only on one node.
+// `DELETE /swarmd/stacks/{name}/volumes`: removes a stack's volumes on all nodes, with their records and copies.
 
 import type { Node } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { forgetVolume } from '../../manager/control/volume-upkeep.ts'
 import { type Call, sendJson } from './call.ts'
 import { Engine } from './engine.ts'
 import { asList, asObject, asText, parseJson } from './engine-json.ts'
 import type { ManagerState } from './node-state.ts'
 import type { Route } from './router.ts'
 import type { ServerContext } from './server-context.ts'
+import { upkeepOf } from './volume-routes.ts'
 
 const API = '/v1.41'
 
@@ -25,7 +27,7 @@ interface RemovedVolume {
 export function stackVolumeRoutes(server: ServerContext): readonly Route[] {
   return [
     {
-      place: 'manager',
+      place: 'leader',
       method: 'DELETE',
       path: '/swarmd/stacks/{id}/volumes',
       handle: (call, state) => removeAll(server, call, state),
@@ -33,9 +35,16 @@ export function stackVolumeRoutes(server: ServerContext): readonly Route[] {
   ]
 }
 
-async function removeAll(server: ServerContext, call: Call, { view }: ManagerState): Promise<void> {
+async function removeAll(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
+  const { view } = state
   const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
   const removed = await Promise.all(nodes.map((node) => removeOn(server, node, call.id)))
+  for (const [at, node] of nodes.entries()) {
+    for (const { Name, Error: problem } of removed[at] ?? []) {
+      const volume = view.volumeAt(node.id, Name)
+      if (volume && !problem) await forgetVolume(upkeepOf(server, state, call), volume)
+    }
+  }
   sendJson(call, 200, removed.flat())
 }
 

@@ -9,6 +9,7 @@ import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
 import { each, type Metric, one, type Reading, type Scrape } from './metric.ts'
 import { readinessOf } from './readiness.ts'
 import { ROUTE_METRICS } from './route-metrics.ts'
+import { VOLUME_METRICS } from './volume-metrics.ts'
 
 function managerOf({ membership }: Scrape): ManagerMetrics | undefined {
   return membership?.manager?.metrics
@@ -386,4 +387,11 @@ const MACHINE: readonly Metric[] = [
   },
 ]
 
-export const OWN_METRICS: readonly Metric[] = [...MACHINE, ...CLUSTER, ...RAFT, ...ROUTE_METRICS, ...WRITES]
+export const OWN_METRICS: readonly Metric[] = [
+  ...MACHINE,
+  ...CLUSTER,
+  ...RAFT,
+  ...ROUTE_METRICS,
+  ...WRITES,
+  ...VOLUME_METRICS,
+]

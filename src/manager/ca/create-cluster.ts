@@ -8,6 +8,7 @@ import {
 } from '../../api/defaults.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
+import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import { readRequest } from '../../lib/x509.ts'
@@ -46,6 +47,7 @@ export function createCluster(options: CreateClusterOptions): Cluster {
     subnetSize: options.subnetSize || DEFAULT_SUBNET_SIZE,
     dataPathPort: options.dataPathPort || DEFAULT_DATA_PATH_PORT,
     featureLevel: options.featureLevel,
+    ...(options.featureLevel >= VOLUME_FEATURE_LEVEL && { volumesStay: true }),
     unlockKey: options.spec?.EncryptionConfig?.AutoLockManagers ? newUnlockKey(random) : '',
   }
 }

@@ -49,7 +49,7 @@ const STALE = new Set([
  * @returns the log index from which on the store contains the change
  */
 export async function proposeCurrent(
-  context: ControlContext,
+  context: Pick<ControlContext, 'view' | 'proposer'>,
   build: (view: StoreView) => Transaction | undefined,
 ): Promise<number> {
   for (let attempt = 1; ; attempt++) {

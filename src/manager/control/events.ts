@@ -1,14 +1,15 @@
 // Changes of the store in the format of `docker events`: scope swarm; type service, node, secret, config or network;
 // action create, update or remove; with the old and new values that Docker names. The type certificate is our own.
 
-import type { Certificate, Node, Service, StoreObject } from '../../api/objects.ts'
+import type { Certificate, Node, Service, StoreObject, Volume } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { StoreEvent } from '../store/types.ts'
+import { lostSeconds } from '../volumes/volume-texts.ts'
 import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
-  readonly type: 'service' | 'node' | 'secret' | 'config' | 'network' | 'certificate'
-  readonly action: 'create' | 'update' | 'remove'
+  readonly type: 'service' | 'node' | 'secret' | 'config' | 'network' | 'certificate' | 'volume'
+  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
   readonly wallMs: number
@@ -18,6 +19,7 @@ export interface ClusterEvent {
 export function clusterEvent(event: StoreEvent, nowMs: number): ClusterEvent | undefined {
   const object = event.new ?? event.old
   if (object === undefined || object.kind === 'task' || object.kind === 'cluster') return undefined
+  if (object.kind === 'volume') return event.old?.kind === 'volume' ? volumeEvent(event.old, object) : undefined
   const time = event.kind === 'create' ? object.meta.createdAt : object.meta.updatedAt
   const stored = event.kind === 'remove' ? nowMs : parseTime(time)
   return {
@@ -26,6 +28,20 @@ export function clusterEvent(event: StoreEvent, nowMs: number): ClusterEvent | u
     id: event.id,
     attributes: { ...changes(event.old, event.new), name: nameOf(object) },
     wallMs: Number.isNaN(stored) ? nowMs : stored,
+  }
+}
+
+/** Engines report the creation and removal of volumes themselves, so only a change of node is an event of the cluster. */
+function volumeEvent(old: Volume, next: Volume): ClusterEvent | undefined {
+  if (old.nodeId === next.nodeId) return undefined
+  const recovery = next.recovery?.at === old.recovery?.at ? undefined : next.recovery
+  const copy = recovery && { 'copy.age': `${lostSeconds(recovery)}s`, 'copy.time': recovery.takenAt }
+  return {
+    type: 'volume',
+    action: recovery ? 'recover' : 'move',
+    id: next.spec.Name,
+    attributes: { ...copy, name: next.spec.Name, ...pair('node', old.nodeId, next.nodeId) },
+    wallMs: parseTime(next.meta.updatedAt),
   }
 }
 

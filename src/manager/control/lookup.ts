@@ -55,6 +55,7 @@ export function nameOf(object: ObjectsByKind[Findable]): string {
     case 'network':
     case 'secret':
     case 'config':
+    case 'volume':
       return object.spec.Name ?? ''
   }
 }

@@ -14,6 +14,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { newRebalance, planMoves, type ServiceMoves } from '../orchestrator/rebalance-plan.ts'
 import { moveOrder, obstacleOf } from '../orchestrator/rebalance-rules.ts'
 import { accountOf, isRebalancing } from '../orchestrator/rebalance-run.ts'
+import { movingVolume } from '../orchestrator/rebalance-volumes.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { type ControlContext, proposeCurrent } from './context.ts'
@@ -146,6 +147,7 @@ export function rebalanceStatus(
     const { rebalance: run } = service
     if (!run) return []
     const { underWay } = accountOf(view, service, run, nowMs)
+    const volume = run.state === 'running' ? movingVolume(view, service) : undefined
     const shown = run.state === 'running' ? underWay : []
     return [
       {
@@ -156,7 +158,7 @@ export function rebalanceStatus(
         StartedAt: run.startedAt,
         EndedAt: run.endedAt,
         Planned: run.planned,
-        Done: Math.max(0, run.begun - underWay.length),
+        Done: Math.max(0, run.begun - underWay.length - (volume ? 1 : 0)),
         UnderWay: shown.map(({ task, predecessor, stage }) => ({
           Task: `${service.spec.Name}.${task.slot}`,
           TaskID: task.id,
@@ -166,6 +168,7 @@ export function rebalanceStatus(
         })),
         Message:
           run.message ||
+          (volume && `the volume ${volume.spec.Name} is moving`) ||
           waitingFor(
             view,
             service,

@@ -94,11 +94,11 @@ export const encodeLegacyService = encodedOnce((stored: Service) =>
 
 /**
  * If a task keeps failing, its restart delay becomes longer than the configured one. The error field then shows the
- * time of the next start, because `service ps` has no column for it.
+ * time of the next start, because `service ps` has no column for it. The same goes for a start from the copy of a volume.
  */
 function withError(task: Task): { readonly Err?: string } {
   const waits = task.status.error === '' && task.desiredState === 'ready'
-  const error = waits ? backoffText(undefined, task) : task.status.error
+  const error = waits ? backoffText(undefined, task) : task.status.error || (task.volumeNotice ?? '')
   return error === '' ? {} : { Err: error }
 }
 

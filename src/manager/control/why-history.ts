@@ -89,6 +89,7 @@ function stateText({ status: { state, message, error } }: Task): string {
 function makerOf({ origin }: Task): string {
   if (origin?.kind === 'restart') return 'restart supervisor'
   if (origin?.kind === 'move') return 'rebalancer'
+  if (origin?.kind === 'volume') return 'volume keeper'
   return origin?.kind === 'update' ? 'updater' : 'orchestrator'
 }
 
@@ -108,6 +109,7 @@ export function whyMade(view: StoreView, task: Task): string {
       const cause = origin.detail ?? 'the previous task ended'
       return `created because ${cause}${startAfter ? `; to start after ${startAfter}` : ''}`
     }
+    case 'volume':
     case 'move':
       return `created to replace task ${origin.predecessorId}: ${origin.detail ?? 'the service was rebalanced'}`
     case 'update': {

@@ -9,10 +9,11 @@ import { hasEnded, isRunning } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { refusalOf } from '../scheduler/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../scheduler/node-info.ts'
+import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
 import { isAttachment } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { newestEvents, newestTasks, taskEvents, type WhyOptions } from './why-history.ts'
-import { awaitsNode, filtersOf } from './why-placement.ts'
+import { awaitsNode } from './why-placement.ts'
 
 const MAX_SERVICES = 8
 
@@ -30,6 +31,7 @@ export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOption
       ...diskPressure(node),
       ...(node.description.BackupProblem ? [noBackup(node.description.BackupProblem)] : []),
       ...(node.dataPath?.problems ?? []).map(({ message }) => message),
+      ...volumes(view, node),
       ...waitingFor(view, info),
       ...putBack(view, info, tasks, nowMs),
       ...resources(info),
@@ -65,6 +67,16 @@ function availability(node: Node, tasks: readonly Task[]): readonly string[] {
   return lines
 }
 
+function volumes(view: StoreView, { id, description: { VolumeProblem } }: Node): readonly string[] {
+  const open = view.volumesOfNode(id).filter(({ move, problem }) => move || problem)
+  return [
+    ...(VolumeProblem ? [`it cannot copy or move volumes: ${VolumeProblem}`] : []),
+    ...open
+      .slice(0, MAX_SERVICES)
+      .map(({ spec, problem }) => `volume ${spec.Name}: ${problem?.message ?? 'it is moving away'}`),
+  ]
+}
+
 function noBackup(reason: string): string {
   return `as a manager it should have written a backup of the swarm, and has not: ${reason}`
 }
@@ -84,7 +96,7 @@ function waitingFor(view: StoreView, info: NodeInfo): readonly string[] {
   const lines = [...groupBy(waiting, (task) => task.serviceId)].slice(0, MAX_SERVICES + 1).map(([, group]) => {
     const [first] = group
     const what = `${group.length} waiting ${group.length === 1 ? 'task' : 'tasks'} of service ${first!.serviceName}`
-    const refusal = refusalOf(filtersOf(view, first!), info)
+    const refusal = refusalOf(filtersWithVolumes(view, first!), info)
     if (!refusal) return `it would do for ${what}`
     return `not chosen for ${what}: ${refusal.reason}${refusal.detail ? ` (${refusal.detail})` : ''}`
   })

@@ -7,9 +7,9 @@ import { compareText } from '../../lib/compare-text.ts'
 import { newest } from '../orchestrator/slots.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import { waitsFor } from '../scheduler/dependencies.ts'
-import { type Filter, filtersFor, refusalOf } from '../scheduler/filters.ts'
+import { refusalOf } from '../scheduler/filters.ts'
 import type { NodeInfo } from '../scheduler/node-info.ts'
-import { isEncrypted } from '../store/indexes.ts'
+import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
 
 const MAX_CANDIDATES = 50
@@ -17,10 +17,6 @@ const MAX_CANDIDATES = 50
 /** Whether the task only lacks a node. */
 export function awaitsNode(task: Task): boolean {
   return task.status.state === 'pending' && compareTaskStates(task.desiredState, 'complete') <= 0
-}
-
-export function filtersOf(view: StoreView, task: Task): readonly Filter[] {
-  return filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)))
 }
 
 /**
@@ -31,7 +27,7 @@ export function placementOf(view: StoreView, waiting: readonly Task[], map: Clus
   const task = newest(waiting)
   // If the service waits for other services, its tasks do not need a node yet. The service's own problem says so.
   if (!task || waitsFor(view, view.get('service', task.serviceId))) return undefined
-  const filters = filtersOf(view, task)
+  const filters = filtersWithVolumes(view, task)
   const nodes = task.nodeId ? waiting.flatMap(({ nodeId }) => map.get(nodeId) ?? []) : [...map.nodes()]
   const counts = new Map<string, number>()
   const candidates = nodes.map((info): WhyCandidateJson => {

@@ -2,12 +2,14 @@
 // events.
 
 import type { Service, Task } from '../../api/objects.ts'
+import { isVolumeWait } from '../../api/volumes/json.ts'
 import type { WhyJson } from '../../api/why.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../orchestrator/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest, slotsOf } from '../orchestrator/slots.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
+import { volumeLines } from '../volumes/volume-texts.ts'
 import { rebalanceStatus } from './rebalance.ts'
 import { whyRoutes } from './routes.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from './why-history.ts'
@@ -36,11 +38,16 @@ export function whyService(
           `${waiting.length} of its tasks ${waiting.length === 1 ? 'waits' : 'wait'} for a node; ${placementSummary(placement)}`,
         ]
       : []),
+    ...waiting
+      .map(({ status }) => status.error)
+      .filter(isVolumeWait)
+      .slice(0, MAX_LINES),
     ...update.because,
     ...rebalancing(view, service, nowMs),
     ...failing(view, tasks),
     ...resting(view, service, tasks),
     ...whyRoutes(view, service, nowMs),
+    ...volumes(view, service, nowMs),
   ]
   const waits = [...update.waits, ...tasks.flatMap((task) => taskWaits(view, task, nowMs)).slice(0, MAX_WAITS)]
   const events = [...updateEvents(service), ...newestTasks(tasks, limit).flatMap((task) => taskEvents(view, task))]
@@ -71,6 +78,15 @@ function nowText(service: Service, tasks: readonly Task[]): string {
   }
   const wanted = isGlobal(service.spec) ? 'one on each node that may run it' : `${replicas(service.spec)}`
   return `${running} running of ${wanted}${update}`
+}
+
+/** Volumes with something to report come first. */
+function volumes(view: StoreView, { spec }: Service, nowMs: number): readonly string[] {
+  const lines = view.volumesOfService(spec.Name ?? '').map((volume) => volumeLines(view, volume, nowMs))
+  return lines
+    .sort((a, b) => b.length - a.length)
+    .slice(0, MAX_LINES)
+    .flat()
 }
 
 /** The state of the rebalancing, or why it stopped early. */

@@ -11,6 +11,7 @@ import { isJob, restartSettings } from '../orchestrator/service-settings.ts'
 import { hasEnded, isDown, isLive, isRunning, mayRun } from '../orchestrator/slots.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
+import { volumeLines } from '../volumes/volume-texts.ts'
 import {
   hostname,
   newestEvents,
@@ -35,6 +36,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
     `${whyMade(view, task)}`,
     ...(task.placement ? [placementText(view, task)] : []),
+    ...view.volumesOfSlot(task.serviceName, task.slot).flatMap((volume) => volumeLines(view, volume, options.nowMs)),
     ...(service?.problem ? [`the service has a problem: ${service.problem.message}`] : []),
   ]
   return {

@@ -87,6 +87,7 @@ export class DataPlaneIndex {
       case 'cluster':
       case 'secret':
       case 'config':
+      case 'volume':
       case 'certificate':
         break
     }

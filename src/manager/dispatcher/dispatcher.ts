@@ -209,12 +209,16 @@ export class Dispatcher {
   }
 
   /**
-   * Connects to the node's Docker API.
+   * Connects to the node's Docker API or, on the leader, opens the tunnel of another request.
    * @param ask asks the leader to tell the node to connect; undefined if this manager is the leader
    * @throws {CodedError} NODE_UNREACHABLE; STREAM_TIMEOUT; the error of `ask`
    */
-  tunnel(nodeId: string, ask: ((streamId: string) => Promise<void>) | undefined): Promise<Tunnel> {
-    const askHere = async (streamId: string) => this.#reachable(nodeId).openStream(streamId, { kind: 'tunnel' })
+  tunnel(
+    nodeId: string,
+    ask: ((streamId: string) => Promise<void>) | undefined,
+    request: StreamRequest = { kind: 'tunnel' },
+  ): Promise<Tunnel> {
+    const askHere = async (streamId: string) => this.#reachable(nodeId).openStream(streamId, request)
     return this.#streams.tunnel(nodeId, ask ?? askHere)
   }
 

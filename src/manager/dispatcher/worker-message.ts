@@ -35,7 +35,7 @@ function withText(value: Fields, name: string): Fields {
 }
 
 function description(value: unknown): Fields {
-  return withText(withText(fields(value, 'description'), 'Hostname'), 'SwarmdVersion')
+  return ['Hostname', 'SwarmdVersion', 'VolumeProblem'].reduce(withText, fields(value, 'description'))
 }
 
 function number(value: unknown, what: string): number {

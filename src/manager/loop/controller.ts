@@ -37,6 +37,8 @@ export interface Controller {
    * kept from an earlier term.
    */
   start(view: StoreView): Iterable<string | undefined>
+  /** For a controller with work outside the store: `wake` makes the loop reconcile a key. */
+  attach?(wake: (key: string) => void): void
   /** Returns the keys that an event concerns. Called while the store applies an entry, so it must be fast and must not throw. */
   affected(event: StoreEvent, view: StoreView): Iterable<string>
   reconcile(view: StoreView, key: string, context: ReconcileContext): Decision

@@ -70,6 +70,7 @@ export class KeyedLoop {
   constructor(options: KeyedLoopOptions) {
     this.#options = options
     this.name = options.controller.name
+    options.controller.attach?.((key) => this.#enqueue(key))
   }
 
   /** Keys that cannot make progress, with the reason. The loop tries them again every minute and after each event that concerns them. */

@@ -13,10 +13,12 @@ import { endOfWait } from '../loop/waits.ts'
 import { ClusterMap } from '../scheduler/cluster-map.ts'
 import { isEncrypted } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { withMove } from '../volumes/moves.ts'
 import { newTask } from './new-task.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
 import { movableTasks, moveOrder, obstacleOf } from './rebalance-rules.ts'
 import { accountOf, isRebalancing, type MoveUnderWay, type RunAccount } from './rebalance-run.ts'
+import { carriedVolumes, movingVolume, volumeFailure } from './rebalance-volumes.ts'
 
 const KEY = 'cluster'
 /**
@@ -56,7 +58,7 @@ export class Rebalancer implements Controller {
       if (isActive) this.#active.add(id)
       if (isActive || this.#active.delete(id)) yield KEY
     } else if (this.#active.size === 0) return
-    else if (objectKind === 'node') yield KEY
+    else if (objectKind === 'node' || objectKind === 'volume') yield KEY
     else if (objectKind === 'task') {
       const task = next ?? old
       if (task?.kind === 'task' && this.#active.has(task.serviceId)) yield KEY
@@ -104,7 +106,7 @@ class Pass {
     const run = service.rebalance
     const account = accountOf(this.#view, service, run, nowMs)
     const { underWay, failure, lookAgainAtMs } = account
-    const message = failure ?? this.#stuck(run, account)
+    const message = failure ?? volumeFailure(this.#view, service, run) ?? this.#stuck(run, account)
     if (message !== undefined) {
       this.#end(service, 'stopped', message)
       return
@@ -112,7 +114,9 @@ class Pass {
     this.#places += underWay.length
     this.#underWay.push(...underWay)
     if (lookAgainAtMs !== undefined) this.#lookAgainAt(lookAgainAtMs)
-    this.#waiting.push({ service, account })
+    // The move of a volume replaces the task itself, and takes as long as the data needs.
+    if (movingVolume(this.#view, service)) this.#places++
+    else this.#waiting.push({ service, account })
   }
 
   decision(): Decision {
@@ -175,7 +179,7 @@ class Pass {
 
   #begin(service: Rebalanced, { underWay }: RunAccount, balance: Balance): void {
     const { rebalance: run } = service
-    const { nowMs } = this.#context
+    const { nowMs, random } = this.#context
     const isEncryptedHere = (networkId: string) => isEncrypted(this.#view.get('network', networkId))
     let tasks = movableTasks(this.#view, service)
     if (run.begun > 2 * tasks.length + SPARE_MOVES) {
@@ -187,11 +191,17 @@ class Pass {
     while (this.#places < run.atOnce) {
       const move = balance.next({ tasks, onto: run.onto, isEncrypted: isEncryptedHere, nowMs })
       if (!move) break
+      const carried = carriedVolumes(this.#view, move.task, move.toNodeId)
       balance.begin(move)
       tasks = tasks.filter((task) => task.id !== move.task.id)
-      changes.push(...this.#changesOf(service, move))
+      changes.push(
+        ...(carried
+          ? withMove(carried, { id: random.id(), toNodeId: move.toNodeId, cause: 'rebalance', phase: 'copying' })
+          : this.#changesOf(service, move)),
+      )
       begun++
       this.#places++
+      if (carried) break
     }
     if (begun > 0) {
       this.#write(service, { begun: run.begun + begun, steppedAt: formatTime(nowMs), waitsSince: '' }, ...changes)

@@ -78,7 +78,7 @@ interface Condition {
 
 function conditionOf(plan: ServicePlan, task: Task): Condition {
   const done = isJob(plan.service.spec) && task.status.state === 'complete'
-  return { done, ended: hasEnded(task), lostNode: task.nodeId !== '' && isInvalidNode(plan.node(task.nodeId)) }
+  return { done, ended: hasEnded(task), lostNode: plan.hasLostNode(task) }
 }
 
 function isDelayed(plan: ServicePlan, task: Task): boolean {

@@ -42,6 +42,8 @@ export class ServiceController implements Controller {
       yield event.id
     } else if (event.objectKind === 'task') {
       yield* taskConcerns(old?.kind === 'task' ? old : undefined, next?.kind === 'task' ? next : undefined, view)
+    } else if (old?.kind === 'volume') {
+      if (isInvalidNode(view.get('node', old.nodeId))) yield* old.slots.map(({ serviceId }) => serviceId)
     } else if (event.objectKind === 'node') {
       yield* this.#nodeConcerns(event.id, next?.kind === 'node' ? next : undefined, view)
     }

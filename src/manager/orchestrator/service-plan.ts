@@ -8,8 +8,10 @@ import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { leavesWithVolumes } from '../volumes/targets.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import { isJob } from './service-settings.ts'
+import { isInvalidNode } from './slots.ts'
 import { DirtyTasks } from './task-dirty.ts'
 
 /** Maximum number of changes in one pass, so that a pass stays short. The remaining changes follow in the next pass. */
@@ -44,6 +46,12 @@ export class ServicePlan {
 
   node(nodeId: string): Node | undefined {
     return this.#view.get('node', nodeId)
+  }
+
+  /** Whether the task has to leave its node now. On a drained node, a task runs on while its volumes are copied. */
+  hasLostNode(task: Task): boolean {
+    if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId))) return false
+    return !(task.status.state === 'running' && leavesWithVolumes(this.#view, task))
   }
 
   nodes(): readonly Node[] {

@@ -13,17 +13,23 @@ import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { isEncrypted, occupiesNode } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { bindVolumes } from '../volumes/binding.ts'
+import { waitText } from '../volumes/volume-texts.ts'
+import { trackedMounts } from '../volumes/volume-users.ts'
 import { ClusterMap } from './cluster-map.ts'
 import { labelOf } from './constraint.ts'
 import { waitsFor } from './dependencies.ts'
-import { explain, filtersFor, passes, Tally } from './filters.ts'
+import { explain, type Filter, filtersFor, passes, refusalOf, Tally } from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
 import { placeTasks } from './placement.ts'
+import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
 const MAX_TASKS_PER_PASS = 200
 /** Maximum length of the text that is stored with a task and says why other nodes were refused. */
 const MAX_REFUSED_LENGTH = 100
+/** How often the ages in the text of a task that waits for a volume are renewed. */
+const WAIT_TEXT_MS = 60_000
 
 export class Scheduler implements Controller {
   readonly name = 'scheduler'
@@ -49,10 +55,11 @@ export class Scheduler implements Controller {
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
     this.#map.observe(event, view)
     const { old, new: next } = event
-    if (event.objectKind === 'node') {
+    if (event.objectKind === 'node' || event.objectKind === 'volume' || event.objectKind === 'cluster') {
       yield* this.#unplaced.keys()
     } else if (event.objectKind === 'service') {
       const service = next ?? old
+      if (this.#unplaced.has(event.id)) yield event.id // its labels may have freed it from its volumes
       if (service?.kind === 'service') yield* this.#dependentOn(service.spec.Name, service.id)
     } else if (event.objectKind === 'task') {
       if (next?.kind === 'task' && (old?.kind !== 'task' || old.status.state !== next.status.state)) {
@@ -78,15 +85,14 @@ export class Scheduler implements Controller {
       return { transactions: packChanges(waiting.flatMap((task) => left(task, dependency.text, context.nowMs))) }
     }
     const batch = waiting.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)
-    const isEncryptedHere = (networkId: string) => isEncrypted(view.get('network', networkId))
-    const pass = new Pass(this.#map, context.nowMs, isEncryptedHere)
+    const pass = new Pass(this.#map, view, context)
     for (const task of batch) if (task.nodeId) pass.confirm(task)
     const free = batch.filter((task) => !task.nodeId)
     for (const [, group] of groupBy(free, (task) => task.specVersion)) pass.place(group)
     if (pass.proposed.size > 0) this.#proposed.set(serviceId, pass.proposed)
     if (pass.unplaced !== undefined) this.#unplaced.set(serviceId, pass.unplaced)
     const more = waiting.length > batch.length && (pass.unplaced === undefined || batch.some(isNew))
-    return { transactions: packChanges(pass.units), requeueAtMs: more ? context.nowMs : undefined }
+    return { transactions: packChanges(pass.units), requeueAtMs: more ? context.nowMs : pass.againAtMs }
   }
 
   /**
@@ -116,21 +122,28 @@ class Pass {
    * they can fit only when a node changes
    */
   unplaced: boolean | undefined
+  againAtMs: number | undefined
+  /** see `Binding.places` */
+  readonly #bound = new Set<string>()
+  readonly #view: StoreView
+  readonly #context: ReconcileContext
   readonly #map: ClusterMap
   readonly #nowMs: number
   readonly #isEncrypted: (networkId: string) => boolean
 
-  constructor(map: ClusterMap, nowMs: number, isEncryptedHere: (networkId: string) => boolean) {
+  constructor(map: ClusterMap, view: StoreView, context: ReconcileContext) {
     this.#map = map
-    this.#nowMs = nowMs
-    this.#isEncrypted = isEncryptedHere
+    this.#view = view
+    this.#context = context
+    this.#nowMs = context.nowMs
+    this.#isEncrypted = (networkId) => isEncrypted(view.get('network', networkId))
   }
 
   /** Checks whether a global service's task can run on its node, which the orchestrator has already chosen. */
   confirm(task: Task): void {
     const info = this.#map.get(task.nodeId)
     if (!info) return
-    const filters = filtersFor(task, this.#isEncrypted)
+    const filters = filtersWithVolumes(this.#view, task)
     if (passes(filters, info)) this.#assign(task, info, 'scheduler confirmed task can run on preassigned node')
     else {
       const { text, dependsOnTasks } = explain(filters, [info])
@@ -142,6 +155,34 @@ class Pass {
   place(group: readonly Task[]): void {
     const first = group[0]!
     const filters = filtersFor(first, this.#isEncrypted)
+    if (trackedMounts(this.#view, first).length === 0)
+      this.#leaveAll(this.#spread(group, filters, this.#map.nodes()), filters)
+    else for (const task of group) if (this.againAtMs !== this.#nowMs) this.#placeWithVolumes(task, filters)
+  }
+
+  /** Each slot has its own data, so such tasks are placed one by one. */
+  #placeWithVolumes(task: Task, others: readonly Filter[]): void {
+    const filter = volumeFilter(this.#view, task, others)
+    const filters = filter ? [...others, filter] : others
+    const preferred = this.#map.get(filter?.preferredNodeId ?? '')
+    const nodes = preferred && passes(filters, preferred) ? [preferred] : this.#map.nodes()
+    if (this.#spread([task], filters, nodes).length === 0) return
+    const needed = filter?.needed ?? []
+    const volume = needed.find(({ presence, move }) => move || presence === 'missing') ?? needed[0]
+    if (!volume) {
+      this.#leaveAll([task], filters)
+      return
+    }
+    const home = this.#map.get(volume.nodeId)
+    const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined
+    const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
+    this.#leave(task, waitText(this.#view, volume, obstacle, this.#nowMs), true)
+    this.againAtMs = this.#nowMs + WAIT_TEXT_MS
+  }
+
+  /** @returns the tasks that fit on none of the nodes */
+  #spread(group: readonly Task[], filters: readonly Filter[], nodes: Iterable<NodeInfo>): readonly Task[] {
+    const first = group[0]!
     const tally = new Tally(filters)
     let kept: Omit<TaskPlacement, 'there'> | undefined
     let next = 0
@@ -150,7 +191,7 @@ class Pass {
       specVersion: first.specVersion,
       count: group.length,
       spread: spreadOf(first),
-      nodes: this.#map.nodes(),
+      nodes,
       nowMs: this.#nowMs,
       admits: (info) => tally.passes(info),
       fits: (info) => passes(filters, info),
@@ -160,10 +201,14 @@ class Pass {
         this.#assign(group[next++]!, info, 'scheduler assigned task to node', placement)
       },
     })
-    if (next === group.length) return
+    return group.slice(next)
+  }
+
+  #leaveAll(tasks: readonly Task[], filters: readonly Filter[]): void {
+    if (tasks.length === 0) return
     const { text, dependsOnTasks } = explain(filters, this.#map.nodes())
     const error = text ? `no suitable node (${text})` : 'no suitable node'
-    for (const task of group.slice(next)) this.#leave(task, error, dependsOnTasks)
+    for (const task of tasks) this.#leave(task, error, dependsOnTasks)
   }
 
   #kept(tally: Tally): Omit<TaskPlacement, 'there'> {
@@ -173,19 +218,25 @@ class Pass {
   }
 
   #assign(task: Task, info: NodeInfo, message: string, placement?: TaskPlacement): void {
+    const binding = bindVolumes(this.#view, task, info.node.id, this.#context)
+    if (binding.places.some((place) => this.#bound.has(place))) {
+      this.againAtMs = this.#nowMs
+      return
+    }
+    for (const place of binding.places) this.#bound.add(place)
     const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
     const given = wanted.length > 0 ? info.freeGenericResources().choose(wanted) : []
     const chosen = { nodeId: info.node.id, genericResources: given ?? [], ...(placement ? { placement } : {}) }
-    const assigned: Task = { ...task, ...chosen }
+    const assigned: Task = { ...task, ...chosen, ...binding.fields }
     const status = statusAfter(task, { state: 'assigned', message }, this.#nowMs)
     const changes: Change[] = [{ kind: 'task-status', taskId: task.id, status }]
-    // If the node was already chosen and no generic resources are needed, only the task's status changes.
-    if (task.nodeId !== assigned.nodeId || assigned.genericResources.length > 0) {
+    // If the node was already chosen and no generic resources or volumes are needed, only the task's status changes.
+    if (task.nodeId !== assigned.nodeId || assigned.genericResources.length > 0 || binding.places.length > 0) {
       changes.unshift({ kind: 'update', object: assigned, expectedVersion: task.meta.version })
     } else {
       changes.unshift({ kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version })
     }
-    this.units.push(changes)
+    this.units.push([...changes, ...binding.changes])
     this.proposed.set(task.id, info.node.id)
     info.put({ ...assigned, status })
   }

@@ -2,7 +2,7 @@
 // tasks of a node. Claims are for what no two objects may share, such as a name or an address. All functions are pure,
 // so an index always matches its objects.
 
-import type { Cluster, Network, Node, Service, StoreObject, Task } from '../../api/objects.ts'
+import type { Cluster, Network, Node, Service, StoreObject, Task, Volume } from '../../api/objects.ts'
 import { isTerminal, isToRun, type PortConfig, TASK_STATES } from '../../api/spec.ts'
 import { ENCRYPTED_OPTION } from '../../api/validation/payload.ts'
 import { type Cidr, overlaps, parseCidr } from '../../lib/cidr.ts'
@@ -19,6 +19,11 @@ export interface Claim {
 /** Names are unique within their kind, regardless of case, as in Swarm. */
 export function nameKey(kind: string, name: string): string {
   return `${kind}/${name.toLowerCase()}`
+}
+
+/** Unlike other names, those of volumes are unique only on their node, and case matters. */
+export function volumeKey(nodeId: string, name: string): string {
+  return `volume/${nodeId}/${name}`
 }
 
 export function portKey(protocol: string, port: number): string {
@@ -171,6 +176,14 @@ export function claims(object: StoreObject): readonly Claim[] {
       return nodeClaims(object)
     case 'cluster':
       return clusterClaims(object)
+    case 'volume':
+      return [
+        {
+          key: volumeKey(object.nodeId, object.spec.Name),
+          code: 'NAME_CONFLICT',
+          what: `volume name '${object.spec.Name}'`,
+        },
+      ]
     case 'certificate':
       return []
     case 'secret':
@@ -198,5 +211,15 @@ export function taskGroups(task: Task): readonly string[] {
     ...(task.serviceId ? [`service/${task.serviceId}`, `slot/${task.serviceId}/${task.slot}`] : []),
     ...(task.nodeId ? [`node/${task.nodeId}`] : []),
     ...task.attachments.map((attachment) => `network/${attachment.networkId}`),
+  ]
+}
+
+/** the index groups of a volume: its name, its node, the nodes of its copies, its services and slots */
+export function volumeGroups({ spec, nodeId, copies, slots }: Volume): readonly string[] {
+  return [
+    `name/${spec.Name}`,
+    `node/${nodeId}`,
+    ...copies.map((copy) => `copy/${copy.nodeId}`),
+    ...slots.flatMap(({ service, slot }) => [`service/${service}`, `slot/${service}/${slot}`]),
   ]
 }

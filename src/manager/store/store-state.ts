@@ -2,7 +2,7 @@
 // are allowed.
 
 import type { ObjectKind, ObjectsByKind, StoreObject, Task } from '../../api/objects.ts'
-import { type Claim, claims, serviceGroups, taskGroups } from './indexes.ts'
+import { type Claim, claims, serviceGroups, taskGroups, volumeGroups } from './indexes.ts'
 import { Reservations } from './reservations.ts'
 import { GroupedObjects, ObjectTable } from './sorted-objects.ts'
 import { StateHash } from './state-hash.ts'
@@ -19,9 +19,11 @@ export class StoreState {
     secret: new ObjectTable(),
     config: new ObjectTable(),
     certificate: new ObjectTable(),
+    volume: new ObjectTable(),
   }
   readonly services = new GroupedObjects<ObjectsByKind['service']>()
   readonly tasks = new GroupedObjects<Task>()
+  readonly volumes = new GroupedObjects<ObjectsByKind['volume']>()
   /** by the key of a claim: the object that holds it */
   readonly claims = new Map<string, StoreObject>()
   readonly reservations = new Reservations()
@@ -39,6 +41,10 @@ export class StoreState {
         for (const key of taskGroups(object)) this.tasks.put(key, object)
         this.reservations.add(object)
         this.tables.task.put(object)
+        break
+      case 'volume':
+        for (const key of volumeGroups(object)) this.volumes.put(key, object)
+        this.tables.volume.put(object)
         break
       case 'cluster':
         this.tables.cluster.put(object)
@@ -68,6 +74,7 @@ export class StoreState {
     this.hash.changed(keyOf(object), undefined)
     this.tables[object.kind].delete(object.id)
     if (object.kind === 'service') for (const key of serviceGroups(object)) this.services.delete(key, object.id)
+    if (object.kind === 'volume') for (const key of volumeGroups(object)) this.volumes.delete(key, object.id)
     if (object.kind === 'task') {
       for (const key of taskGroups(object)) this.tasks.delete(key, object.id)
       this.reservations.subtract(object)

@@ -1,7 +1,7 @@
 // The replicated state in memory. Apart from loading a snapshot, only `apply` changes it. The same entries give the same state and the same
 // results on every manager. Invalid changes do not throw errors: they are refused in the results.
 
-import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus } from '../../api/objects.ts'
+import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus, Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { atOnce, type Steps } from '../../lib/slices.ts'
@@ -13,6 +13,7 @@ import {
   overlappingNetwork,
   portKey,
   subnetsOf,
+  volumeKey,
 } from './indexes.ts'
 import { reservationOf } from './reservations.ts'
 import { StoreState } from './store-state.ts'
@@ -35,6 +36,7 @@ export const OBJECT_KINDS = [
   'secret',
   'config',
   'certificate',
+  'volume',
 ] as const
 
 /**
@@ -122,6 +124,31 @@ export class Store implements StoreView {
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined {
     const holder = this.#state.claims.get(`port/${portKey(protocol, publishedPort)}`)
     return holder && this.get('service', holder.id)
+  }
+
+  volumeAt(nodeId: string, name: string): Volume | undefined {
+    const holder = this.#state.claims.get(volumeKey(nodeId, name))
+    return holder && this.get('volume', holder.id)
+  }
+
+  volumesNamed(name: string): readonly Volume[] {
+    return this.#state.volumes.get(`name/${name}`)
+  }
+
+  volumesOfNode(nodeId: string): readonly Volume[] {
+    return this.#state.volumes.get(`node/${nodeId}`)
+  }
+
+  volumesCopiedTo(nodeId: string): readonly Volume[] {
+    return this.#state.volumes.get(`copy/${nodeId}`)
+  }
+
+  volumesOfService(name: string): readonly Volume[] {
+    return this.#state.volumes.get(`service/${name}`)
+  }
+
+  volumesOfSlot(serviceName: string, slot: number): readonly Volume[] {
+    return this.#state.volumes.get(`slot/${serviceName}/${slot}`)
   }
 
   /** Number of objects that `stateHash` still has to hash; a hundred objects take some milliseconds. */

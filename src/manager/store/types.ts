@@ -94,6 +94,12 @@ export interface StoreView {
   ingressNetwork(): ObjectsByKind['network'] | undefined
   /** the service that publishes this port in ingress mode */
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined
+  volumeAt(nodeId: string, name: string): ObjectsByKind['volume'] | undefined
+  volumesNamed(name: string): readonly ObjectsByKind['volume'][]
+  volumesOfNode(nodeId: string): readonly ObjectsByKind['volume'][]
+  volumesCopiedTo(nodeId: string): readonly ObjectsByKind['volume'][]
+  volumesOfService(name: string): readonly ObjectsByKind['volume'][]
+  volumesOfSlot(serviceName: string, slot: number): readonly ObjectsByKind['volume'][]
 }
 
 /** The only way to change the store, for the leader's control loops and for API requests. */

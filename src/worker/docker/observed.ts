@@ -5,6 +5,8 @@ import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-option
 import type { ObservedContainer } from '../executor.ts'
 import { NETWORK_COUNT_LABEL, TASK_ID_LABEL } from './container-body.ts'
 
+const DEFAULT_HEALTH_RETRIES = 3
+
 /** The fields that are read from GET /containers/{id}/json. */
 export interface InspectedContainer {
   readonly Id: string
@@ -13,11 +15,16 @@ export interface InspectedContainer {
     readonly Pid: number
     readonly ExitCode: number
     readonly Error: string
-    readonly Health?: { readonly Status: string } | null
+    readonly Health?: {
+      readonly Status: string
+      readonly FailingStreak?: number
+      readonly Log?: readonly { readonly ExitCode: number }[] | null
+    } | null
   }
   readonly Config: {
     readonly Labels: Readonly<Record<string, string>> | null
     readonly Tty: boolean
+    readonly Healthcheck?: { readonly Retries?: number } | null
     readonly ExposedPorts?: object | null
   }
   readonly NetworkSettings: {
@@ -36,7 +43,7 @@ export function observed(container: InspectedContainer): ObservedContainer {
     pid: state.Pid,
     exitCode: state.ExitCode,
     error: state.Error,
-    health: healthOf(state.Health?.Status),
+    health: healthOf(container),
     ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
     ports: [
       ...bindingsOf(container.NetworkSettings.Ports ?? {}),
@@ -71,7 +78,12 @@ function stateOf(status: string): ObservedContainer['state'] {
   }
 }
 
-function healthOf(status: string | undefined): ObservedContainer['health'] {
+function healthOf({ State, Config }: InspectedContainer): ObservedContainer['health'] {
+  const { Status: status, FailingStreak = Infinity, Log } = State.Health ?? {}
+  // The engine calls a container unhealthy from a pause until its next check, and copies of volumes pause containers.
+  if (status === 'unhealthy' && FailingStreak < (Config.Healthcheck?.Retries || DEFAULT_HEALTH_RETRIES)) {
+    return Log?.some(({ ExitCode }) => ExitCode === 0) ? 'healthy' : 'starting'
+  }
   return status === 'starting' || status === 'healthy' || status === 'unhealthy' ? status : 'none'
 }
 

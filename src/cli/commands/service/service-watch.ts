@@ -4,6 +4,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { isVolumeWait } from '../../../api/volumes/json.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -192,7 +193,8 @@ export class ServiceWatch {
     nowMs: number,
   ): string | undefined {
     const errors = waits.map(({ Status }) => Status.Err ?? '')
-    if (errors.length > 0) return errors.every((text) => text.startsWith('no suitable node')) ? errors[0] : undefined
+    if (errors.length > 0)
+      return errors.every((text) => text.startsWith('no suitable node') || isVolumeWait(text)) ? errors[0] : undefined
     const { Global, GlobalJob } = service.Spec.Mode ?? {}
     const isLate = nowMs - (this.#startedAtMs ?? nowMs) >= FIRST_TASKS_MS
     return slots === 0 && isLate && (Global || GlobalJob) ? nowhere(service.Spec, nodes) : undefined

@@ -1,0 +1,84 @@
+// Finds the mounts of a slot that keep data on a node.
+
+import { TemplateError } from '../../lib/go-text/template/template-error.ts'
+import type { Driver, Labels, MountSpec, TaskSpec } from '../spec.ts'
+import { expandText } from '../task-template.ts'
+import type { VolumeStorage } from './record.ts'
+
+/** A task, or what a task of this slot would have. */
+export interface SlotSpec {
+  readonly spec: TaskSpec
+  readonly serviceId: string
+  readonly serviceName: string
+  readonly serviceLabels: Labels
+  readonly slot: number
+}
+
+export interface DataMount {
+  /** the volume's name or the bind mount's source, with templates expanded */
+  readonly name: string
+  readonly storage: VolumeStorage
+  readonly isBind: boolean
+  readonly writes: boolean
+  /** whether the name contains the slot's number, so that no other slot has this volume */
+  readonly isPerSlot: boolean
+  readonly labels: Labels
+}
+
+const SHARED_FILE_SYSTEMS =
+  /^(nfs\d*|cifs|smb\w*|ceph|glusterfs|lustre|beegfs|gfs2|ocfs2|9p|virtiofs|davfs|fuse(\..*)?|tmpfs|ramfs)$/i
+/** A name with these fields belongs to one node or one task, so no later task can return to it from elsewhere. */
+const PASSING_NAME = /\{\{.*(\.Node\b|\.Task\.(ID|Name)\b)/
+/** Docker's rule for names of volumes. */
+const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/
+
+export function isVolumeName(name: string): boolean {
+  return VOLUME_NAME.test(name)
+}
+
+/** @param scope what the engine says of the driver; managers do not know it */
+export function storageOf(driver: Driver | undefined, scope = 'local'): VolumeStorage {
+  if (scope === 'global') return 'shared'
+  if ((driver?.Name || 'local') !== 'local') return 'fixed'
+  const options = driver?.Options ?? {}
+  if (SHARED_FILE_SYSTEMS.test(options.type ?? '')) return 'shared'
+  return Object.keys(options).length > 0 ? 'fixed' : 'plain'
+}
+
+/** Each name appears once, even if the slot mounts it several times. */
+export function dataMounts(slot: SlotSpec): readonly DataMount[] {
+  const found = new Map<string, DataMount>()
+  for (const spec of slot.spec.ContainerSpec?.Mounts ?? []) {
+    const mount = dataMount(spec, slot)
+    if (mount && !found.get(mount.name)?.writes) found.set(mount.name, mount)
+  }
+  return [...found.values()]
+}
+
+function dataMount(
+  { Type = 'volume', Source = '', ReadOnly, VolumeOptions }: MountSpec,
+  slot: SlotSpec,
+): DataMount | undefined {
+  if ((Type !== 'volume' && Type !== 'bind') || PASSING_NAME.test(Source)) return undefined
+  const driver = VolumeOptions?.DriverConfig
+  const storage = Type === 'bind' ? 'fixed' : storageOf(driver)
+  const name = expandedName(Source, slot)
+  if (storage === 'shared' || name === '') return undefined
+  // A volume with `o: bind` is a directory of the host, which may well lie on a network file system.
+  const isBind = Type === 'bind' || /(^|,)r?bind(,|$)/.test(driver?.Options?.o ?? '')
+  const isPerSlot = Source.includes('.Task.Slot')
+  return { name, storage, isBind, writes: !ReadOnly, isPerSlot, labels: VolumeOptions?.Labels ?? {} }
+}
+
+function expandedName(source: string, { serviceId, serviceName, serviceLabels, slot }: SlotSpec): string {
+  try {
+    return expandText(source, {
+      service: { id: serviceId, name: serviceName, labels: serviceLabels },
+      node: { id: '', hostname: '', platform: {} },
+      task: { id: '', name: '', slot: String(slot) },
+    })
+  } catch (error) {
+    if (error instanceof TemplateError) return '' // the worker rejects the task with this error
+    throw error
+  }
+}

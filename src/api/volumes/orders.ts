@@ -1,0 +1,96 @@
+// What the leader tells nodes to do with volumes. Each order has its own tunnel. The node answers with notes, of which `done` or `failed`
+// is the last; the leader then closes the tunnel. The tunnel's bytes are rsync's, which the leader passes between two nodes.
+
+import type { Labels } from '../spec.ts'
+import type { RequiredVolume, VolumeStorage } from './record.ts'
+
+/** A node sends a note at least this often, so that the leader can tell a long order from a dead connection. */
+export const ALIVE_EVERY_MS = 5_000
+export const MAX_VOLUMES_PER_NODE = 20_000
+
+/** A volume on the node that has it. `id` is the record's, and names the volume's copies on other nodes. */
+export interface SourceVolume extends RequiredVolume {
+  readonly id: string
+}
+
+export type VolumeOrder =
+  /** Answers with an Inventory. */
+  | { readonly kind: 'list'; readonly maxSizeAgeMs: number }
+  /** Runs a shell command in one container that writes to the volume. */
+  | { readonly kind: 'hook'; readonly name: string; readonly command: string }
+  /**
+   * Keeps the volumes unchanged from the node's note `held` to the leader's note `release`, and answers with the length of the pause in
+   * milliseconds. With a `maxPauseMs` of 0, no container may write to the volumes.
+   */
+  | { readonly kind: 'hold'; readonly volumes: readonly SourceVolume[]; readonly maxPauseMs: number }
+  /** Sends the note `changes`, then the files. `sinceMs` comes from the receiver's note `ready`. */
+  | { readonly kind: 'send'; readonly volume: SourceVolume; readonly sinceMs: number }
+  /** Updates the node's unfinished copy. Generations before `keep` may be reused for it. `isLive`: the volume is not held. */
+  | { readonly kind: 'receive'; readonly volume: SourceVolume; readonly keep: number; readonly isLive: boolean }
+  /** Turns the unfinished copy into a whole one. */
+  | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
+  /** Turns a whole copy into the volume. Other data under that name is kept as `keepAs`. Idempotent. */
+  | {
+      readonly kind: 'install'
+      readonly volume: SourceVolume
+      readonly generation: number
+      readonly labels: Labels
+      readonly keepAs: string
+    }
+  /** Renames the volume if it has this stamp. Idempotent. */
+  | { readonly kind: 'rename'; readonly volume: RequiredVolume; readonly keepAs: string }
+  | { readonly kind: 'remove'; readonly name: string }
+  /** Deletes all copies of a volume on the node. */
+  | { readonly kind: 'drop'; readonly id: string }
+
+export type Order<K extends VolumeOrder['kind']> = Extract<VolumeOrder, { kind: K }>
+
+export type VolumeNote =
+  | { readonly kind: 'alive' }
+  | { readonly kind: 'held' }
+  | { readonly kind: 'release' }
+  /** The copy has all changes before `sinceMs` on the sender's clock; 0: the receiver knows nothing about the copy. */
+  | { readonly kind: 'ready'; readonly sinceMs: number }
+  | ({ readonly kind: 'changes' } & Changes)
+  | ({ readonly kind: 'progress' } & Progress)
+  | { readonly kind: 'done'; readonly result?: unknown }
+  | { readonly kind: 'failed'; readonly code: string; readonly message: string }
+
+/** The files whose content has to be compared even if size and time are equal. */
+export interface Changes {
+  /** relative paths, each followed by a zero byte; undefined: all files */
+  readonly paths: Uint8Array | undefined
+  /** the `sinceMs` of the next transfer */
+  readonly untilMs: number
+}
+
+export interface Progress {
+  readonly bytes: number
+  /** 0 to 100 */
+  readonly percent: number
+}
+
+export interface Inventory {
+  readonly volumes: readonly FoundVolume[]
+  /** the node's copies, by record; an unfinished copy has no generation */
+  readonly copies: readonly { readonly id: string; readonly generations: readonly number[] }[]
+  /** why the node cannot send or receive volumes; empty if it can */
+  readonly problem: string
+  /** rsync's version */
+  readonly rsync: string
+  readonly hasReflinks: boolean
+  readonly freeBytes: number
+}
+
+export interface FoundVolume extends RequiredVolume {
+  readonly storage: VolumeStorage
+  readonly labels: Labels
+  readonly isEmpty: boolean
+  /** -1 if unknown */
+  readonly sizeBytes: number
+}
+
+/** The name for replaced data, such as `shop_data.lost-20260301-120000`. */
+export function keptName(name: string, why: 'moved' | 'lost' | 'unused' | 'replaced', time: string): string {
+  return `${name.slice(0, 220)}.${why}-${time.slice(0, 19).replace(/[-:]/g, '').replace('T', '-')}`
+}

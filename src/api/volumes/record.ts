@@ -1,0 +1,102 @@
+// What the cluster stores about a volume. A record follows the data: a move changes its node in one transaction, so the data has exactly
+// one valid place at any time. Volumes of the same name on different nodes have different records.
+
+import type { Labels } from '../spec.ts'
+
+/** From this feature level on, the store has volume records. */
+export const VOLUME_FEATURE_LEVEL = 5
+
+export interface VolumeRecord {
+  /** `Name` is the volume's name in the engine, or the source path of a bind mount */
+  readonly spec: { readonly Name: string; readonly Labels: Labels }
+  readonly nodeId: string
+  readonly storage: VolumeStorage
+  /** `expected`: a task will create the volume. `missing`: somebody has removed the volume from its engine. */
+  readonly presence: 'expected' | 'present' | 'missing'
+  /** A random text that the node keeps beside the data. It tells the volume from a later one of the same name. Empty if unknown. */
+  readonly stamp: string
+  /** the slots whose latest task was given this volume */
+  readonly slots: readonly VolumeSlot[]
+  /** RFC 3339; empty if no task is known to have used the volume */
+  readonly usedAt: string
+  /** -1 if unknown */
+  readonly sizeBytes: number
+  readonly copies: readonly VolumeCopy[]
+  /** volumes of this name on other nodes that are no longer valid and have yet to be renamed */
+  readonly leftBehind: readonly LeftVolume[]
+  /** ids of nodes on which a user has asked for a fresh copy */
+  readonly copyRequests: readonly string[]
+  readonly move?: VolumeMove | undefined
+  readonly recovery?: VolumeRecovery | undefined
+  readonly problem?: VolumeProblem | undefined
+}
+
+/**
+ * `plain`: a directory of the engine, which can be copied. `fixed`: on one node, but not ours to copy, such as a device, a bind mount or a
+ * plugin's volume. `shared`: every node reaches the data, or the data is temporary.
+ */
+export type VolumeStorage = 'plain' | 'fixed' | 'shared'
+
+/** The name identifies the service, so that a stack that is removed and deployed again finds its data. */
+export interface VolumeSlot {
+  readonly service: string
+  readonly serviceId: string
+  readonly slot: number
+}
+
+export interface VolumeCopy {
+  readonly nodeId: string
+  /** Names the copy on its node. Generations rise, and volumes that were copied together have the same. */
+  readonly generation: number
+  /** RFC 3339; the copy contains everything that was written before this time */
+  readonly takenAt: string
+  readonly pauseMs: number
+}
+
+export interface LeftVolume {
+  readonly nodeId: string
+  readonly stamp: string
+  readonly keepAs: string
+}
+
+export interface VolumeMove {
+  /** the same in all volumes that move together */
+  readonly id: string
+  readonly toNodeId: string
+  /** With `failover` (automatic) and `recovery` (by hand), the data comes from a copy and not from the volume. */
+  readonly cause: 'user' | 'drain' | 'rebalance' | 'failover' | 'recovery'
+  /** `copying`: the tasks still run. `stopping`: they stop, then the rest is copied. `installing`: the copy becomes the volume. */
+  readonly phase: 'copying' | 'stopping' | 'installing'
+  /** in the phase `installing`: the whole copy on the target */
+  readonly copy?: VolumeCopy
+}
+
+/** The last time that the volume was replaced by a copy. Writes between `takenAt` and `lostAt` are not in the volume. Times in RFC 3339. */
+export interface VolumeRecovery {
+  readonly fromHostname: string
+  readonly takenAt: string
+  readonly lostAt: string
+  readonly at: string
+}
+
+export interface VolumeProblem {
+  readonly action: 'copy' | 'move' | 'rename'
+  /** the other node of the failed action; empty if no node could be chosen */
+  readonly nodeId: string
+  /** Another target would have failed too. */
+  readonly isOfSource?: boolean
+  readonly message: string
+  /** RFC 3339 */
+  readonly at: string
+}
+
+/** A volume that must exist on a node before a task starts there. */
+export interface RequiredVolume {
+  readonly name: string
+  readonly stamp: string
+}
+
+/** A node cannot always read or write a stamp, so an empty one matches any other. */
+export function stampsMatch(one: string, other: string): boolean {
+  return one === '' || other === '' || one === other
+}

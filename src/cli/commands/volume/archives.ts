@@ -1,0 +1,79 @@
+// `swarmctl volume backup` and `swarmctl volume restore`.
+
+import { open, rename, rm, stat } from 'node:fs/promises'
+import { PassThrough, type Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { createGunzip } from 'node:zlib'
+import { errorMessage } from '../../../lib/errors.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Context } from '../../line/command.ts'
+import type { Flags } from '../../line/flags.ts'
+import { volumePath } from './transfers.ts'
+
+const GZIP_FIRST_BYTE = 0x1f
+
+export async function backUp(context: Context, flags: Flags, [volume = '']: readonly string[]): Promise<void> {
+  const path = flags.text('output') || '-'
+  if (path === '-' && context.stdout.isTTY)
+    throw new CliError('cowardly refusing to write an archive to a terminal: use -o FILE, or redirect')
+  const client = await context.client()
+  const archive = await client.stream('GET', `${volumePath(volume)}/archive`)
+  try {
+    if (path === '-') await pipeline(archive, context.stdout, { end: false })
+    else await save(archive, path)
+  } catch (error) {
+    archive.destroy()
+    throw new CliError(`the backup is not complete: ${errorMessage(error)}`)
+  }
+}
+
+/** An earlier backup at `path` stays until the new one is whole. */
+async function save(archive: Readable, path: string): Promise<void> {
+  const existing = await stat(path).catch(() => undefined)
+  if (existing && !existing.isFile()) throw new Error(`${path} is not a regular file`)
+  const partial = `${path}.partial`
+  try {
+    const file = await open(partial, 'w', 0o600)
+    await pipeline(archive, file.createWriteStream({ flush: true }))
+    await rename(partial, path)
+  } finally {
+    await rm(partial, { force: true })
+  }
+}
+
+export async function restore(context: Context, flags: Flags, [volume = '']: readonly string[]): Promise<void> {
+  const path = flags.text('input') || '-'
+  if (path === '-' && context.stdin.isTTY)
+    throw new CliError('requested restore from stdin, but stdin is a terminal: use -i FILE, or redirect')
+  const client = await context.client()
+  const body = new PassThrough()
+  const over = new AbortController()
+  const reading = feed(path, context.stdin, body).catch((error: unknown) => {
+    throw new CliError(`cannot read the archive: ${errorMessage(error)}`)
+  })
+  try {
+    const sending = client.json<{ KeptAs: string }>('PUT', `${volumePath(volume)}/archive`, {
+      body,
+      signal: over.signal,
+    })
+    const [{ KeptAs }] = await Promise.all([sending, reading])
+    // The managers have to know the volume before the user starts a service on it.
+    await client.text('GET', '/swarmd/volumes', { query: { refresh: true }, filters: { name: { [volume]: true } } })
+    context.stdout.write(`${volume} is restored.${KeptAs && ` Its previous data is kept as ${KeptAs}.`}\n`)
+  } finally {
+    over.abort()
+    body.destroy()
+  }
+}
+
+async function feed(path: string, stdin: Readable, body: PassThrough): Promise<void> {
+  const input = path === '-' ? stdin : (await open(path)).createReadStream()
+  const chunks = input[Symbol.asyncIterator]() as AsyncIterableIterator<Buffer>
+  const first = await chunks.next()
+  if (first.done) throw new Error('it is empty')
+  async function* all(): AsyncIterable<Buffer> {
+    yield first.value as Buffer
+    yield* chunks
+  }
+  await pipeline(all, first.value[0] === GZIP_FIRST_BYTE ? createGunzip() : new PassThrough(), body)
+}

@@ -1,0 +1,97 @@
+// `swarmctl volume move` and `swarmctl volume copy` ask the managers for the work, and show its progress.
+
+import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
+import { sleep } from '../../../lib/clock.ts'
+import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
+import { reference } from '../../docker/node-names.ts'
+import { PatientReader } from '../../docker/patient-reader.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Context } from '../../line/command.ts'
+import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { ProgressDisplay } from '../../output/progress-display.ts'
+
+const POLL_MS = 200
+
+const PHASES: Readonly<Record<string, string>> = {
+  copying: 'copying while its tasks run',
+  stopping: 'stopping its tasks and copying the rest',
+  installing: 'switching over',
+}
+
+export function volumePath(volume: string): string {
+  return `/swarmd/volumes/${encodeURIComponent(volume)}`
+}
+
+export async function move(context: Context, flags: Flags, [volume = '', node]: readonly string[]): Promise<void> {
+  const client = await context.client()
+  if (flags.on('stop') === (node !== undefined))
+    throw new CliError('name either the node to which the volume moves, or --stop')
+  if (node === undefined) {
+    await client.text('DELETE', `${volumePath(volume)}/move`)
+    context.stdout.write(`${volume}\n`)
+    return
+  }
+  const query = { node: await reference(client, node), fromCopy: flags.on('from-copy') }
+  const begun = await client.json<VolumeJson>('POST', `${volumePath(volume)}/move`, { query })
+  const ended = await follow(context, flags, begun, ({ Move, Problem }) =>
+    Move && !Problem ? PHASES[Move.Phase] : undefined,
+  )
+  if (!ended) return
+  if (ended.NodeID !== (begun.Move ?? begun).NodeID) {
+    throw new CliError(
+      `${ended.Problem?.Message ?? 'the move has ended early'}\nThe volume is still on node ${ended.Node}.`,
+    )
+  }
+  const kept = begun.Move ? ` The data on node ${begun.Node} is kept until \`${PROGRAM} volume prune\`.` : ''
+  context.stdout.write(`${ended.Name} is on node ${ended.Node}.${kept}\n`)
+}
+
+export async function copy(context: Context, flags: Flags, [volume = '', node]: readonly string[]): Promise<void> {
+  const client = await context.client()
+  const query = { node: node && (await reference(client, node)) }
+  const begun = await client.json<VolumeJson>('POST', `${volumePath(volume)}/copy`, { query })
+  const ended = await follow(context, flags, begun, ({ CopyRequests: [next] }) => next && `copying to node ${next}`)
+  for (const wanted of ended ? begun.CopyRequests : []) {
+    const [before, after] = [begun, ended].map((state) => state?.Copies.find(({ Node }) => Node === wanted))
+    if (!after || after.TakenAt === before?.TakenAt || ended?.Problem?.Message.includes(`node ${wanted} has failed`)) {
+      throw new CliError(ended?.Problem?.Message ?? `the copy to node ${wanted} has failed`)
+    }
+    context.stdout.write(`Node ${wanted} has a copy of ${begun.Name}. Containers were paused for ${after.PauseMs}ms.\n`)
+  }
+}
+
+/**
+ * Shows progress while `actionOf` returns a text.
+ * @returns the volume at the end; undefined if the user does not wait
+ */
+async function follow(
+  context: Context,
+  flags: Flags,
+  begun: VolumeJson,
+  actionOf: (volume: VolumeJson) => string | undefined,
+): Promise<VolumeJson | undefined> {
+  if (flags.on('detach')) return void context.stdout.write(`${begun.Name}\n`)
+  const client = await context.client()
+  const reader = new PatientReader(context.clock)
+  const display = new ProgressDisplay(context.stdout)
+  const interrupted = context.interrupted()
+  let volume = begun
+  for (let action = actionOf(volume); action; action = actionOf(volume)) {
+    display.update({
+      id: begun.Name,
+      action: `${action}${volume.Transfer ? `: ${transferText(volume.Transfer)}` : ''}`,
+    })
+    await sleep(context.clock, POLL_MS, interrupted)
+    if (interrupted.aborted) return void display.message('Operation continuing in background.')
+    volume = (await reader.read(() => client.json<VolumeJson>('GET', volumePath(begun.ID)))) ?? volume
+  }
+  return volume
+}
+
+function transferText({ Bytes, Percent, ElapsedMs }: TransferJson): string {
+  const rate = `${bytesSize(Math.round((1000 * Bytes) / Math.max(1, ElapsedMs)))}/s`
+  if (Percent === 0 || Percent === 100) return `${bytesSize(Bytes)}, ${rate}`
+  const left = humanDuration((ElapsedMs * (100 - Percent)) / Percent).toLowerCase()
+  return `${bytesSize(Bytes)} (${Percent}%), ${rate}, ${left} left`
+}

@@ -1,0 +1,149 @@
+// Carries out the steps that need nodes, and stores their results. A record may change during a job, so each result is checked against the
+// current records before it is stored.
+
+import type { Volume } from '../../api/objects.ts'
+import type { TransferJson } from '../../api/volumes/json.ts'
+import { keptName } from '../../api/volumes/orders.ts'
+import type { VolumeMove } from '../../api/volumes/record.ts'
+import { type Clock, formatTime } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { proposeCurrent } from '../control/context.ts'
+import type { Proposer, StoreView, Transaction } from '../store/types.ts'
+import { unchanged, updated } from './binding.ts'
+import { abandonMove, completeMove, isFromCopy, withMove } from './moves.ts'
+import { failedCopy, type VolumeJob } from './next-step.ts'
+import type { NodeOrders } from './node-orders.ts'
+import { Transfer } from './transfer.ts'
+import { nodeName } from './volume-texts.ts'
+import { namesOf, settingsOf, tasksMounting, type VolumeGroup } from './volume-users.ts'
+
+export interface JobContext {
+  readonly group: VolumeGroup
+  readonly view: StoreView
+  readonly proposer: Proposer
+  readonly orders: NodeOrders
+  readonly onProgress: (transfer: TransferJson) => void
+  readonly clock: Clock
+  readonly log: Log
+  readonly signal: AbortSignal
+}
+
+const SOURCE_FAULTS: ReadonlySet<string> = new Set(['HOOK_FAILED', 'PAUSE_TOO_LONG', 'CONFLICT', 'VOLUME_MISSING'])
+
+export async function runJob(job: VolumeJob, context: JobContext): Promise<void> {
+  // The write proves that this manager still leads, and its index is a generation that no other job on these volumes has.
+  const generation = await context.proposer.propose(context.group.map(unchanged))
+  const transfer = new Transfer({ ...context, toNodeId: job.nodeId })
+  switch (job.kind) {
+    case 'copy':
+      return copy(transfer, generation, context)
+    case 'move':
+      return advanceMove(job.move, transfer, generation, context)
+    case 'rename':
+      return rename(job, context)
+  }
+}
+
+async function copy(transfer: Transfer, generation: number, context: JobContext): Promise<void> {
+  const { group, view, orders, signal } = context
+  for (const volume of group) {
+    const { hook: command } = settingsOf(view, [volume])
+    if (command) await orders.call(volume.nodeId, { kind: 'hook', name: volume.spec.Name, command }, signal)
+  }
+  await transfer.approach()
+  const made = await transfer.finish(generation, settingsOf(view, group).maxPauseMs)
+  // A request that came during this copy asks for newer data.
+  const served = group.some(({ copyRequests }) => copyRequests.includes(made.nodeId)) ? made.nodeId : ''
+  const withCopy = (volume: Volume): Transaction[number] =>
+    updated(volume, {
+      copies: [made, ...volume.copies.filter(({ nodeId }) => nodeId !== made.nodeId)],
+      copyRequests: volume.copyRequests.filter((nodeId) => nodeId !== served),
+      ...(volume.problem?.action === 'copy' && volume.problem.nodeId !== '' && { problem: undefined }),
+    })
+  await store(context, (current) => current.map(withCopy))
+}
+
+async function advanceMove(
+  move: VolumeMove,
+  transfer: Transfer,
+  generation: number,
+  context: JobContext,
+): Promise<void> {
+  const { group, view } = context
+  switch (move.phase) {
+    case 'copying':
+      if (tasksMounting(view, group[0].nodeId, namesOf(group)).length > 0) await transfer.approach()
+      return store(context, (current) => withMove(current, { ...move, phase: 'stopping' }))
+    case 'stopping': {
+      const made = await transfer.finish(generation, 0)
+      return store(context, (current) => withMove(current, { ...move, phase: 'installing', copy: made }))
+    }
+    case 'installing':
+      return install(move, context)
+  }
+}
+
+async function install(move: VolumeMove, context: JobContext): Promise<void> {
+  const { group, view, orders, clock, log, signal } = context
+  const { toNodeId, cause, copy: { generation = 0, takenAt = '' } = {} } = move
+  for (const { id, spec } of group) {
+    const volume = { id, name: spec.Name, stamp: move.id }
+    const keepAs = keptName(spec.Name, 'replaced', formatTime(clock.wallMs()))
+    await orders.call(toNodeId, { kind: 'install', volume, generation, labels: spec.Labels, keepAs }, signal)
+  }
+  await store(context, (current) => completeMove(view, current, move, clock.wallMs()))
+  if (view.get('volume', group[0].id)?.stamp !== move.id) return
+  const fields = { volumes: namesOf(group), from: group[0].nodeId, to: toNodeId, cause }
+  if (isFromCopy(move)) log.warn({ ...fields, takenAt }, 'volumes replaced by their copies')
+  else log.info(fields, 'volumes moved')
+  for (const { id } of group) await orders.call(toNodeId, { kind: 'drop', id }, signal)
+}
+
+async function rename({ nodeId, volume, left }: VolumeJob & { kind: 'rename' }, context: JobContext): Promise<void> {
+  const { stamp, keepAs } = left
+  await context.orders.call(
+    nodeId,
+    { kind: 'rename', volume: { name: volume.spec.Name, stamp }, keepAs },
+    context.signal,
+  )
+  await store({ ...context, group: [volume] }, ([current]) => {
+    const leftBehind = current.leftBehind.filter((other) => other.nodeId !== nodeId || other.stamp !== stamp)
+    return [updated(current, { leftBehind, ...(current.problem?.action === 'rename' && { problem: undefined }) })]
+  })
+}
+
+/** Shows the failure on the volumes, and ends their move. */
+export function storeFailure(job: VolumeJob, error: unknown, context: JobContext): Promise<void> {
+  const { view, clock } = context
+  const reason = errorMessage(error)
+  const nowMs = clock.wallMs()
+  return store(context, (group) => {
+    if (job.kind === 'copy')
+      return failedCopy(view, group, job.nodeId, reason, nowMs, SOURCE_FAULTS.has(errorCode(error) ?? ''))
+    // A copy that may be the last one is given up only if it is gone.
+    if (job.kind === 'move' && (!isFromCopy(job.move) || errorCode(error) === 'COPY_MISSING'))
+      return abandonMove(view, group, job.move, reason, nowMs)
+    const message = `node ${nodeName(view, job.nodeId)} could not ${job.kind === 'move' ? 'use its copy' : 'rename the old volume'}: ${reason}`
+    return group.map((volume) =>
+      updated(volume, { problem: { action: job.kind, nodeId: job.nodeId, message, at: formatTime(nowMs) } }),
+    )
+  })
+}
+
+/** Does nothing if the job was aborted, or if a volume is no longer what the job began with. */
+async function store(context: JobContext, build: (current: VolumeGroup) => Transaction): Promise<void> {
+  const { group, signal } = context
+  await proposeCurrent(context, (view) => {
+    const current = group.flatMap(({ id, nodeId, stamp, move }) => {
+      const now = view.get('volume', id)
+      return now?.nodeId === nodeId &&
+        now.stamp === stamp &&
+        now.move?.id === move?.id &&
+        now.move?.phase === move?.phase
+        ? [now]
+        : []
+    })
+    return signal.aborted || current.length < group.length ? undefined : build(current as [Volume, ...Volume[]])
+  })
+}

@@ -1,0 +1,88 @@
+// The transactions of a move. Until the last one, the volume's valid place is the old node, and ending the move lets its tasks run there.
+
+import type { Task } from '../../api/objects.ts'
+import { keptName } from '../../api/volumes/orders.ts'
+import type { VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
+import { formatTime } from '../../lib/clock.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import { ServicePlan } from '../orchestrator/service-plan.ts'
+import { isLive } from '../orchestrator/slots.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
+import { removed, unchanged, updated } from './binding.ts'
+import { nodeName } from './volume-texts.ts'
+import type { VolumeGroup } from './volume-users.ts'
+
+export function isFromCopy({ cause }: VolumeMove): boolean {
+  return cause === 'failover' || cause === 'recovery'
+}
+
+/** Begins a move, or changes its phase. */
+export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
+  return group.map((volume) => updated(volume, { move, problem: undefined }))
+}
+
+/** Stops a task for the move. Its successor waits until the move has ended. The restart policy does not apply, because nothing has failed. */
+export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, context: ReconcileContext): Transaction {
+  const plan = new ServicePlan(view, view.get('service', task.serviceId)!, context)
+  const hasSuccessor = view
+    .tasksOfSlot(task.serviceId, task.slot)
+    .some((other) => other.id !== task.id && isLive(other))
+  const origin = { kind: 'volume', predecessorId: task.id, detail: `the volume ${group[0].spec.Name} moves` } as const
+  const successor = plan.create({
+    slot: task.slot,
+    nodeId: '',
+    desiredState: 'ready',
+    failures: task.failures ?? 0,
+    origin,
+  })
+  return [unchanged(group[0]), ...(hasSuccessor ? [] : [successor]), ...plan.stop(task, 'shutdown')]
+}
+
+/** Makes the target the volumes' valid place. */
+export function completeMove(view: StoreView, group: VolumeGroup, move: VolumeMove, nowMs: number): Transaction {
+  const at = formatTime(nowMs)
+  return group.flatMap((volume) => {
+    const { nodeId, stamp, spec } = volume
+    const replaced = view.volumeAt(move.toNodeId, spec.Name)
+    const keepAs = keptName(spec.Name, isFromCopy(move) ? 'lost' : 'moved', at)
+    const lostAt = view.get('node', nodeId)?.downSince || at
+    const recovery = { fromHostname: nodeName(view, nodeId), takenAt: move.copy?.takenAt ?? at, lostAt, at }
+    const change = updated(volume, {
+      nodeId: move.toNodeId,
+      stamp: move.id,
+      presence: 'present',
+      copies: volume.copies.filter((copy) => copy.nodeId !== move.toNodeId),
+      copyRequests: [],
+      leftBehind: [...volume.leftBehind, { nodeId, stamp, keepAs }],
+      move: undefined,
+      problem: undefined,
+      ...(isFromCopy(move) && { recovery }),
+    })
+    return replaced ? [removed(replaced), change] : [change]
+  })
+}
+
+/** Ends a move without its result. */
+export function abandonMove(
+  view: StoreView,
+  group: VolumeGroup,
+  move: VolumeMove,
+  reason: string,
+  nowMs: number,
+): Transaction {
+  const { id: stamp, toNodeId: nodeId, phase } = move
+  const at = formatTime(nowMs)
+  const problem: VolumeProblem = {
+    action: 'move',
+    nodeId,
+    at,
+    message: `the move to node ${nodeName(view, nodeId)} has failed: ${reason}`,
+  }
+  return group.map((volume) => {
+    if (phase !== 'installing') return updated(volume, { move: undefined, problem })
+    // The target may have turned the copy into a volume already.
+    const leftBehind = [...volume.leftBehind, { nodeId, stamp, keepAs: keptName(volume.spec.Name, 'unused', at) }]
+    const copies = volume.copies.filter(({ generation }) => generation !== move.copy?.generation)
+    return updated(volume, { move: undefined, problem, leftBehind, copies })
+  })
+}

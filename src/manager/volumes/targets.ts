@@ -1,0 +1,123 @@
+// Decides whether volumes can leave their node, and which nodes can take them: a target has to be able to run the volumes' tasks.
+
+import type { Node, Task } from '../../api/objects.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { newTask } from '../orchestrator/new-task.ts'
+import { isGlobal } from '../orchestrator/service-settings.ts'
+import { isDown, isLive, newest } from '../orchestrator/slots.ts'
+import { nodeInfoOf } from '../scheduler/cluster-map.ts'
+import { filtersFor, refusalOf } from '../scheduler/filters.ts'
+import { closedNodes } from '../scheduler/volume-filter.ts'
+import { isEncrypted } from '../store/indexes.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeName } from './volume-texts.ts'
+import { groupOfTask, namesOf, tasksMounting, usersOf, type VolumeGroup } from './volume-users.ts'
+
+/** One transaction changes all records of a group. */
+const MAX_GROUP_SIZE = 32
+
+/** Why the node cannot send or receive volumes; empty if it can. A node whose state is unknown passes, because it is about to connect. */
+export function nodeObstacle(node: Node | undefined): string {
+  if (!node) return 'it was removed from the cluster'
+  if (isDown(node)) return 'it is down'
+  return node.description.VolumeProblem ?? 'its swarmd is too old to copy volumes'
+}
+
+/** Why the volumes cannot be copied from their node; empty if they can. */
+export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
+  const [{ nodeId }] = group
+  const obstacle = nodeObstacle(view.get('node', nodeId))
+  if (obstacle) return `node ${nodeName(view, nodeId)} cannot send it: ${obstacle}`
+  if (group.length > MAX_GROUP_SIZE)
+    return `its tasks use ${group.length} volumes together, and the limit is ${MAX_GROUP_SIZE}`
+  for (const { spec, storage, presence } of group) {
+    if (storage !== 'plain') return `${spec.Name} is not a volume of the driver local without options`
+    if (presence === 'missing') return `${spec.Name} was removed from its node`
+  }
+  return ''
+}
+
+export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean {
+  const service = view.get('service', serviceId)
+  return service !== undefined && isGlobal(service.spec)
+}
+
+/** Why the node cannot take the volumes with their tasks; empty if it can. */
+export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: string): string {
+  const node = view.get('node', nodeId)
+  if (nodeId === group[0].nodeId) return 'it has the volume already'
+  if (!node || nodeObstacle(node)) return nodeObstacle(node)
+  for (const { id, spec, leftBehind } of group) {
+    const isClosed = view
+      .volumesNamed(spec.Name)
+      .some((other) => other.id !== id && closedNodes(other).includes(nodeId))
+    if (isClosed || leftBehind.some((left) => left.nodeId === nodeId))
+      return `its volume ${spec.Name} is being replaced or renamed`
+    const there = view.volumeAt(nodeId, spec.Name)
+    const isTaken = there && (there.storage !== 'plain' || there.move || there.slots.length > 0)
+    if (isTaken || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
+      return `other tasks have their own volume ${spec.Name} there`
+  }
+  const info = nodeInfoOf({ ...node, status: { ...node.status, state: 'ready' } }, view)
+  for (const task of futureTasks(view, group)) {
+    const refusal = refusalOf(
+      filtersFor(task, (id) => isEncrypted(view.get('network', id))),
+      info,
+    )
+    if (refusal)
+      return `${task.serviceName} cannot run there: ${refusal.reason}${refusal.detail && ` (${refusal.detail})`}`
+    info.put({ ...task, nodeId, status: { ...task.status, state: 'assigned' } })
+  }
+  return ''
+}
+
+/** One task for each slot that would follow the volumes. A service without such a slot gets one too, because its constraints count. */
+function futureTasks(view: StoreView, group: VolumeGroup): readonly Task[] {
+  const users = group.flatMap((volume) => usersOf(view, volume))
+  return [...new Set(users.map(({ service }) => service))].flatMap((service) => {
+    const slots = new Set(users.filter((user) => user.service === service).map(({ slot }) => slot))
+    const live = [...slots].flatMap((slot) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)) ?? [])
+    if (live.length > 0) return live.map((task) => ({ ...task, spec: service.spec.TaskTemplate ?? {} }))
+    return newTask(
+      service,
+      undefined,
+      { id: service.id, slot: 1, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } },
+      0,
+    )
+  })
+}
+
+/**
+ * Yields the nodes that can take the volumes, the best first: nodes with the newest copy, then those with the fewest volumes and copies. A node on
+ * which the last attempt has failed comes last.
+ */
+export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<string, undefined> {
+  const [{ copies, problem }] = group
+  const ranked = view.list('node').map(({ id }) => ({
+    id,
+    generation: copies.find(({ nodeId }) => nodeId === id)?.generation ?? -1,
+    hasFailed: Number(problem?.nodeId === id && !problem.isOfSource),
+    load: view.volumesOfNode(id).length + view.volumesCopiedTo(id).length,
+  }))
+  ranked.sort(
+    (a, b) => a.hasFailed - b.hasFailed || b.generation - a.generation || a.load - b.load || compareText(a.id, b.id),
+  )
+  for (const { id } of ranked) if (!targetObstacle(view, group, id)) yield id
+}
+
+/** Why the volumes cannot move to the node with their tasks; empty if they can. */
+export function moveObstacle(view: StoreView, group: VolumeGroup, toNodeId: string): string {
+  const writers = tasksMounting(view, group[0].nodeId, namesOf(group), 'writing')
+  const global = writers.find((task) => isLive(task) && isOfGlobalService(view, task))
+  if (global && view.get('node', global.nodeId)?.spec.Availability !== 'drain')
+    return `the global service ${global.serviceName} writes to it`
+  const obstacle = targetObstacle(view, group, toNodeId)
+  return sourceObstacle(view, group) || (obstacle && `node ${nodeName(view, toNodeId)} cannot take it: ${obstacle}`)
+}
+
+/** Whether a task on a drained node keeps running, because its volumes are copied first. The move then replaces the task. */
+export function leavesWithVolumes(view: StoreView, task: Task): boolean {
+  const group = groupOfTask(view, task)
+  if (!group || sourceObstacle(view, group)) return false
+  return group[0].move !== undefined || !targetsOf(view, group).next().done
+}

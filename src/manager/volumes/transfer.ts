@@ -1,0 +1,121 @@
+// Copies a group of volumes to another node. Nodes accept no connections, so the leader passes rsync's bytes between them.
+
+import type { Volume } from '../../api/objects.ts'
+import type { TransferJson } from '../../api/volumes/json.ts'
+import type { Progress, SourceVolume } from '../../api/volumes/orders.ts'
+import type { VolumeCopy } from '../../api/volumes/record.ts'
+import { type Clock, formatTime } from '../../lib/clock.ts'
+import { errorCode } from '../../lib/errors.ts'
+import type { NodeOrders, OpenOrder } from './node-orders.ts'
+import type { VolumeGroup } from './volume-users.ts'
+
+/** Much may have changed during a long pass, so another one follows before the tasks are paused or stopped. */
+const LONG_PASS_MS = 5_000
+const MAX_LIVE_PASSES = 3
+
+export interface TransferOptions {
+  readonly group: VolumeGroup
+  readonly toNodeId: string
+  readonly orders: NodeOrders
+  readonly onProgress: (transfer: TransferJson) => void
+  readonly clock: Clock
+  readonly signal: AbortSignal
+}
+
+/** A receiver that waits for one volume. */
+interface Receiving {
+  readonly volume: Volume
+  readonly order: OpenOrder
+  readonly sinceMs: number
+}
+
+export class Transfer {
+  readonly #options: TransferOptions
+
+  constructor(options: TransferOptions) {
+    this.#options = options
+  }
+
+  /** Copies most of the data while tasks write to it. */
+  async approach(): Promise<void> {
+    const { group, clock } = this.#options
+    for (let pass = 0; pass < MAX_LIVE_PASSES; pass++) {
+      const startMs = clock.nowMs()
+      for (const volume of group)
+        await this.#withReceivers([volume], true, ([receiving]) => this.#relay(receiving!, () => {}))
+      if (clock.nowMs() - startMs < LONG_PASS_MS) return
+    }
+  }
+
+  /**
+   * Copies the rest while nothing writes to the volumes, and seals the copy.
+   * @param maxPauseMs 0 if the tasks have stopped
+   */
+  async finish(generation: number, maxPauseMs: number): Promise<VolumeCopy> {
+    const { group, toNodeId, orders, clock, signal } = this.#options
+    const takenAt = formatTime(clock.wallMs())
+    // Receivers prepare before the pause, and sync their disks after it.
+    const pauseMs = await this.#withReceivers(group, false, (receivers) =>
+      orders.during(
+        group[0].nodeId,
+        { kind: 'hold', volumes: group.map(sourceOf), maxPauseMs },
+        signal,
+        async (hold) => {
+          await hold.expect('held')
+          let unsent = receivers.length
+          const onSent = (): void => {
+            if (--unsent === 0) hold.tunnel.sendNote({ kind: 'release' })
+          }
+          const [{ result }] = await Promise.all([
+            hold.expect('done'),
+            ...receivers.map((one) => this.#relay(one, onSent)),
+          ])
+          return Number(result) || 0
+        },
+      ),
+    )
+    for (const { id } of group) await orders.call(toNodeId, { kind: 'seal', id, generation }, signal)
+    return { nodeId: toNodeId, generation, takenAt, pauseMs }
+  }
+
+  #withReceivers<T>(
+    [volume, ...rest]: readonly Volume[],
+    isLive: boolean,
+    work: (receivers: readonly Receiving[]) => Promise<T>,
+  ): Promise<T> {
+    if (!volume) return work([])
+    const { toNodeId, orders, signal } = this.#options
+    const keep = volume.copies.find(({ nodeId }) => nodeId === toNodeId)?.generation ?? volume.meta.version
+    return orders.during(
+      toNodeId,
+      { kind: 'receive', volume: sourceOf(volume), keep, isLive },
+      signal,
+      async (order) => {
+        const sinceMs = Number((await order.expect('ready')).sinceMs)
+        return this.#withReceivers(rest, isLive, (others) => work([{ volume, order, sinceMs }, ...others]))
+      },
+    )
+  }
+
+  #relay({ volume, order: receiver, sinceMs }: Receiving, onSent: () => void): Promise<void> {
+    const { orders, onProgress, clock, signal } = this.#options
+    const startMs = clock.nowMs()
+    const show = ({ bytes, percent }: Progress): void =>
+      onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: Math.round(clock.nowMs() - startMs) })
+    return orders.during(volume.nodeId, { kind: 'send', volume: sourceOf(volume), sinceMs }, signal, async (sender) => {
+      receiver.tunnel.sendNote(await sender.expect('changes'))
+      sender.tunnel.pipe(receiver.tunnel).pipe(sender.tunnel, { end: false })
+      const received = receiver.expect('done', show)
+      const sent = sender.expect('done').then(onSent, async (error: unknown) => {
+        // If one rsync fails, the other fails too, and the receiver's text has the cause.
+        if (errorCode(error) === 'PROGRAM_FAILED') await received
+        throw error
+      })
+      await Promise.all([sent, received])
+    })
+  }
+}
+
+function sourceOf({ id, spec, stamp }: Volume): SourceVolume {
+  return { id, name: spec.Name, stamp }
+}

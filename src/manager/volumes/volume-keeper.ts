@@ -1,0 +1,204 @@
+// Keeps volumes copied and moves them. As a controller, it asks next-step.ts about each changed volume, and the loop proposes the writes.
+// Steps that need nodes take long, so they run as jobs beside the loop, one for each group of volumes. The keys are ids of volumes.
+
+import { setMaxListeners } from 'node:events'
+import type { TransferJson } from '../../api/volumes/json.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
+import { sleep } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { Scope, untilAborted } from '../../lib/scope.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import { hasEnded, isDown } from '../orchestrator/slots.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+import { type JobContext, runJob, storeFailure } from './jobs.ts'
+import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
+import type { VolumeLoopOptions } from './surveyor.ts'
+import { groupOf, namesOf, settingsOf, type VolumeGroup } from './volume-users.ts'
+
+/** All bytes pass through the leader. The limit holds for copies and for moves separately, and not for a move whose tasks have stopped. */
+const TRANSFERS_AT_ONCE = 4
+const RETRY_MS = 1_000
+const MAX_INTERRUPTIONS = 5
+/** A node without a session is soon back or down, and a changed record is read again. */
+const PASSING = new Set([
+  'NODE_UNREACHABLE',
+  'OUT_OF_SEQUENCE',
+  'NOT_FOUND',
+  'NOT_LEADER',
+  'NO_LEADER',
+  'PROPOSAL_DROPPED',
+  'PROPOSAL_UNKNOWN',
+])
+const INTERRUPTIONS = new Set(['STREAM_LOST', 'STREAM_TIMEOUT', 'STREAMS_EXHAUSTED', 'ENGINE_UNAVAILABLE'])
+
+interface Running {
+  readonly job: VolumeJob
+  readonly scope: Scope
+  transfer?: TransferJson
+}
+
+export class VolumeKeeper implements Controller {
+  readonly name = 'volumes'
+  readonly #options: VolumeLoopOptions
+  readonly #scope = new Scope()
+  /** by the id of each volume of the job */
+  readonly #running = new Map<string, Running>()
+  /** volumes whose job waits for the end of another, the longest waiting first */
+  readonly #queued = { copy: new Set<string>(), move: new Set<string>() }
+  /** volumes that a change of any node may concern */
+  readonly #watched = new Set<string>()
+  readonly #interruptions = new Map<string, number>()
+  #wake: (key: string) => void = () => {}
+
+  constructor(options: VolumeLoopOptions) {
+    this.#options = options
+    setMaxListeners(0, this.#scope.signal)
+  }
+
+  /** Ends all jobs when `signal` aborts. */
+  async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+    await untilAborted(signal)
+    await this.#scope.close()
+  }
+
+  isBusy(volumeId: string): boolean {
+    return this.#running.has(volumeId)
+  }
+
+  transferOf(volumeId: string): TransferJson | undefined {
+    return this.#running.get(volumeId)?.transfer
+  }
+
+  attach(wake: (key: string) => void): void {
+    this.#wake = wake
+  }
+
+  *start(view: StoreView): Iterable<string> {
+    for (const { id } of view.list('volume')) yield id
+  }
+
+  *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
+    const object = next ?? old
+    if (object?.kind === 'volume') {
+      yield object.id
+      for (const { service, slot } of object.slots) yield* idsOf(view.volumesOfSlot(service, slot))
+    } else if (object?.kind === 'cluster') yield* this.start(view)
+    else if (object?.kind === 'node') yield* [...idsOf(view.volumesOfNode(object.id)), ...this.#watched]
+    else if (object?.kind === 'service') yield* idsOf(view.volumesOfService(object.spec.Name ?? ''))
+    else if (object?.kind === 'task' && (!next || hasEnded(object))) {
+      for (const { name } of dataMounts(object))
+        yield* idsOf(view.volumesNamed(name)).filter((id) => this.#watched.has(id))
+    }
+  }
+
+  reconcile(view: StoreView, id: string, context: ReconcileContext): Decision {
+    const volume = view.get('volume', id)
+    const group = volume && groupOf(view, volume)
+    this.#watched.delete(id)
+    if (group?.[0].id !== id) {
+      // The first volume of a group stands for the group.
+      if (group) this.#wake(group[0].id)
+      else void this.#running.get(id)?.scope.close()
+      if (group) this.#watched.add(id)
+      this.#dequeue(id)
+      return NOTHING
+    }
+    const step = nextVolumeStep(view, group, context)
+    if (involvesOtherNodes(view, group)) this.#watched.add(id)
+    const running = group.map((one) => this.#running.get(one.id)).find(Boolean)
+    if (running && isOvertaken(view, group, running.job, step)) void running.scope.close()
+    this.#dequeue(id, running ? undefined : queueOf(step))
+    if (step.kind === 'write') return { transactions: [step.transaction], requeueAtMs: context.nowMs }
+    if (step.kind === 'rest') return { transactions: [], requeueAtMs: step.untilMs }
+    if (!running && this.#hasTurn(id, step)) this.#begin(group, step)
+    return NOTHING
+  }
+
+  #hasTurn(id: string, job: VolumeJob): boolean {
+    const queue = queueOf(job)
+    if (!queue) return true
+    const [first] = this.#queued[queue].add(id)
+    const active = [...new Set(this.#running.values())].filter((other) => queueOf(other.job) === queue)
+    if (first !== id || active.length >= TRANSFERS_AT_ONCE) return false
+    this.#dequeue(id)
+    return true
+  }
+
+  #dequeue(id: string, except?: 'copy' | 'move'): void {
+    for (const queue of ['copy', 'move'] as const)
+      if (queue !== except && this.#queued[queue].delete(id)) this.#wakeQueued()
+  }
+
+  #wakeQueued(): void {
+    for (const [first] of Object.values(this.#queued)) if (first) this.#wake(first)
+  }
+
+  #begin(group: VolumeGroup, job: VolumeJob): void {
+    const running: Running = { job, scope: new Scope(this.#scope.signal) }
+    const { signal } = running.scope
+    setMaxListeners(0, signal)
+    const onProgress = (transfer: TransferJson): void => {
+      running.transfer = transfer
+    }
+    for (const { id } of group) this.#running.set(id, running)
+    this.#scope.spawn('volume job', async () => {
+      await this.#attempt(job, { ...this.#options, group, onProgress, signal })
+      await running.scope.close()
+      for (const { id } of group) {
+        this.#running.delete(id)
+        this.#wake(id)
+      }
+      this.#wakeQueued()
+    })
+  }
+
+  /** Never throws. */
+  async #attempt(job: VolumeJob, context: JobContext): Promise<void> {
+    const { group, clock, log, signal } = context
+    const [{ id }] = group
+    const interruptions = this.#interruptions.get(id) ?? 0
+    this.#interruptions.delete(id)
+    try {
+      await runJob(job, context)
+    } catch (error) {
+      const code = errorCode(error) ?? ''
+      if (signal.aborted || code === 'OUT_OF_SEQUENCE') return
+      if (INTERRUPTIONS.has(code) && interruptions < MAX_INTERRUPTIONS) this.#interruptions.set(id, interruptions + 1)
+      else if (!PASSING.has(code)) {
+        log.warn(
+          { volumes: namesOf(group), nodeId: job.nodeId, err: errorMessage(error) },
+          `could not ${job.kind} volumes`,
+        )
+        await storeFailure(job, error, context).catch(() => {}) // the job then runs again
+      }
+      await sleep(clock, RETRY_MS, signal)
+    }
+  }
+}
+
+function idsOf(volumes: readonly { readonly id: string }[]): readonly string[] {
+  return volumes.map(({ id }) => id)
+}
+
+function queueOf(step: VolumeStep): 'copy' | 'move' | undefined {
+  return step.kind === 'copy' || (step.kind === 'move' && step.move.phase === 'copying') ? step.kind : undefined
+}
+
+function involvesOtherNodes(view: StoreView, group: VolumeGroup): boolean {
+  const hasRelations = group.some(
+    (one) => one.move || one.problem || one.copies.length + one.copyRequests.length + one.leftBehind.length > 0,
+  )
+  return hasRelations || settingsOf(view, group).copies > 0
+}
+
+/** Whether a running job has lost its purpose or one of its nodes. */
+function isOvertaken(
+  view: StoreView,
+  [{ move, stamp, nodeId }]: VolumeGroup,
+  job: VolumeJob,
+  step: VolumeStep,
+): boolean {
+  if (isDown(view.get('node', job.nodeId))) return true
+  if (job.kind === 'move') return move?.id !== job.move.id && stamp !== job.move.id
+  return job.kind === 'copy' && (step.kind === 'move' || isDown(view.get('node', nodeId)))
+}

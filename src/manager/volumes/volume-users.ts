@@ -1,0 +1,141 @@
+// Relates volumes to services: which mounts the cluster keeps track of, which slots use a volume, and which volumes have to stay together.
+
+import type { Service, Task, Volume } from '../../api/objects.ts'
+import type { Labels } from '../../api/spec.ts'
+import { BINDS_LABEL, type CopySettings, copySettings, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
+import { VOLUME_FEATURE_LEVEL, type VolumeSlot } from '../../api/volumes/record.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { serviceKind } from '../orchestrator/service-settings.ts'
+import { isLive, mayRun } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+
+export interface VolumeUser {
+  readonly service: Service
+  readonly slot: number
+  readonly mount: DataMount
+}
+
+/** Volumes of one node that are copied and moved together, because a slot needs all its volumes, from the same moment. Never empty. */
+export type VolumeGroup = readonly [Volume, ...Volume[]]
+
+export function hasVolumeRecords(view: StoreView): boolean {
+  return (view.cluster()?.featureLevel ?? 0) >= VOLUME_FEATURE_LEVEL
+}
+
+/** Named volumes have records whatever the labels say, so that `stay` holds from the moment it is set. */
+export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
+  if (!slot.spec.ContainerSpec?.Mounts?.length || !hasVolumeRecords(view)) return []
+  return dataMounts(slot).filter((mount) => !mount.isBind || stays(view, slot.serviceId, mount))
+}
+
+/** Whether the service's slots return to this mount's data. */
+export function stays(view: StoreView, serviceId: string, mount: DataMount, volume?: Volume): boolean {
+  const cluster = view.cluster()
+  const label = mount.isBind ? BINDS_LABEL : VOLUMES_LABEL
+  const own = view.get('service', serviceId)?.spec.Labels?.[label]
+  if (own === undefined && copySettings(labelsOf(mount, volume)).copies > 0) return true
+  const chosen = own ?? cluster?.spec.Labels?.[label]
+  return chosen === undefined ? !mount.isBind && cluster?.volumesStay === true : chosen === 'stay'
+}
+
+/** An engine never changes the labels of a volume, so the mount's labels replace them. Otherwise a stack file could not change them. */
+function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
+  return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})
+}
+
+/** Only replicated services have slots that last. A global task has its node already, and a job's slots end with it. */
+export function hasLastingSlot(view: StoreView, task: Task): boolean {
+  const service = view.get('service', task.serviceId)
+  return service !== undefined && serviceKind(service.spec) === 'replicated'
+}
+
+export function isSlotOf(task: SlotSpec, { service, slot }: VolumeSlot): boolean {
+  return service === task.serviceName && slot === task.slot
+}
+
+/** The volume of this name that the slot was given last. */
+export function volumeOfSlot(view: StoreView, task: SlotSpec, name: string): Volume | undefined {
+  return view.volumesOfSlot(task.serviceName, task.slot).find(({ spec }) => spec.Name === name)
+}
+
+/** The slots that will return to the volume. */
+export function usersOf(view: StoreView, volume: Volume): readonly VolumeUser[] {
+  if (volume.storage === 'shared') return []
+  return volume.slots.flatMap(({ service: serviceName, slot }) => {
+    const service = view.byName('service', serviceName)
+    if (!service) return []
+    const { TaskTemplate: spec = {}, Labels: serviceLabels = {} } = service.spec
+    const mount = dataMounts({ spec, serviceId: service.id, serviceName, serviceLabels, slot }).find(
+      ({ name }) => name === volume.spec.Name,
+    )
+    return mount && stays(view, service.id, mount, volume) ? [{ service, slot, mount }] : []
+  })
+}
+
+/** Whether the service still has this slot. After scaling down, records keep the slots that were removed. */
+export function isFilled(view: StoreView, serviceId: string, slot: number): boolean {
+  return view.tasksOfSlot(serviceId, slot).some(isLive)
+}
+
+/** Sorted by id. During a move, the group stays as it was at the start. */
+export function groupOf(view: StoreView, first: Volume): VolumeGroup {
+  const found = new Set([first])
+  if (first.move) {
+    for (const other of view.volumesOfNode(first.nodeId)) if (other.move?.id === first.move.id) found.add(other)
+  } else {
+    for (const volume of found) for (const other of partnersOf(view, volume)) found.add(other)
+  }
+  return [...found].sort((a, b) => compareText(a.id, b.id)) as [Volume, ...Volume[]]
+}
+
+function partnersOf(view: StoreView, volume: Volume): readonly Volume[] {
+  return usersOf(view, volume).flatMap(({ service, slot }) =>
+    view
+      .volumesOfSlot(service.spec.Name ?? '', slot)
+      .filter(
+        (other) =>
+          other !== volume &&
+          other.nodeId === volume.nodeId &&
+          !other.move &&
+          usersOf(view, other).some((user) => user.service === service),
+      ),
+  )
+}
+
+/** The group that the task's slot returns to on the task's node; undefined if there is none. */
+export function groupOfTask(view: StoreView, task: Task): VolumeGroup | undefined {
+  const own = view
+    .volumesOfSlot(task.serviceName, task.slot)
+    .find(
+      (volume) =>
+        volume.nodeId === task.nodeId && usersOf(view, volume).some(({ service }) => service.id === task.serviceId),
+    )
+  return own && groupOf(view, own)
+}
+
+/** The tasks that mount one of the names on the node and have not ended. */
+export function tasksMounting(
+  view: StoreView,
+  nodeId: string,
+  names: readonly string[],
+  how: 'any' | 'writing' = 'any',
+): readonly Task[] {
+  const counts = ({ name, writes }: DataMount): boolean => names.includes(name) && (writes || how === 'any')
+  return view.tasksOfNode(nodeId).filter((task) => mayRun(task) && dataMounts(task).some(counts))
+}
+
+export function namesOf(group: VolumeGroup): readonly string[] {
+  return group.map(({ spec }) => spec.Name)
+}
+
+/** If the volumes or their users disagree, the one that wants the most copies decides. */
+export function settingsOf(view: StoreView, volumes: readonly Volume[]): CopySettings {
+  const cluster = view.cluster()?.spec.Labels
+  const all = volumes.flatMap((volume) =>
+    usersOf(view, volume).map(({ service, mount }) =>
+      copySettings({ ...cluster, ...service.spec.Labels, ...labelsOf(mount, volume) }),
+    ),
+  )
+  return all.sort((a, b) => b.copies - a.copies || a.everyMs - b.everyMs)[0] ?? copySettings({})
+}

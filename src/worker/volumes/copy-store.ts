@@ -1,0 +1,108 @@
+// The copies on a node's disk. Each volume has a directory, with `incoming` for the unfinished copy and a numbered directory for each whole
+// one. Each of these holds the files in `data`, and in `since` what the files are known to contain. A transfer never touches the current
+// copy: it updates the one before.
+
+import { existsSync } from 'node:fs'
+import { mkdir, rename } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Inventory, Order } from '../../api/volumes/orders.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { writeFileDurably } from '../../lib/durable-file.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
+import { markOutdated } from './changed-files.ts'
+import { namesIn, removeTree, sparingDisk, syncDisk, textIn } from './directories.ts'
+import type { Sender } from './node-volumes.ts'
+import { receiveTree } from './rsync.ts'
+
+export class CopyStore {
+  readonly #root: string
+  readonly #clock: Clock
+
+  constructor(root: string, clock: Clock) {
+    this.#root = root
+    this.#clock = clock
+  }
+
+  async list(): Promise<Inventory['copies']> {
+    const ids = (await namesIn(this.#root)).filter(isId)
+    return Promise.all(ids.map(async (id) => ({ id, generations: await this.#generations(id) })))
+  }
+
+  /** The directory with the files of a copy. */
+  filesOf(id: string, generation: number | 'incoming'): string {
+    return join(this.#directory(id), String(generation), 'data')
+  }
+
+  async receive({ volume, keep, isLive }: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+    const incoming = await this.#prepare(volume.id, keep)
+    const files = this.filesOf(volume.id, 'incoming')
+    const sinceFile = join(incoming, 'since')
+    const [stamp, since] = (await textIn(sinceFile)).split(' ')
+    let sinceMs = stamp === volume.stamp ? Number(since) || 0 : 0
+    // After a power cut, a file may have its final size and time but not its content. So nothing is known until the disk is synced again.
+    await writeFileDurably(sinceFile, '', 0o600)
+    try {
+      const { paths, untilMs } = await sender.changesSince(sinceMs)
+      if (paths) await markOutdated(files, paths)
+      const options = { comparesAll: !paths, isLive, onProgress: sender.onProgress }
+      await sparingDisk(this.#root, this.#clock, signal, (sparing) =>
+        receiveTree(files, sender.bytes, { ...options, signal: sparing }),
+      )
+      sinceMs = untilMs
+    } catch (error) {
+      if (errorCode(error) === 'VOLUME_DISK_FULL') await removeTree(files)
+      throw error
+    } finally {
+      await syncDisk(incoming)
+      await writeFileDurably(sinceFile, `${volume.stamp} ${sinceMs}`, 0o600)
+    }
+  }
+
+  async seal({ id, generation }: Order<'seal'>): Promise<void> {
+    const directory = this.#directory(id)
+    await rename(join(directory, 'incoming'), join(directory, String(generation)))
+    await syncDisk(directory)
+  }
+
+  async drop(id: string): Promise<void> {
+    const directory = this.#directory(id)
+    for (const generation of await this.#generations(id)) await this.#discard(directory, generation)
+    await removeTree(directory)
+  }
+
+  /** Generations after `keep` stay too, because the order may come from a leader that does not know the current one. */
+  async #prepare(id: string, keep: number): Promise<string> {
+    const directory = this.#directory(id)
+    const incoming = join(directory, 'incoming')
+    for (const generation of await this.#generations(id)) {
+      if (generation >= keep) continue
+      if (existsSync(incoming)) await this.#discard(directory, generation)
+      else await rename(join(directory, String(generation)), incoming)
+    }
+    await mkdir(join(incoming, 'data'), { recursive: true, mode: 0o700 })
+    return incoming
+  }
+
+  /** Renames the copy first, so that a half-deleted copy never looks whole. */
+  async #discard(directory: string, generation: number): Promise<void> {
+    const discarded = join(directory, 'discarded')
+    await removeTree(discarded)
+    await rename(join(directory, String(generation)), discarded)
+    await removeTree(discarded)
+  }
+
+  /** the newest first */
+  async #generations(id: string): Promise<readonly number[]> {
+    const numbers = (await namesIn(this.#directory(id))).map(Number).filter(Number.isInteger)
+    return numbers.sort((a, b) => b - a)
+  }
+
+  #directory(id: string): string {
+    if (!isId(id)) throw new CodedError('MALFORMED', 'invalid id of a volume')
+    return join(this.#root, id)
+  }
+}
+
+function isId(text: string): boolean {
+  return /^[0-9a-z]{1,64}$/.test(text)
+}

@@ -1,0 +1,88 @@
+// Operations on whole directory trees.
+
+import { existsSync } from 'node:fs'
+import { opendir, readdir, readFile, rename, statfs } from 'node:fs/promises'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
+import { runProgram } from './program.ts'
+
+/** A copy stops before the disk is full, because the node's containers and its manager need the disk too. */
+const RESERVE = { share: 0.05, maxBytes: 1024 ** 3 }
+const SPACE_CHECK_MS = 100
+
+/** Writes everything to the disk that is cached for the file system of `path`. */
+export async function syncDisk(path: string): Promise<void> {
+  await runProgram('sync', ['-f', path])
+}
+
+export async function removeTree(path: string): Promise<void> {
+  if (existsSync(path)) await runProgram('rm', ['-rf', '--one-file-system', '--', path])
+}
+
+/** `to` must be absent or empty, and gets the whole tree at once. */
+export async function moveTree(from: string, to: string): Promise<void> {
+  try {
+    await rename(from, to)
+  } catch (error) {
+    if (errorCode(error) !== 'EXDEV') throw error
+    const beside = `${to}.new`
+    await removeTree(beside)
+    await runProgram('cp', ['-a', '--', from, beside])
+    await syncDisk(beside)
+    await rename(beside, to)
+  }
+}
+
+/** Returns `absent` if the file or directory does not exist. */
+export async function orIfAbsent<T>(operation: Promise<T>, absent: T): Promise<T> {
+  try {
+    return await operation
+  } catch (error) {
+    if (errorCode(error) === 'ENOENT' || errorCode(error) === 'ENOTDIR') return absent
+    throw error
+  }
+}
+
+export function namesIn(path: string): Promise<readonly string[]> {
+  return orIfAbsent(readdir(path), [])
+}
+
+export function textIn(path: string): Promise<string> {
+  return orIfAbsent(readFile(path, 'utf8'), '')
+}
+
+export async function isEmpty(path: string): Promise<boolean> {
+  const directory = await orIfAbsent(opendir(path), undefined)
+  if (directory) for await (const _entry of directory) return false
+  return true
+}
+
+/** Runs `write`, and aborts it when the disk of `path` is nearly full. @throws {CodedError} VOLUME_DISK_FULL */
+export async function sparingDisk(
+  path: string,
+  clock: Clock,
+  signal: AbortSignal,
+  write: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const stop = new AbortController()
+  const { blocks, bsize, bavail: before } = await statfs(path)
+  const full = new CodedError(
+    'VOLUME_DISK_FULL',
+    `not enough disk space in ${path}: ${bytesSize(before * bsize)} were free`,
+  )
+  const watch = async (): Promise<void> => {
+    while (!stop.signal.aborted) {
+      if ((await statfs(path)).bavail * bsize < Math.min(blocks * bsize * RESERVE.share, RESERVE.maxBytes)) throw full
+      await sleep(clock, SPACE_CHECK_MS, stop.signal)
+    }
+  }
+  watch().catch((error: unknown) => stop.abort(error))
+  try {
+    await write(AbortSignal.any([signal, stop.signal]))
+  } catch (error) {
+    throw /No space left|Disk quota/.test(String(error)) ? full : error
+  } finally {
+    stop.abort()
+  }
+}

@@ -1,0 +1,356 @@
+// The volumes of a real Docker Engine. Copies lie in the engine's data directory, so that a copy becomes a volume by a rename.
+
+import { constants, existsSync } from 'node:fs'
+import { copyFile, mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Readable, Writable } from 'node:stream'
+import type { Labels } from '../../api/spec.ts'
+import type { CopySettings } from '../../api/volumes/labels.ts'
+import { type Changes, type Inventory, keptName, type Order, type SourceVolume } from '../../api/volumes/orders.ts'
+import type { RequiredVolume } from '../../api/volumes/record.ts'
+import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
+import { duplexPair } from '../../lib/duplex-pair.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { Random } from '../../lib/random.ts'
+import { Scope, untilAborted } from '../../lib/scope.ts'
+import type { EngineClient } from '../docker/engine-client.ts'
+import { readArchive, writeArchive } from './archive.ts'
+import { changedFiles, markTime } from './changed-files.ts'
+import { CopyStore } from './copy-store.ts'
+import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
+import type { NodeVolumes, Receiver, Sender } from './node-volumes.ts'
+import { runProgram } from './program.ts'
+import { rsyncVersion, sendTree } from './rsync.ts'
+import { VolumeCatalog } from './volume-catalog.ts'
+import { VolumeContainers } from './volume-containers.ts'
+import { VolumeSizes } from './volume-sizes.ts'
+
+export interface EngineVolumesOptions {
+  readonly engine: EngineClient
+  /** for small files that have to be written even when the disk is full */
+  readonly runDirectory: string
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
+interface Disk {
+  readonly copies: CopyStore
+  /** for snapshots and unpacked archives; emptied when swarmd starts */
+  readonly scratch: string
+  readonly hasReflinks: boolean
+}
+
+/** The number is the version of the directory's layout. */
+const DIRECTORY = 'swarmd-volumes/1'
+const PAUSED_PREFIX = 'paused-'
+const RESUME_RETRY_MS = 1_000
+
+export class EngineVolumes implements NodeVolumes {
+  readonly #options: EngineVolumesOptions
+  readonly #containers: VolumeContainers
+  readonly #catalog: VolumeCatalog
+  readonly #sizes: VolumeSizes
+  readonly #scope = new Scope()
+  /** by id of a held volume: where its unchanging files are, and `Changes.untilMs` */
+  readonly #held = new Map<string, { readonly files: string; readonly untilMs: number }>()
+  /** the last operation on each key, so that the next one can follow it */
+  readonly #turns = new Map<string, Promise<unknown>>()
+  #opened: Promise<Disk> | undefined
+  #rsync = ''
+
+  constructor(options: EngineVolumesOptions) {
+    this.#options = options
+    this.#containers = new VolumeContainers(options.engine, options.clock)
+    this.#catalog = new VolumeCatalog(options.engine, this.#containers, options.random)
+    this.#sizes = new VolumeSizes(options.clock)
+  }
+
+  /** Resumes the containers that a killed swarmd has left paused, and runs until `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { runDirectory, engine } = this.#options
+    for (const name of await namesIn(runDirectory))
+      if (name.startsWith(PAUSED_PREFIX)) this.#resume(join(runDirectory, name))
+    await untilAborted(signal)
+    await this.#scope.close()
+    await Promise.allSettled(this.#turns.values())
+    engine.close()
+  }
+
+  async problem(): Promise<string> {
+    try {
+      await this.#disk()
+      this.#rsync ||= await rsyncVersion()
+      return ''
+    } catch (error) {
+      return errorMessage(error)
+    }
+  }
+
+  has(volume: RequiredVolume): Promise<boolean> {
+    return this.#catalog.has(volume)
+  }
+
+  async list({ maxSizeAgeMs }: Order<'list'>): Promise<Inventory> {
+    const found = await this.#inTurn('catalog', () => this.#catalog.list())
+    const filled = found.filter(({ directory, isEmpty }) => directory !== '' && !isEmpty)
+    await this.#sizes.refresh(new Set(filled.map(({ directory }) => directory)), maxSizeAgeMs, this.#scope.signal)
+    if (maxSizeAgeMs === 0) this.#rsync = '' // a user asks, who may just have changed it
+    const problem = await this.problem()
+    const disk = await this.#opened
+    const space = disk && (await statfs(disk.scratch))
+    return {
+      volumes: found.map(({ directory, ...volume }) => ({
+        ...volume,
+        sizeBytes: volume.isEmpty ? 0 : this.#sizes.of(directory),
+      })),
+      copies: (await disk?.copies.list()) ?? [],
+      problem,
+      rsync: this.#rsync,
+      hasReflinks: disk?.hasReflinks ?? false,
+      freeBytes: space ? space.bavail * space.bsize : 0,
+    }
+  }
+
+  hook({ name, command }: Order<'hook'>, signal: AbortSignal): Promise<void> {
+    // A paused container cannot run a command.
+    return this.#inTurn(`hold/${name}`, () => this.#containers.runHook(name, command, signal))
+  }
+
+  hold(
+    { volumes, maxPauseMs }: Order<'hold'>,
+    whileHeld: () => Promise<unknown>,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const keys = volumes.map(({ name }) => `hold/${name}`)
+    return this.#inTurn(keys, () =>
+      this.#withScratch(async (scratch, { hasReflinks }) => {
+        const directories = await Promise.all(volumes.map((volume) => this.#catalog.directoryOf(volume)))
+        const untilMs = await markTime(directories[0]!, this.#options.clock)
+        const clones = hasReflinks && maxPauseMs > 0
+        const files = directories.map((directory, at) => (clones ? join(scratch, String(at)) : directory))
+        const clone = async (paused: AbortSignal): Promise<void> => {
+          for (const [at, directory] of directories.entries()) {
+            await runProgram('cp', ['-a', '--reflink=always', '--', directory, files[at]!], { signal: paused })
+          }
+        }
+        signal.throwIfAborted()
+        try {
+          for (const [at, { id }] of volumes.entries()) this.#held.set(id, { files: files[at]!, untilMs })
+          const pauseMs = await this.#whileStill(volumes, maxPauseMs, clones ? clone : whileHeld)
+          if (clones) await whileHeld()
+          // A volume that was removed meanwhile would have been copied in part.
+          for (const volume of volumes) await this.#catalog.directoryOf(volume)
+          return pauseMs
+        } finally {
+          for (const { id } of volumes) this.#held.delete(id)
+        }
+      }),
+    )
+  }
+
+  async send({ volume, sinceMs }: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options
+    const directory = await this.#catalog.directoryOf(volume)
+    const { files, untilMs } = this.#held.get(volume.id) ?? {
+      files: directory,
+      untilMs: await markTime(directory, clock),
+    }
+    // After the clock was set back, the times of inodes say nothing.
+    receiver.onChanges({ paths: await changedFiles(directory, sinceMs > untilMs ? 0 : sinceMs, signal), untilMs })
+    await sendTree(files, await this.#runFile('rsync-'), receiver.bytes, signal)
+  }
+
+  receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+    return this.#withCopies(order.volume.id, (copies) => copies.receive(order, sender, signal))
+  }
+
+  seal(order: Order<'seal'>): Promise<void> {
+    return this.#withCopies(order.id, (copies) => copies.seal(order))
+  }
+
+  install({ volume, generation, labels, keepAs }: Order<'install'>): Promise<void> {
+    return this.#withCopies(volume.id, async (copies) => {
+      await this.#inTurn('catalog', () =>
+        this.#catalog.install(volume, copies.filesOf(volume.id, generation), labels, keepAs),
+      )
+    })
+  }
+
+  rename({ volume, keepAs }: Order<'rename'>): Promise<void> {
+    return this.#inTurn('catalog', () => this.#catalog.rename(volume, keepAs))
+  }
+
+  remove({ name }: Order<'remove'>): Promise<void> {
+    return this.#inTurn('catalog', () => this.#catalog.remove(name))
+  }
+
+  drop({ id }: Order<'drop'>): Promise<void> {
+    return this.#withCopies(id, (copies) => copies.drop(id))
+  }
+
+  /** Writes the volume's state of one moment as a tar stream. A slow reader does not lengthen the pause of containers. */
+  async backUp(
+    source: RequiredVolume,
+    settings: Pick<CopySettings, 'hook' | 'maxPauseMs'>,
+    output: Writable,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const volume = { ...source, id: this.#options.random.id() }
+    const hold = (maxPauseMs: number, work: () => Promise<void>): Promise<number> =>
+      this.hold({ kind: 'hold', volumes: [volume], maxPauseMs }, work, signal)
+    const isWritten = await this.#containers.isWritten(volume.name)
+    if (settings.hook) await this.hook({ kind: 'hook', name: volume.name, command: settings.hook }, signal)
+    if (!isWritten || (await this.#disk()).hasReflinks) {
+      await hold(isWritten ? settings.maxPauseMs : 0, () =>
+        writeArchive(this.#held.get(volume.id)!.files, output, signal),
+      )
+      return
+    }
+    await this.#withScratch(async (scratch) => {
+      const copies = new CopyStore(scratch, this.#options.clock)
+      const scope = new Scope(signal)
+      try {
+        await this.#copyHere(volume, copies, true, scope)
+        await hold(settings.maxPauseMs, () => this.#copyHere(volume, copies, false, scope))
+      } finally {
+        await scope.close()
+      }
+      await writeArchive(copies.filesOf(volume.id, 'incoming'), output, signal)
+    })
+  }
+
+  /**
+   * Replaces the volume's data with a tar stream, once the whole stream is on the disk.
+   * @returns the name under which the previous data is kept; empty if there was none
+   */
+  async restore(
+    { name, stamp }: RequiredVolume,
+    labels: Labels,
+    input: Readable,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const { clock, random } = this.#options
+    await this.#containers.requireUnwritten([name])
+    return this.#withScratch(async (scratch, disk) => {
+      const files = join(scratch, 'data')
+      await mkdir(files, { mode: 0o755 })
+      await sparingDisk(disk.scratch, clock, signal, (sparing) => readArchive(files, input, sparing))
+      await syncDisk(files)
+      const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
+      const install = (): Promise<boolean> =>
+        this.#catalog.install({ name, stamp: stamp || random.id() }, files, labels, keepAs)
+      return (await this.#inTurn(`hold/${name}`, () => this.#inTurn('catalog', install))) ? keepAs : ''
+    })
+  }
+
+  async #copyHere(volume: SourceVolume, copies: CopyStore, isLive: boolean, scope: Scope): Promise<void> {
+    const [near, far] = duplexPair()
+    const changesSince = (sinceMs: number): Promise<Changes> =>
+      new Promise((onChanges, reject) => {
+        scope.signal.throwIfAborted()
+        scope.spawn('send', async (signal) => {
+          await this.send({ kind: 'send', volume, sinceMs }, { bytes: far, onChanges }, signal).catch(reject)
+          far.end()
+        })
+      })
+    const sender: Sender = { bytes: near, changesSince, onProgress: () => {} }
+    scope.spawn('receive', (signal) => copies.receive({ kind: 'receive', volume, keep: 0, isLive }, sender, signal))
+    await scope.wait()
+    scope.signal.throwIfAborted()
+  }
+
+  async #whileStill(
+    volumes: readonly SourceVolume[],
+    maxPauseMs: number,
+    work: (signal: AbortSignal) => Promise<unknown>,
+  ): Promise<number> {
+    const pausedFile = await this.#runFile(PAUSED_PREFIX)
+    const names = volumes.map(({ name }) => name)
+    try {
+      return await this.#containers.whileStill(names, maxPauseMs, pausedFile, work)
+    } finally {
+      this.#resume(pausedFile) // the engine may have been away when the pause ended
+    }
+  }
+
+  #resume(pausedFile: string): void {
+    const { clock, log } = this.#options
+    this.#scope.spawn('resume', async (signal) => {
+      while (existsSync(pausedFile) && !signal.aborted) {
+        try {
+          await this.#containers.resume(pausedFile)
+        } catch (error) {
+          log.warn({ err: errorMessage(error) }, 'could not resume containers after a copy, will try again')
+          await sleep(clock, RESUME_RETRY_MS, signal)
+        }
+      }
+    })
+  }
+
+  async #runFile(prefix: string): Promise<string> {
+    const { runDirectory, random } = this.#options
+    await mkdir(runDirectory, { recursive: true, mode: 0o700 })
+    return join(runDirectory, `${prefix}${random.id()}`)
+  }
+
+  async #withScratch<T>(work: (directory: string, disk: Disk) => Promise<T>): Promise<T> {
+    const disk = await this.#disk()
+    const directory = join(disk.scratch, this.#options.random.id())
+    await mkdir(directory, { recursive: true, mode: 0o700 })
+    try {
+      return await work(directory, disk)
+    } finally {
+      await removeTree(directory)
+    }
+  }
+
+  #withCopies(id: string, work: (copies: CopyStore) => Promise<void>): Promise<void> {
+    return this.#inTurn(`copies/${id}`, async () => work((await this.#disk()).copies))
+  }
+
+  /** An aborted order may still be cleaning up when its successor arrives. */
+  async #inTurn<T>(key: string | readonly string[], work: () => Promise<T>): Promise<T> {
+    const keys = [key].flat()
+    const mine = Promise.allSettled(keys.flatMap((one) => this.#turns.get(one) ?? [])).then(work)
+    for (const one of keys) this.#turns.set(one, mine)
+    try {
+      return await mine
+    } finally {
+      for (const one of keys) if (this.#turns.get(one) === mine) this.#turns.delete(one)
+    }
+  }
+
+  #disk(): Promise<Disk> {
+    this.#opened ??= openDisk(this.#options).catch((error: unknown) => {
+      this.#opened = undefined
+      throw error
+    })
+    return this.#opened
+  }
+}
+
+async function openDisk({ engine, clock }: EngineVolumesOptions): Promise<Disk> {
+  const { DockerRootDir: root } = await engine.json<{ DockerRootDir: string }>({ method: 'GET', path: '/info' })
+  const volumes = join(root, 'volumes')
+  if (!existsSync(volumes)) throw new CodedError('CONFLICT', `swarmd cannot read the engine's directory ${volumes}`)
+  const scratch = join(root, DIRECTORY, 'scratch')
+  await removeTree(scratch)
+  await mkdir(scratch, { recursive: true, mode: 0o700 })
+  const hasReflinks = (await stat(volumes)).dev === (await stat(scratch)).dev && (await canClone(scratch))
+  return { copies: new CopyStore(join(root, DIRECTORY, 'copies'), clock), scratch, hasReflinks }
+}
+
+async function canClone(directory: string): Promise<boolean> {
+  const [original, clone] = [join(directory, 'original'), join(directory, 'clone')]
+  try {
+    await writeFile(original, 'x')
+    await copyFile(original, clone, constants.COPYFILE_FICLONE_FORCE)
+    return true
+  } catch {
+    return false
+  } finally {
+    await Promise.all([rm(original, { force: true }), rm(clone, { force: true })])
+  }
+}

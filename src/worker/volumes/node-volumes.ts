@@ -1,0 +1,120 @@
+// The interface to a node's volumes, and the code that carries out the leader's orders with it. EngineVolumes uses a real engine and disk;
+// the simulator has its own. api/volumes/orders.ts says what each order does.
+
+import type { Duplex } from 'node:stream'
+import type { Tunnel } from '../../api/tunnel.ts'
+import {
+  ALIVE_EVERY_MS,
+  type Changes,
+  type Inventory,
+  type Order,
+  type Progress,
+  type VolumeNote,
+  type VolumeOrder,
+} from '../../api/volumes/orders.ts'
+import type { RequiredVolume } from '../../api/volumes/record.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { Scope } from '../../lib/scope.ts'
+
+/** The sender, as the receiver sees it. */
+export interface Sender {
+  readonly bytes: Duplex
+  changesSince(sinceMs: number): Promise<Changes>
+  onProgress(progress: Progress): void
+}
+
+/** The receiver, as the sender sees it. */
+export interface Receiver {
+  readonly bytes: Duplex
+  onChanges(changes: Changes): void
+}
+
+export interface NodeVolumes {
+  /** Why the node cannot send or receive volumes; empty if it can. */
+  problem(): Promise<string>
+  has(volume: RequiredVolume): Promise<boolean>
+  list(order: Order<'list'>): Promise<Inventory>
+  hook(order: Order<'hook'>, signal: AbortSignal): Promise<void>
+  hold(order: Order<'hold'>, whileHeld: () => Promise<unknown>, signal: AbortSignal): Promise<number>
+  send(order: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void>
+  receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void>
+  seal(order: Order<'seal'>): Promise<void>
+  install(order: Order<'install'>): Promise<void>
+  rename(order: Order<'rename'>): Promise<void>
+  remove(order: Order<'remove'>): Promise<void>
+  drop(order: Order<'drop'>): Promise<void>
+}
+
+export function volumeGone(name: string): CodedError {
+  return new CodedError('VOLUME_MISSING', `the volume ${name} was removed from this node`)
+}
+
+/** Carries out one order, and resolves when the leader has closed the tunnel or `signal` has aborted. Never throws. */
+export async function serveOrder(
+  volumes: NodeVolumes,
+  order: VolumeOrder,
+  tunnel: Tunnel,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  const scope = new Scope(signal)
+  tunnel.once('close', () => void scope.close())
+  scope.spawn('order', async (running) => {
+    try {
+      tunnel.sendNote({ kind: 'done', result: await carryOut(volumes, order, tunnel, running) })
+    } catch (error) {
+      // After an abort, the closed tunnel tells the leader to try again.
+      if (!running.aborted)
+        tunnel.sendNote({ kind: 'failed', code: errorCode(error) ?? 'VOLUME_FAILED', message: errorMessage(error) })
+    }
+    tunnel.end()
+  })
+  while (!scope.signal.aborted) {
+    await sleep(clock, ALIVE_EVERY_MS, scope.signal)
+    tunnel.sendNote({ kind: 'alive' })
+  }
+  tunnel.destroy()
+  await scope.close()
+}
+
+function carryOut(volumes: NodeVolumes, order: VolumeOrder, tunnel: Tunnel, signal: AbortSignal): Promise<unknown> {
+  const ask = (note: VolumeNote): Promise<VolumeNote> => {
+    tunnel.sendNote(note)
+    return tunnel.nextNote()
+  }
+  switch (order.kind) {
+    case 'list':
+      return volumes.list(order)
+    case 'hook':
+      return volumes.hook(order, signal)
+    case 'hold':
+      return volumes.hold(order, () => ask({ kind: 'held' }), signal)
+    case 'send':
+      return volumes.send(
+        order,
+        { bytes: tunnel, onChanges: (changes) => tunnel.sendNote({ kind: 'changes', ...changes }) },
+        signal,
+      )
+    case 'receive': {
+      const sender: Sender = {
+        bytes: tunnel,
+        changesSince: async (sinceMs) => (await ask({ kind: 'ready', sinceMs })) as Changes,
+        onProgress: (progress) => tunnel.sendNote({ kind: 'progress', ...progress }),
+      }
+      return volumes.receive(order, sender, signal)
+    }
+    case 'seal':
+      return volumes.seal(order)
+    case 'install':
+      return volumes.install(order)
+    case 'rename':
+      return volumes.rename(order)
+    case 'remove':
+      return volumes.remove(order)
+    case 'drop':
+      return volumes.drop(order)
+    default:
+      throw new CodedError('STREAM_UNKNOWN', 'this node does not know this order: upgrade its swarmd')
+  }
+}

@@ -1,0 +1,68 @@
+// Runs the programs that read and write volumes. Programs do this work, because they keep all attributes of files, take any bytes as
+// file names, and do not block swarmd.
+
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { CodedError, errorCode } from '../../lib/errors.ts'
+
+const MAX_ERROR_LENGTH = 600
+
+export interface ProgramOptions {
+  readonly signal?: AbortSignal | undefined
+  /** exit codes other than 0 that mean success */
+  readonly tolerated?: readonly number[]
+  /** gives the program a socket as descriptor 3 */
+  readonly hasSocket?: boolean
+}
+
+export interface Program {
+  readonly child: ChildProcessWithoutNullStreams
+  /** Settles when the program and its children have ended. @throws {CodedError} PROGRAM_MISSING, PROGRAM_FAILED; the signal's reason */
+  readonly ended: Promise<void>
+}
+
+export function startProgram(name: string, args: readonly string[], options: ProgramOptions = {}): Program {
+  const { signal, tolerated = [], hasSocket } = options
+  signal?.throwIfAborted()
+  const child = spawn(name, args, {
+    stdio: hasSocket ? ['pipe', 'pipe', 'pipe', 'pipe'] : 'pipe',
+    env: { PATH: process.env.PATH, LC_ALL: 'C' },
+  })
+  let complaint = ''
+  child.stderr.on('data', (chunk: Buffer) => {
+    complaint = (complaint + chunk.toString()).slice(0, MAX_ERROR_LENGTH)
+  })
+  for (const stream of child.stdio) stream?.on('error', () => {}) // the exit code tells of the failure
+  const stop = (): void => {
+    child.kill()
+    for (const stream of child.stdio) if (stream !== child.stderr) stream?.destroy()
+  }
+  signal?.addEventListener('abort', stop, { once: true })
+  const ended = new Promise<void>((resolve, reject) => {
+    child.once('error', (error) => {
+      reject(errorCode(error) === 'ENOENT' ? new CodedError('PROGRAM_MISSING', `${name} is not installed`) : error)
+    })
+    child.once('close', (code, killedBy) => {
+      signal?.removeEventListener('abort', stop)
+      const text = complaint.trim().split('\n').slice(0, 2).join('; ') || `${name} ended with ${code ?? killedBy}`
+      if (signal?.aborted) reject(signal.reason)
+      else if (code === 0 || tolerated.includes(code ?? -1)) resolve()
+      else reject(new CodedError('PROGRAM_FAILED', text))
+    })
+  })
+  ended.catch(() => {}) // the caller may read the output before it waits for the end
+  return { child, ended }
+}
+
+/** Returns the program's output. */
+export async function runProgram(
+  name: string,
+  args: readonly string[],
+  options: ProgramOptions & { readonly input?: string } = {},
+): Promise<string> {
+  const { child, ended } = startProgram(name, args, options)
+  const chunks: Buffer[] = []
+  child.stdout.on('data', (chunk: Buffer) => chunks.push(chunk))
+  child.stdin.end(options.input)
+  await ended
+  return Buffer.concat(chunks).toString()
+}

@@ -1,0 +1,99 @@
+// Runs the two ends of rsync over a byte stream. The sender is rsync's daemon, read-only and with the volume as its root directory. So
+// neither the other node nor a container that swaps a directory for a link can make it read other files of the machine.
+
+import { rm, writeFile } from 'node:fs/promises'
+import type { Duplex } from 'node:stream'
+import type { Progress } from '../../api/volumes/orders.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { runProgram, startProgram } from './program.ts'
+
+/** The first version that compares times in nanoseconds. */
+const OLDEST_VERSION = '3.1.3'
+const FILES_VANISHED = 24
+const PARTIAL_TRANSFER = 23
+
+/** Not `--inplace`, which would write through hard links that the source no longer has. */
+const FLAGS =
+  '--archive --hard-links --acls --xattrs --sparse --numeric-ids --delete --partial --modify-window=-1 --no-inc-recursive --info=progress2 --no-human-readable --outbuf=N --blocking-io'.split(
+    ' ',
+  )
+
+/** rsync's "remote shell", which only connects rsync to descriptor 3. */
+const SHELL = `sh -c 'exec 4<&0; cat <&4 >&3 2>/dev/null & exec cat <&3' sh`
+
+/** @throws {CodedError} if rsync is missing or too old */
+export async function rsyncVersion(): Promise<string> {
+  const version = /version v?(\d+\.\d+\.\d+)/.exec(await runProgram('rsync', ['--version']))?.[1] ?? '0'
+  if (compareNatural(version, OLDEST_VERSION) >= 0) return version
+  throw new CodedError('PROGRAM_MISSING', `rsync ${version} is too old: ${OLDEST_VERSION} or later is needed`)
+}
+
+/** The receiver decides whether the transfer is complete. @param configFile an unused path */
+export async function sendTree(
+  directory: string,
+  configFile: string,
+  bytes: Duplex,
+  signal: AbortSignal,
+): Promise<void> {
+  const config = [
+    'log file = /dev/null',
+    'reverse lookup = no',
+    '[volume]',
+    `path = ${directory}`,
+    'use chroot = yes',
+    'read only = yes',
+    'uid = 0',
+    'gid = 0',
+    'numeric ids = yes',
+    'munge symlinks = no',
+  ]
+  await writeFile(configFile, `${config.join('\n')}\n`)
+  try {
+    const args = ['--server', '--daemon', `--config=${configFile}`, '.']
+    const { child, ended } = startProgram('rsync', args, { signal, tolerated: [FILES_VANISHED, PARTIAL_TRANSFER] })
+    bytes.pipe(child.stdin)
+    child.stdout.pipe(bytes, { end: false })
+    await ended
+  } finally {
+    await rm(configFile, { force: true })
+  }
+}
+
+export interface ReceiveOptions {
+  /** compares the content of all files, whatever their sizes and times are */
+  readonly comparesAll: boolean
+  /** The source may change during the transfer, so files that could not be read are no error. */
+  readonly isLive: boolean
+  readonly onProgress: (progress: Progress) => void
+  readonly signal: AbortSignal
+}
+
+/** Makes `directory` equal to the sender's. rsync verifies each file that it writes by a checksum of the whole file. */
+export async function receiveTree(
+  directory: string,
+  bytes: Duplex,
+  { comparesAll, isLive, onProgress, signal }: ReceiveOptions,
+): Promise<void> {
+  const args = [
+    ...FLAGS,
+    ...(comparesAll ? ['--ignore-times'] : []),
+    `--rsh=${SHELL}`,
+    'sender::volume/',
+    `${directory}/`,
+  ]
+  const tolerated = isLive ? [FILES_VANISHED, PARTIAL_TRANSFER] : []
+  const { child, ended } = startProgram('rsync', args, { signal, tolerated, hasSocket: true })
+  const socket = child.stdio[3] as Duplex
+  bytes.pipe(socket).pipe(bytes, { end: false })
+  child.once('exit', () => socket.destroy())
+  let percent = -1
+  child.stdout.on('data', (chunk: Buffer) => {
+    const last = [...chunk.toString('latin1').matchAll(/\r\s*(\d+)\s+(\d+)%([^\r]*)/g)].at(-1)
+    // rsync prints a line each second, and another one with `xfr` after each file.
+    if (!last || (Number(last[2]) === percent && last[3]?.includes('xfr'))) return
+    percent = Number(last[2])
+    onProgress({ bytes: Number(last[1]), percent })
+  })
+  await ended
+}

@@ -1,0 +1,164 @@
+// The containers that write to a volume: finds them, runs hooks in them, and pauses them for a limited time.
+
+import { rm, writeFile } from 'node:fs/promises'
+import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
+import { TASK_ID_LABEL } from '../docker/container-body.ts'
+import type { EngineClient } from '../docker/engine-client.ts'
+import { textIn } from './directories.ts'
+
+const HOOK_TIMEOUT_MS = 600_000
+const MAX_HOOK_OUTPUT = 300
+
+interface Listed {
+  readonly Id: string
+  readonly Names: readonly string[]
+  readonly State: string
+  readonly Created: number
+  readonly Labels: Readonly<Record<string, string>> | null
+  readonly Mounts: readonly { readonly Name?: string; readonly RW: boolean }[]
+}
+
+export class VolumeContainers {
+  readonly #engine: EngineClient
+  readonly #clock: Clock
+
+  constructor(engine: EngineClient, clock: Clock) {
+    this.#engine = engine
+    this.#clock = clock
+  }
+
+  async isWritten(name: string): Promise<boolean> {
+    return (await this.#writers([name])).some(isAlive)
+  }
+
+  /** @throws {CodedError} CONFLICT if a running container can write to one of the volumes */
+  async requireUnwritten(names: readonly string[]): Promise<void> {
+    const writer = (await this.#writers(names)).find(isAlive)
+    if (writer) throw new CodedError('CONFLICT', `the container ${nameOf(writer)} writes to the volume: stop it first`)
+  }
+
+  /** The engine refuses to remove a volume while a container refers to it, even an ended one. */
+  async removeEndedTasks(name: string): Promise<void> {
+    for (const { Id, State, Labels } of await this.#list([name])) {
+      if (State === 'exited' && Labels?.[TASK_ID_LABEL])
+        await this.#engine.json({ method: 'DELETE', path: `/containers/${Id}` })
+    }
+  }
+
+  /** Runs the command in the oldest running task that writes to the volume, if there is one. @throws {CodedError} HOOK_FAILED */
+  async runHook(name: string, command: string, signal: AbortSignal): Promise<void> {
+    const tasks = (await this.#writers([name])).filter(
+      ({ State, Labels }) => State === 'running' && Labels?.[TASK_ID_LABEL],
+    )
+    const [container] = tasks.sort((a, b) => a.Created - b.Created)
+    if (!container) return
+    const failed = (how: string): CodedError =>
+      new CodedError('HOOK_FAILED', `the copy hook in ${nameOf(container)} ${how}`)
+    const body = { Cmd: ['sh', '-c', command], AttachStdout: true, AttachStderr: true, Tty: true, Env: ['PAGER=cat'] }
+    const { Id } = await this.#engine.json<{ Id: string }>({
+      method: 'POST',
+      path: `/containers/${container.Id}/exec`,
+      body,
+    })
+    const stream = await this.#engine.stream({ method: 'POST', path: `/exec/${Id}/start`, body: { Tty: true }, signal })
+    const timer = this.#clock.setTimer(HOOK_TIMEOUT_MS, () => stream.destroy(failed('did not end within 10 minutes')))
+    let output = ''
+    try {
+      for await (const chunk of stream) output = `${output}${chunk}`.slice(-MAX_HOOK_OUTPUT)
+    } finally {
+      timer.cancel()
+    }
+    const { ExitCode } = await this.#engine.json<{ ExitCode: number }>({ method: 'GET', path: `/exec/${Id}/json` })
+    if (ExitCode !== 0) throw failed(`ended with ${ExitCode}: ${output.replace(/\p{Cc}+/gu, ' ').trim()}`)
+  }
+
+  /**
+   * Runs `work` while no container writes to the volumes.
+   * @param pausedFile lists the paused containers, so that the next swarmd can resume them if this one is killed
+   * @returns how long containers were paused, in milliseconds
+   * @throws {CodedError} PAUSE_TOO_LONG; CONFLICT if a container may have written meanwhile
+   */
+  async whileStill(
+    names: readonly string[],
+    maxPauseMs: number,
+    pausedFile: string,
+    work: (signal: AbortSignal) => Promise<unknown>,
+  ): Promise<number> {
+    if (maxPauseMs === 0) await this.requireUnwritten(names)
+    const running = (await this.#writers(names)).filter(({ State }) => State === 'running').map(({ Id }) => Id)
+    await writeFile(pausedFile, running.join(' '))
+    const over = new AbortController()
+    const startMs = this.#clock.nowMs()
+    const limit = async (): Promise<never> => {
+      await sleep(this.#clock, maxPauseMs, over.signal)
+      throw new CodedError(
+        'PAUSE_TOO_LONG',
+        `the last changes needed a pause of more than ${maxPauseMs / 1000}s: raise the volume's label ${COPY_MAX_PAUSE_LABEL}`,
+      )
+    }
+    try {
+      for (const id of running) await this.#engine.json({ method: 'POST', path: `/containers/${id}/pause` })
+      const before = await this.#starts(names)
+      await Promise.race([work(over.signal), ...(running.length > 0 ? [limit()] : [])])
+      if ([...(await this.#starts(names))].some((start) => !before.has(start))) throw disturbed()
+    } finally {
+      over.abort()
+      await this.resume(pausedFile)
+    }
+    return running.length > 0 ? Math.ceil(this.#clock.nowMs() - startMs) : 0
+  }
+
+  async resume(pausedFile: string): Promise<void> {
+    for (const id of (await textIn(pausedFile)).split(' ').filter(Boolean)) {
+      try {
+        await this.#engine.json({ method: 'POST', path: `/containers/${id}/unpause` })
+      } catch (error) {
+        if (errorCode(error) !== 'ENGINE_ERROR') throw error // otherwise the container is gone, or not paused
+      }
+    }
+    await rm(pausedFile, { force: true })
+  }
+
+  /** One text for each container that has ever run. The text changes if the container runs again. */
+  async #starts(names: readonly string[]): Promise<ReadonlySet<string>> {
+    const started = (await this.#writers(names)).filter(({ State }) => State !== 'created' && State !== 'removing')
+    if (started.some(({ State }) => State === 'running' || State === 'restarting')) throw disturbed()
+    const describe = async ({ Id, State, Labels }: Listed): Promise<string> => {
+      if (Labels?.[TASK_ID_LABEL]) return `${Id} ${State}` // a task's container starts only once
+      const found = await this.#engine.json<{ State: { StartedAt: string } }>({
+        method: 'GET',
+        path: `/containers/${Id}/json`,
+      })
+      return `${Id} ${State} ${found.State.StartedAt}`
+    }
+    return new Set(await Promise.all(started.map(describe)))
+  }
+
+  async #writers(names: readonly string[]): Promise<readonly Listed[]> {
+    return (await this.#list(names)).filter(({ Mounts }) =>
+      Mounts.some(({ Name = '', RW }) => RW && names.includes(Name)),
+    )
+  }
+
+  #list(names: readonly string[]): Promise<readonly Listed[]> {
+    return this.#engine.json({
+      method: 'GET',
+      path: '/containers/json',
+      query: { all: true, filters: { volume: names } },
+    })
+  }
+}
+
+function disturbed(): CodedError {
+  return new CodedError('CONFLICT', 'a container with the volume started or stopped during the copy')
+}
+
+function isAlive({ State }: Listed): boolean {
+  return State === 'running' || State === 'paused' || State === 'restarting'
+}
+
+function nameOf({ Names, Id }: Listed): string {
+  return Names[0]?.slice(1) ?? Id
+}

@@ -1,0 +1,99 @@
+// /swarmd/volumes and `swarmctl volume`, as far as they need no node.
+
+import { PassThrough } from 'node:stream'
+import t from 'tap'
+import type { Labels } from '../../src/api/spec.ts'
+import { run } from '../../src/cli/run.ts'
+import type { Scrape } from '../../src/daemon/metrics/metric.ts'
+import { VOLUME_METRICS } from '../../src/daemon/metrics/volume-metrics.ts'
+import { newVolume } from '../../src/manager/volumes/binding.ts'
+import { ask } from '../support/api-client.ts'
+import { aNode } from '../support/objects.ts'
+import { serveApi } from '../support/served-api.ts'
+
+const { folder, socket, cluster } = await serveApi(t)
+await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+
+async function swarmctl(line: string): Promise<string> {
+  const [stdin, stdout] = [new PassThrough().end(), new PassThrough()]
+  const code = await run(
+    line.split(' '),
+    { HOME: folder, DOCKER_HOST: `unix://${socket}` },
+    { stdin, stdout, stderr: stdout },
+  )
+  return `${code} ${stdout.read() ?? ''}`
+}
+
+const at = (second: number): string => `2026-01-01T00:00:${second}.000000000Z`
+const present = (id: string, Name: string, nodeId: string) =>
+  newVolume(id, { spec: { Name, Labels: {} }, nodeId, storage: 'plain', presence: 'present' })
+const objects = [
+  ...['a', 'b'].map((Hostname) => aNode(Hostname, { description: { Hostname, VolumeProblem: '' } })),
+  aNode('bare', { description: { Hostname: 'bare', VolumeProblem: 'rsync is not installed' } }),
+  aNode('old'),
+  present('v1', 'cache', 'a'),
+  present('v2', 'cache', 'b'),
+  {
+    ...present('v3', 'data', 'a'),
+    copies: [{ nodeId: 'b', generation: 1, takenAt: at(50), pauseMs: 250 }],
+    recovery: { fromHostname: 'c', takenAt: at(10), lostAt: at(30), at: at(40) },
+  },
+]
+cluster.store.apply(cluster.store.index + 1, 0, [objects.map((object) => ({ kind: 'create', object }))])
+
+t.test('volumes are listed, and found by name or by node and name', async (t) => {
+  t.equal(await swarmctl('volume ls --filter node=a --format {{.Name}}:{{.State}}'), '0 cache:unused\ndata:unused\n')
+  t.equal(await swarmctl('volume inspect --format {{.ID}} b/cache data'), '0 v2\nv3\n')
+  t.match(await swarmctl('volume inspect cache'), '2 nodes have a volume cache: name one, such as a/cache or b/cache')
+  t.match(await swarmctl('volume rm nothing'), /^1 .*get nothing: no such volume/)
+  t.match(
+    await swarmctl('volume check --format {{.Node}}'),
+    /^1 a\nb\n[\s\S]*node old cannot copy volumes: its swarmd is too old/,
+  )
+})
+
+t.test('a request that cannot succeed is refused with the reason, and changes nothing', async (t) => {
+  const { index } = cluster.store
+  t.match(await swarmctl('volume move data bare'), 'node bare cannot take it: rsync is not installed')
+  t.match(await swarmctl('volume move data old'), 'its swarmd is too old')
+  t.match(await swarmctl('volume move data'), 'name either the node')
+  t.match(await swarmctl('volume move --from-copy a/cache b'), 'node b has no copy of cache')
+  t.match(await swarmctl('volume copy data a'), 'it has the volume itself')
+  t.match((await ask(socket, 'PUT', '/swarmd/volumes/a%2F..%2Fx/archive')).text, 'is not the name of a volume')
+  t.equal(cluster.store.index, index)
+})
+
+t.test('a move is stored, blocks other changes, and can be stopped', async (t) => {
+  t.equal(await swarmctl('volume move --detach data b'), '0 data\n')
+  t.match(await swarmctl('volume ls'), /data +a +moving to b/)
+  t.match(await swarmctl('volume rm --force data'), 'volume is being moved')
+  t.match(await swarmctl('volume copy --detach data'), 'it is moving to node b')
+  t.equal(await swarmctl('volume move --stop data'), '0 data\n')
+  t.equal(await swarmctl('volume copy --detach data'), '0 data\n')
+  t.same(cluster.store.get('volume', 'v3')?.copyRequests, ['b'])
+})
+
+t.test('metrics show the age of copies and what a recovery has lost', async (t) => {
+  const scrape = { state: cluster.state(), wallMs: Date.parse(at(57)) } as Scrape
+  const labels = { volume: 'data', node: 'a' }
+  t.same(
+    VOLUME_METRICS.slice(0, 3).map(({ read }) => read(scrape)),
+    [7, 0.25, 20].map((value) => [{ value, labels }]),
+  )
+})
+
+t.test('invalid, mistyped and misplaced labels are refused', async (t) => {
+  const refusal = async (ofVolume: Labels, more: object = {}): Promise<string> => {
+    const Mounts = [{ Type: 'volume', Source: 'd', Target: '/d', VolumeOptions: { Labels: ofVolume } }]
+    const body = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'x', Mounts } }, ...more }
+    return (await ask(socket, 'POST', '/services/create', { body })).text
+  }
+  const copies = { 'io.swarmctl.copies': '1' }
+  t.match(await refusal({ 'io.swarmctl.copies': '9' }), 'must be a number from 0 to 8')
+  t.match(await refusal({ 'io.swarmctl.copy-every': '5' }), 'must be a duration from 1s')
+  t.match(await refusal({ 'io.swarmctl.Copies': '1' }), 'there is no such label')
+  t.match(await refusal({}, { Labels: copies }), 'set it on the volume')
+  t.match(await refusal({}, { Labels: { 'io.swarmctl.volumes': 'here' } }), 'must be stay or anywhere')
+  t.match(await refusal(copies, { Mode: { Global: {} } }), 'needs a replicated service')
+  t.equal(cluster.store.count('service'), 0)
+})

@@ -1,0 +1,182 @@
+// One volume with awkward files on real engines: it stays with its service, moves, is copied, survives its node, and is backed up.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import t from 'tap'
+import type { LabHost } from '../../lab/lab-host.ts'
+import { freshCluster } from './support/fresh-cluster.ts'
+import { shell, VolumeLab, volumeDirectory } from './support/volume-lab.ts'
+
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
+const lab = new VolumeLab(cluster)
+const NAME = 'keep_data'
+const archive = join(cluster.lab.dir, 'keep.tar')
+
+const FILL = `head -c 3000000 /dev/urandom >big; ln big linked; ln -s /etc/shadow away; mkfifo fifo; truncate -s 64M holes; echo x >>holes
+  mkdir -m 2750 sub; echo a >$'sub/Z\\xfcrich\\nline'; echo one >same; chown -R 70:71 . sub; chmod 750 .
+  setfacl -m u:1234:r big; setfacl -d -m g:99:rx sub; setfattr -n user.note -v kept big; setfattr -n trusted.mark -v 1 sub`
+
+const DESCRIBE = `find . -printf '%p %y %m %U:%G %T@ %l\\n' | sort | cat -v; find . -type f -printf '%n ' -exec cksum {} \\; | cat -v | sort
+  getfacl -n big sub; getfattr -d -m '^(user|trusted)' big sub; echo "sparse $(($(stat -c %b holes) < 1000))"`
+
+function inVolume(host: LabHost, script: string, name: string = NAME): Promise<string> {
+  return shell(host, `cd ${volumeDirectory(host, name)}; export LC_ALL=C; ${script}`)
+}
+
+function mount(...labels: readonly string[]): string {
+  return [
+    `src=${NAME},dst=/data,volume-label=app=keep`,
+    ...labels.map((label) => `volume-label=io.swarmctl.${label}`),
+  ].join(',')
+}
+
+async function update(flags: string, ...more: string[]): Promise<void> {
+  await lab.swarmctl(`service update --quiet ${flags}`, ...more, 'keep')
+}
+
+t.test('a new service goes to the node that has its volume, and stays there through an update', async (t) => {
+  await n3.docker(['volume', 'create', NAME])
+  await inVolume(n3, FILL)
+  t.match(await lab.swarmctl('volume ls --filter name=keep'), /keep_data +n3 +unused +2\.\d+MiB/)
+  const flags = '--no-resolve-image --update-monitor 1ms --restart-delay 10ms --health-cmd true --health-interval 1s'
+  await lab.swarmctl(
+    `service create --detach --name keep ${flags} --label io.swarmctl.pull-policy=never --mount ${mount()} busybox`,
+  )
+  const first = await lab.runningOn('keep', n3)
+  await update('--force')
+  t.not((await lab.runningOn('keep', n3)).ID, first.ID)
+  t.equal(
+    await lab.swarmctl('volume inspect --format', '{{.Node}} {{.State}} {{.Slots}}', NAME),
+    'n3 in use [keep.1]\n',
+  )
+  t.match(await lab.swarmctl('volume check'), /n1 +ok +3\.\d.*\nn2 +ok.*\nn3 +ok/)
+  t.match(await lab.refusal(`volume rm --force ${NAME}`), 'remove keep_data: volume is in use')
+})
+
+t.test('a move to a full disk fails with the reason, and the task runs on', async (t) => {
+  const copies = join(n2.paths.engineData, 'swarmd-volumes/1/copies')
+  const task = await lab.runningOn('keep', n3)
+  await shell(n2, `mkdir -p ${copies}; mount -t tmpfs -o size=1m tmpfs ${copies}`)
+  t.teardown(() => shell(n2, `umount -l ${copies}`))
+  t.match(
+    await lab.refusal(`volume move ${NAME} n2`),
+    /the move to node n2 has failed: not enough disk space.*\n.*still on node n3/,
+  )
+  t.equal((await lab.runningOn('keep', n3)).ID, task.ID)
+  t.equal(await shell(n2, `find ${copies} -size +10k`), '', 'the space is free again')
+})
+
+t.test('a move keeps every attribute of every file, and keeps the old data until a prune', async (t) => {
+  const before = await inVolume(n3, DESCRIBE)
+  t.match(before, /user:1234:r--[\s\S]*user.note="kept"[\s\S]*sparse 1/)
+  t.match(await lab.swarmctl(`volume move ${NAME} n2`), 'keep_data is on node n2')
+  await lab.runningOn('keep', n2)
+  t.equal(await inVolume(n2, DESCRIBE), before)
+  const kept = await lab.volume(/^keep_data\.moved-/, ({ State }) => State === 'kept')
+  t.equal(await inVolume(n3, DESCRIBE, kept.Name), before)
+  t.match(await lab.swarmctl('volume prune --force'), `n3/${kept.Name}`)
+  t.equal(await lab.swarmctl('volume ls --quiet --filter name=keep'), 'n2/keep_data\n')
+})
+
+t.test('a drain takes the volume along', async (t) => {
+  const before = await inVolume(n2, `echo drained >>big; ${DESCRIBE}`)
+  await lab.swarmctl('node update --availability pause n1')
+  await lab.swarmctl('node update --availability drain n2')
+  await lab.runningOn('keep', n3)
+  t.equal(await inVolume(n3, DESCRIBE), before)
+  await lab.swarmctl('node update --availability active n2')
+})
+
+t.test('a copy runs the hook, pauses the task, and notices a change that keeps size and time', async (t) => {
+  const hook = 'copy-hook=test ! -e /data/refuse && echo ran >/tmp/hook'
+  await update('--mount-add', mount('copies=1', 'copy-every=1h', 'copy-max-pause=5m', hook))
+  const task = await lab.runningOn('keep', n3)
+  await lab.volume(NAME, ({ Copies }) => Copies[0]?.Node === 'n2')
+  t.match(
+    await lab.swarmctl(`volume copy ${NAME}`),
+    /Node n2 has a copy of keep_data. Containers were paused for [1-9]\d*ms/,
+  )
+  t.equal(await lab.swarmctl('exec keep.1 -- cat /tmp/hook'), 'ran\n')
+  await inVolume(n3, 'touch refuse')
+  t.match(await lab.refusal(`volume copy ${NAME}`), /the copy hook in keep\.1\.\w+ ended with 1/)
+  await inVolume(n3, 'touch -r same refuse; echo two >same; touch -r refuse same; rm refuse')
+  await lab.swarmctl(`volume copy ${NAME} n2`)
+  const copies = join(n2.paths.engineData, 'swarmd-volumes/1/copies', (await lab.volume(NAME)).ID)
+  t.equal(await shell(n2, `cd ${copies}; cat $(ls | sort -n | tail -1)/data/same`), 'two\n')
+  t.equal((await lab.runningOn('keep', n3)).ID, task.ID, 'pauses do not make the task unhealthy')
+})
+
+t.test('the task waits for a lost node, then starts from the copy; the lost data is kept', async (t) => {
+  const copied = await inVolume(n3, DESCRIBE)
+  await inVolume(n3, 'echo late >late')
+  await n3.powerOff()
+  const waiting = await lab.task('keep', ({ Status }) => Status.Err)
+  t.match(
+    waiting.Status.Err,
+    /^waiting for node n3, which has the volume keep_data \(last used .* ago\); a copy takes over at/,
+  )
+  t.match(await lab.swarmctl('why keep'), '`swarmctl volume move --from-copy n3/keep_data n2` starts from the copy')
+  await lab.swarmctl('swarm update --label-add io.swarmctl.volumes.wait=1s')
+  await lab.runningOn('keep', n2)
+  t.equal(await inVolume(n2, DESCRIBE), copied)
+  t.match(await lab.swarmctl('service ps keep'), /n2 +Running .*"runs on a copy \d+s old/)
+  t.match(await lab.swarmctl('why keep'), /runs on a copy \d+s old: the volume keep_data on node n3 was lost/)
+  const events = await cluster.docker(
+    n1,
+    'events',
+    '--since=1',
+    `--until=${Date.now() / 1000}`,
+    '--filter=event=recover',
+  )
+  t.match(events, /volume recover keep_data \(copy.age=\d+s/)
+  await lab.swarmctl('swarm update --label-rm io.swarmctl.volumes.wait')
+  await n3.boot()
+  const lost = await lab.volume(/^keep_data\.lost-/)
+  t.equal(await inVolume(n3, 'cat late', lost.Name), 'late\n')
+  await lab.volume(NAME, ({ Copies }) => Copies[0]?.Node === 'n3')
+})
+
+t.test('a backup of a volume in use is restored whole, and a damaged one changes nothing', async (t) => {
+  const before = await inVolume(n2, DESCRIBE)
+  await lab.swarmctl(`volume backup --output ${archive} ${NAME}`)
+  const bytes = readFileSync(archive)
+  t.match(await lab.refusal(`volume restore ${NAME}`, bytes), /the container keep\.1\.\w+ writes to the volume/)
+  await lab.swarmctl(`volume restore --input ${archive} n3/keep_other`)
+  t.equal(await inVolume(n3, DESCRIBE, 'keep_other'), before)
+  for (const damaged of [
+    bytes.subarray(0, 1536),
+    bytes.subarray(0, 2_000_000),
+    gzipSync(bytes).subarray(0, 100_000),
+    Buffer.from('text'),
+  ]) {
+    t.match(await lab.refusal('volume restore keep_other', damaged), 'cannot read the archive')
+  }
+  t.equal(await inVolume(n3, DESCRIBE, 'keep_other'), before)
+  const again = await n1.swarmctl(['volume', 'restore', 'keep_other'], { input: gzipSync(bytes) })
+  t.match(again.stdout, /Its previous data is kept as keep_other\.replaced-/)
+})
+
+t.test('a volume that was removed by hand is not replaced by an empty one', async (t) => {
+  const before = await inVolume(n2, DESCRIBE)
+  await lab.swarmctl('service scale --detach keep=0')
+  await lab.until('the volume is removed', async () => (await n2.docker(['volume', 'rm', NAME])).code === 0)
+  await lab.swarmctl('service scale --detach keep=1')
+  await lab.task('keep', ({ Status }) =>
+    Status.Err?.startsWith('waiting for the volume keep_data, which was removed from node n2'),
+  )
+  t.match(await lab.refusal('volume check'), 'volume n2/keep_data: it was removed from its node')
+  await lab.swarmctl(`volume move --from-copy ${NAME} n3`)
+  await lab.runningOn('keep', n3)
+  t.equal(await inVolume(n3, DESCRIBE), before)
+})
+
+t.test('rm and prune leave nothing on the nodes', async (t) => {
+  await lab.volume(NAME, ({ Copies }) => Copies[0]?.Node === 'n2')
+  await cluster.reset('keep')
+  await lab.swarmctl(`volume rm ${NAME} keep_other`)
+  await lab.swarmctl('volume prune --force')
+  for (const host of [n2, n3])
+    t.equal(await shell(host, `cd ${host.paths.engineData}; find volumes swarmd-volumes -name big`), '')
+})

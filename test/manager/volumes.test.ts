@@ -1,0 +1,237 @@
+// Where tasks with volumes go, and how records follow what nodes report.
+
+import t from 'tap'
+import type { Cluster, Volume } from '../../src/api/objects.ts'
+import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import type { FoundVolume, Inventory } from '../../src/api/volumes/orders.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { removed, updated } from '../../src/manager/volumes/binding.ts'
+import { nextVolumeStep, type VolumeStep } from '../../src/manager/volumes/next-step.ts'
+import { parseInventory, surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
+import { groupOf } from '../../src/manager/volumes/volume-users.ts'
+import { SmallCluster } from './support/small-cluster.ts'
+
+const NEW_CLUSTER = { featureLevel: 5, volumesStay: true }
+const DATA: MountSpec = { Type: 'volume', Source: 'data', Target: '/data' }
+const COPIED: MountSpec = { ...DATA, VolumeOptions: { Labels: { 'io.swarmctl.copies': '1' } } }
+const BIND: MountSpec = { Type: 'bind', Source: '/srv/db', Target: '/data' }
+const random = new SeededRandom(1)
+
+function spec(Mounts: readonly MountSpec[], Replicas = 1, Labels: Labels = {}): ServiceSpec {
+  return { Labels, TaskTemplate: { ContainerSpec: { Image: 'ok', Mounts } }, Mode: { Replicated: { Replicas } } }
+}
+
+/** Three nodes with the service `db`, whose first slot is on n1. */
+async function start(given: ServiceSpec, cluster: Partial<Cluster> = NEW_CLUSTER): Promise<SmallCluster> {
+  const c = await SmallCluster.start({ cluster })
+  for (const { id } of c.store.list('node'))
+    await c.changeNode(id, ({ description }) => ({ description: { ...description, VolumeProblem: '' } }))
+  await c.create('db', given)
+  await c.clock.advance(10_000)
+  return c
+}
+
+/** The node of each running slot, after some time. */
+async function places(c: SmallCluster, id = 'db'): Promise<string> {
+  await c.clock.advance(90_000)
+  return c
+    .running(id)
+    .toSorted((a, b) => a.slot - b.slot)
+    .map(({ nodeId }) => nodeId)
+    .join(' ')
+}
+
+function waitText(c: SmallCluster): string | undefined {
+  return c.tasks('db').find(({ status }) => status.state === 'pending')?.status.error
+}
+
+function inventory(...found: readonly Partial<FoundVolume>[]): Inventory {
+  const volumes = found.map(
+    (one): FoundVolume => ({
+      name: 'data',
+      stamp: 's1',
+      storage: 'plain',
+      labels: {},
+      isEmpty: false,
+      sizeBytes: 9,
+      ...one,
+    }),
+  )
+  return { volumes, copies: [], problem: '', rsync: '', hasReflinks: false, freeBytes: 0 }
+}
+
+async function report(c: SmallCluster, nodeId: string, ...found: readonly Partial<FoundVolume>[]): Promise<void> {
+  await c.write(
+    surveyNode(c.store, nodeId, inventory(...found), c.store.index, { nowMs: c.clock.wallMs(), random }).changes,
+  )
+}
+
+const record = (c: SmallCluster): Volume => c.store.volumeAt('n1', 'data')!
+const step = (c: SmallCluster): VolumeStep =>
+  nextVolumeStep(c.store, groupOf(c.store, record(c)), { nowMs: c.clock.wallMs(), random })
+
+t.test('a database waits for its node, says so, and runs there again', async (t) => {
+  const c = await start(spec([DATA]))
+  await c.takeDown('n1')
+  await c.clock.advance(150_000)
+  t.equal(
+    waitText(c),
+    'waiting for node n1, which has the volume data (last used 2 minutes ago); `swarmctl volume rm --force n1/data` starts without the data',
+  )
+  c.elect()
+  await c.bringBack('n1')
+  t.equal(await places(c), 'n1')
+})
+
+t.test('the wait ends when the volume is given up, or the service may run anywhere', async (t) => {
+  const c = await start(spec([DATA]))
+  await c.takeDown('n1')
+  t.equal(await places(c), '')
+  await c.write([removed(record(c))])
+  t.equal(await places(c), 'n2')
+  await c.takeDown('n2')
+  t.equal(await places(c), '')
+  await c.update('db', (old) => ({ ...old, Labels: { 'io.swarmctl.volumes': 'anywhere' } }))
+  t.equal(await places(c), 'n3')
+})
+
+t.test('labels, the kind of mount and the age of the cluster decide whether a slot stays', async (t) => {
+  const driver = (Name: string, Options: Labels): MountSpec => ({
+    ...DATA,
+    VolumeOptions: { DriverConfig: { Name, Options } },
+  })
+  const stay = { 'io.swarmctl.volumes': 'stay' }
+  const upgraded = { featureLevel: 5 }
+  const cases: readonly (readonly [string, boolean, ServiceSpec, Partial<Cluster>?])[] = [
+    ['nfs', false, spec([driver('local', { type: 'NFS4', device: ':/x' })])],
+    ['tmpfs', false, spec([driver('local', { type: 'tmpfs' })])],
+    ['a device', true, spec([driver('local', { type: 'ext4', device: '/dev/sdb' })])],
+    ['an anonymous volume', false, spec([{ Type: 'volume', Target: '/data' }])],
+    ['a read-only mount', false, spec([{ ...DATA, ReadOnly: true }])],
+    ['a name for each node', false, spec([{ ...DATA, Source: 'd-{{.Node.Hostname}}' }])],
+    ['a bind mount', false, spec([BIND])],
+    ['a bind mount that stays', true, spec([BIND], 1, { 'io.swarmctl.binds': 'stay' })],
+    ['an upgraded cluster', false, spec([DATA]), upgraded],
+    ['an upgraded cluster with the setting', true, spec([DATA]), { ...upgraded, spec: { Labels: stay } }],
+    ['an upgraded cluster and a volume with copies', true, spec([COPIED]), upgraded],
+    ['a cluster with an older manager', false, spec([DATA], 1, stay), { featureLevel: 4 }],
+  ]
+  for (const [name, isKept, given, cluster] of cases) {
+    const c = await start(given, cluster)
+    await c.takeDown('n1')
+    t.equal(await places(c), isKept ? '' : 'n2', name)
+  }
+})
+
+t.test('no record exists while a manager is older; running tasks get theirs after the upgrade', async (t) => {
+  const c = await start(spec([DATA]), { featureLevel: 4 })
+  t.same([c.store.count('volume'), unboundTasks(c.store, 'n1')], [0, []])
+  const cluster = c.store.cluster()!
+  await c.write([{ kind: 'update', object: { ...cluster, featureLevel: 5 }, expectedVersion: cluster.meta.version }])
+  t.same(unboundTasks(c.store, 'n1'), c.running('db'))
+})
+
+t.test('replicas with one volume name share the nodes that have it, and new slots go anywhere', async (t) => {
+  const c = await start(spec([DATA], 2))
+  await c.force('db')
+  t.equal(await places(c), 'n1 n2')
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2 n2')
+  await c.scale('db', 6)
+  t.same((await places(c)).split(' ').sort(), ['n2', 'n2', 'n2', 'n3', 'n3', 'n3'])
+})
+
+t.test('replicas with a volume each keep their own', async (t) => {
+  const c = await start(spec([{ ...DATA, Source: 'data-{{.Task.Slot}}' }], 3))
+  await c.takeDown('n2')
+  t.equal(await places(c), 'n1 n3')
+  t.match(waitText(c), 'waiting for node n2, which has the volume data-2 ')
+})
+
+t.test('a stale volume of the same name does not attract the task', async (t) => {
+  const c = await start(spec([DATA], 2))
+  await c.scale('db', 1)
+  await report(c, 'n3', { stamp: 'other' })
+  await c.clock.advance(10_000)
+  await c.takeDown('n1')
+  t.equal(await places(c), '')
+})
+
+t.test('the pruned volume of a replica that was scaled away is forgotten', async (t) => {
+  const c = await start(spec([DATA], 2))
+  await report(c, 'n2', {})
+  await c.scale('db', 1)
+  t.equal(await places(c), 'n1')
+  await report(c, 'n2')
+  t.same(c.store.volumesOfNode('n2'), [])
+})
+
+t.test('a service that is removed and created again finds its data, and so does a reader', async (t) => {
+  const c = await start(spec([DATA]))
+  await c.create('reader', spec([{ ...DATA, ReadOnly: true }]))
+  await c.write([{ kind: 'remove', objectKind: 'service', id: 'db' }])
+  t.equal(await places(c, 'reader'), 'n1')
+  await c.create('again', { ...spec([DATA]), Name: 'db' })
+  t.equal(await places(c, 'again'), 'n1')
+})
+
+t.test('a drained task runs on while its volume can follow, and stops if it cannot', async (t) => {
+  const c = await start(spec([DATA]))
+  await c.setAvailability('n1', 'drain')
+  t.equal(await places(c), 'n1')
+  t.match(step(c), { transaction: [{ object: { move: { cause: 'drain', toNodeId: 'n2' } } }] })
+  await c.changeNode('n1', ({ description }) => ({
+    description: { ...description, VolumeProblem: 'rsync is not installed' },
+  }))
+  t.equal(await places(c), '')
+  t.match(step(c), { transaction: [{ object: { problem: { message: /n1 cannot send it: rsync is not installed/ } } }] })
+})
+
+t.test('records follow what the node reports', async (t) => {
+  const c = await start(spec([COPIED]))
+  t.equal(step(c).kind, 'rest', 'no copy before the volume exists')
+  await report(c, 'n1', {})
+  t.match(record(c), { presence: 'present', stamp: 's1', sizeBytes: 9 })
+  t.same(step(c), { kind: 'copy', nodeId: 'n2' })
+  t.same(
+    surveyNode(c.store, 'n1', inventory(), 1, { nowMs: 0, random }),
+    { changes: [], isOutdated: true },
+    'an old list changes nothing',
+  )
+  await report(c, 'n1', { stamp: 'new', isEmpty: true })
+  t.equal(record(c).presence, 'missing')
+  t.equal(step(c).kind, 'write', 'a new, empty volume is never copied over the copies')
+  await c.takeDown('n1')
+  await report(c, 'n3', {})
+  t.equal(await places(c), 'n3', 'the same data under another node takes over')
+  t.throws(() => parseInventory({ volumes: 1 }), { code: 'MALFORMED' })
+})
+
+t.test('a volume that the node calls shared frees its slot', async (t) => {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', { storage: 'shared', stamp: '' })
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2')
+})
+
+t.test('the newest copy takes over after the wait, unless the user has made it by hand or says never', async (t) => {
+  const lose = async (given: ServiceSpec, downMs: number): Promise<VolumeStep> => {
+    const c = await start(given)
+    const copies = ['n2', 'n3'].map((nodeId, generation) => ({
+      nodeId,
+      generation,
+      takenAt: record(c).usedAt,
+      pauseMs: 0,
+    }))
+    await c.write([updated(record(c), { copies })])
+    await c.takeDown('n1')
+    await c.clock.advance(downMs)
+    return step(c)
+  }
+  t.equal((await lose(spec([COPIED]), 299_000)).kind, 'rest')
+  t.match(await lose(spec([COPIED]), 300_000), {
+    transaction: [{ object: { move: { cause: 'failover', toNodeId: 'n3' } } }],
+  })
+  t.equal((await lose(spec([DATA]), 900_000)).kind, 'rest')
+  t.equal((await lose(spec([COPIED], 1, { 'io.swarmctl.volumes.wait': 'never' }), 900_000)).kind, 'rest')
+})
