@@ -12,6 +12,7 @@ import { dataPlaneComplaints } from './cluster-data-plane.ts'
 import { mayWait } from './cluster-dependencies.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { isSound } from './cluster-programs.ts'
+import { volumeComplaints, waitsForVolume } from './cluster-volumes.ts'
 
 /** @returns texts for people; empty if everything is right */
 export function complaints(machines: readonly SimMachine[], seenOrphans: Set<string>): readonly string[] {
@@ -25,6 +26,7 @@ export function complaints(machines: readonly SimMachine[], seenOrphans: Set<str
     ...ofTrust(leader, machines),
     ...leader.store.list('service').flatMap((service) => ofService(service, leader)),
     ...ofTasks(leader),
+    ...volumeComplaints(leader.store),
     ...ofContainers(leader, machines, seenOrphans),
     ...dataPlaneComplaints(leader.store, machines),
   ]
@@ -116,13 +118,13 @@ function ofService(service: Service, { store }: Manager): readonly string[] {
   // The policy does not restart tasks that a fault has ended.
   const rests = spec.TaskTemplate?.RestartPolicy?.Condition === 'none'
   const waits = waitsForAddress(service, store)
-  const lasts = !rests && !waits && !mayWait(store, service)
+  const lasts = !rests && !waits && !mayWait(store, service) && !waitsForVolume(store, service)
   const sound = isSound(spec.TaskTemplate) && live.every((task) => isSound(task.spec))
   const hostPort = (spec.EndpointSpec?.Ports ?? []).some((port) => port.PublishMode === 'host')
   const perNode = Math.min(placement?.MaxReplicas || Infinity, hostPort ? 1 : Infinity)
   // A known limitation: the new task of start-first may need the old one's place, or there may be no place at all.
   const startFirst = [spec.UpdateConfig, spec.RollbackConfig].some((config) => config?.Order === 'start-first')
-  const trapped = (perNode < Infinity || open.length === 0) && startFirst
+  const trapped = (perNode < Infinity || open.length === 0 || waitsForVolume(store, service)) && startFirst
   const isKnown = waits
     ? service.problem?.code === 'ADDRESS_CONFLICT'
     : trapped && service.problem?.code === 'START_FIRST_BLOCKED'

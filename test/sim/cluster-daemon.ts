@@ -16,6 +16,7 @@ import { Agent, type ClusterMessage } from '../../src/worker/agent.ts'
 import type { SimulatedDataPlane } from '../../src/worker/simulated-data-plane.ts'
 import type { SimulatedEngine } from '../../src/worker/simulated-engine.ts'
 import { SimulatedExecutor } from '../../src/worker/simulated-executor.ts'
+import type { NodeVolumes } from '../../src/worker/volumes/node-volumes.ts'
 import { type Certificate, type CertifiedPeer, isWanted, tlsInfoOf, verifies } from './cluster-certificate.ts'
 import { askCertificate, ManagerPart } from './cluster-manager.ts'
 import { SimulatedWorkerStorage } from './cluster-storage.ts'
@@ -38,6 +39,7 @@ export interface DaemonOptions {
   readonly network: SimulatedNetwork
   readonly engine: SimulatedEngine
   readonly dataPlane: SimulatedDataPlane
+  readonly volumes: NodeVolumes
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
   /** the managers to contact first */
@@ -74,6 +76,7 @@ export class Daemon {
       dialer: this.#dialer,
       executor: new SimulatedExecutor({ engine, clock }),
       dataPlane,
+      volumes: options.volumes,
       storage: new SimulatedWorkerStorage(workerDisk.attach()),
       clock,
       random,

@@ -15,6 +15,7 @@ import { Daemon, type NodeFiles } from './cluster-daemon.ts'
 import { behaviourOf, type Registry } from './cluster-programs.ts'
 import { type DiskFaults, SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
+import { SimulatedVolumes } from './simulated-volumes.ts'
 
 export interface MachineOptions {
   readonly host: string
@@ -42,6 +43,7 @@ export class SimMachine {
   readonly host: string
   readonly engine: SimulatedEngine
   readonly dataPlane: SimulatedDataPlane
+  readonly volumes: SimulatedVolumes
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
   readonly #options: MachineOptions
@@ -76,6 +78,7 @@ export class SimMachine {
     this.dataPlane = new SimulatedDataPlane({ clock })
     const connections = random.fork()
     this.dataPlane.busyMs = () => (connections.float() < 0.4 ? connections.float() * 3_000 : 0)
+    this.volumes = new SimulatedVolumes(this.engine, clock, random.fork())
   }
 
   get address(): string {
@@ -97,6 +100,7 @@ export class SimMachine {
 
   set isShortOfDisk(isShort: boolean) {
     this.#isShortOfDisk = isShort
+    this.volumes.isDiskFull = isShort
     this.#running?.daemon.diskChanged()
   }
 
@@ -133,6 +137,7 @@ export class SimMachine {
     this.raftDisk.erase()
     this.workerDisk.erase()
     for (const { taskId } of this.engine.containers()) this.engine.destroy(taskId)
+    this.volumes.volumes.clear()
   }
 
   /** Call this when the store has the node's record, so that it has a certificate. */
@@ -195,6 +200,7 @@ export class SimMachine {
       network,
       engine: this.engine,
       dataPlane: this.dataPlane,
+      volumes: this.volumes,
       raftDisk: this.raftDisk,
       workerDisk: this.workerDisk,
       managers: this.#managers,

@@ -84,11 +84,11 @@ export class Operator {
     if (services.length === 0 || (services.length < this.#profile.maxServices && this.#random.float() < 0.3))
       return this.#create(context)
     const service = this.#pick(services)!
-    return this.#random.float() < 0.1 ? this.#rebalance(service) : this.#change(service, context)
+    return this.#random.float() < 0.1 ? this.#rebalance(service, calm) : this.#change(service, context)
   }
 
   /** The checker of availability reads the effect on replicas from the store. */
-  #rebalance(service: Service): Operation {
+  #rebalance(service: Service, calm: boolean): Operation {
     const name = service.spec.Name ?? ''
     const scope = { kind: 'other' } as const
     const kind = this.#random.float()
@@ -97,7 +97,7 @@ export class Operator {
       return { text: `stop the rebalancing of ${name}`, scope, perform }
     }
     const AtOnce = this.#random.float() < 0.5 ? 1 + this.#random.below(4) : undefined
-    const request = { ...(kind < 0.7 ? { Services: [service.id] } : {}), ...(AtOnce ? { AtOnce } : {}) }
+    const request = { ...(kind < 0.7 ? { Services: [service.id] } : {}), ...(AtOnce ? { AtOnce } : {}), Volumes: !calm }
     const perform = async (context: OperatorContext) => {
       const { view } = context
       const map = new ClusterMap()

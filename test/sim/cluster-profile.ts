@@ -47,6 +47,8 @@ export interface ClusterProfile {
   readonly keepEntries: number
   /** share of operations on nodes (drain, promote, remove …) */
   readonly nodeOperationShare: number
+  /** share of operations that create services with volumes, or move and copy volumes */
+  readonly volumeOperationShare: number
   readonly maxServices: number
   readonly maxReplicas: number
   readonly taskHistory: number
@@ -97,5 +99,6 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     rebalanceAtOnce: 1 + random.below(4),
     diskFullEveryMs: every(0.4, 4_000, 30_000),
     losesMajority: random.float() < 0.25,
+    volumeOperationShare: sometimes(0.5, () => between(0.1, 0.6), 0),
   }
 }

@@ -3,7 +3,7 @@
 
 import { REBALANCE_AT_ONCE_LABEL, REBALANCE_LABEL } from '../../src/api/cluster-settings.ts'
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
-import type { Node } from '../../src/api/objects.ts'
+import type { Node, Task } from '../../src/api/objects.ts'
 import { CodedError, errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
@@ -25,6 +25,7 @@ import { Operator, type OperatorContext } from './cluster-operator.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster-profile.ts'
 import type { Registry } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
+import { drawVolumeOperation, VolumeWatch } from './cluster-volumes.ts'
 import { SimulatedNetwork } from './network.ts'
 import { DriftingClock, VirtualClock } from './virtual-clock.ts'
 
@@ -46,6 +47,7 @@ export interface ClusterSimulationResult {
   readonly operations: number
   readonly acknowledged: number
   readonly machines: number
+  readonly volumes: VolumeWatch['counts']
   /** time from the end of the faults until the cluster has converged */
   readonly convergedMs: number
 }
@@ -75,6 +77,7 @@ class ClusterSimulation {
   readonly #registry: Registry = new Set()
   readonly #operator: Operator
   readonly #machines: SimMachine[] = []
+  readonly #volumes = new VolumeWatch(this.#machines)
   readonly #faults: ClusterFaults
   readonly #pending = new Map<
     number,
@@ -99,6 +102,7 @@ class ClusterSimulation {
     this.#operationRandom = this.#random.fork()
     const { managers, workers } = this.#profile
     for (let n = 1; n <= managers + workers; n++) this.#machines.push(this.#machine(n <= managers ? `m${n}` : `w${n}`))
+    for (const machine of this.#machines) machine.volumes.onStart = (task) => this.#started(machine, task)
     this.#faults = new ClusterFaults({
       clock: this.#clock,
       random: this.#random.fork(),
@@ -147,6 +151,7 @@ class ClusterSimulation {
       operations: this.#operations,
       acknowledged: this.#acknowledged,
       machines: this.#machines.length,
+      volumes: this.#volumes.counts,
       convergedMs: this.#convergedMs,
     }
   }
@@ -188,6 +193,15 @@ class ClusterSimulation {
     )
   }
 
+  #started(machine: SimMachine, task: Task): void {
+    try {
+      // After a new start from an older state, the records of volumes are older too.
+      if (this.#oldRaftIds.size === 0) this.#volumes.started(machine, task)
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
   #stopSignal(taskId: string): void {
     const store = this.#leader()?.manager?.store
     if (this.#phase !== 'calm' || !store) return
@@ -203,6 +217,7 @@ class ClusterSimulation {
     for (const event of events) {
       // After a new start, managers do not know tasks of lost entries until their nodes return.
       if (isOneHistory) this.#dataPlanes.observe(event, this.#machines, this.#clock.nowMs())
+      if (isOneHistory) this.#volumes.observe(event)
       const line = describeEvent(event)
       if (line) this.#transcript.write('', line)
     }
@@ -358,7 +373,11 @@ class ClusterSimulation {
       return
     }
     const context = this.#contextOf(machine, manager)
-    const operation = this.#operator.draw(context, this.#phase === 'calm')
+    const calm = this.#phase === 'calm'
+    const operation =
+      this.#operationRandom.float() < this.#profile.volumeOperationShare
+        ? drawVolumeOperation(context.view, this.#operationRandom, calm)
+        : this.#operator.draw(context, calm)
     const { scope, image } = operation
     if (scope.kind === 'node') this.#availability.forget()
     if (scope.kind === 'service') {
@@ -488,6 +507,11 @@ function describeEvent({ kind, objectKind, id, old, new: next }: StoreEvent): st
   if (next?.kind === 'node') {
     const { status, role, spec, description, manager } = next
     return `node ${id} ${description.Hostname}: ${status.state} ${role}/${spec.Role} ${spec.Availability} ${manager?.raftId ?? ''}`
+  }
+  if (next?.kind === 'volume') {
+    const { spec, nodeId, presence, move, copies, leftBehind, problem } = next
+    const moving = move ? `${move.cause} to ${move.toNodeId}: ${move.phase}` : ''
+    return `volume ${spec.Name} on ${nodeId}: ${presence}, ${copies.length} copies, ${leftBehind.length} left ${moving} ${problem?.message ?? ''}`
   }
   if (next?.kind === 'service')
     return `service ${next.spec.Name} v${next.specVersion} ${next.updateStatus?.State ?? ''} ${next.updateStatus?.Message ?? ''}`

@@ -13,6 +13,7 @@ export type ClusterProperty =
   | 'what is completed is so'
   | 'availability during an update'
   | 'rebalancing'
+  | 'volumes'
   | 'nothing fails unseen'
   | 'nothing stops that is served'
   | 'an address is free when nobody has it'

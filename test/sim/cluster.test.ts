@@ -36,8 +36,27 @@ t.test('clusters with new seeds keep all guarantees and converge', async (t) => 
   }
 })
 
+t.test('volumes keep their data through moves, recoveries and faults', async (t) => {
+  const profile = {
+    ...SHORT,
+    stormMs: 40_000,
+    maxServices: 1,
+    operationEveryMs: 1_000,
+    volumeOperationShare: 0.7,
+    losesMajority: false,
+  }
+  const seen = { moves: 0, recoveries: 0 }
+  for (const seed of [1, 2, 3]) {
+    const result = await simulateCluster({ seed, profile })
+    t.equal(report(result), 'converged', `seed ${seed}`)
+    seen.moves += result.volumes.moves
+    seen.recoveries += result.volumes.recoveries
+  }
+  t.ok(seen.moves > 0 && seen.recoveries > 0, `${seen.moves} moves and ${seen.recoveries} recoveries were checked`)
+})
+
 t.test('a seed repeats its run exactly', async (t) => {
-  const profile = { ...SHORT, stormMs: 10_000 }
+  const profile = { ...SHORT, stormMs: 10_000, volumeOperationShare: 0.4 }
   const first = await simulateCluster({ seed: 7, profile })
   const second = await simulateCluster({ seed: 7, profile })
   const other = await simulateCluster({ seed: 8, profile })
