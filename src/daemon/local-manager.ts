@@ -13,7 +13,6 @@ import type { Random } from '../lib/random.ts'
 import { Scope } from '../lib/scope.ts'
 import { PeerClient } from '../lib/tls-request.ts'
 import { WsDialer } from '../lib/ws-connection.ts'
-import { authorizeNode } from '../manager/ca/authorize.ts'
 import { forwardIssue } from '../manager/ca/ca-routes.ts'
 import { CertificateAuthority } from '../manager/ca/certificate-authority.ts'
 import { CfsslSigner } from '../manager/ca/external-ca.ts'
@@ -127,7 +126,7 @@ export class LocalManager {
     })
     this.#port = new ControlPort({
       credentials: identity.value,
-      authorize: (peer, access) => authorizeNode(this.manager.store, peer, access, this.manager.mayJudge(peer.nodeId)),
+      authorize: (peer, access) => this.manager.authorize(peer, access),
       clock,
       log,
     })

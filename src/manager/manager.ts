@@ -6,16 +6,19 @@ import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
-import type { Connection } from '../lib/connection.ts'
+import type { Connection, PeerIdentity } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Histogram } from '../lib/histogram.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope } from '../lib/scope.ts'
+import type { Refusal } from '../lib/ws-connection.ts'
 import type { RaftMetrics } from '../raft/raft-metrics.ts'
 import { RaftNode } from '../raft/raft-node.ts'
 import { DEFAULT_RAFT_CONFIG, type RaftNodeOptions, type RaftNodeStatus } from '../raft/raft-node-types.ts'
 import type { AddressUse } from './allocator/address-pool.ts'
+import { AbsentNodes } from './ca/absent-nodes.ts'
+import { type Access, authorizeNode } from './ca/authorize.ts'
 import type { VolumeLoops } from './control/volume-upkeep.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
 import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
@@ -126,6 +129,7 @@ export class Manager {
   readonly #clock: Clock
   readonly #log: Log
   readonly #leadership: Leadership
+  readonly #absent = new AbsentNodes(async () => this.raft.readIndex())
   readonly #schedulingDelay = new SchedulingDelay()
   #recovered = false
 
@@ -237,6 +241,17 @@ export class Manager {
     if (this.isLeader) return true
     const { leader, applied = 0, commit = 0 } = this.status() ?? {}
     return leader !== undefined && nodeOfRaftId(leader) !== nodeId && applied > 0 && applied >= commit
+  }
+
+  /** The reason to refuse a node with a verified certificate; undefined if the node has this access. */
+  authorize(peer: PeerIdentity, access: Access): Refusal | undefined {
+    const { nodeId } = peer
+    const isSure =
+      this.isLeader ||
+      access === 'raft' ||
+      this.store.get('node', nodeId) !== undefined ||
+      this.#absent.isConfirmed(nodeId)
+    return authorizeNode(this.store, peer, access, isSure && this.mayJudge(nodeId))
   }
 
   /** Address of the leader, if this manager knows it. */

@@ -10,7 +10,7 @@ import type { Log } from '../../src/lib/log.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { Scope } from '../../src/lib/scope.ts'
 import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
-import { type Access, authorizeNode } from '../../src/manager/ca/authorize.ts'
+import type { Access, authorizeNode } from '../../src/manager/ca/authorize.ts'
 import { ConsensusMember, type MemberCall, type MemberCallRequest } from '../../src/manager/consensus-member.ts'
 import { Manager, nodeOfRaftId } from '../../src/manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
@@ -191,7 +191,7 @@ export class ManagerPart {
   }
 
   #refusal(peer: PeerIdentity | undefined, access: Access): ReturnType<typeof authorizeNode> {
-    return peer && authorizeNode(this.manager.store, peer, access, this.manager.mayJudge(peer.nodeId))
+    return peer && this.manager.authorize(peer, access)
   }
 
   #recheck(concerns: (peer: PeerIdentity) => boolean): void {

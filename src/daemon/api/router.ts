@@ -9,8 +9,7 @@ type Handle<Context extends unknown[]> = (call: Call, ...context: Context) => Pr
 export type Route = {
   /** The handler reads the request's body itself. */
   readonly streamsBody?: boolean
-} & /** answered on this node, even if it is not in a cluster */
-(
+} /** answered on this node, even if it is not in a cluster */ & (
   | {
       readonly place: 'node'
       readonly method: string
