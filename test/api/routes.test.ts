@@ -15,7 +15,7 @@ const below = (prefix: string, labels: Labels): Labels =>
 const own = (text: string, options: Labels = {}) =>
   labelRoutes({ 'io.swarmctl.http': text, ...below('io.swarmctl.http', options) })
 const traefik = (labels: Labels) =>
-  traefikRoutes(below('traefik.http', { 'routers.r.rule': 'Host(`a.test`)', ...labels }), () => undefined)
+  traefikRoutes(below('traefik.http', { 'routers.r.rule': 'Host(`a.test`)', 'routers.r.entrypoints': 'web', ...labels }), () => undefined)
 const middleware = (fields: Labels) => traefik({ 'routers.r.middlewares': 'm', ...below('middlewares.m', fields) })
 const lines = ({ routes }: ServiceRoutes) =>
   routes.map((route) => [routeUrl(route), route.port ?? [], routeFeatures(route)].flat().join(' '))
@@ -91,6 +91,7 @@ t.test('TLS labels and entry points decide the scheme', async (t) => {
     'https://a.test 81',
   ])
   t.same(lines(traefik({ 'routers.r.entryPoints': 'web, websecure' })), ['http://a.test', 'https://a.test'])
+  t.same(lines(traefik({ 'routers.r.entrypoints': '' })), ['http://a.test', 'https://a.test'])
   t.same(lines(traefik({ 'routers.r.entrypoints': 'vpn' })), [])
   t.same(
     lines(traefikRoutes({ 'traefik.enable': 'False', 'traefik.http.routers.r.rule': 'Host(`a`)' }, () => undefined)),

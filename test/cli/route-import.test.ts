@@ -32,7 +32,7 @@ t.test('route import needs no cluster', async (t) => {
   t.match(run(), { status: 0, stdout: /http:\/\/a.test +web +auto +redirect=https/ })
   t.has(run('--profile', 'db', '--format', '{{.URL}}'), {
     status: 1,
-    stdout: 'http://a.test\n',
+    stdout: 'http://a.test\nhttps://a.test\n',
     stderr: 'service db: label traefik.tcp.routers.db.tls has no effect\n',
   })
 })

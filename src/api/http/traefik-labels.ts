@@ -1,11 +1,12 @@
 // Translates the Traefik labels of a service (versions 2 and 3) into routes, and names what it cannot translate. If
 // that part may restrict access, the routes answer 503: leaving them out would pass their requests to a wider route.
 
+import { parseAddress } from '../../lib/cidr.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import type { Labels } from '../spec.ts'
 import { MAX_ROUTES, type Route, type ServiceRoutes, UNAVAILABLE } from './route.ts'
 import { STICKY_COOKIE } from './route-labels.ts'
-import { itemsOf, nameOf, numberOf, orElse, portOf, requireName, switchOf, wordOf } from './route-values.ts'
+import { itemsOf, nameOf, numberOf, orElse, portOf, switchOf, wordOf } from './route-values.ts'
 import { type Fields, middlewareSteps, referenced, type Sections, sectionsOf } from './traefik-middlewares.ts'
 import { parseRule } from './traefik-rule.ts'
 
@@ -84,7 +85,8 @@ function routesOf(name: string, router: Fields, reading: Reading): readonly Rout
   const alternatives = parseRule(rule)
   const priority = numberOf('priority', router.get('priority') ?? '0', 0, Number.MAX_SAFE_INTEGER) || rule.length
   return schemesOf(router).flatMap((scheme) => {
-    if (scheme === 'https') for (const { host } of alternatives) requireName(host)
+    const named = alternatives.filter(({ host }) => scheme === 'http' || !parseAddress(host))
+    if (named.length < alternatives.length) reading.problems.add(`router ${name} serves no HTTPS for IP addresses`)
     const handling = orElse(
       () => handlingOf(router, scheme, reading),
       (message) => {
@@ -92,14 +94,15 @@ function routesOf(name: string, router: Fields, reading: Reading): readonly Rout
         return { steps: [UNAVAILABLE], port: undefined, options: {} }
       },
     )
-    return alternatives.map((alternative): Route => ({ ...alternative, scheme, priority, ...handling }))
+    return named.map((alternative): Route => ({ ...alternative, scheme, priority, ...handling }))
   })
 }
 
 /** Traefik's own configuration defines the entry points, so only their usual names tell their ports. */
 function schemesOf(router: Fields): readonly Route['scheme'][] {
   const hasTls = switchOf(router.get('tls') || String([...router.keys()].some((field) => field.startsWith('tls'))))
-  const schemes = itemsOf(router.get('entrypoints') || 'web').map((name): Route['scheme'] => {
+  // A router that names no entry point listens on all of them.
+  const schemes = itemsOf(router.get('entrypoints') || 'web,websecure').map((name): Route['scheme'] => {
     if (/^(https|(web|http)?[-_]?(secured?|ssl|tls))$/i.test(name)) return 'https'
     if (/^(web|http|(web)?[-_]?(in|un)secured?)$/i.test(name)) return hasTls ? 'https' : 'http'
     throw new ValueError(`the entry point ${name} may be a private port: name it web or websecure`)
