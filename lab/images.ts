@@ -103,7 +103,8 @@ const VOTING_APP: readonly Image[] = [
 ]
 
 const HTTPS: readonly Image[] = [
-  { tags: ['caddy:lab'], layers: ['busybox', 'caddy'], command: ['caddy', 'run'] },
+  // The layer of node has the dynamic loader, which some builds of Caddy need although ldd does not list it.
+  { tags: ['caddy:lab'], layers: ['busybox', 'node', 'caddy'], command: ['caddy', 'run'] },
   { tags: ['echo:1'], layers: ['busybox', 'node', 'echo'], command: ['node', '/srv/echo.cjs'], port: 8080 },
 ]
 

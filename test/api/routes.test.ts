@@ -15,7 +15,10 @@ const below = (prefix: string, labels: Labels): Labels =>
 const own = (text: string, options: Labels = {}) =>
   labelRoutes({ 'io.swarmctl.http': text, ...below('io.swarmctl.http', options) })
 const traefik = (labels: Labels) =>
-  traefikRoutes(below('traefik.http', { 'routers.r.rule': 'Host(`a.test`)', 'routers.r.entrypoints': 'web', ...labels }), () => undefined)
+  traefikRoutes(
+    below('traefik.http', { 'routers.r.rule': 'Host(`a.test`)', 'routers.r.entrypoints': 'web', ...labels }),
+    () => undefined,
+  )
 const middleware = (fields: Labels) => traefik({ 'routers.r.middlewares': 'm', ...below('middlewares.m', fields) })
 const lines = ({ routes }: ServiceRoutes) =>
   routes.map((route) => [routeUrl(route), route.port ?? [], routeFeatures(route)].flat().join(' '))

@@ -75,6 +75,15 @@ for (const [service, count] of [
   })
 }
 
+t.test('new routes lose no request of another host', async (t) => {
+  await losesNothing(t, async () => {
+    for (let count = 0; count < 5; count++) {
+      await route(`shop.test,http://new${count}.test`)
+      await web.echo(`http://new${count}.test`)
+    }
+  })
+})
+
 t.test('a page opens a WebSocket through each node', async (t) => {
   const hosts = lab.hosts.map((host) => `${host.name}.test`)
   await route(hosts.join())
@@ -98,7 +107,7 @@ t.test('a page opens a WebSocket through each node', async (t) => {
     pages.push(await browser.open(`https://${host}/`))
     t.equal(await pages.at(-1)!.evaluate(greeting), `hello ${lab.clientAddress}`, host)
   }
-  const version = await web.swarmctl('exec', 'swarmctl_proxy.n1', 'caddy', 'version')
+  const version = await web.swarmctl('exec', (await web.tasks('swarmctl_proxy', 4))[0]!, 'caddy', 'version')
   if (/^v?2\.6\./.test(version)) return
   await route([...hosts, 'more.test'].join())
   await web.echo('https://more.test')

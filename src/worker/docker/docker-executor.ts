@@ -17,6 +17,7 @@ import {
   taskFailed,
 } from '../executor.ts'
 import { loadConfig, proxyContainerSpec, proxyFolder } from '../proxy/caddy-admin.ts'
+import { holdConnections } from '../proxy/hold-connections.ts'
 import { attachmentsInUse } from './attachments-in-use.ts'
 import {
   bindsEngineSocket,
@@ -381,8 +382,12 @@ export class DockerExecutor implements Executor {
     return attachmentsInUse(this.#engine, await this.#networks.names(), attachments)
   }
 
-  configureProxy(taskId: string, config: string, signal: AbortSignal): Promise<void> {
-    return loadConfig(this.#files, taskId, config, signal)
+  async configureProxy(taskId: string, config: string, signal: AbortSignal): Promise<void> {
+    const query = { filters: { label: [`${TASK_ID_LABEL}=${taskId}`] } }
+    const [container] = await this.#engine.json<{ Id: string }[]>({ method: 'GET', path: '/containers/json', query })
+    if (!container) throw taskFailed('the container has ended')
+    const { SandboxKey: sandbox = '' } = (await this.#inspect(container.Id)).NetworkSettings
+    return holdConnections({ ...this.#options, sandbox, signal }, () => loadConfig(this.#files, taskId, config, signal))
   }
 
   sweep(exists: (taskId: string) => boolean): Promise<void> {

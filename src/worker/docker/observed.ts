@@ -28,6 +28,7 @@ export interface InspectedContainer {
     readonly ExposedPorts?: object | null
   }
   readonly NetworkSettings: {
+    readonly SandboxKey?: string
     readonly Ports?: Readonly<Record<string, readonly { readonly HostPort: string }[] | null>> | null
     readonly Networks?: Readonly<Record<string, unknown>> | null
   }

@@ -1,6 +1,6 @@
 // The worker's way into a proxy's container: a folder among the task's files, in which Caddy opens its admin socket.
 
-import { constants, existsSync } from 'node:fs'
+import { constants } from 'node:fs'
 import { chown, mkdir, open, rename } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
@@ -18,17 +18,9 @@ const TIMEOUT_MS = 60_000
 /** The cause stands at the end of an error of Caddy. */
 const MAX_ERROR = 300
 
-/**
- * Each reload replaces Caddy's listening sockets. With this setting (Linux 5.14), connections that wait at an old
- * socket move to the new one, instead of being reset.
- */
-const MIGRATE = 'net.ipv4.tcp_migrate_req'
-
 /** The spec of a proxy's container, without the mount that `proxyFolder` replaces. */
 export function proxyContainerSpec(spec: ContainerSpec): ContainerSpec {
-  const canMigrate = existsSync(`/proc/sys/${MIGRATE.replaceAll('.', '/')}`)
-  const Mounts = (spec.Mounts ?? []).filter(({ Target }) => Target !== PROXY_FOLDER)
-  return { ...spec, Mounts, Sysctls: { ...(canMigrate && { [MIGRATE]: '1' }), ...spec.Sysctls } }
+  return { ...spec, Mounts: (spec.Mounts ?? []).filter(({ Target }) => Target !== PROXY_FOLDER) }
 }
 
 export async function proxyFolder(

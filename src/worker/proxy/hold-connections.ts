@@ -1,0 +1,61 @@
+// Keeps new connections away from a proxy while it reloads. In a reload, Caddy closes each HTTP/1 connection whose first
+// request it has not read yet, and clients do not repeat that request. They do repeat a dropped SYN, after a second.
+
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+
+export interface HoldOptions {
+  /** path of the network namespace of the proxy's container */
+  readonly sandbox: string
+  readonly clock: Clock
+  readonly log: Log
+  readonly signal: AbortSignal
+}
+
+const TABLE = 'table inet swarmctl_reload'
+/** The elements expire, so the ports open again even if swarmd dies in a reload. */
+const HOLD = `${TABLE}; delete ${TABLE}; ${TABLE} {
+  set ports { type inet_service; timeout 5s; elements = { 80, 443 }; }
+  chain input { type filter hook input priority filter; tcp flags & (syn | ack) == syn tcp dport @ports counter drop; }
+}`
+const CLIENTS: readonly string[] = [
+  '-Htn',
+  'state',
+  'established',
+  'state',
+  'syn-recv',
+  '( sport = :80 or sport = :443 )',
+]
+
+/** Time for connected clients to finish their handshake and send a request. */
+const SETTLE_MS = 500
+/** Time for held clients to get in before the next reload. */
+const REOPEN_MS = 1_200
+
+/** `reload` also runs if the connections cannot be held. */
+export async function holdConnections(
+  { sandbox, clock, log, signal }: HoldOptions,
+  reload: () => Promise<void>,
+): Promise<void> {
+  const inside = async (...argv: readonly string[]): Promise<string> => {
+    try {
+      return (await promisify(execFile)('nsenter', [`--net=${sandbox}`, ...argv], { maxBuffer: 64 * 1024 * 1024 }))
+        .stdout
+    } catch (error) {
+      log.warn({ reason: errorMessage(error) }, 'could not hold new connections while the HTTP proxy reloads')
+      return ''
+    }
+  }
+  await inside('nft', HOLD)
+  try {
+    if ((await inside('ss', ...CLIENTS)) !== '') await sleep(clock, SETTLE_MS, signal)
+    await reload()
+  } finally {
+    const rules = await inside('nft', `list ${TABLE}`)
+    await inside('nft', `delete ${TABLE}`)
+    if (/counter packets [1-9]/.test(rules)) await sleep(clock, REOPEN_MS, signal)
+  }
+}
