@@ -4,7 +4,7 @@ Release: 1
 Summary: Cluster manager for Docker Engines, compatible with Docker Swarm
 License: Apache-2.0
 Requires: iproute, nftables, iptables, conntrack-tools, procps-ng, util-linux
-Recommends: (docker-ce or moby-engine), wireguard-tools
+Recommends: (docker-ce or moby-engine), wireguard-tools, rsync
 # the programs are finished: no stripping, no build ids, no search for what scripts need
 AutoReqProv: no
 %global __os_install_post %{nil}

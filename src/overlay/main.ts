@@ -74,9 +74,6 @@ function newHolder(options: NetOptions, instance: number, log: Log): Holder {
 }
 
 async function start(options: NetOptions, log: Log): Promise<void> {
-  await mkdir(options.stateDirectory, { recursive: true, mode: 0o700 })
-  await mkdir(options.runDirectory, { recursive: true, mode: 0o711 })
-  await mkdir(options.pluginDirectory, { recursive: true, mode: 0o711 })
   for (const instance of await candidates(options.stateDirectory)) {
     const holder = newHolder(options, instance, log)
     const failures = await holder.open('', [
@@ -92,6 +89,10 @@ async function start(options: NetOptions, log: Log): Promise<void> {
       holder.closeAll()
       continue
     }
+    // Only now, with the lock: until then, `remove` may be deleting these folders.
+    await mkdir(options.stateDirectory, { recursive: true, mode: 0o700 })
+    await mkdir(options.runDirectory, { recursive: true, mode: 0o711 })
+    await mkdir(options.pluginDirectory, { recursive: true, mode: 0o711 })
     await noteInstance(instance, options.stateDirectory)
     await openListeners(holder, options, instance)
     holder.startServer()

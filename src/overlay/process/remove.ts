@@ -18,6 +18,8 @@ const STOP_TIMEOUT_MS = 10_000
 const LOCK_TIMEOUT_MS = 20_000
 const POLL_MS = 50
 const DEFAULT_PORT = 4789
+/** The flags of a listening socket in /proc/net/unix. */
+const LISTENING = '00010000'
 
 /**
  * Removes everything that swarmd-net has created for this node. After a failure it can be called again.
@@ -69,11 +71,18 @@ async function removeAll(
   say(`removed network namespace ${config.namespace}, link ${config.hostLink} and rules`)
   await Encryption.remove({ config, stateDirectory: options.stateDirectory, log: silentLog, clock })
   await rm(options.stateDirectory, { recursive: true, force: true })
-  await rm(control, { force: true })
-  await rm(join(options.pluginDirectory, `${driverName(instance)}.sock`), { force: true })
-  await rm(options.runDirectory, { recursive: true, force: true })
+  // systemd keeps listening on its sockets, and needs them to start swarmd-net for the node's next cluster.
+  const plugin = join(options.pluginDirectory, `${driverName(instance)}.sock`)
+  if (!(await hasListener(plugin))) await rm(plugin, { force: true })
+  if (!(await hasListener(control))) await rm(options.runDirectory, { recursive: true, force: true })
   await forgetInstance(instance)
   say(`removed ${options.stateDirectory}`)
+}
+
+/** Asks the kernel instead of connecting, because a connection would make systemd start swarmd-net. */
+async function hasListener(path: string): Promise<boolean> {
+  const sockets = await readFile('/proc/net/unix', 'utf8')
+  return sockets.split('\n').some((line) => line.endsWith(` ${path}`) && line.split(' ')[3] === LISTENING)
 }
 
 /** Stops swarmd-net and waits until its server process has ended. Returns false if none was running. */
