@@ -1,16 +1,11 @@
 // Runs `ip`, `bridge`, `nft` and `sysctl` in the host's network namespace or in the data plane's, without blocking the event loop.
 
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { type CommandResult, Launcher } from './launcher.ts'
 import { inDialect, NFT_TRIAL, type NftDialect, nftDialect } from './nft-dialect.ts'
 import type { Batch, Step } from './plan.ts'
-
-export interface CommandResult {
-  readonly status: number
-  readonly stdout: string
-  readonly stderr: string
-}
 
 /** Limit for one command. Tools can hang, for example on a kernel lock while a device is being removed. */
 const TIMEOUT_MS = 30_000
@@ -24,50 +19,27 @@ export interface Namespaces {
 
 export class Commands {
   readonly #namespaces: Namespaces
-  readonly #clock: Clock | undefined
-  #spare: ChildProcess | undefined
-  #keepsSpare = false
+  readonly #launchers: Readonly<Record<keyof Namespaces, Launcher>> | undefined
   #dialect: Promise<NftDialect> | undefined
 
-  /** @param clock only needed for `keepSpare` */
+  /** @param clock with it, shells wait for the next commands, which makes them faster; the caller must then call `close` */
   constructor(namespaces: Namespaces, clock?: Clock) {
     this.#namespaces = namespaces
-    this.#clock = clock
+    this.#launchers = clock && {
+      host: new Launcher({ namespacePath: namespaces.host, timeoutMs: TIMEOUT_MS, clock }),
+      dataPlane: new Launcher({ namespacePath: this.dataPlanePath, timeoutMs: TIMEOUT_MS, clock }),
+    }
   }
 
-  /**
-   * Keeps an `nft` process waiting in the data plane's namespace for the next script, since starting a process
-   * takes longer than most scripts. Must be called again after the namespace was replaced.
-   */
-  keepSpare(): void {
-    this.dropSpare()
-    this.#keepsSpare = this.#clock !== undefined
-    void this.#prepare()
-  }
-
-  dropSpare(): void {
-    this.#keepsSpare = false
-    // the process ends when its input is closed
-    this.#spare?.stdin?.end()
-    this.#spare = undefined
+  close(): void {
+    this.#launchers?.host.close()
+    this.#launchers?.dataPlane.close()
   }
 
   /** Runs an `nft` script in the data plane's namespace. */
   async script(text: string): Promise<CommandResult> {
     const dialect = await this.#nft()
-    const script = inDialect(dialect, text)
-    const spare = this.#spare
-    const clock = this.#clock
-    if (!spare || !clock) return this.dataPlane(dialect.argv[0] ?? '', dialect.argv.slice(1), script)
-    this.#spare = undefined
-    const timer = clock.setTimer(TIMEOUT_MS, () => spare.kill('SIGTERM'))
-    try {
-      return await finished(spare, 'nft', script)
-    } finally {
-      timer.cancel()
-      // a new waiting process is started later, so that the caller does not wait for its start
-      clock.setTimer(0, () => void this.#prepare())
-    }
+    return this.dataPlane(dialect.argv[0] ?? '', dialect.argv.slice(1), inDialect(dialect, text))
   }
 
   /** Runs an `nft` script in the host's namespace. */
@@ -81,31 +53,22 @@ export class Commands {
     return this.#dialect
   }
 
-  async #prepare(): Promise<void> {
-    // the error is ignored, since the next script fails with the same error and reports it
-    const dialect = await this.#nft().catch(() => undefined)
-    if (!dialect || !this.#keepsSpare || this.#spare) return
-    const spare = start('nsenter', [`--net=${this.dataPlanePath}`, ...dialect.argv], true)
-    this.#spare = spare
-    const forget = (): void => {
-      if (this.#spare === spare) this.#spare = undefined
-    }
-    spare.on('error', forget)
-    spare.on('exit', forget)
-  }
-
   get dataPlanePath(): string {
     return `/run/netns/${this.#namespaces.dataPlane}`
   }
 
   /** Runs a command in the host's namespace. */
-  host(command: string, args: readonly string[], input?: string): Promise<CommandResult> {
+  async host(command: string, args: readonly string[], input?: string): Promise<CommandResult> {
+    const launched = await this.#launchers?.host.run([command, ...args], input)
+    if (launched) return launched
     const { host } = this.#namespaces
     return host === '' ? run(command, args, input) : run('nsenter', [`--net=${host}`, command, ...args], input)
   }
 
   /** Runs a command in the data plane's namespace. */
-  dataPlane(command: string, args: readonly string[], input?: string): Promise<CommandResult> {
+  async dataPlane(command: string, args: readonly string[], input?: string): Promise<CommandResult> {
+    const launched = await this.#launchers?.dataPlane.run([command, ...args], input)
+    if (launched) return launched
     return command === 'ip' || command === 'bridge'
       ? run(command, ['-n', this.#namespaces.dataPlane, ...args], input)
       : run('nsenter', [`--net=${this.dataPlanePath}`, command, ...args], input)
@@ -148,14 +111,10 @@ export function problemOf({ stderr, status }: CommandResult): string {
 
 /** Rejects only if the program cannot be started. */
 function run(command: string, args: readonly string[], input?: string): Promise<CommandResult> {
-  return finished(start(command, args, input !== undefined, TIMEOUT_MS), command, input)
-}
-
-function start(command: string, args: readonly string[], reads: boolean, timeout?: number): ChildProcess {
-  return spawn(command, args, { stdio: [reads ? 'pipe' : 'ignore', 'pipe', 'pipe'], timeout })
-}
-
-function finished(child: ChildProcess, command: string, input?: string): Promise<CommandResult> {
+  const child = spawn(command, args, {
+    stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
+    timeout: TIMEOUT_MS,
+  })
   return new Promise((resolve, reject) => {
     const out: Buffer[] = []
     const err: Buffer[] = []

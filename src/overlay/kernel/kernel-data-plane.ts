@@ -152,13 +152,13 @@ export class KernelDataPlane {
         const drift = await this.#repairAll(true)
         await this.#watcher.start()
         this.#watching = true
-        this.#commands.keepSpare()
         this.#log.info(
           { namespace: this.#config.namespace, changes: drift.length },
           "set up the data plane's network namespace",
         )
       } catch (error) {
         this.#watcher.close()
+        this.#commands.close()
         await this.#namespace.close()
         throw error
       }
@@ -292,7 +292,7 @@ export class KernelDataPlane {
     this.#watcher.close()
     await this.#turns.take(async () => {
       await this.#rules.settled()
-      this.#commands.dropSpare()
+      this.#commands.close()
       await this.#namespace.close()
     })
   }
@@ -366,10 +366,7 @@ export class KernelDataPlane {
     let renamed = false
     const base = async () => {
       renamed = await this.#namespace.ensure()
-      if (renamed) {
-        notes.push(`namespace ${this.#config.namespace}`)
-        if (this.#watching) this.#commands.keepSpare()
-      }
+      if (renamed) notes.push(`namespace ${this.#config.namespace}`)
       const [damage] = await Promise.all([load ? [] : this.#damage(), this.#settings.look()])
       notes.push(...(await this.#settings.dataPlane()), ...damage)
       if (load) await this.#hostLink.renew()

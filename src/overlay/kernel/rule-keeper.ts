@@ -14,9 +14,10 @@ import { hostTable } from '../rules/host-table.ts'
 import { hostTableDamage, rulesByChain } from '../rules/host-table-damage.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
 import { type RuleChange, RuleSet, type TaskAddresses } from '../rules/rule-set.ts'
-import { type CommandResult, type Commands, succeed } from './commands.ts'
+import { type Commands, succeed } from './commands.ts'
 import { inboundOf, socketListing } from './container-sockets.ts'
 import { FlowKeeper } from './flow-keeper.ts'
+import type { CommandResult } from './launcher.ts'
 
 /** A task that is about to stop. Its packets are counted to find out when its connections are idle. */
 export interface CountedTask extends TaskAddresses {

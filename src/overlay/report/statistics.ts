@@ -1,6 +1,7 @@
 // The kernel's counters of a node's data plane, for metrics.
 
-import { type CommandResult, Commands } from '../kernel/commands.ts'
+import { Commands } from '../kernel/commands.ts'
+import type { CommandResult } from '../kernel/launcher.ts'
 import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import { ISOLATED_COUNTER, MASQUERADED_COUNTER, SPOOFED_COUNTER } from '../rules/data-plane-tables.ts'
 import { GUARDED_COUNTER, HOST_MASQUERADED_COUNTER } from '../rules/host-table.ts'

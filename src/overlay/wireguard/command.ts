@@ -1,7 +1,8 @@
 // Runs system tools in the host's network namespace. If a tool is not installed, the result has an error status; nothing is thrown.
 
 import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { type CommandResult, Commands } from '../kernel/commands.ts'
+import { Commands } from '../kernel/commands.ts'
+import type { CommandResult } from '../kernel/launcher.ts'
 
 /** Never rejects. */
 export type Command = (argv: readonly string[], input?: string) => Promise<CommandResult>

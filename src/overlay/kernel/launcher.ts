@@ -1,0 +1,154 @@
+// Starts short programs through shells that wait in a network namespace. Node.js copies its page tables for each process
+// that it starts, which blocks its event loop, and `nsenter` is a second program to load. Together they take longer than
+// most calls of `ip` and `nft` themselves.
+
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { statSync } from 'node:fs'
+import type { Readable } from 'node:stream'
+import type { Clock } from '../../lib/clock.ts'
+import { SystemRandom } from '../../lib/random.ts'
+
+export interface CommandResult {
+  readonly status: number
+  readonly stdout: string
+  readonly stderr: string
+}
+
+export interface LauncherOptions {
+  /** Path of the network namespace; empty: this process's own. */
+  readonly namespacePath: string
+  /** A program that takes longer is killed. */
+  readonly timeoutMs: number
+  readonly clock: Clock
+}
+
+/** An audit runs about this many programs at once. A waiting shell needs about 100 KiB. */
+const WAITING_MAX = 4
+/** Some shells read their commands byte by byte, so that a long input would take longer than a direct start. */
+const COMMAND_LENGTH_MAX = 16 * 1024
+/** Exit statuses of a shell for a program that it cannot execute or find. */
+const NOT_STARTED: ReadonlySet<number> = new Set([126, 127])
+const STATUS_DIGITS = 3
+
+export class Launcher {
+  readonly #options: LauncherOptions
+  #waiting: Shell[] = []
+  #closed = false
+
+  constructor(options: LauncherOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Runs a program. Its arguments and its input stay text: the shell interprets none of their characters.
+   * @returns undefined if the program has not run; the caller then starts it directly, which also shows the cause
+   */
+  async run(argv: readonly string[], input?: string): Promise<CommandResult | undefined> {
+    const words = argv.map(quoted).join(' ')
+    const command = input === undefined ? `${words} </dev/null` : `printf %s ${quoted(input)} 2>/dev/null | ${words}`
+    if (this.#closed || command.length > COMMAND_LENGTH_MAX || command.includes('\0')) return undefined
+    const shell = this.#take()
+    if (!shell) return undefined
+    const timer = this.#options.clock.setTimer(this.#options.timeoutMs, () => shell.kill())
+    const result = await shell.run(command)
+    timer.cancel()
+    if (this.#closed || this.#waiting.length >= WAITING_MAX) shell.close()
+    else this.#waiting.push(shell)
+    return NOT_STARTED.has(result.status) ? undefined : result
+  }
+
+  /** Ends the shells, which keep their namespace alive. Running programs may finish. */
+  close(): void {
+    this.#closed = true
+    for (const shell of this.#waiting.splice(0)) shell.close()
+  }
+
+  /** Returns a shell in the namespace that has the path now: somebody may have deleted or replaced an earlier one. */
+  #take(): Shell | undefined {
+    const { namespacePath } = this.#options
+    const namespace = namespacePath === '' ? 0 : statSync(namespacePath, { throwIfNoEntry: false })?.ino
+    for (const shell of this.#waiting) if (shell.namespace !== namespace) shell.close()
+    this.#waiting = this.#waiting.filter((shell) => shell.isOpen)
+    return namespace === undefined ? undefined : (this.#waiting.pop() ?? Shell.start(namespacePath, namespace))
+  }
+}
+
+/** Runs one command at a time. It ends with its input, and so with this process. */
+class Shell {
+  /** inode number of the network namespace */
+  readonly namespace: number
+  readonly #child: ChildProcessWithoutNullStreams
+  readonly #pid: number
+  /** Ends the output of each command. It is random, so that no output contains it. */
+  readonly #mark = new SystemRandom().id()
+
+  static start(namespacePath: string, namespace: number): Shell | undefined {
+    const [program = '', ...args] = namespacePath === '' ? ['sh'] : ['nsenter', `--net=${namespacePath}`, 'sh']
+    // with a process group of its own, so that `kill` reaches the running program too
+    const child = spawn(program, args, { detached: true })
+    child.on('error', () => {}) // the child then has no pid
+    return child.pid === undefined ? undefined : new Shell(child, child.pid, namespace)
+  }
+
+  private constructor(child: ChildProcessWithoutNullStreams, pid: number, namespace: number) {
+    this.#child = child
+    this.#pid = pid
+    this.namespace = namespace
+    child.stdin.on('error', () => {}) // the shell has ended, which `run` sees in its output
+    child.stdout.setEncoding('utf8')
+    child.stderr.setEncoding('utf8')
+  }
+
+  get isOpen(): boolean {
+    const { stdin, stdout, stderr } = this.#child
+    return stdin.writable && stdout.readable && stderr.readable
+  }
+
+  /** The status is -1 if the shell has ended. */
+  async run(command: string): Promise<CommandResult> {
+    const { stdin, stdout, stderr } = this.#child
+    const mark = this.#mark
+    // `hash -r`: a program may have been installed or moved since the last command
+    stdin.write(`hash -r; ${command}; printf %0${STATUS_DIGITS}d${mark} $?; printf ${mark} >&2\n`)
+    const [out, err] = await Promise.all([readUntil(stdout, mark), readUntil(stderr, mark)])
+    if (!out.isWhole) return { status: -1, stdout: out.text, stderr: err.text }
+    const status = Number(out.text.slice(-STATUS_DIGITS))
+    return { status, stdout: out.text.slice(0, -STATUS_DIGITS), stderr: err.text }
+  }
+
+  close(): void {
+    this.#child.stdin.end()
+  }
+
+  kill(): void {
+    this.close()
+    try {
+      process.kill(-this.#pid, 'SIGKILL')
+    } catch {
+      // the shell and its program have just ended
+    }
+  }
+}
+
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`
+}
+
+/** Reads the text before `mark`, or all text if the stream ends without it. */
+function readUntil(stream: Readable, mark: string): Promise<{ readonly text: string; readonly isWhole: boolean }> {
+  return new Promise((resolve) => {
+    let text = ''
+    let tail = ''
+    const finish = (): void => {
+      stream.off('data', add).off('close', finish)
+      const isWhole = tail === mark
+      resolve({ text: isWhole ? text.slice(0, -mark.length) : text, isWhole })
+    }
+    const add = (chunk: string): void => {
+      text += chunk
+      tail = (tail + chunk).slice(-mark.length)
+      if (tail === mark) finish()
+    }
+    stream.on('data', add).on('close', finish)
+  })
+}
