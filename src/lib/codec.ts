@@ -9,7 +9,12 @@ const packr = new Packr({ useRecords: false, encodeUndefinedAsNil: false, copyBu
 
 export function encode(value: unknown): Uint8Array {
   // msgpackr returns a view of its buffer pool; without a copy, a small message would keep the whole pool in memory.
-  return Uint8Array.from(packr.pack(value))
+  return new Uint8Array(packr.pack(value))
+}
+
+/** Like `encode` without its copy, for bytes that are used at once and not kept. */
+export function encodeTransient(value: unknown): Uint8Array {
+  return packr.pack(value)
 }
 
 /**

@@ -342,6 +342,29 @@ t.test('a manager whose state differs stops at the next checkpoint', async (t) =
   t.throws(() => follower.machine.apply(next), { code: 'STATE_DIVERGED' })
 })
 
+t.test('small writes wait for the entry before them, but full entries do not', async (t) => {
+  const store = new Store()
+  const machine = new StoreMachine({ store, log: silentLog })
+  const commits: (() => void)[] = []
+  const proposer = new StoreProposer({
+    propose: (data) =>
+      new Promise((resolve) => commits.push(() => resolve(machine.apply({ index: store.index + 1, data })))),
+    takeCheckpoint: () => undefined,
+    clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
+  })
+  const writes: Promise<number>[] = []
+  for (let at = 0; at < 203; at++) {
+    writes.push(proposer.propose([{ kind: 'create', object: aSecret(`s${at}`, { spec: { Name: `s${at}` } }) }]))
+    await new Promise(setImmediate)
+  }
+  t.match(proposer.metrics(), { inFlightNow: 2, queuedNow: 2 })
+  for (const commit of commits) {
+    commit()
+    await new Promise(setImmediate)
+  }
+  t.same(await Promise.all(writes), [1, ...new Array<number>(200).fill(2), 3, 3])
+})
+
 t.test('waiting writes share an entry, and each gets its own result', async (t) => {
   const store = new Store()
   const machine = new StoreMachine({ store, log: silentLog })

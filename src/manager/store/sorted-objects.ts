@@ -5,7 +5,7 @@ interface Identified {
   readonly id: string
 }
 
-export class SortedObjects<T extends Identified> {
+class SortedObjects<T extends Identified> {
   #items: T[] = []
   #shared = false
 
@@ -18,22 +18,16 @@ export class SortedObjects<T extends Identified> {
     return this.#items
   }
 
-  get(id: string): T | undefined {
-    const at = this.#search(id)
-    const item = this.#items[at]
-    return item?.id === id ? item : undefined
-  }
-
   /** Adds the object, or replaces the one with the same id. */
   put(item: T): void {
     this.#own()
-    const at = this.#search(item.id)
+    const at = search(this.#items, item.id)
     if (this.#items[at]?.id === item.id) this.#items[at] = item
     else this.#items.splice(at, 0, item)
   }
 
   delete(id: string): void {
-    const at = this.#search(id)
+    const at = search(this.#items, id)
     if (this.#items[at]?.id !== id) return
     this.#own()
     this.#items.splice(at, 1)
@@ -44,34 +38,70 @@ export class SortedObjects<T extends Identified> {
     this.#items = this.#items.slice()
     this.#shared = false
   }
-
-  #search(id: string): number {
-    let low = 0
-    let high = this.#items.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#items[middle]!.id < id) low = middle + 1
-      else high = middle
-    }
-    return low
-  }
 }
 
-/** Sorted objects with a fast lookup by id. */
-export class ObjectTable<T extends Identified> extends SortedObjects<T> {
-  readonly #byId = new Map<string, T>()
+/** The position of the object with this id, or where it would be inserted. */
+function search(items: readonly Identified[], id: string): number {
+  let low = 0
+  let high = items.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (items[middle]!.id < id) low = middle + 1
+    else high = middle
+  }
+  return low
+}
 
-  override get(id: string): T | undefined {
+/** Limits the time that one merge takes, and the number of outdated objects that stay in memory until then. */
+const MAX_UNMERGED = 1000
+
+/**
+ * All objects of a kind. Moving 30,000 references for each change would take longer than the rest of a write, so changes
+ * are collected, and merged into a new sorted array when somebody reads it.
+ */
+export class ObjectTable<T extends Identified> {
+  readonly #byId = new Map<string, T>()
+  readonly #unmerged = new Set<string>()
+  #sorted: readonly T[] = []
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  toArray(): readonly T[] {
+    if (this.#unmerged.size > 0) this.#merge()
+    return this.#sorted
+  }
+
+  get(id: string): T | undefined {
     return this.#byId.get(id)
   }
 
-  override put(item: T): void {
-    super.put(item)
+  put(item: T): void {
     this.#byId.set(item.id, item)
+    this.#changed(item.id)
   }
 
-  override delete(id: string): void {
-    if (this.#byId.delete(id)) super.delete(id)
+  delete(id: string): void {
+    if (this.#byId.delete(id)) this.#changed(id)
+  }
+
+  #changed(id: string): void {
+    if (this.#unmerged.add(id).size >= MAX_UNMERGED) this.#merge()
+  }
+
+  #merge(): void {
+    const old = this.#sorted
+    const runs: (readonly T[])[] = []
+    let from = 0
+    for (const id of [...this.#unmerged].sort()) {
+      const at = search(old, id)
+      const item = this.#byId.get(id)
+      runs.push(old.slice(from, at), item ? [item] : [])
+      from = old[at]?.id === id ? at + 1 : at
+    }
+    this.#sorted = ([] as T[]).concat(...runs, old.slice(from))
+    this.#unmerged.clear()
   }
 }
 

@@ -1,14 +1,15 @@
 // A hash of the whole state: the sum (mod 2^64) of the objects' hashes, so that after a change only the changed objects have to be hashed.
 // Managers compare their hashes at the same Raft index, to detect a manager whose state differs.
 
-import { createHash } from 'node:crypto'
+import { hash as digest } from 'node:crypto'
 import type { StoreObject } from '../../api/objects.ts'
-import { encode } from '../../lib/codec.ts'
+import { encodeTransient } from '../../lib/codec.ts'
 
 const MODULUS = 1n << 64n
 
 function objectHash(object: StoreObject): bigint {
-  return createHash('sha1').update(encode(object)).digest().readBigUInt64LE(0)
+  // A digest as text is faster than one as a Buffer, which would get memory of its own outside the heap.
+  return Buffer.from(digest('sha1', encodeTransient(object), 'binary'), 'binary').readBigUInt64LE(0)
 }
 
 /** The sum of the objects' hashes, which does not depend on their order. */

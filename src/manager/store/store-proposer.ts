@@ -11,6 +11,12 @@ import { MAX_CHANGES_PER_ENTRY, type Proposer, type Transaction, type Transactio
 const MAX_TRANSACTIONS_BYTES = 1024 * 1024 - 4096
 /** Maximum number of entries that are being committed at the same time. It is high enough to keep the disk and the network busy. */
 const MAX_IN_FLIGHT = 8
+/**
+ * The same limit for entries that have room for more transactions. Each entry costs every manager an encryption, a sync
+ * and messages, which is several times the work for a small transaction. So under load, few large entries are faster,
+ * although a write may wait for the commit before its own.
+ */
+const MAX_IN_FLIGHT_UNFILLED = 1
 const MAX_QUEUED = 10_000
 
 /** Values with `Now` in their name are current numbers. All other values are counted since the start of the process. */
@@ -45,6 +51,8 @@ export interface StoreProposerOptions {
 export class StoreProposer implements Proposer {
   readonly #options: StoreProposerOptions
   #queue: Waiting[] = []
+  #queuedChanges = 0
+  #queuedBytes = 0
   #inFlight = 0
   #scheduled = false
   readonly #writes = new Histogram()
@@ -82,6 +90,8 @@ export class StoreProposer implements Proposer {
     return new Promise((resolve, reject) => {
       const startMs = this.#options.clock.nowMs()
       this.#queue.push({ startMs, changes: transaction.length, bytes, resolve, reject })
+      this.#queuedChanges += transaction.length
+      this.#queuedBytes += bytes.byteLength
       this.#schedule()
     })
   }
@@ -91,12 +101,17 @@ export class StoreProposer implements Proposer {
    * an entry.
    */
   #schedule(): void {
-    if (this.#scheduled || this.#inFlight >= MAX_IN_FLIGHT) return
+    if (this.#scheduled || !this.#maySend()) return
     this.#scheduled = true
     queueMicrotask(() => {
       this.#scheduled = false
-      while (this.#queue.length > 0 && this.#inFlight < MAX_IN_FLIGHT) void this.#send(this.#nextBatch())
+      while (this.#maySend()) void this.#send(this.#nextBatch())
     })
+  }
+
+  #maySend(): boolean {
+    const fillsEntry = this.#queuedChanges >= MAX_CHANGES_PER_ENTRY || this.#queuedBytes >= MAX_TRANSACTIONS_BYTES
+    return this.#queue.length > 0 && this.#inFlight < (fillsEntry ? MAX_IN_FLIGHT : MAX_IN_FLIGHT_UNFILLED)
   }
 
   #nextBatch(): readonly Waiting[] {
@@ -108,6 +123,8 @@ export class StoreProposer implements Proposer {
       bytes += waiting.bytes.byteLength + 8
       if (count > 0 && (changes > MAX_CHANGES_PER_ENTRY || bytes > MAX_TRANSACTIONS_BYTES)) break
       count++
+      this.#queuedChanges -= waiting.changes
+      this.#queuedBytes -= waiting.bytes.byteLength
     }
     return this.#queue.splice(0, count)
   }
@@ -138,7 +155,7 @@ export class StoreProposer implements Proposer {
     } finally {
       this.#batches.observe(clock.nowMs() - startMs)
       this.#inFlight--
-      if (this.#queue.length > 0) this.#schedule()
+      this.#schedule()
     }
   }
 
