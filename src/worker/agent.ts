@@ -26,7 +26,7 @@ import { AssignmentSet, type AssignmentsMessage } from './assignment-set.ts'
 import { type Attached, Attachments, isAttachment } from './attachments.ts'
 import { DataPlaneLink } from './data-plane-link.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
-import { ManagerPicker } from './manager-picker.ts'
+import { type Attempt, ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
 import { serveStream, serveTunnel, spliced } from './node-stream.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
@@ -73,6 +73,8 @@ export interface AgentOptions {
 }
 
 const DIAL_TIMEOUT_MS = 2_000
+/** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
+const BUSY_DIAL_TIMEOUT_MS = 8_000
 const REPLACED_PAUSE_MS = 2_000
 /**
  * Upper limits of the histogram's buckets for heartbeat latencies. 200 is one of them, since a delay of up to 200 ms by
@@ -312,7 +314,7 @@ export class Agent {
       const attempt = this.#picker.next()
       await sleep(this.#options.clock, attempt?.delayMs ?? DIAL_TIMEOUT_MS, signal)
       if (!attempt || signal.aborted) continue
-      const end = await this.#runSession(attempt.manager, tasks, scope, signal)
+      const end = await this.#runSession(attempt, tasks, scope, signal)
       switch (end.kind) {
         case 'redirected':
           this.#picker.update(end.managers)
@@ -337,12 +339,12 @@ export class Agent {
   }
 
   async #runSession(
-    manager: ManagerAddress,
+    { manager, isBusy }: Attempt,
     tasks: TaskManager,
     scope: Scope,
     signal: AbortSignal,
   ): Promise<SessionEnd> {
-    const connection = await this.#dial(manager, '/session', signal)
+    const connection = await this.#dial(manager, '/session', signal, isBusy)
     if (connection instanceof CodedError)
       return connection.code === 'NODE_REMOVED'
         ? { kind: 'removed', reason: connection.message }
@@ -385,13 +387,18 @@ export class Agent {
     return end
   }
 
-  async #dial(manager: ManagerAddress, path: string, signal: AbortSignal): Promise<Connection | CodedError> {
+  async #dial(
+    manager: ManagerAddress,
+    path: string,
+    signal: AbortSignal,
+    isBusy = false,
+  ): Promise<Connection | CodedError> {
     try {
       return await this.#options.dialer.dial({
         address: manager.address,
         path,
         ...(manager.nodeId !== '' && { nodeId: manager.nodeId }),
-        timeoutMs: DIAL_TIMEOUT_MS,
+        timeoutMs: isBusy ? BUSY_DIAL_TIMEOUT_MS : DIAL_TIMEOUT_MS,
         signal,
       })
     } catch (error) {

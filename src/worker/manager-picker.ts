@@ -7,6 +7,11 @@ import type { Random } from '../lib/random.ts'
 export interface Attempt {
   readonly manager: ManagerAddress
   readonly delayMs: number
+  /**
+   * Managers have named this one as their leader before and after a failed attempt. So it is probably alive but busy, for
+   * example with all other workers after an election.
+   */
+  readonly isBusy: boolean
 }
 
 const PAUSE_MS = { first: 50, max: 3_000, growth: 1.4 }
@@ -25,6 +30,8 @@ export class ManagerPicker {
   #attempts = 0
   #redirects = 0
   #avoid = ''
+  /** address in the previous redirect since the last session */
+  #named = ''
 
   constructor(options: { readonly random: Random; readonly managers: readonly ManagerAddress[] }) {
     this.#random = options.random
@@ -51,6 +58,7 @@ export class ManagerPicker {
   connected(): void {
     this.#attempts = 0
     this.#redirects = 0
+    this.#named = ''
     this.#hint = undefined
     this.#round = []
   }
@@ -65,12 +73,14 @@ export class ManagerPicker {
   next(): Attempt | undefined {
     const hint = this.#hint
     this.#hint = undefined
-    if (hint && this.#redirects++ < QUICK_REDIRECTS) return { manager: hint, delayMs: 0 }
+    const isBusy = hint?.address === this.#named
+    if (hint) this.#named = hint.address
+    if (hint && this.#redirects++ < QUICK_REDIRECTS) return { manager: hint, delayMs: 0, isBusy }
     const manager = hint ?? this.#take()
     if (!manager) return undefined
     const pauseMs = Math.min(PAUSE_MS.max, PAUSE_MS.first * PAUSE_MS.growth ** this.#attempts)
     this.#attempts = Math.min(this.#attempts + 1, 64)
-    return { manager, delayMs: pauseMs * (0.5 + this.#random.float() / 2) }
+    return { manager, delayMs: pauseMs * (0.5 + this.#random.float() / 2), isBusy }
   }
 
   #take(): ManagerAddress | undefined {

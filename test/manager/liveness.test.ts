@@ -16,6 +16,26 @@ t.test('a node whose connection has closed has ten seconds to return, or a longe
   }
 })
 
+t.test('after an election, no node of a large cluster is down while others still arrive', async (t) => {
+  const liveness = new Liveness(() => 5_000)
+  const nodes = Array.from({ length: 200 }, (_, at) => `n${at}`)
+  for (const id of [...nodes, 'dead', 'dying']) liveness.expected(id, 0)
+  liveness.heard('dying', 0)
+  const down: Record<string, number> = {}
+  for (let second = 1; second <= 60; second++) {
+    for (const id of nodes.slice(0, 5 * second)) liveness.heard(id, 1000 * second)
+    for (const id of liveness.expire(1000 * second)) down[id] = second
+  }
+  t.same(down, { dying: 5, dead: 50 })
+})
+
+t.test('after an election in a small cluster, arrivals do not delay the end of a dead node', async (t) => {
+  const liveness = new Liveness(() => 5_000)
+  for (const id of ['n1', 'n2', 'dead']) liveness.expected(id, 0)
+  for (const id of ['n1', 'n2']) liveness.heard(id, 7_000)
+  t.same(liveness.expire(RETURN_GRACE_MS), ['dead'])
+})
+
 t.test('a node that is waited for after a restore has its time, and then counts as gone', async (t) => {
   const liveness = new Liveness(() => 5_000)
   liveness.expected('n1', 0, 600_000)

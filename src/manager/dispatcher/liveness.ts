@@ -5,20 +5,31 @@
 // - The connection was closed without a goodbye, because swarmd has crashed or restarts. Its containers keep running:
 //   10 s, or one heartbeat period if that is longer.
 // - The node has announced a planned stop: the announced time, at most 60 s.
-// - A new leader was elected: as long as after a crash.
+// - A new leader was elected: as long as after a crash, and longer while other nodes still arrive. The leader of a large
+//   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
 
 export const RETURN_GRACE_MS = 10_000
 export const MAX_ANNOUNCED_GRACE_MS = 60_000
 
+/**
+ * After an election, each node that arrives gives the missing ones this much time from now, for each node of the cluster.
+ * With 100 nodes or more, that is all of RETURN_GRACE_MS.
+ */
+const ARRIVAL_GRACE_MS_PER_NODE = 100
+
 export class Liveness {
   readonly #heartbeatMs: () => number
   readonly #deadlines = new Map<string, number>()
+  /** nodes that have not connected since the election */
+  readonly #expected = new Set<string>()
+  #lastArrivalMs = Number.NEGATIVE_INFINITY
 
   constructor(heartbeatMs: () => number) {
     this.#heartbeatMs = heartbeatMs
   }
 
   heard(nodeId: string, nowMs: number): void {
+    if (this.#expected.delete(nodeId)) this.#lastArrivalMs = nowMs
     this.#deadlines.set(nodeId, nowMs + this.#heartbeatMs())
   }
 
@@ -33,6 +44,7 @@ export class Liveness {
 
   /** A new leader gives the node time to connect: as long as after a crash, but at least `graceMs`. */
   expected(nodeId: string, nowMs: number, graceMs = 0): void {
+    this.#expected.add(nodeId)
     this.#deadlines.set(nodeId, nowMs + Math.max(this.#returnMs(), graceMs))
   }
 
@@ -43,6 +55,7 @@ export class Liveness {
   /** Forgets everything that was observed during an earlier leadership. */
   clear(): void {
     this.#deadlines.clear()
+    this.#expected.clear()
   }
 
   /** Call this if the record of an expired node could not be written: `expire` returns the node again. */
@@ -52,12 +65,18 @@ export class Liveness {
 
   forget(nodeId: string): void {
     this.#deadlines.delete(nodeId)
+    this.#expected.delete(nodeId)
   }
 
   /** Nodes whose deadline has passed, sorted. Each is returned once. */
   expire(nowMs: number): readonly string[] {
-    const gone = [...this.#deadlines].filter(([, deadline]) => deadline <= nowMs).map(([nodeId]) => nodeId)
-    for (const nodeId of gone) this.#deadlines.delete(nodeId)
+    const arrivalGraceMs = Math.min(RETURN_GRACE_MS, this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
+    const areArriving = nowMs < this.#lastArrivalMs + arrivalGraceMs
+    const gone: string[] = []
+    for (const [nodeId, deadline] of this.#deadlines) {
+      if (deadline <= nowMs && !(areArriving && this.#expected.has(nodeId))) gone.push(nodeId)
+    }
+    for (const nodeId of gone) this.forget(nodeId)
     return gone.sort()
   }
 }
