@@ -75,15 +75,9 @@ export class DataPlaneLink {
     const { complete, set, removed } = change
     if (!complete && !this.#everythingKnown) return
     if (!complete && set.length === 0 && removed.length === 0) return
-    const before = new Map(this.#wanted.records().length === 0 || !complete ? [] : this.#recordsByText())
-    const changed = this.#wanted.apply({ self: undefined, revision: 0, complete, set, removed })
-    const news = new Map(set.map((record) => [textOf(dataPlaneKey(record)), record]))
-    for (const key of changed) {
-      const text = textOf(key)
-      // Skip unchanged records: most records of a complete set are usually known already.
-      if (complete && before.has(text) && isDeepStrictEqual(before.get(text), news.get(text))) continue
-      this.#dirty.set(text, key)
-    }
+    const changes = complete ? this.#differenceTo(set) : change
+    for (const key of this.#wanted.apply({ self: undefined, revision: 0, ...changes }))
+      this.#dirty.set(textOf(key), key)
     this.#everythingKnown = true
     this.#sequence = sequence
     if (complete) this.#programmed = 0
@@ -191,8 +185,14 @@ export class DataPlaneLink {
     }
   }
 
-  #recordsByText(): Iterable<readonly [string, DataPlaneRecord]> {
-    return this.#wanted.records().map((record) => [textOf(dataPlaneKey(record)), record] as const)
+  /** Turns a complete set into an increment: most of its records are usually known already. */
+  #differenceTo(all: readonly DataPlaneRecord[]): RecordChange {
+    const gone = new Map(this.#keysByText())
+    const set = all.filter((record) => {
+      const key = dataPlaneKey(record)
+      return !gone.delete(textOf(key)) || !isDeepStrictEqual(this.#get(key), record)
+    })
+    return { complete: false, set, removed: [...gone.values()] }
   }
 
   #keysByText(): Iterable<readonly [string, DataPlaneKey]> {

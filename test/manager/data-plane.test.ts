@@ -96,6 +96,24 @@ t.test('a message from encoded items equals the encoded message', async (t) => {
   }
 })
 
+t.test("records for many nodes are gathered, but a node's own task does not wait", async (t) => {
+  const nodes = Array.from({ length: 110 }, (_, at) => numbered(at + 1))
+  const cluster = await Dispatched.start(...nodes)
+  const workers: FakeWorker[] = []
+  for (const { id } of nodes) workers.push(await cluster.session(id, DATA_PLANE_FEATURE_LEVEL))
+  const [busy, other] = [workers[0]!, workers[1]!]
+  await cluster.clock.advance(1000)
+  const before = other.heardOf('assignments').length
+  for (let number = 111; number <= 130; number++) await cluster.write(creation(numbered(number)))
+  await cluster.write(creation(aService('s1'), attached('t1', 'n1', {})))
+  await cluster.clock.advance(20)
+  t.equal(held(other).state.peers.size, 111, 'the first change goes out at once')
+  t.equal(held(busy).state.peers.size, 130, 'a task takes the waiting records along')
+  await cluster.clock.advance(200)
+  t.equal(held(other).state.peers.size, 130)
+  t.equal(other.heardOf('assignments').length - before, 2)
+})
+
 t.test('a port for certain addresses is a separate field, so that an older node does not open it', async (t) => {
   const cluster = await Dispatched.start(numbered(1))
   const serviceLabels = {
@@ -603,6 +621,7 @@ t.test('1,000 services × 10 tasks × 100 nodes: a change costs only the nodes t
   t.comment(`100 nodes were told all that concerns them in ${Math.round(performance.now() - startedMs)} ms`)
   t.equal(held(workers[0]!).state.endpoints.size, 1_000)
   t.equal(held(workers[0]!).state.services.size, 100)
+  await cluster.clock.advance(2000) // the peers of the last sessions wait for the pause between records
   const before = workers.map((worker) => worker.heardOf('assignments').length)
   const changeMs = performance.now()
   await desire(cluster, 't4321', 'shutdown')

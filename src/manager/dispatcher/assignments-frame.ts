@@ -2,7 +2,7 @@
 // encoded once. The result is the same as `encode` of the whole message.
 
 import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
-import { encode } from '../../lib/codec.ts'
+import { encodeTransient } from '../../lib/codec.ts'
 
 export interface AssignmentsFrame {
   readonly complete: boolean
@@ -13,23 +13,15 @@ export interface AssignmentsFrame {
   readonly removed: readonly AssignedKey[]
 }
 
-const FIELDS = 6
-const FIXMAP = 0x80
 const FIXARRAY = 0x90
 const ARRAY_16 = 0xdc
 const ARRAY_32 = 0xdd
-const PAIR = Uint8Array.of(FIXARRAY | 2)
 
 export function encodeAssignments({ complete, more, sequence, set, removed }: AssignmentsFrame): Uint8Array {
-  return Buffer.concat([
-    PAIR,
-    encode(DISPATCHER_PROTOCOL_VERSION),
-    Uint8Array.of(FIXMAP | FIELDS),
-    ...['kind', 'assignments', 'complete', complete, 'more', more, 'sequence', sequence, 'set'].map(encode),
-    arrayHeader(set.length),
-    ...set,
-    ...['removed', removed].map(encode),
-  ])
+  // `set` is the last field, so the last byte is its empty array, which the items replace.
+  const message = { kind: 'assignments', complete, more, sequence, removed, set: [] }
+  const head = encodeTransient([DISPATCHER_PROTOCOL_VERSION, message]).subarray(0, -1)
+  return Buffer.concat([head, arrayHeader(set.length), ...set])
 }
 
 function arrayHeader(length: number): Uint8Array {

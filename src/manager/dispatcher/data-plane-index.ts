@@ -14,9 +14,18 @@ export interface RecordEntry {
   readonly bytes: Uint8Array
 }
 
+export interface ChangedRecord {
+  readonly scope: string
+  readonly key: DataPlaneKey
+  /** the result of `recordKeyText` */
+  readonly text: string
+  /** number of nodes that get this change */
+  readonly followers: number
+}
+
 export interface RecordFollower {
   /** A record in a followed scope was added, changed or removed. */
-  recordChanged(scope: string, key: DataPlaneKey): void
+  recordChanged(change: ChangedRecord): void
 }
 
 interface ScopeRecords {
@@ -62,8 +71,8 @@ export class DataPlaneIndex {
     return this.#scopes.get(scope)?.entries.values() ?? []
   }
 
-  get(scope: string, key: DataPlaneKey): RecordEntry | undefined {
-    return this.#scopes.get(scope)?.entries.get(recordKeyText(key))
+  get({ scope, text }: ChangedRecord): RecordEntry | undefined {
+    return this.#scopes.get(scope)?.entries.get(text)
   }
 
   /** Updates the records after a change of the store. The view must already contain the change. */
@@ -120,7 +129,8 @@ export class DataPlaneIndex {
     if (before && after ? Buffer.compare(before.bytes, after.bytes) === 0 : before === after) return
     if (after) records.entries.set(text, after)
     else records.entries.delete(text)
-    for (const follower of records.followers) follower.recordChanged(scope, key)
+    const change = { scope, key, text, followers: records.followers.size }
+    for (const follower of records.followers) follower.recordChanged(change)
   }
 
   #keys(scope: string): readonly DataPlaneKey[] {

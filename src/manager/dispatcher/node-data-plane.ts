@@ -3,7 +3,13 @@
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import type { StoreView } from '../store/types.ts'
-import { type DataPlaneIndex, type RecordEntry, type RecordFollower, recordKeyText } from './data-plane-index.ts'
+import {
+  type ChangedRecord,
+  type DataPlaneIndex,
+  type RecordEntry,
+  type RecordFollower,
+  recordKeyText,
+} from './data-plane-index.ts'
 import { EVERYWHERE, hasEndpoints } from './data-plane-records.ts'
 
 export interface RecordDifference {
@@ -16,19 +22,19 @@ export class NodeDataPlane implements RecordFollower {
   readonly #nodeId: string
   readonly #view: StoreView
   readonly #index: DataPlaneIndex
-  readonly #changed: () => void
+  readonly #changed: (followers: number) => void
   /** `#networks` holds the networks of each task on this node, `#users` the number of tasks that need each network. */
   readonly #networks = new Map<string, readonly string[]>()
   readonly #users = new Map<string, number>()
   readonly #followed = new Set<string>()
-  readonly #dirty = new Map<string, { readonly scope: string; readonly key: DataPlaneKey }>()
+  readonly #dirty = new Map<string, ChangedRecord>()
 
-  /** @param changed called when there is a difference to send */
+  /** @param changed called when there is a difference to send, with the number of nodes that get it */
   constructor(options: {
     readonly nodeId: string
     readonly view: StoreView
     readonly index: DataPlaneIndex
-    readonly changed: () => void
+    readonly changed: (followers: number) => void
   }) {
     this.#nodeId = options.nodeId
     this.#view = options.view
@@ -36,9 +42,9 @@ export class NodeDataPlane implements RecordFollower {
     this.#changed = options.changed
   }
 
-  recordChanged(scope: string, key: DataPlaneKey): void {
-    this.#dirty.set(recordKeyText(key), { scope, key })
-    this.#changed()
+  recordChanged(change: ChangedRecord): void {
+    this.#dirty.set(change.text, change)
+    this.#changed(change.followers)
   }
 
   /** Whether the node's kernel may have end points of the network. */
@@ -73,10 +79,10 @@ export class NodeDataPlane implements RecordFollower {
       this.#followed.add(scope)
       set.push(...this.#index.join(scope, this))
     }
-    const joined = new Set(set)
-    for (const { scope, key } of this.#dirty.values()) {
-      const entry = this.#followed.has(scope) ? this.#index.get(scope, key) : undefined
-      if (!entry) removed.push(key)
+    const joined = new Set(this.#dirty.size > 0 ? set : [])
+    for (const change of this.#dirty.values()) {
+      const entry = this.#followed.has(change.scope) ? this.#index.get(change) : undefined
+      if (!entry) removed.push(change.key)
       else if (!joined.has(entry)) set.push(entry)
     }
     this.#dirty.clear()

@@ -44,6 +44,14 @@ const PACED_LOOK_MS = 10
 const MAX_WAITING = 100_000
 
 /**
+ * A record that many nodes need causes a message to each of them. So a node that has just received records gets the next
+ * ones after a pause that grows with the number of these nodes. The leader then sends at most 500 such messages a second,
+ * however large the cluster is and however fast it changes. The node's own tasks and withdrawals never wait.
+ */
+const PAUSE_MS_PER_FOLLOWER = 2
+const UNPAUSED_FOLLOWERS = 10
+
+/**
  * An item of an `assignments` message. Objects are encoded only when they are sent; data plane records are encoded
  * already.
  */
@@ -96,7 +104,8 @@ export class Session {
   /** number of items in the last complete set */
   #setSize = 0
   #paceTimer: Timer | undefined
-  #flushTimer: Timer | undefined
+  #nextFlush: { readonly atMs: number; readonly timer: Timer } | undefined
+  #recordsSentMs = Number.NEGATIVE_INFINITY
   #sequence = 0
   /**
    * `#answeredSequence` is the last sent message that needs the worker's answer `programmed`. `#programmedSequence` is
@@ -130,7 +139,7 @@ export class Session {
     this.#assignments = new AssignmentSet(options.nodeId, options.secrets, options.featureLevel)
     this.#onWithdrawn = options.onWithdrawn
     if (options.featureLevel >= DATA_PLANE_FEATURE_LEVEL)
-      this.#dataPlane = new NodeDataPlane({ ...options, changed: () => this.#flushSoon() })
+      this.#dataPlane = new NodeDataPlane({ ...options, changed: (followers) => this.#recordChanged(followers) })
     this.dataPlane = this.#dataPlane
     this.isHasty = this.#dataPlane !== undefined && !options.awaitsWithdrawals
   }
@@ -209,21 +218,30 @@ export class Session {
   /** Call this when the connection has closed. */
   ended(): void {
     this.#open = false
-    this.#flushTimer?.cancel()
+    this.#nextFlush?.timer.cancel()
     this.#paceTimer?.cancel()
     this.#waiting = []
     this.#dataPlane?.close()
   }
 
+  #recordChanged(followers: number): void {
+    this.#flushAt(this.#recordsSentMs + (followers - UNPAUSED_FOLLOWERS) * PAUSE_MS_PER_FOLLOWER)
+  }
+
   #flushSoon(): void {
-    if (!this.#started || !this.#open) return
-    this.#flushTimer ??= this.#clock.setTimer(0, () => {
-      this.#flushTimer = undefined
-      this.#flush()
-    })
+    this.#flushAt(Number.NEGATIVE_INFINITY)
+  }
+
+  /** Sends all changes at this time or earlier, but not in this turn of the event loop. */
+  #flushAt(atMs: number): void {
+    if (!this.#started || !this.#open || (this.#nextFlush && this.#nextFlush.atMs <= atMs)) return
+    this.#nextFlush?.timer.cancel()
+    const timer = this.#clock.setTimer(Math.max(0, atMs - this.#clock.nowMs()), () => this.#flush())
+    this.#nextFlush = { atMs, timer }
   }
 
   #flush(): void {
+    this.#nextFlush = undefined
     const tasks = [...this.#dirty]
     this.#dirty.clear()
     const records = this.#dataPlane?.difference(tasks)
@@ -237,6 +255,7 @@ export class Session {
     removed: readonly AssignedKey[],
     complete: boolean,
   ): void {
+    if (records && records.set.length + records.removed.length > 0) this.#recordsSentMs = this.#clock.nowMs()
     const parts = inParts([
       ...(records?.set ?? []).map((item): Piece => ({ item, weight: SMALL_WEIGHT, isRecord: true })),
       ...objects.map((object): Piece => ({ object, weight: OBJECT_WEIGHT, isRecord: false })),
