@@ -2,7 +2,15 @@
 // root may have another type. No library is used, because the available libraries take 300 ms to load and 29 ms for each certificate.
 // test/lib/x509.test.ts checks the results with openssl.
 
-import { createHash, createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto'
+import {
+  createHash,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  type KeyObject,
+  sign,
+  verify,
+} from 'node:crypto'
 import {
   bitString,
   boolean,
@@ -165,7 +173,7 @@ export function createLeafCertificate(
 export function createRootRequest(rootPem: string, keyPem: string): string {
   const { subject, publicKey } = readCertificate(rootPem)
   const body = sequence(integer(Buffer.from([0])), subject, publicKey, explicit(0))
-  return writePem(signed(body, keyPem), 'CERTIFICATE REQUEST')
+  return writePem(signed(body, createPrivateKey(keyPem)), 'CERTIFICATE REQUEST')
 }
 
 /** Creates a PKCS#10 request in PEM. The issuer decides the names and extensions, so the subject is only a hint. */
@@ -176,7 +184,7 @@ export function createRequest(options: { readonly keyPem: string; readonly subje
     publicKeyOf(options.keyPem),
     explicit(0),
   )
-  return writePem(signed(body, options.keyPem), 'CERTIFICATE REQUEST')
+  return writePem(signed(body, createPrivateKey(options.keyPem)), 'CERTIFICATE REQUEST')
 }
 
 /**
@@ -295,29 +303,30 @@ function signCertificateBody(
     readonly extensions: readonly Uint8Array[]
   } & Validity,
 ): string {
+  // parsed once, because that takes longer than the signature
+  const issuerKey = createPrivateKey(options.issuerKeyPem)
   const body = sequence(
     explicit(0, integer(Buffer.from([2]))), // version 3
     integer(options.serial),
-    algorithmOf(options.issuerKeyPem),
+    algorithmOf(issuerKey),
     options.issuerName,
     sequence(time(options.notBeforeMs), time(options.notAfterMs)),
     options.subjectName,
     options.publicKey,
     explicit(3, sequence(...options.extensions)),
   )
-  return writePem(signed(body, options.issuerKeyPem), 'CERTIFICATE')
+  return writePem(signed(body, issuerKey), 'CERTIFICATE')
 }
 
-function signed(body: Uint8Array, keyPem: string): Buffer {
-  return sequence(body, algorithmOf(keyPem), bitString(sign('sha256', body, keyPem)))
+function signed(body: Uint8Array, key: KeyObject): Buffer {
+  return sequence(body, algorithmOf(key), bitString(sign('sha256', body, key)))
 }
 
 /**
  * Returns the signature algorithm for this key.
  * @throws {CodedError} KEY_UNSUPPORTED
  */
-function algorithmOf(keyPem: string): Buffer {
-  const { asymmetricKeyType: type } = createPrivateKey(keyPem)
+function algorithmOf({ asymmetricKeyType: type }: KeyObject): Buffer {
   if (type === 'ec') return sequence(oid(OID.ecdsaWithSha256))
   if (type === 'rsa') return sequence(oid(OID.rsaWithSha256), Buffer.from([0x05, 0x00]))
   throw new CodedError(

@@ -85,19 +85,21 @@ export function decodeMessage(value: unknown, from: RaftId, to: RaftId): Message
   if (!Array.isArray(value)) throw malformedMessage('no array')
   const fields = new Fields(value)
   const kind = KINDS[fields.number()]
-  const envelope = { from, to, term: fields.number() }
+  const term = fields.number()
   if (kind === undefined) throw malformedMessage('unknown kind')
   switch (kind) {
     case 'append': {
       const prevIndex = fields.number()
       const prevTerm = fields.number()
       const commit = fields.number()
-      const entries = decodeEntries(fields.list(), prevIndex, prevTerm, envelope.term)
-      return { ...envelope, kind, prevIndex, prevTerm, commit, entries }
+      const entries = decodeEntries(fields.list(), prevIndex, prevTerm, term)
+      return { from, to, term, kind, prevIndex, prevTerm, commit, entries }
     }
     case 'append-reply':
       return {
-        ...envelope,
+        from,
+        to,
+        term,
         kind,
         index: fields.number(),
         reject: fields.boolean(),
@@ -105,12 +107,14 @@ export function decodeMessage(value: unknown, from: RaftId, to: RaftId): Message
         hintTerm: fields.number(),
       }
     case 'heartbeat':
-      return { ...envelope, kind, commit: fields.number(), readContext: fields.number() }
+      return { from, to, term, kind, commit: fields.number(), readContext: fields.number() }
     case 'heartbeat-reply':
-      return { ...envelope, kind, readContext: fields.number() }
+      return { from, to, term, kind, readContext: fields.number() }
     case 'vote':
       return {
-        ...envelope,
+        from,
+        to,
+        term,
         kind,
         pre: fields.boolean(),
         lastIndex: fields.number(),
@@ -118,25 +122,26 @@ export function decodeMessage(value: unknown, from: RaftId, to: RaftId): Message
         transfer: fields.boolean(),
       }
     case 'vote-reply':
-      return { ...envelope, kind, pre: fields.boolean(), granted: fields.boolean() }
+      return { from, to, term, kind, pre: fields.boolean(), granted: fields.boolean() }
     case 'install-snapshot': {
       const index = fields.number()
-      const term = fields.number()
-      return { ...envelope, kind, meta: { index, term, conf: decodeConf(fields.next()) } }
+      return { from, to, term, kind, meta: { index, term: fields.number(), conf: decodeConf(fields.next()) } }
     }
     case 'timeout-now':
-      return { ...envelope, kind }
+      return { from, to, term, kind }
     case 'propose': {
       const session = fields.number()
       const requestIds = fields.numbers()
       const proposals = fields.list().map((data) => decodeData(data))
       if (proposals.length !== requestIds.length) throw malformedMessage(kind)
-      return { ...envelope, kind, session, requestIds, proposals }
+      return { from, to, term, kind, session, requestIds, proposals }
     }
     case 'propose-reply':
     case 'read-index-reply':
       return {
-        ...envelope,
+        from,
+        to,
+        term,
         kind,
         session: fields.number(),
         requestIds: fields.numbers(),
@@ -145,7 +150,7 @@ export function decodeMessage(value: unknown, from: RaftId, to: RaftId): Message
         code: fields.text() as RefusalCode | '',
       }
     case 'read-index':
-      return { ...envelope, kind, session: fields.number(), requestIds: fields.numbers() }
+      return { from, to, term, kind, session: fields.number(), requestIds: fields.numbers() }
   }
 }
 

@@ -29,7 +29,7 @@ export class Outbox {
   }
 
   send(to: RaftId, body: MessageBody, term = this.#currentTerm()): void {
-    this.#messages.push({ ...body, from: this.#from, to, term })
+    this.#messages.push({ from: this.#from, to, term, ...body })
   }
 
   /**
@@ -37,7 +37,7 @@ export class Outbox {
    * because they must stay true after a crash.
    */
   sendAfterPersist(to: RaftId, body: MessageBody, term = this.#currentTerm()): void {
-    this.#messagesAfterPersist.push({ ...body, from: this.#from, to, term })
+    this.#messagesAfterPersist.push({ from: this.#from, to, term, ...body })
   }
 
   proposal(result: ProposalResult): void {

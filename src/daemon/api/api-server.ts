@@ -249,14 +249,20 @@ export class ApiServer {
       ? Buffer.alloc(0)
       : await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
     const call: Call = {
-      ...target,
+      minor: target.minor,
+      path: target.path,
+      query: target.query,
+      search: target.search,
       request,
       response,
       method: request.method ?? 'GET',
       version,
       id,
       body,
-      signal: gone.signal,
+      // Node.js creates the signal at its first use, which is slow, and most writes never use it.
+      get signal() {
+        return gone.signal
+      },
       forwarded,
       objectId: this.#objectId(request, forwarded),
       removal: { id: forwarded ? idHeader(request, REMOVAL_HEADER) : undefined },

@@ -83,7 +83,10 @@ export function readBody(request: IncomingMessage, maxBytes = MAX_BODY_BYTES): P
       else resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks))
     })
     request.on('error', reject)
-    request.on('close', () => reject(new Error('the client closed the connection before its request was complete')))
+    request.on('close', () => {
+      // Every request closes, and an error's stack trace is too costly to make for nothing.
+      if (!request.readableEnded) reject(new Error('the client closed the connection before its request was complete'))
+    })
   })
 }
 

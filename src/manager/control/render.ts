@@ -104,8 +104,8 @@ function withError(task: Task): { readonly Err?: string } {
 
 const encodeBareTask = encodedOnce((stored: Task) => {
   const { status } = stored
-  return {
-    ...head(stored, Math.max(stored.meta.version, stored.statusVersion)),
+  // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
+  return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
     Labels: {},
     Spec: stored.spec,
     ...(stored.serviceId === '' ? {} : { ServiceID: stored.serviceId }),
@@ -130,7 +130,7 @@ const encodeBareTask = encodedOnce((stored: Task) => {
     DesiredState: stored.desiredState,
     ...(stored.genericResources.length === 0 ? {} : { GenericResources: stored.genericResources }),
     ...(stored.jobIteration === undefined ? {} : { JobIteration: version(stored.jobIteration) }),
-  }
+  })
 })
 
 /**

@@ -88,7 +88,8 @@ export class RoleManager {
         }
         for (const node of this.#view.list('node')) {
           if (signal.aborted) return
-          if (!(await this.#settle(node))) {
+          const step = nextRoleStep(node, this.#consensus.ownRaftId)
+          if (step.kind !== 'none' && !(await this.#settle(node, step))) {
             changed = true
             await sleep(this.#clock, RETRY_MS, signal)
           }
@@ -127,12 +128,9 @@ export class RoleManager {
    * Takes the node's next step towards its role.
    * @returns false if another attempt is necessary
    */
-  async #settle(node: Node): Promise<boolean> {
-    const step = nextRoleStep(node, this.#consensus.ownRaftId)
+  async #settle(node: Node, step: Exclude<RoleStep, { kind: 'none' }>): Promise<boolean> {
     try {
       switch (step.kind) {
-        case 'none':
-          return true
         case 'promote':
           await updateNode(this.#view, this.#proposer, node.id, (current) => ({ ...current, role: 'manager' }))
           return true

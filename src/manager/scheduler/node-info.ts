@@ -102,6 +102,7 @@ export class NodeInfo {
   }
 
   recentFailures(serviceId: string, specVersion: number, nowMs: number): number {
+    if (this.#failures.size === 0) return 0
     const times = this.#failures.get(`${serviceId}/${specVersion}`)
     return times ? times.filter((time) => nowMs - time < FAILURE_MEMORY_MS).length : 0
   }

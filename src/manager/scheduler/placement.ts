@@ -30,7 +30,7 @@ export interface PlacementRequest {
 class Branch {
   readonly #children = new Map<string, Branch>()
   #order: readonly Branch[] = []
-  readonly #nodes: NodeInfo[] = []
+  readonly #nodes: Ranked[] = []
   /** number of the service's tasks on all nodes of the branch, including full nodes */
   tasks = 0
   exhausted = false
@@ -46,43 +46,43 @@ class Branch {
   }
 
   /** Adds a node to a branch without children. The branch keeps its nodes in a heap, with the best node first. */
-  push(info: NodeInfo, before: Before): void {
+  push(node: Ranked): void {
     const heap = this.#nodes
     let at = heap.length
-    heap.push(info)
+    heap.push(node)
     while (at > 0) {
       const parent = (at - 1) >> 1
-      if (!before(info, heap[parent]!)) break
+      if (!before(node, heap[parent]!)) break
       heap[at] = heap[parent]!
       at = parent
     }
-    heap[at] = info
+    heap[at] = node
   }
 
   /** Places one task in the branch; false if no node can take it. */
-  placeOne(request: PlacementRequest, before: Before): boolean {
+  placeOne(request: PlacementRequest): boolean {
     for (;;) {
-      if (this.#order.length === 0) return this.#placeOnBest(request, before)
+      if (this.#order.length === 0) return this.#placeOnBest(request)
       let best: Branch | undefined
       for (const child of this.#order) if (!child.exhausted && (!best || child.tasks < best.tasks)) best = child
       if (!best) return this.#exhaust()
-      if (best.placeOne(request, before)) {
+      if (best.placeOne(request)) {
         this.tasks++
         return true
       }
     }
   }
 
-  #placeOnBest(request: PlacementRequest, before: Before): boolean {
+  #placeOnBest(request: PlacementRequest): boolean {
     while (this.#nodes.length > 0) {
-      const info = this.#nodes[0]!
+      const { info } = this.#nodes[0]!
       if (!request.fits(info)) {
-        this.#pop(before)
+        this.#pop()
         continue
       }
       request.place(info)
       this.tasks++
-      this.#sink(info, before)
+      this.#sink(ranked(info, request))
       return true
     }
     return this.#exhaust()
@@ -93,43 +93,45 @@ class Branch {
     return false
   }
 
-  #pop(before: Before): void {
+  #pop(): void {
     const last = this.#nodes.pop()
-    if (last && this.#nodes.length > 0) this.#sink(last, before)
+    if (last && this.#nodes.length > 0) this.#sink(last)
   }
 
-  /** Puts `info` at the root of the heap and moves it down to its position. */
-  #sink(info: NodeInfo, before: Before): void {
+  /** Puts `node` at the root of the heap and moves it down to its position. */
+  #sink(node: Ranked): void {
     const heap = this.#nodes
     let at = 0
     for (;;) {
       let child = 2 * at + 1
       if (child >= heap.length) break
       if (child + 1 < heap.length && before(heap[child + 1]!, heap[child]!)) child++
-      if (!before(heap[child]!, info)) break
+      if (!before(heap[child]!, node)) break
       heap[at] = heap[child]!
       at = child
     }
-    heap[at] = info
+    heap[at] = node
   }
 }
 
-type Before = (a: NodeInfo, b: NodeInfo) => boolean
+/** A node with the numbers that decide its rank. They are looked up once, because a node is compared many times. */
+interface Ranked {
+  readonly info: NodeInfo
+  readonly id: string
+  readonly failures: number
+  readonly ofService: number
+  readonly active: number
+}
 
-function ranking({ serviceId, specVersion, nowMs }: PlacementRequest): Before {
-  const failures = new Map<NodeInfo, number>()
-  const failuresOf = (info: NodeInfo): number => {
-    let count = failures.get(info)
-    if (count === undefined) {
-      count = info.recentFailures(serviceId, specVersion, nowMs)
-      failures.set(info, count)
-    }
-    return count >= MAX_FAILURES ? count : 0
-  }
-  return (a, b) => {
-    const order = failuresOf(a) - failuresOf(b) || a.activeOf(serviceId) - b.activeOf(serviceId) || a.active - b.active
-    return order < 0 || (order === 0 && a.node.id < b.node.id)
-  }
+function ranked(info: NodeInfo, { serviceId, specVersion, nowMs }: PlacementRequest): Ranked {
+  const recent = info.recentFailures(serviceId, specVersion, nowMs)
+  const failures = recent >= MAX_FAILURES ? recent : 0
+  return { info, id: info.node.id, failures, ofService: info.activeOf(serviceId), active: info.active }
+}
+
+function before(a: Ranked, b: Ranked): boolean {
+  const order = a.failures - b.failures || a.ofService - b.ofService || a.active - b.active
+  return order < 0 || (order === 0 && a.id < b.id)
 }
 
 /**
@@ -137,20 +139,19 @@ function ranking({ serviceId, specVersion, nowMs }: PlacementRequest): Before {
  * @returns how many tasks were placed
  */
 export function placeTasks(request: PlacementRequest): number {
-  const before = ranking(request)
   const admits = request.admits ?? request.fits
   const root = new Branch()
   for (const info of request.nodes) {
-    const tasks = info.activeOf(request.serviceId)
+    const node = ranked(info, request)
     let branch = root
-    branch.tasks += tasks
+    branch.tasks += node.ofService
     for (const valueFor of request.spread) {
       branch = branch.child(valueFor(info))
-      branch.tasks += tasks
+      branch.tasks += node.ofService
     }
-    if (admits(info)) branch.push(info, before)
+    if (admits(info)) branch.push(node)
   }
   let placed = 0
-  while (placed < request.count && root.placeOne(request, before)) placed++
+  while (placed < request.count && root.placeOne(request)) placed++
   return placed
 }
