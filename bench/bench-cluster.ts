@@ -2,20 +2,19 @@
  * A cluster that is measured: one of `swarmd`, or one of the engines' own Swarm mode to compare it with. Both run on
  * equal hosts and are formed with the same API requests, sent to different sockets.
  */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { callApi } from '../lab/engine-api.ts'
 import type { Lab } from '../lab/lab.ts'
 import type { LabHost, Target } from '../lab/lab-host.ts'
+import { cpuMs, pidsOf, residentMiB } from './usage.ts'
 
-const CONTROL_PORT = 2377
+export const CONTROL_PORT = 2377
 const SETTLE_MS = 240_000
 /**
  * The pause between two polls: 20 ms, or 2 % of the elapsed time if that is longer. Frequent polls would slow the
  * cluster down.
  */
 const POLL = { leastMs: 20, part: 0.02 } as const
-/** Processor times in /proc are in ticks of 10 ms: USER_HZ is 100 on every Linux that runs containers. */
-const MS_PER_TICK = 10
 const OUR_PROGRAMS = /swarmd(-net)?\.mjs/
 const RAFT_LEADER_LINE = /"term":(\d+)[^\n]*"msg":"the Raft leader has changed"/g
 
@@ -105,14 +104,17 @@ export class BenchCluster {
 
   /** Processor time of the daemons on all hosts since their start. */
   cpuMs(): number {
-    return this.lab.hosts.reduce((sum, host) => sum + cpuMsOf(this.#pid(host)), 0)
+    return cpuMs(this.lab.hosts.map((host) => this.pid(host)))
   }
 
-  /** Resident memory of the cluster's processes on this host. With Swarm mode, that is the whole engine. */
-  residentMiB(host: LabHost): number {
+  /** The cluster's processes on this host. With Swarm mode, that is the whole engine. */
+  pids(host: LabHost): readonly number[] {
     const init = host.process('init')?.pid
-    const pids = this.to === 'engine' || init === undefined ? [this.#pid(host)] : pidsOf(init, OUR_PROGRAMS)
-    return residentKib(pids) / 1024
+    return this.to === 'engine' || init === undefined ? [this.pid(host)] : pidsOf(init, OUR_PROGRAMS)
+  }
+
+  residentMiB(host: LabHost): number {
+    return residentMiB(this.pids(host))
   }
 
   /** The highest term in the managers' logs; 0 for Swarm mode, whose logs are not read. */
@@ -124,49 +126,12 @@ export class BenchCluster {
     return terms.reduce((most, term) => Math.max(most, term), 0)
   }
 
-  #pid(host: LabHost): number {
+  /** The process that serves the API on this host. */
+  pid(host: LabHost): number {
     const pid = host.process(this.to)?.pid
     if (pid === undefined) throw new Error(`${this.to} does not run on ${host.name}`)
     return pid
   }
-}
-
-/**
- * Finds the host's processes with a command line that matches `program`. Processes in containers do not count, because
- * their pid namespace differs from that of the host's first process.
- */
-function pidsOf(initPid: number, program: RegExp): readonly number[] {
-  const namespace = readlinkSync(`/proc/${initPid}/ns/pid`)
-  return readdirSync('/proc')
-    .map(Number)
-    .filter((pid) => {
-      try {
-        return (
-          pid > 0 &&
-          readlinkSync(`/proc/${pid}/ns/pid`) === namespace &&
-          program.test(readFileSync(`/proc/${pid}/cmdline`, 'utf8'))
-        )
-      } catch {
-        return false // the process has ended in the meantime
-      }
-    })
-}
-
-/**
- * Resident memory of several processes. Pages of files, such as the program itself, count only once, because processes
- * that run the same program share them.
- */
-function residentKib(pids: readonly number[]): number {
-  const read = (pid: number, what: string) =>
-    Number(new RegExp(`^${what}:\\s+(\\d+) kB`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
-  const own = pids.map((pid) => read(pid, 'RssAnon') + read(pid, 'RssShmem'))
-  return own.reduce((sum, kib) => sum + kib, 0) + Math.max(...pids.map((pid) => read(pid, 'RssFile')))
-}
-
-function cpuMsOf(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return (Number(fields[11]) + Number(fields[12])) * MS_PER_TICK
 }
 
 /** Repeats `fact` until it returns a truthy value, and returns this value. An error counts as false. */

@@ -4,14 +4,17 @@
  * 20,000 requests a second, far more than any daemon here answers.
  *   node load-generator.js < plan.json > result.json
  */
-import { connect } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { GrpcWire, grpcMessage } from './grpc-wire.ts'
 
 export interface LoadPlan {
   readonly socketPath: string
   /** number of connections, each with one open request */
   readonly clients: number
   readonly requests: readonly PlannedRequest[]
+  /** true: the requests are gRPC calls of one method, and each body is a protobuf message in base64 */
+  readonly grpc?: boolean
 }
 
 export interface PlannedRequest {
@@ -33,9 +36,16 @@ export interface LoadResult {
   readonly cpuMs: number
 }
 
-interface Answer {
+export interface Answer {
   readonly status: number
   readonly body: Buffer
+}
+
+/** The protocol of one connection. */
+export interface Wire {
+  send(request: Buffer): void
+  /** Returns the answer if this chunk completes it, otherwise undefined. */
+  push(chunk: Buffer): Answer | undefined
 }
 
 function requestBytes({ method, path, body }: PlannedRequest): Buffer {
@@ -49,12 +59,20 @@ function requestBytes({ method, path, body }: PlannedRequest): Buffer {
  * Assembles an answer from a socket's chunks. It never gets parts of two answers, because each request waits for the
  * previous answer.
  */
-class AnswerReader {
+class HttpWire implements Wire {
+  readonly #socket: Socket
   #chunks: Buffer[] = []
   #sizeBytes = 0
   #head: { readonly status: number; readonly sizeBytes: number; readonly bodyBytes: number | undefined } | undefined
 
-  /** Returns the answer if this chunk completes it, otherwise undefined. */
+  constructor(socket: Socket) {
+    this.#socket = socket
+  }
+
+  send(request: Buffer): void {
+    this.#socket.write(request)
+  }
+
   push(chunk: Buffer): Answer | undefined {
     this.#chunks.push(chunk)
     this.#sizeBytes += chunk.length
@@ -87,13 +105,13 @@ class AnswerReader {
 
 /** One connection, which sends the next request after each answer. */
 function client(
-  socketPath: string,
+  { socketPath, grpc, requests }: LoadPlan,
   next: () => Buffer | undefined,
   onAnswer: (answer: Answer, tookMs: number) => void,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect(socketPath)
-    const reader = new AnswerReader()
+    const wire: Wire = grpc ? new GrpcWire(socket, requests[0]?.path ?? '') : new HttpWire(socket)
     let sentMs = 0
     const send = () => {
       const request = next()
@@ -103,13 +121,13 @@ function client(
         return
       }
       sentMs = performance.now()
-      socket.write(request)
+      wire.send(request)
     }
     socket.on('connect', send)
     socket.on('error', reject)
     socket.on('close', () => reject(new Error(`the server closed the connection to ${socketPath}`)))
     socket.on('data', (chunk) => {
-      const answer = reader.push(chunk)
+      const answer = wire.push(chunk)
       if (!answer) return
       onAnswer(answer, performance.now() - sentMs)
       send()
@@ -119,7 +137,9 @@ function client(
 
 async function main(): Promise<void> {
   const plan = JSON.parse(await text(process.stdin)) as LoadPlan
-  const requests = plan.requests.map(requestBytes)
+  const requests = plan.requests.map((request) =>
+    plan.grpc ? grpcMessage(Buffer.from(String(request.body), 'base64')) : requestBytes(request),
+  )
   const latenciesMs: number[] = []
   const statuses: Record<string, number> = {}
   let firstError: string | undefined
@@ -129,7 +149,7 @@ async function main(): Promise<void> {
   await Promise.all(
     Array.from({ length: plan.clients }, () =>
       client(
-        plan.socketPath,
+        plan,
         () => requests[at++],
         ({ status, body }, tookMs) => {
           latenciesMs.push(tookMs)

@@ -1,10 +1,10 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, command, writes, deploy, update, failover, loss, overlay, start, spread, tables or dns; may be repeated;
- *                 endurance, ten minutes of full load, runs only if it is named
+ *   --only NAME   standing, idle, command, writes, secrets, deploy, update, failover, loss, overlay, start, spread, tables, dns or
+ *                 scale; may be repeated; endurance, ten minutes of full load, runs only if it is named
  *   --runs N      number of runs of each measure (default 5)
- *   --quick       a first impression in under three minutes
+ *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
  *   --save        also keeps the results of a run that is quick, partial or without the comparison
  *   --swarmd FILE another build of swarmd
@@ -18,11 +18,14 @@ import { deploy } from './deploy.ts'
 import { dns } from './dns.ts'
 import { endurance } from './endurance.ts'
 import { failover } from './failover.ts'
+import { idle } from './idle.ts'
 import { loss } from './loss.ts'
 import { describeMachine, gitRevision, loadNow } from './machine.ts'
 import type { Bench, Figure, Measure } from './measure.ts'
 import { overlay } from './overlay.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
+import { SCALE_LAB, scale } from './scale.ts'
+import { secrets } from './secrets.ts'
 import { spreading } from './spread.ts'
 import { standing } from './standing.ts'
 import { start } from './start.ts'
@@ -35,15 +38,15 @@ import { writes } from './writes.ts'
  * daemons have done anything.
  */
 const MEASURES: readonly Measure[] = [
-  ...[standing, command, writes, deploy, update, failover, loss],
-  ...[overlay, start, spreading, tables, dns],
+  ...[standing, idle, command, writes, secrets, deploy, update, failover, loss],
+  ...[overlay, start, spreading, tables, dns, scale],
   endurance,
 ]
 
 const OURS = 'bench'
 const THEIRS = 'benchdocker'
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
-const LIMIT_MINUTES = { full: 25, quick: 8 } as const
+const LIMIT_MINUTES = { full: 32, quick: 8 } as const
 /** The part of these minutes that is kept for starting the labs and for rounds that take longer than planned. */
 const OTHER_MINUTES = 2
 /** In a quick run, each measure gets this fraction of its normal time. */
@@ -93,9 +96,10 @@ async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
   const lab = (name: string, swarmd: { program?: string } | false) =>
     Lab.up({ name, managers: 3, workers: 2, swarmd, log: (line) => say(`  ${name}: ${line}`) })
   say('two labs of 3 managers and 2 workers')
-  const ours = await BenchCluster.form(await lab(OURS, options.swarmd ? { program: options.swarmd } : {}), 'swarmd')
+  const swarmd = options.swarmd ? { program: options.swarmd } : {}
+  const ours = await BenchCluster.form(await lab(OURS, swarmd), 'swarmd')
   const theirs = options.docker ? await BenchCluster.form(await lab(THEIRS, false), 'engine') : undefined
-  return { ours, theirs, runs: options.runs, quick: options.quick, say: (line) => say(`  ${line}`) }
+  return { ours, theirs, swarmd, runs: options.runs, quick: options.quick, say: (line) => say(`  ${line}`) }
 }
 
 /**
@@ -180,5 +184,5 @@ async function main(): Promise<number> {
 }
 
 process.exitCode = await contained(main, async () => {
-  for (const name of [OURS, THEIRS]) await Lab.down({ name })
+  for (const name of [OURS, THEIRS, SCALE_LAB]) await Lab.down({ name })
 })

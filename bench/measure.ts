@@ -1,4 +1,5 @@
 /** The types of a measure and its results: figures of our cluster, each with a reference value from the same run. */
+import type { SwarmdOptions } from '../lab/state.ts'
 import type { BenchCluster } from './bench-cluster.ts'
 
 export interface Sample {
@@ -25,6 +26,8 @@ export interface Bench {
   readonly ours: BenchCluster
   /** Docker's own Swarm mode; undefined with --no-docker */
   readonly theirs: BenchCluster | undefined
+  /** how to start swarmd, for measures with a lab of their own */
+  readonly swarmd: SwarmdOptions
   readonly runs: number
   readonly quick: boolean
   readonly say: (line: string) => void

@@ -34,10 +34,15 @@ export function lastResults(machine: Machine): Results | undefined {
 
 /** @returns the file's path */
 export function saveResults(results: Results): string {
-  mkdirSync(directory, { recursive: true })
   const moment = results.date.slice(0, 16).replace('T', '-').replace(':', '')
-  const path = join(directory, `${moment}-${machineName(results.machine)}.json`)
-  writeFileSync(path, `${JSON.stringify(results, rounded, 2)}\n`)
+  return saveBesideResults(`${moment}-${machineName(results.machine)}.json`, `${JSON.stringify(results, rounded, 2)}\n`)
+}
+
+/** @returns the file's path */
+export function saveBesideResults(name: string, content: string): string {
+  mkdirSync(directory, { recursive: true })
+  const path = join(directory, name)
+  writeFileSync(path, content)
   return path
 }
 

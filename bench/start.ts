@@ -14,15 +14,15 @@ const NETWORK = 'bench-start'
 const PORT = 7008
 const NAME_SERVER = '169.254.77.53'
 const WITHIN_MS = 30_000
-const ADDED_TARGET_MS = 80
+const ADDED_TARGET_MS = 40
 const ALONE = 'without an overlay'
 const PATHS = ['virtual address', 'name', 'published port of another node'] as const
 
-async function makeNetwork(cluster: BenchCluster): Promise<void> {
+export async function makeNetwork(cluster: BenchCluster): Promise<void> {
   await cluster.api(await cluster.leader(), 'POST', '/networks/create', { Name: NETWORK, Driver: 'overlay' })
 }
 
-async function removeNetwork(cluster: BenchCluster): Promise<void> {
+export async function removeNetwork(cluster: BenchCluster): Promise<void> {
   const leader = await cluster.leader()
   await until(`${NETWORK} is removed`, async () => {
     await cluster.api(leader, 'DELETE', `/networks/${NETWORK}`)
@@ -31,7 +31,7 @@ async function removeNetwork(cluster: BenchCluster): Promise<void> {
 }
 
 /** The spec of a service on the overlay. Docker's has no virtual address, because Docker needs IPVS for that. */
-function onOverlay(name: string, cluster: BenchCluster, replicas: number) {
+export function onOverlay(name: string, cluster: BenchCluster, replicas: number) {
   const spec = serviceSpec(name, { replicas })
   return {
     ...spec,

@@ -3,7 +3,6 @@
  * each, on 100 nodes and 20 networks, then for single changes. It runs in its own network namespace, without
  * containers.
  */
-import { readFileSync } from 'node:fs'
 import { inNetns, netnsPath } from '../lab/network.ts'
 import { must, run as runCommand } from '../lab/run.ts'
 import type { DataPlaneRecord, OverlayEndpoint, OverlayNetwork, Peer } from '../src/api/data-plane.ts'
@@ -13,13 +12,14 @@ import { KernelDataPlane } from '../src/overlay/kernel/kernel-data-plane.ts'
 import { dataPlaneConfig } from '../src/overlay/records/data-plane-config.ts'
 import { DesiredStore } from '../src/overlay/records/desired-state.ts'
 import { type Bench, type Figure, type Measure, rounds, sampleOf } from './measure.ts'
+import { cpuMs, withChildren } from './usage.ts'
 
 const NODES = 100
 const NETWORKS = 20
 const SERVICES = 1000
 const TASKS = 10
 const CHANGES = 20
-const CHANGE_TARGET_MS = 20
+const CHANGE_TARGET_MS = 10
 const DATA_PATH_PORT = 4789
 const SELF = { nodeId: 'node1', number: 1, address: '10.79.0.1', dataPathPort: DATA_PATH_PORT }
 
@@ -95,15 +95,8 @@ interface Taken {
   readonly changeCpuMs: number
 }
 
-/** Processor times in /proc are in ticks of 10 ms: USER_HZ is 100 on every Linux that runs containers. */
-const MS_PER_TICK = 10
-
-/** Processor time of this process and the programs that it has run; says more than elapsed time on a busy machine. */
-function cpuMs(): number {
-  const stat = readFileSync('/proc/self/stat', 'utf8')
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0) * MS_PER_TICK
-}
+/** Processor time of this process and its programs; says more than elapsed time on a busy machine. */
+const ownCpuMs = (): number => cpuMs(withChildren([process.pid]))
 
 async function measureOnce(name: string): Promise<Taken> {
   await must(['ip', 'netns', 'add', name])
@@ -116,11 +109,11 @@ async function measureOnce(name: string): Promise<Taken> {
     const store = new DesiredStore()
     await dataPlane.open(store.state, [])
     const changed = store.apply({ self: SELF, revision: 1, complete: true, set: allRecords(), removed: [] })
-    const startedCpuMs = cpuMs()
+    const startedCpuMs = ownCpuMs()
     const startedMs = performance.now()
     await dataPlane.apply(store.state, changed)
     const loadMs = performance.now() - startedMs
-    const loadedCpuMs = cpuMs()
+    const loadedCpuMs = ownCpuMs()
     const changeMs: number[] = []
     for (let at = 0; at < CHANGES; at++) {
       const moved: DataPlaneRecord = { kind: 'end-point', endpoint: { ...endpoint(at, 0), serving: false } }
@@ -129,7 +122,7 @@ async function measureOnce(name: string): Promise<Taken> {
       await dataPlane.apply(store.state, keys)
       changeMs.push(performance.now() - beganMs)
     }
-    const changeCpuMs = (cpuMs() - loadedCpuMs) / CHANGES
+    const changeCpuMs = (ownCpuMs() - loadedCpuMs) / CHANGES
     await dataPlane.close()
     return { loadMs, loadCpuMs: loadedCpuMs - startedCpuMs, changeMs, changeCpuMs }
   } finally {

@@ -8,7 +8,7 @@ import { type Bench, type Figure, type Measure, rounds, sampleOf, sides, Values 
 import { removeServices, serviceSpec } from './services.ts'
 
 const CLIENTS = [1, 8, 32] as const
-const TARGETS: Readonly<Record<number, number>> = { 1: 1.5, 8: 4, 32: 6 }
+const TARGETS: Readonly<Record<number, number>> = { 1: 2.5, 8: 7, 32: 10 }
 
 interface Written {
   readonly perSecond: number

@@ -1,0 +1,89 @@
+/**
+ * Runs many workers in one process, for crowd.ts. Each joins with its own certificate and runs the real agent over its
+ * own TLS connection; engine, disk and kernel are simulated. Any message from the parent is answered with a report.
+ */
+import { setMaxListeners } from 'node:events'
+import { joinCluster } from '../src/daemon/identity/join-cluster.ts'
+import { SystemClock } from '../src/lib/clock.ts'
+import { silentLog } from '../src/lib/log.ts'
+import { SystemRandom } from '../src/lib/random.ts'
+import { WsDialer } from '../src/lib/ws-connection.ts'
+import { OWN_FEATURE_LEVEL } from '../src/manager/membership/feature-level.ts'
+import { Agent } from '../src/worker/agent.ts'
+import { Limiter } from '../src/worker/docker/limiter.ts'
+import { MemoryWorkerStorage } from '../src/worker/memory-worker-storage.ts'
+import { SimulatedEngine } from '../src/worker/simulated-engine.ts'
+import { SimulatedExecutor } from '../src/worker/simulated-executor.ts'
+import { sum } from './usage.ts'
+
+export interface CrowdPlan {
+  /** host:port of a manager */
+  readonly manager: string
+  readonly token: string
+  /** number of the first worker, which decides its name and address */
+  readonly first: number
+  readonly workers: number
+}
+
+export interface CrowdReport {
+  readonly sessions: number
+  readonly runningContainers: number
+  /** the longest wait for the answer to a heartbeat since the last report */
+  readonly heartbeatMs: number
+}
+
+const JOINS_AT_ONCE = 8
+/** One thread makes the handshakes of all workers. With hundreds at once, it would itself let all of them time out. */
+const DIALS_AT_ONCE = 16
+const JOIN_TIMEOUT_MS = 120_000
+
+const plan = JSON.parse(process.argv[2] ?? '') as CrowdPlan
+const clock = new SystemClock()
+const random = new SystemRandom()
+const { signal } = new AbortController()
+const dials = new Limiter(DIALS_AT_ONCE)
+const workers: { readonly agent: Agent; readonly engine: SimulatedEngine }[] = []
+
+async function join(number: number): Promise<void> {
+  const { identity, managers } = await joinCluster({
+    ...{ addresses: [plan.manager], token: plan.token, timeoutMs: JOIN_TIMEOUT_MS, clock, random },
+  })
+  const description = {
+    Hostname: `worker${number}`,
+    Platform: { Architecture: 'x86_64', OS: 'linux' },
+    Resources: { NanoCPUs: 8e9, MemoryBytes: 2 ** 35 },
+  }
+  const engine = new SimulatedEngine({ clock, description })
+  // from the block for benchmarks (RFC 2544); nothing is sent there
+  const address = `198.18.${number >> 8}.${number & 255}`
+  const dialer = new WsDialer({ credentials: () => identity, clock })
+  const agent = new Agent({
+    ...{ nodeId: identity.nodeId, managers, address, dataPathAddress: address, clock, random, log: silentLog },
+    dialer: { dial: (options) => dials.run('begin', () => dialer.dial(options)) },
+    executor: new SimulatedExecutor({ engine, clock }),
+    storage: new MemoryWorkerStorage(),
+    featureLevel: OWN_FEATURE_LEVEL,
+    describe: (described) => described,
+    onClusterChange: () => {},
+  })
+  workers.push({ agent, engine })
+  void agent.run({ signal }) // a failure ends this process, which the parent reports
+}
+
+function report(): CrowdReport {
+  const heartbeatMs = Math.max(0, ...workers.map(({ agent }) => agent.heartbeats.maxMs))
+  for (const { agent } of workers) agent.heartbeats.maxMs = 0
+  const running = workers.map(({ engine }) => engine.containers().filter(({ state }) => state === 'running').length)
+  const sessions = workers.filter(({ agent }) => agent.connectedTo).length
+  return { sessions, runningContainers: sum(running), heartbeatMs }
+}
+
+setMaxListeners(0, signal)
+process.on('message', () => process.send?.(report()))
+process.on('disconnect', () => process.exit())
+const numbers = Array.from({ length: plan.workers }, (_, at) => plan.first + at).values()
+await Promise.all(
+  Array.from({ length: JOINS_AT_ONCE }, async () => {
+    for (const number of numbers) await join(number)
+  }),
+)

@@ -1,0 +1,78 @@
+/** Measures what a worker with 20 tasks on an overlay network costs while nothing happens, and what the leader costs. */
+import type { LabHost } from '../lab/lab-host.ts'
+import { type BenchCluster, pause } from './bench-cluster.ts'
+import { type Bench, type Figure, type Measure, sides, Values } from './measure.ts'
+import { allRun, createService, removeServices } from './services.ts'
+import { makeNetwork, onOverlay, removeNetwork } from './start.ts'
+import { cpuMs, privateMiB, residentMiB, wakeUps, withChildren } from './usage.ts'
+
+const TASKS = 20
+/** After some work, V8 needs this time to collect garbage and to give memory back. */
+const SETTLE_MS = 30_000
+/** The period of the data plane's audit, so that one audit is measured. */
+const WINDOW_MS = 60_000
+const QUICK = 0.15
+
+const ROWS = [
+  { of: 'worker', key: 'cpu', name: 'idle worker: CPU', unit: '% of a core', limit: { median: 0.3 } },
+  { of: 'worker', key: 'wakeUps', name: 'idle worker: wake-ups', unit: '/s' },
+  { of: 'worker', key: 'resident', name: 'idle worker: resident memory', unit: 'MiB', limit: { median: 60 } },
+  { of: 'worker', key: 'private', name: 'idle worker: private memory', unit: 'MiB' },
+  { of: 'leader', key: 'cpu', name: 'idle leader: CPU', unit: '% of a core' },
+  { of: 'leader', key: 'wakeUps', name: 'idle leader: wake-ups', unit: '/s' },
+] as const
+
+type Used = Readonly<Record<(typeof ROWS)[number]['key'], number>>
+
+function workerOf(cluster: BenchCluster): LabHost {
+  const [worker] = cluster.lab.workers
+  if (!worker) throw new Error('the lab has no workers')
+  return worker
+}
+
+async function fill(cluster: BenchCluster): Promise<void> {
+  await makeNetwork(cluster)
+  const leader = await cluster.leader()
+  const spec = onOverlay('bench-idle', cluster, TASKS)
+  const Placement = { Constraints: [`node.hostname==${workerOf(cluster).name}`] }
+  const placed = { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } }
+  await allRun(cluster, leader, await createService(cluster, leader, placed), TASKS)
+}
+
+async function watch(daemons: readonly number[], windowMs: number): Promise<Used> {
+  const first = withChildren(daemons)
+  const before = { cpuMs: cpuMs(first), wakeUps: wakeUps(first) }
+  await pause(windowMs)
+  const pids = withChildren(daemons)
+  return {
+    cpu: (100 * (cpuMs(pids) - before.cpuMs)) / windowMs,
+    wakeUps: (1000 * (wakeUps(pids) - before.wakeUps)) / windowMs,
+    resident: residentMiB(pids),
+    private: privateMiB(pids),
+  }
+}
+
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  const part = bench.quick ? QUICK : 1
+  const clusters = sides(bench, 0)
+  for (const cluster of clusters) await fill(cluster)
+  await pause(SETTLE_MS * part)
+  const seen = await Promise.all(
+    clusters.map(async (cluster) => {
+      const leading = watch(cluster.pids(await cluster.leader()), WINDOW_MS * part)
+      const [worker, leader] = await Promise.all([watch(cluster.pids(workerOf(cluster)), WINDOW_MS * part), leading])
+      return { title: cluster.title, worker, leader }
+    }),
+  )
+  for (const cluster of clusters) {
+    await removeServices(cluster)
+    await removeNetwork(cluster)
+  }
+  return ROWS.map(({ of, key, ...about }) => {
+    const values = new Values()
+    for (const used of seen) values.add(used.title, used[of][key])
+    return values.figure(bench, { ...about, better: 'lower' })
+  })
+}
+
+export const idle: Measure = { name: 'idle', minutes: 2, run }

@@ -1,0 +1,99 @@
+/** Measures how many secrets of 256 bytes three managers store in a second, beside puts of that size on three etcd. */
+import { randomBytes } from 'node:crypto'
+import type { BenchCluster } from './bench-cluster.ts'
+import { Etcd, putRequest } from './etcd.ts'
+import { load } from './load.ts'
+import type { LoadPlan } from './load-generator.ts'
+import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
+import { cpuMs } from './usage.ts'
+
+const ETCD = 'etcd'
+const VALUE_BYTES = 256
+const LOADS = [
+  { clients: 1, writes: 1000, target: 1 },
+  { clients: 32, writes: 5000, target: 1 },
+  { clients: 256, writes: 10_000, target: 2 },
+] as const
+
+interface Side {
+  readonly title: string
+  readonly pids: readonly number[]
+  readonly plan: (names: readonly string[]) => Promise<Omit<LoadPlan, 'clients'>>
+  readonly cleanUp?: (names: readonly string[]) => Promise<unknown>
+}
+
+function ourSide(cluster: BenchCluster): Side {
+  const socket = async (): Promise<string> => cluster.socket(await cluster.leader())
+  return {
+    title: cluster.title,
+    pids: cluster.lab.managers.map((host) => cluster.pid(host)),
+    plan: async (names) => ({
+      socketPath: await socket(),
+      requests: names.map((Name) => {
+        const body = { Name, Data: randomBytes(VALUE_BYTES).toString('base64') }
+        return { method: 'POST', path: '/secrets/create', body }
+      }),
+    }),
+    cleanUp: async (names) => {
+      const requests = names.map((name) => ({ method: 'DELETE', path: `/secrets/${name}` }))
+      return load({ socketPath: await socket(), clients: 64, requests })
+    },
+  }
+}
+
+/** etcd needs no clean-up: the next round overwrites the same keys. */
+function etcdSide(etcd: Etcd): Side {
+  return {
+    title: ETCD,
+    pids: etcd.pids,
+    plan: async (names) => ({
+      socketPath: await etcd.leaderSocket(),
+      grpc: true,
+      requests: names.map((name) => putRequest(name, randomBytes(VALUE_BYTES))),
+    }),
+  }
+}
+
+async function write(side: Side, clients: number, count: number): Promise<{ perSecond: number; cpuMs: number }> {
+  const names = Array.from({ length: count }, (_, at) => `secret-${at}`)
+  const plan = await side.plan(names)
+  const beforeMs = cpuMs(side.pids)
+  const { elapsedMs } = await load({ ...plan, clients })
+  const written = { perSecond: (1000 * count) / elapsedMs, cpuMs: (cpuMs(side.pids) - beforeMs) / count }
+  await side.cleanUp?.(names)
+  return written
+}
+
+async function compare(bench: Bench, both: readonly Side[]): Promise<readonly Figure[]> {
+  const part = bench.quick ? 0.2 : 1
+  // warms up the daemons, because in practice they run for a long time
+  for (const side of both) await write(side, 8, 5000 * part)
+  const loads = LOADS.map((each) => ({ ...each, perSecond: new Values(), cpu: new Values() }))
+  for (const round of rounds(bench)) {
+    for (const { clients, writes, perSecond, cpu } of loads) {
+      for (const side of round % 2 === 0 ? both : both.toReversed()) {
+        const written = await write(side, clients, writes * part)
+        perSecond.add(side.title, written.perSecond)
+        cpu.add(side.title, written.cpuMs)
+        bench.say(
+          `${side.title}, ${clients} clients: ${written.perSecond.toFixed(0)}/s, ${written.cpuMs.toFixed(2)} CPU-ms each`,
+        )
+      }
+    }
+  }
+  return loads.flatMap(({ clients, target, perSecond, cpu }) => {
+    const who = `${clients} client${clients > 1 ? 's' : ''}`
+    return [
+      perSecond.figure(bench, { name: `secrets written, ${who}`, unit: '/s', better: 'higher', target }, ETCD),
+      cpu.figure(bench, { name: `CPU of all managers a secret, ${who}`, unit: 'ms', better: 'lower' }, ETCD),
+    ]
+  })
+}
+
+function run(bench: Bench): Promise<readonly Figure[]> {
+  const ours = ourSide(bench.ours)
+  const etcd = new Etcd(bench.ours.lab.managers)
+  return compare(bench, [ours, etcdSide(etcd)]).finally(() => etcd.close())
+}
+
+export const secrets: Measure = { name: 'secrets', minutes: 1.5, run }
