@@ -1,5 +1,6 @@
 // Reads a running Swarm through its API, without changing it.
 
+import { PROXY_SERVICE } from '../../../../api/http/route.ts'
 import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../api/spec.ts'
 import type { WantedNetwork } from '../../../../api/stack-plan.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
@@ -34,7 +35,9 @@ export async function readSwarm(client: ApiClient): Promise<SwarmReading> {
   const networks = await client.json<readonly (NetworkJson & WantedNetwork)[]>('GET', '/networks')
   const secrets = await client.json<readonly SecretJson[]>('GET', '/secrets')
   const configs = await client.json<readonly SecretJson[]>('GET', '/configs')
-  const services = await client.json<readonly ServiceJson[]>('GET', '/services')
+  const all = await client.json<readonly ServiceJson[]>('GET', '/services')
+  // Each cluster creates its own proxy. A copy would only take its name and ports.
+  const services = all.filter(({ Spec }) => Spec.Name !== PROXY_SERVICE)
   const networkNames = await namesOf(client, networks, services)
   const byHost = groupBy(nodes, ({ Description }) => Description?.Hostname ?? '')
   const configNames = new Map(configs.map(({ ID, Spec: { Name = '' } }) => [ID, Name]))
