@@ -6,7 +6,10 @@ import { setMaxListeners } from 'node:events'
 import t, { type Test } from 'tap'
 import { packBackup, readBackup } from '../../src/api/backup/backup-archive.ts'
 import type { Labels } from '../../src/api/spec.ts'
+import type { Scrape } from '../../src/daemon/metrics/metric.ts'
+import { ROUTE_METRICS } from '../../src/daemon/metrics/route-metrics.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
+import { encode } from '../../src/lib/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -153,6 +156,7 @@ t.test('keys reach only nodes with a proxy, and a change carries only its host',
     ['a.test', 'b.test'],
   )
   t.equal(JSON.stringify(proxy.heard).match(/BEGIN PRIVATE KEY/g)?.length, 2, 'neither the root nor the account')
+  t.comment(`a new route takes ${encode(proxy.heardOf('sites').at(-1)).length} bytes`)
   t.notMatch(JSON.stringify([other.heard, old.heard]), 'PRIVATE KEY')
 })
 
@@ -244,6 +248,11 @@ t.test('a failing renewal keeps the certificate, is shown, backs off and respect
   t.equal(times.length - 1, 5, 'five attempts in the first hour')
   t.match(leader.why('a'), /could not obtain a certificate for a.test \(attempt 5, next at .*\): no such host/)
   t.ok(errors.includes('no such host'))
+  const scrape = { state: { kind: 'manager', view: leader.store }, wallMs: certificate()!.expiresMs - 7_000 }
+  t.same(
+    ROUTE_METRICS.flatMap((metric): unknown => metric.read(scrape as unknown as Scrape)),
+    [7, 5].map((value) => ({ value, labels: { host: 'a.test' } })),
+  )
   failure = new CodedError('ACME_UNAVAILABLE', 'limited', { details: { retryAfterMs: DAY_MS } })
   await clock.advance(DAY_MS / 2)
   await leader.elect()

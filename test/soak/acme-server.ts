@@ -16,10 +16,13 @@ export interface AcmeServer {
   readonly trustFile: string
   /** the root of the certificates that it issues */
   readonly rootPem: string
+  readonly intermediatePem: string
   readonly dnsHook: string
   be(mode: AcmeMode): void
   /** wall times of the requests whose path begins like this */
   requests(path: string): readonly number[]
+  /** Lets a name resolve to the client, where no web server listens. */
+  misdirect(host: string): Promise<unknown>
   stop(): void
 }
 
@@ -80,12 +83,23 @@ curl -sf --noproxy '*' -d "{\"host\":\"$2\",\"value\":\"$3\"}" http://${address}
     directory,
     trustFile: certificate,
     rootPem: await get(`https://${address}:15000/roots/0`),
+    intermediatePem: await get(`https://${address}:15000/intermediates/0`),
     dnsHook: web.file('dns-hook', hook),
     be,
     requests: (path) =>
       readFileSync(log, 'utf8')
         .split('\n')
         .flatMap((line) => (line.includes(` ${path}`) ? [Number.parseInt(line, 10)] : [])),
+    misdirect: (host) =>
+      lab.client([
+        'curl',
+        '-sf',
+        '--noproxy',
+        '*',
+        '-d',
+        JSON.stringify({ host, addresses: [address] }),
+        `http://${address}:8055/add-a`,
+      ]),
     stop: () => {
       for (const child of children) child.kill()
     },

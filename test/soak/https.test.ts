@@ -1,10 +1,12 @@
 // HTTPS on five hosts, one of them without a proxy: certificates from an ACME server that fails in each way, a leader
 // that dies in an order, updates and renewals under load, and WebSockets in a browser. CADDY=FILE tries another Caddy.
 
+import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../lab/https-load.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
+import { readCertificate } from '../../src/lib/x509.ts'
 import { Browser } from '../e2e/support/browser.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { Web } from '../e2e/support/web.ts'
@@ -84,15 +86,27 @@ t.test('new routes lose no request of another host', async (t) => {
   })
 })
 
+/** Chromium has no flag for another root, but accepts chains that contain this key. */
+const intermediate = createHash('sha256').update(readCertificate(acme.intermediatePem).publicKey).digest('base64')
+const trust = `--ignore-certificate-errors-spki-list=${intermediate}`
+
+t.test('a browser gets a page over HTTP/3, through the node without a proxy', async (t) => {
+  const flags = [
+    trust,
+    `--host-resolver-rules=MAP shop.test ${lab.host('n5').address}`,
+    '--origin-to-force-quic-on=shop.test:443',
+  ]
+  const browser = await Browser.start(lab.clientArgv([]), flags)
+  t.teardown(() => browser.close())
+  const page = await browser.open('https://shop.test/')
+  t.equal(await page.evaluate(`performance.getEntriesByType('navigation')[0].nextHopProtocol`), 'h3')
+})
+
 t.test('a page opens a WebSocket through each node', async (t) => {
   const hosts = lab.hosts.map((host) => `${host.name}.test`)
   await route(hosts.join())
   const rules = lab.hosts.map((host) => `MAP ${host.name}.test ${host.address}`)
-  // curl verifies the certificates, because Chromium has no flag for another root.
-  const browser = await Browser.start(lab.clientArgv([]), [
-    `--host-resolver-rules=${rules.join()}`,
-    '--ignore-certificate-errors',
-  ])
+  const browser = await Browser.start(lab.clientArgv([]), [`--host-resolver-rules=${rules.join()}`, trust])
   t.teardown(() => browser.close())
   for (const host of lab.hosts) await web.echo(`https://${host.name}.test`, [], host)
   const greeting = `new Promise((resolve) => {
@@ -131,6 +145,13 @@ for (const [mode, reason] of [
     if (mode === 'limiting') t.ok(nextMs - refusedMs >= 20_000, 'not before Retry-After')
   })
 }
+
+t.test('why names a host whose address leads elsewhere', async (t) => {
+  await acme.misdirect('elsewhere.test')
+  await route('elsewhere.test')
+  await web.waitFor('a failure', async () => Boolean((await web.route('elsewhere.test'))?.Certificate?.Failures))
+  t.match(await web.swarmctl('why', 'web'), /the http-01 challenge failed: .*connection refused/)
+})
 
 t.test('the next leader finishes the order of one that loses its power', async (t) => {
   const finalized = acme.requests('/finalize').length
