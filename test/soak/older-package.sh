@@ -7,13 +7,14 @@ mkdir -p .build
 work=$(mktemp -d "$PWD/.build/older-XXXXXX") # below the project, whose node_modules the sources import
 trap 'rm -rf "$work"' EXIT
 
-git archive "$1" src | tar -x -C "$work"
-(cd "$work" && node ../../scripts/bundle.mjs)
+git archive "$1" src scripts package.json | tar -x -C "$work"
+(cd "$work" && node scripts/bundle.mjs)
 dpkg-deb --raw-extract dist/packages/swarmctl_*"$(dpkg --print-architecture)".deb "$work/tree"
 lib=$work/tree/usr/lib/swarmctl
 for program in swarmctl swarmd swarmd-net; do
   { head -n 1 "$lib/$program.mjs" && tail -n +2 "$work/dist/$program.mjs"; } >"$work/program"
   cat "$work/program" >"$lib/$program.mjs"
 done
+cp "$work"/dist/*.node "$lib"
 sed -i 's/^Version: .*/&~older/' "$work/tree/DEBIAN/control"
 dpkg-deb --root-owner-group -Zgzip -z1 --build "$work/tree" "$2" >/dev/null
