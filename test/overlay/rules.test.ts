@@ -596,8 +596,8 @@ t.test("reads a container's connections from its sockets", async (t) => {
     ['a later request', 0, 'data_segs_out:4 data_segs_in:5 lastsnd:900 lastrcv:800', 1, 0],
     ['an answer just now', 0, 'data_segs_out:1 data_segs_in:1 lastrcv:12', 0, 0],
     ['an answer in the tick of its request', 0, 'data_segs_out:1 data_segs_in:1 lastsnd:900 lastrcv:900', 0, 0],
-    ['a new connection without data', 0, 'lastsnd:780 lastrcv:780', 1, 0],
-    ['an old connection without data', 0, 'lastsnd:9000 lastrcv:9000', 0, 0],
+    ['a new connection without data', 0, 'lastsnd:780 lastrcv:780', 1, 1],
+    ['an old connection without data', 0, 'lastsnd:11000 lastrcv:11000', 0, 0],
   ] as const) {
     const line = `ESTAB ${queued} 0 10.0.1.12:80 10.0.1.21:4001 cubic segs_in:2 ${details}`
     t.match(inboundOf(line, ['10.0.1.12']), { connections: 1, unanswered, unserved }, fact)

@@ -11,14 +11,14 @@ export interface InboundSockets {
   readonly segments: number
   /** Connections whose client probably waits for an answer, or is about to send its first request. */
   readonly unanswered: number
-  /** Connections with data that the container has not read yet, or whose first request has no answer yet. */
+  /** Connections with data that the container has not read yet, or whose first request is still to come or has no answer yet. */
   readonly unserved: number
 }
 
 /** Local ports from this number on may belong to connections that the container opened itself (net.ipv4.ip_local_port_range). */
 const CHOSEN_PORTS_FROM = 32_768
 /** A connection that has carried no data for this long is idle, like those that browsers open in advance. */
-const NEW_MS = 5_000
+const NEW_MS = 10_000
 const OPEN_STATES: ReadonlySet<string> = new Set(['ESTAB', 'CLOSE-WAIT', 'SYN-RECV', 'FIN-WAIT-1'])
 const SOCKET = /^(\S+)\s+(\d+)\s+\d+\s+(\S+):(\d+|\*)\s+\S+/
 
@@ -49,7 +49,7 @@ export function inboundOf(listing: string, addresses: readonly string[]): Inboun
     connections: inbound.length,
     segments: inbound.reduce((sum, { line }) => sum + segmentsOf(line), 0),
     unanswered: open.filter(({ line, queued }) => queued > 0 || awaitsAnswer(line) || isNew(line)).length,
-    unserved: open.filter(({ line, queued }) => queued > 0 || isFirstRequest(line)).length,
+    unserved: open.filter(({ line, queued }) => queued > 0 || isFirstRequest(line) || isNew(line)).length,
   }
 }
 

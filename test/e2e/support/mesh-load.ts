@@ -67,6 +67,9 @@ async function main(rate: number, urls: readonly string[]): Promise<void> {
 }
 
 function request(url: string): Promise<string> {
+  const startMs = performance.now()
+  const elapsed = (): string => `after ${Math.round(performance.now() - startMs)} ms`
+  let written = 'never'
   return new Promise((resolve, reject) => {
     const outgoing = get(url, { agent: false, timeout: TIMEOUT_MS }, (incoming) => {
       const chunks: Buffer[] = []
@@ -78,7 +81,11 @@ function request(url: string): Promise<string> {
       })
     })
     outgoing.once('timeout', () => outgoing.destroy(new Error(`no answer within ${TIMEOUT_MS} ms`)))
-    outgoing.once('error', reject)
+    // On a busy machine this program may be late itself, so an error says when the request left.
+    outgoing.once('finish', () => {
+      written = elapsed()
+    })
+    outgoing.once('error', ({ message }) => reject(new Error(`${message} ${elapsed()}; written ${written}`)))
   })
 }
 
