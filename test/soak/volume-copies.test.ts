@@ -1,0 +1,69 @@
+// Copies that go wrong on real engines, and the example stack with its backups by restic.
+
+import { join } from 'node:path'
+import t from 'tap'
+import type { LabHost } from '../../lab/lab-host.ts'
+import { projectRoot } from '../../lab/layout.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
+const lab = new VolumeLab(cluster)
+
+const isPaused = async (): Promise<boolean> => (await n2.docker(['ps', '-q', '--filter=status=paused'])).stdout !== ''
+const mount = (maxPause: string): string => `src=busy,dst=/data,volume-label=io.swarmctl.copy-max-pause=${maxPause}`
+
+t.test('a pause ends at its limit and after a crash of swarmd, and the last whole copy stays', async (t) => {
+  t.setTimeout(1_200_000)
+  const flags = `--name busy --no-resolve-image --init --constraint node.hostname==n2 --health-cmd true --health-interval 5s --mount ${mount('5m')}`
+  await lab.swarmctl(
+    `service create --quiet ${flags} busybox sh -c`,
+    'while :; do echo >>/data/big; usleep 100000; done',
+  )
+  await shell(n2, `head -c 500M /dev/urandom >>${volumeDirectory(n2, 'busy')}/big`)
+  const task = await lab.runningOn('busy', n2)
+  await lab.swarmctl('volume copy --detach busy n3')
+  await lab.until('the container is paused', isPaused)
+  await n2.killSwarmd()
+  await n2.startSwarmd()
+  const { ID, Copies } = await lab.volume('busy', (volume) => volume.Copies.length === 1)
+  t.equal(await isPaused(), false)
+  t.equal((await lab.runningOn('busy', n2)).ID, task.ID, 'the task was not taken for unhealthy')
+
+  const checksum = `cksum ${n3.paths.engineData}/swarmd-volumes/1/copies/${ID}/[0-9]*/data/big`
+  const before = await shell(n3, checksum)
+  await lab.swarmctl(`service update --quiet --mount-add ${mount('100ms')} busy`)
+  t.match(await lab.refusal('volume copy busy'), /pause of more than 0.1s: raise .*io.swarmctl.copy-max-pause/)
+  t.match(await lab.refusal('volume backup busy'), /pause of more than 0.1s/)
+  t.equal(await isPaused(), false)
+  t.same((await lab.volume('busy')).Copies, Copies)
+  t.equal(await shell(n3, checksum), before)
+  await cluster.reset('busy')
+})
+
+t.test('the example stack keeps a copy and a backup, and stack rm --volumes removes the copy too', async (t) => {
+  t.setTimeout(1_200_000)
+  await cluster.lab.loadImages('voting-app')
+  await shell(
+    n1,
+    `cd ${n1.paths.dir}; docker export $(docker create busybox) >restic.tar; programs=$(which restic curl)
+     tar -rhf restic.tar $programs $(ldd $programs | grep -o '/[^ :]*\\.so[^ ]*' | sort -u); docker import restic.tar restic/restic`,
+  )
+  for (const host of cluster.lab.hosts) await host.docker(['tag', 'postgres:15-alpine', 'postgres:17'])
+  await lab.swarmctl(`stack deploy --resolve-image never -c ${join(projectRoot, 'compose-examples/database.yml')} shop`)
+  await lab.until('restic has saved a snapshot', async () =>
+    /keep 1 snapshots/.test(await lab.swarmctl('service logs shop_backup')),
+  )
+  t.match(
+    await lab.swarmctl('exec shop_backup.1 -- sh -c', 'restic dump --no-lock latest /data.tar | tar -t'),
+    './PG_VERSION',
+  )
+  const { ID, Copies } = await lab.volume('shop_data', (volume) => volume.Copies.length === 1)
+  t.comment(await lab.swarmctl('volume ls'))
+  t.comment(await lab.swarmctl('why shop_db'))
+  await lab.swarmctl('stack rm --volumes shop')
+  t.equal(await lab.swarmctl('volume ls --quiet --filter name=shop'), '')
+  const holder = cluster.lab.host(Copies[0]!.Node)
+  t.notMatch(await shell(holder, `ls ${holder.paths.engineData}/swarmd-volumes/1/copies`), ID)
+})

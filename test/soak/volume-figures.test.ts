@@ -1,0 +1,107 @@
+// Measures volumes, and checks that what was measured is right: a move of 1 GiB beside rsync over ssh between the same workers, the pause
+// of a copy while 1 % of the data keeps changing, and the cost of 10,000 records.
+
+import { mkdirSync, readFileSync } from 'node:fs'
+import { loadavg } from 'node:os'
+import { join } from 'node:path'
+import t from 'tap'
+import type { LabHost } from '../../lab/lab-host.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { startSshServer } from '../e2e/support/ssh-server.ts'
+import { shell, useXfs, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+
+const RUNS = 3
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
+const lab = new VolumeLab(cluster)
+const LONG = { timeout: 1_200_000 }
+t.comment(`load ${loadavg()[0]}`)
+
+async function timeMs(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now()
+  await work()
+  return Math.round(performance.now() - startMs)
+}
+
+const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!
+
+/** Creates a volume of 1 GiB in this many files. */
+async function fill(host: LabHost, name: string, files: number): Promise<void> {
+  await host.docker(['volume', 'create', name])
+  await shell(
+    host,
+    `cd ${volumeDirectory(host, name)}; head -c 1G /dev/urandom | split -a 4 -d -b ${1024 / files}M - f; sync -f .`,
+  )
+  await lab.swarmctl('volume ls')
+}
+
+t.test('a move beside rsync', LONG, async (t) => {
+  const folder = join(cluster.lab.dir, 'ssh')
+  mkdirSync(folder)
+  const server = await startSshServer({ server: n2, client: n3, folder, environment: {} })
+  const [ours, theirs] = [[] as number[], [] as number[]]
+  for (let run = 0; run < RUNS; run++) {
+    await fill(n2, 'big', 64)
+    const source = `${n2.address}:${volumeDirectory(n2, 'big')}/`
+    theirs.push(
+      await timeMs(() =>
+        shell(n3, `rsync -aHAXS -e 'ssh -p ${server.port}' ${source} ${folder}/copy; sync -f ${folder}`),
+      ),
+    )
+    ours.push(await timeMs(async () => t.comment(await lab.swarmctl('volume move big n3'))))
+    t.equal(await shell(n3, `diff -r ${folder}/copy ${volumeDirectory(n3, 'big')}; rm -r ${folder}/copy`), '')
+    await lab.volume(/^big\.moved/)
+    await lab.swarmctl('volume rm big')
+    await lab.swarmctl('volume prune --force')
+  }
+  await server.stop()
+  t.comment(`move ${ours} ms, rsync ${theirs} ms: ${(median(ours) / median(theirs)).toFixed(2)}×`)
+})
+
+t.test('the pause of a copy', LONG, async (t) => {
+  const measure = async (what: string, files: number): Promise<void> => {
+    await fill(n2, 'busy', files)
+    const target = files === 1 ? 'of=f0000 seek=$((i * 100))' : 'of=f000$i'
+    const script = `while sleep 0.5; do for i in $(seq 0 9); do dd if=/dev/urandom ${target} bs=1M count=1 conv=notrunc 2>/dev/null; done; done`
+    const mount = 'src=busy,dst=/data,volume-label=io.swarmctl.copy-max-pause=5m'
+    await lab.swarmctl(
+      `service create --quiet --name busy --no-resolve-image --init -w /data --mount ${mount} busybox sh -c`,
+      script,
+    )
+    const pauses: number[] = []
+    for (let run = 0; run < RUNS; run++)
+      pauses.push(Number(/paused for (\d+)ms/.exec(await lab.swarmctl('volume copy busy n3'))?.[1]))
+    t.ok(median(pauses) > 0, `${what}: ${median(pauses)} ms (${pauses})`)
+    await cluster.reset('busy')
+    await lab.swarmctl('volume rm busy')
+  }
+  await measure('1,024 files', 1024)
+  await measure('one file', 1)
+  await useXfs(n2)
+  await cluster.lab.loadImages()
+  await lab.until('n2 is back', () => lab.swarmctl('volume check'))
+  await measure('one file on XFS', 1)
+})
+
+t.test('10,000 volumes', LONG, async (t) => {
+  const residentMib = (): number =>
+    Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${n1.process('swarmd')?.pid}/status`, 'utf8'))?.[1]) >> 10
+  const count = async (): Promise<number> => (await cluster.api<unknown[]>(n1, 'GET', '/swarmd/volumes')).length
+  const beforeMib = residentMib()
+  for (const host of [n2, n3]) {
+    await host.stopEngine()
+    await shell(host, `cd ${host.paths.engineData}/volumes; seq -f many%g/_data/x 5000 | xargs mkdir -p`)
+    await host.startEngine()
+  }
+  const foundMs = await timeMs(() =>
+    lab.until(
+      'all are recorded',
+      async () => (await lab.swarmctl('volume ls -q')) !== '' && (await count()) === 10_000,
+    ),
+  )
+  const [storeMs, commandMs] = [await timeMs(count), await timeMs(() => lab.swarmctl('volume ls'))]
+  t.equal(await count(), 10_000)
+  t.comment(
+    `recorded in ${foundMs} ms, listed by the API in ${storeMs} ms, by volume ls in ${commandMs} ms; ${beforeMib} → ${residentMib()} MiB`,
+  )
+})
