@@ -16,6 +16,7 @@ const AHEAD_BYTES = 256 * 1024
  * number of messages.
  */
 const GRANT_BYTES = TUNNEL_CREDIT_BYTES / 4
+const SMALL_BYTES = 24 * 1024
 const UNREAD_NOTES_MAX = 1_000
 
 export interface TunnelConnection {
@@ -36,7 +37,7 @@ export class Tunnel extends Duplex {
   #creditBytes = 0
   /** bytes that were received since the last `credit` frame */
   #takenBytes = 0
-  #waiting: { rest: Buffer; readonly done: (error?: Error | null) => void } | undefined
+  #waiting: { readonly rest: Buffer[]; readonly done: (error?: Error | null) => void } | undefined
 
   constructor(connection: TunnelConnection) {
     super({ allowHalfOpen: true, highWaterMark: AHEAD_BYTES })
@@ -90,12 +91,15 @@ export class Tunnel extends Duplex {
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
-    this.#waiting = { rest: chunk, done }
+    this.#waiting = { rest: [chunk], done }
     this.#pump()
   }
 
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: (error?: Error | null) => void): void {
-    this._write(Buffer.concat(chunks.map(({ chunk }) => chunk)), 'utf8', done)
+    const all = chunks.map(({ chunk }) => chunk)
+    // Small chunks share a frame. Large ones are not worth a copy.
+    this.#waiting = { rest: this.writableLength < all.length * SMALL_BYTES ? [Buffer.concat(all)] : all, done }
+    this.#pump()
   }
 
   override _final(done: (error?: Error | null) => void): void {
@@ -122,10 +126,11 @@ export class Tunnel extends Duplex {
   #pump(): void {
     const waiting = this.#waiting
     while (waiting && waiting.rest.length > 0 && this.#creditBytes > 0) {
-      const data = waiting.rest.subarray(0, Math.min(FRAME_BYTES_MAX, this.#creditBytes))
-      waiting.rest = waiting.rest.subarray(data.length)
+      const chunk = waiting.rest.shift()!
+      const data = chunk.subarray(0, Math.min(FRAME_BYTES_MAX, this.#creditBytes))
+      if (data.length < chunk.length) waiting.rest.unshift(chunk.subarray(data.length))
       this.#creditBytes -= data.length
-      if (!this.#try({ kind: 'data', data })) return
+      if (data.length > 0 && !this.#try({ kind: 'data', data })) return
     }
     if (!waiting || waiting.rest.length > 0) return
     this.#waiting = undefined

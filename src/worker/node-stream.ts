@@ -3,9 +3,9 @@
 
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { DISPATCHER_PROTOCOL_VERSION, type StreamFrame } from '../api/dispatcher.ts'
+import type { StreamFrame } from '../api/dispatcher.ts'
+import { decodeFrame, encodeFrame } from '../api/stream-frame.ts'
 import { Tunnel } from '../api/tunnel.ts'
-import { decode, encode } from '../lib/codec.ts'
 import type { Connection } from '../lib/connection.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 
@@ -25,7 +25,7 @@ export async function serveStream(
   let creditBytes = 0
   let wake = () => {}
   stopped.signal.addEventListener('abort', () => wake(), { once: true })
-  const send = (frame: StreamFrame) => connection.send(encode([DISPATCHER_PROTOCOL_VERSION, frame]))
+  const send = (frame: StreamFrame) => connection.send(encodeFrame(frame))
   connection.listen({
     onMessage: (bytes) => {
       const frame = parse(bytes)
@@ -74,7 +74,7 @@ export async function serveTunnel(
   streamId: string,
   serve: (tunnel: Tunnel) => Promise<void>,
 ): Promise<void> {
-  const send = (frame: StreamFrame) => connection.send(encode([DISPATCHER_PROTOCOL_VERSION, frame]))
+  const send = (frame: StreamFrame) => connection.send(encodeFrame(frame))
   try {
     send({ kind: 'open', streamId })
     const tunnel = new Tunnel({ send, close: () => connection.close() })
@@ -115,8 +115,7 @@ export async function spliced(one: Duplex, other: Duplex, signal: AbortSignal): 
 
 function parse(bytes: Uint8Array): StreamFrame | undefined {
   try {
-    const frame = decode(bytes)
-    return Array.isArray(frame) && frame[0] === DISPATCHER_PROTOCOL_VERSION ? (frame[1] as StreamFrame) : undefined
+    return decodeFrame(bytes)
   } catch {
     return undefined
   }

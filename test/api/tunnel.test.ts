@@ -5,7 +5,9 @@ import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import t from 'tap'
 import type { StreamFrame } from '../../src/api/dispatcher.ts'
+import { decodeFrame, encodeFrame } from '../../src/api/stream-frame.ts'
 import { TUNNEL_CREDIT_BYTES, Tunnel } from '../../src/api/tunnel.ts'
+import { decode, encode } from '../../src/lib/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 
 /** Two tunnels; frames arrive a moment after they were sent. */
@@ -71,4 +73,18 @@ t.test('the end of one side reaches the other', async (t) => {
   const refused = read(failed.two)
   failed.two.receive({ kind: 'error', code: 'STREAMS_EXHAUSTED', message: 'this node already serves 128 streams' })
   await t.rejects(refused, { code: 'STREAMS_EXHAUSTED' })
+})
+
+t.test('data frames are what older versions write and read with the general codec', async (t) => {
+  for (const length of [0, 1, 255, 256, 65_535, 65_536]) {
+    const frame = { kind: 'data', data: Buffer.alloc(length, 7) } as const
+    const [, read] = decode(encodeFrame(frame)) as [number, typeof frame]
+    const passedOn = decodeFrame(encodeFrame(decodeFrame(encodeFrame(frame))))
+    for (const found of [read, passedOn, decodeFrame(encode([1, frame]))]) {
+      t.ok(found.kind === 'data' && frame.data.equals(found.data), `${length} bytes`)
+    }
+  }
+  t.throws(() => decodeFrame(encodeFrame({ kind: 'data', data: Buffer.alloc(9) }).subarray(0, -1)), {
+    code: 'MALFORMED',
+  })
 })

@@ -1,10 +1,10 @@
 // Node streams: this manager uses a worker's session to tell the worker to open a stream. The worker then connects to
 // `/bulk`, and sends only as many bytes as the manager has allowed with `credit` frames.
 
-import { DISPATCHER_PROTOCOL_VERSION, STREAM_CREDIT_BYTES, type StreamFrame } from '../../api/dispatcher.ts'
+import { STREAM_CREDIT_BYTES, type StreamFrame } from '../../api/dispatcher.ts'
+import { decodeFrame, encodeFrame } from '../../api/stream-frame.ts'
 import { Tunnel } from '../../api/tunnel.ts'
 import type { Clock } from '../../lib/clock.ts'
-import { decode, encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
@@ -60,7 +60,7 @@ interface Pending {
 }
 
 function send(connection: Connection, frame: StreamFrame): void {
-  connection.send(encode([DISPATCHER_PROTOCOL_VERSION, frame]))
+  connection.send(encodeFrame(frame))
 }
 
 /**
@@ -73,15 +73,6 @@ function grant(connection: Connection, bytes: number): void {
   } catch (error) {
     if (errorCode(error) !== 'CONNECTION_CLOSED') throw error
   }
-}
-
-function parse(bytes: Uint8Array): StreamFrame {
-  const frame = decode(bytes)
-  const body: unknown = Array.isArray(frame) && frame[0] === DISPATCHER_PROTOCOL_VERSION ? frame[1] : undefined
-  if (typeof body !== 'object' || body === null || !('kind' in body)) {
-    throw new CodedError('MALFORMED', 'malformed stream frame')
-  }
-  return body as StreamFrame
 }
 
 export class StreamBroker {
@@ -100,7 +91,7 @@ export class StreamBroker {
     connection.listen({
       onMessage: (bytes) => {
         try {
-          const frame = parse(bytes)
+          const frame = decodeFrame(bytes)
           if (receiver) receiver.receive(frame)
           else if (frame.kind === 'open') receiver = this.#claim(frame.streamId, connection).connected(connection)
           else throw new CodedError('MALFORMED', 'a stream begins with open')

@@ -1,0 +1,42 @@
+// Encodes the frames of `/bulk` connections. Data frames bypass the general codec, because each of its copies is a new buffer, and
+// collecting these buffers took half of a manager's processor time while it passed a volume on.
+
+import { decode, encode } from '../lib/codec.ts'
+import { CodedError } from '../lib/errors.ts'
+import { DISPATCHER_PROTOCOL_VERSION, type StreamFrame } from './dispatcher.ts'
+
+/** MessagePack's type for bytes with a length of 32 bits */
+const BIN_32 = 0xc6
+/** A data frame up to the length of its data. The encoded 0 is one byte, which makes way for the type. */
+const DATA_PREFIX = Buffer.from([
+  ...encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'data', data: 0 }]).slice(0, -1),
+  BIN_32,
+])
+const DATA_AT = DATA_PREFIX.length + 4
+
+export function encodeFrame(frame: StreamFrame): Uint8Array {
+  if (frame.kind !== 'data') return encode([DISPATCHER_PROTOCOL_VERSION, frame])
+  const { buffer, byteOffset, length } = frame.data
+  // Data that is passed on still lies behind the header with which it arrived.
+  const arrived = byteOffset >= DATA_AT ? Buffer.from(buffer, byteOffset - DATA_AT, DATA_AT + length) : undefined
+  if (arrived && isDataFrame(arrived)) return arrived
+  const bytes = Buffer.allocUnsafe(DATA_AT + length)
+  bytes.writeUInt32BE(length, DATA_PREFIX.copy(bytes))
+  bytes.set(frame.data, DATA_AT)
+  return bytes
+}
+
+/** The data of the frame may be a view of `message`. @throws {CodedError} MALFORMED */
+export function decodeFrame(message: Uint8Array): StreamFrame {
+  const bytes = Buffer.from(message.buffer, message.byteOffset, message.length)
+  if (isDataFrame(bytes)) return { kind: 'data', data: bytes.subarray(DATA_AT) }
+  const frame = decode(bytes)
+  const body: unknown = Array.isArray(frame) && frame[0] === DISPATCHER_PROTOCOL_VERSION ? frame[1] : undefined
+  if (typeof body === 'object' && body !== null && 'kind' in body) return body as StreamFrame
+  throw new CodedError('MALFORMED', 'malformed stream frame')
+}
+
+function isDataFrame(bytes: Buffer): boolean {
+  if (bytes.length < DATA_AT || DATA_PREFIX.compare(bytes, 0, DATA_PREFIX.length) !== 0) return false
+  return bytes.readUInt32BE(DATA_PREFIX.length) === bytes.length - DATA_AT
+}
