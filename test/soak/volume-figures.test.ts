@@ -48,7 +48,7 @@ t.test('a move beside rsync', LONG, async (t) => {
         shell(n3, `rsync -aHAXS -e 'ssh -p ${server.port}' ${source} ${folder}/copy; sync -f ${folder}`),
       ),
     )
-    ours.push(await timeMs(async () => t.comment(await lab.swarmctl('volume move big n3'))))
+    ours.push(await timeMs(() => lab.swarmctl('volume move big n3')))
     t.equal(await shell(n3, `diff -r ${folder}/copy ${volumeDirectory(n3, 'big')}; rm -r ${folder}/copy`), '')
     await lab.volume(/^big\.moved/)
     await lab.swarmctl('volume rm big')

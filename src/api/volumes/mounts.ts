@@ -30,7 +30,7 @@ const SHARED_FILE_SYSTEMS =
 /** A name with these fields belongs to one node or one task, so no later task can return to it from elsewhere. */
 const PASSING_NAME = /\{\{.*(\.Node\b|\.Task\.(ID|Name)\b)/
 /** Docker's rule for names of volumes. */
-const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/
+const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/
 
 export function isVolumeName(name: string): boolean {
   return VOLUME_NAME.test(name)

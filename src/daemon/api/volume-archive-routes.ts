@@ -99,7 +99,7 @@ async function passOn(server: ServerContext, call: Call, view: StoreView, placeO
 
 function checkedName(name: string): string {
   if (isVolumeName(name)) return name
-  throw refusal(`${JSON.stringify(name)} is not the name of a volume: use up to 255 of the characters [a-zA-Z0-9_.-]`)
+  throw refusal(`${JSON.stringify(name)} is not the name of a volume: use 2 to 255 of the characters [a-zA-Z0-9_.-]`)
 }
 
 function optionsOf(call: Call): ArchiveOptions {

@@ -27,6 +27,7 @@ const LONGEST: readonly string[] = [
   'overlay-process',
   'overlay',
   'voting-app',
+  'volumes',
   'swarm-security',
   'overlay-rules',
   'overlay-kernel',

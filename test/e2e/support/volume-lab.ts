@@ -70,7 +70,7 @@ export function volumeDirectory(host: LabHost, name: string): string {
 
 /** Runs a script on the host. @throws if it fails */
 export async function shell(host: LabHost, script: string): Promise<string> {
-  const { code, stdout, stderr } = await host.exec(['bash', '-euc', script])
+  const { code, stdout, stderr } = await host.exec(['bash', '--norc', '-euc', script])
   if (code !== 0) throw new Error(`${script}: exit code ${code}: ${stderr}`)
   return stdout
 }
