@@ -417,6 +417,14 @@ export interface ObjectsByKind {
 export type ObjectKind = keyof ObjectsByKind
 export type StoreObject = ObjectsByKind[ObjectKind]
 
+/**
+ * The format version of a log entry, snapshot or backup with objects of these kinds. Format 2 adds kinds and changes nothing else. Data
+ * without them keeps format 1, which older versions read.
+ */
+export function formatFor(objects: readonly { readonly kind: ObjectKind }[]): 1 | 2 {
+  return objects.some(({ kind }) => kind === 'certificate' || kind === 'volume') ? 2 : 1
+}
+
 /** The name of the task and of its container: `service.slot.taskid`, or `service.nodeid.taskid` for global services. */
 export function taskName(task: Pick<Task, 'id' | 'serviceName' | 'slot' | 'nodeId'>): string {
   return `${task.serviceName}.${task.slot > 0 ? task.slot : task.nodeId}.${task.id}`

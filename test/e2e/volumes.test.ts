@@ -12,7 +12,7 @@ const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
 const NAME = 'keep_data'
-const archive = join(cluster.lab.dir, 'keep.tar')
+const archive = join(n1.paths.dir, 'keep.tar')
 
 const FILL = `head -c 3000000 /dev/urandom >big; ln big linked; ln -s /etc/shadow away; mkfifo fifo; truncate -s 64M holes; echo x >>holes
   mkdir -m 2750 sub; echo a >$'sub/Z\\xfcrich\\nline'; echo one >same; chown -R 70:71 . sub; chmod 750 .

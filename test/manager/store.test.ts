@@ -6,13 +6,14 @@ import fc from 'fast-check'
 import t from 'tap'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
-import { encode } from '../../src/lib/codec.ts'
+import { decode, encode } from '../../src/lib/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../src/manager/store/entry.ts'
 import { OBJECT_KINDS, Store } from '../../src/manager/store/store.ts'
 import { CHECKPOINT_INTERVAL, StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change, StoreEvent, Transaction, TransactionResult } from '../../src/manager/store/types.ts'
+import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { aCluster, aConfig, aNetwork, aNode, aSecret, aService, aTask, statusOf } from '../support/objects.ts'
 
 const WALL_MS = Date.UTC(2026, 0, 1)
@@ -286,7 +287,7 @@ t.test('entries preserve the data of secrets, and an unknown format stops the ma
   const transaction: Transaction = [{ kind: 'create', object: aSecret('s', { spec: { Name: 's', Data: data } }) }]
   const entry = decodeEntry(encodeEntry(5, { index: 1000, hash: 'ab' }, [encodeTransaction(transaction)]))
   t.strictSame(entry, { wallMs: 5, checkpoint: { index: 1000, hash: 'ab' }, transactions: [transaction] })
-  t.throws(() => decodeEntry(encode([2, 5, null, []])), { code: 'ENTRY_UNKNOWN' })
+  t.throws(() => decodeEntry(encode([3, 5, null, []])), { code: 'ENTRY_UNKNOWN' })
   const strange = encode([{ kind: 'teleport' }])
   t.throws(() => decodeEntry(encodeEntry(5, undefined, [strange])), { code: 'ENTRY_UNKNOWN' })
 })
@@ -393,4 +394,30 @@ t.test('waiting writes share an entry, and each gets its own result', async (t) 
   const large = Buffer.alloc(1000 * 1024).toString('base64')
   await proposer.propose([{ kind: 'create', object: aConfig('big', { spec: { Name: 'big', Data: large } }) }])
   t.ok(entries.at(-1)!.byteLength <= 1024 * 1024, 'a config of 1000 KiB fits into one entry')
+})
+
+t.test('entries and snapshots keep format 1 until they contain a kind that older managers do not know', async (t) => {
+  const store = new Store()
+  const machine = new StoreMachine({ store, log: silentLog })
+  const formats: unknown[] = []
+  const note = (bytes: Uint8Array): number => formats.push((decode(bytes) as unknown[])[0])
+  const proposer = new StoreProposer({
+    propose: async (data) => {
+      note(data)
+      return machine.apply({ index: store.index + 1, data })
+    },
+    takeCheckpoint: () => undefined,
+    clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
+  })
+  for (const object of [
+    aSecret('s'),
+    newVolume('v', { spec: { Name: 'data', Labels: {} }, nodeId: 'n', storage: 'plain' }),
+  ]) {
+    await proposer.propose([{ kind: 'create', object }])
+    note((await machine.snapshot()[Symbol.asyncIterator]().next()).value)
+    const loaded = new Store()
+    await new StoreMachine({ store: loaded, log: silentLog }).restore(machine.snapshot())
+    t.equal(loaded.stateHash(), store.stateHash())
+  }
+  t.same(formats, [1, 1, 2, 2])
 })

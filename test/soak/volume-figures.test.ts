@@ -36,7 +36,7 @@ async function fill(host: LabHost, name: string, files: number): Promise<void> {
 }
 
 t.test('a move beside rsync', LONG, async (t) => {
-  const folder = join(cluster.lab.dir, 'ssh')
+  const folder = join(n3.paths.dir, 'ssh')
   mkdirSync(folder)
   const server = await startSshServer({ server: n2, client: n3, folder, environment: {} })
   const [ours, theirs] = [[] as number[], [] as number[]]

@@ -10,8 +10,8 @@ import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { type TarFile, tarParts } from '../../lib/tar.ts'
 import { VERSION } from '../../lib/version.ts'
-import type { ObjectKind, StoreObject } from '../objects.ts'
-import { BACKUP_FORMAT, type BackupManifest, type BackupPart, damagedBackup, parseManifest } from './manifest.ts'
+import { formatFor, type ObjectKind, type StoreObject } from '../objects.ts'
+import { type BackupManifest, type BackupPart, damagedBackup, parseManifest } from './manifest.ts'
 
 /** Size limit before compression, because the whole backup is in memory. */
 export const MAX_BACKUP_BYTES = 512 * 1024 * 1024
@@ -30,8 +30,6 @@ const FILES: Readonly<Record<ObjectKind, string>> = {
   volume: 'volumes.jsonl',
 }
 const KINDS = Object.keys(FILES) as readonly ObjectKind[]
-/** A backup without these keeps format 1, so that older versions can read it. */
-const KINDS_OF_FORMAT_2: readonly ObjectKind[] = ['certificate', 'volume']
 const OBJECTS_PER_SLICE = 100
 
 /** The cluster's state after the Raft log entry `index`. */
@@ -61,7 +59,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
     const chunks: Buffer[] = []
     const ofKind = objects.filter((object) => object.kind === kind)
     // Older versions refuse a file that they do not know, even an empty one.
-    if (KINDS_OF_FORMAT_2.includes(kind) && ofKind.length === 0) continue
+    if (formatFor([{ kind }]) > 1 && ofKind.length === 0) continue
     for (let at = 0; at < ofKind.length; at += OBJECTS_PER_SLICE) {
       const lines = ofKind.slice(at, at + OBJECTS_PER_SLICE).map((object) => `${JSON.stringify(object)}\n`)
       const chunk = Buffer.from(lines.join(''))
@@ -76,7 +74,7 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
     parts.push({ name: FILES[kind], count: ofKind.length, sizeBytes: size, sha256: hash.digest('hex') })
   }
   const manifest: BackupManifest = {
-    format: objects.some(({ kind }) => KINDS_OF_FORMAT_2.includes(kind)) ? BACKUP_FORMAT : 1,
+    format: formatFor(objects),
     version: VERSION,
     clusterId: cluster.id,
     index,

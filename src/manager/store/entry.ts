@@ -2,13 +2,13 @@
 // after an earlier entry. With this hash, the other managers check that their state is the same. Each transaction is
 // encoded separately, because its size is checked before it is proposed.
 
-import type { StoreObject } from '../../api/objects.ts'
+import { formatFor, type StoreObject } from '../../api/objects.ts'
 import { decode, encode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Change, Transaction } from './types.ts'
 
-/** Format version of entries. A manager that reads an entry with another version stops. */
-export const ENTRY_FORMAT = 1
+/** The newest format of entries. A manager that reads a newer one stops. */
+export const ENTRY_FORMAT = 2
 
 const CHANGE_KINDS: readonly string[] = [
   'create',
@@ -74,12 +74,22 @@ function decodeTransaction(bytes: Uint8Array): Transaction {
   })
 }
 
+/** The oldest format of entries that can carry the transaction. */
+export function formatOf(transaction: Transaction): number {
+  return formatFor(
+    transaction.map((change) =>
+      'object' in change ? change.object : { kind: 'objectKind' in change ? change.objectKind : 'task' },
+    ),
+  )
+}
+
 export function encodeEntry(
   wallMs: number,
   checkpoint: Checkpoint | undefined,
   transactions: readonly Uint8Array[],
+  format: number = ENTRY_FORMAT,
 ): Uint8Array {
-  return encode([ENTRY_FORMAT, wallMs, checkpoint ? [checkpoint.index, checkpoint.hash] : null, transactions])
+  return encode([format, wallMs, checkpoint ? [checkpoint.index, checkpoint.hash] : null, transactions])
 }
 
 /**
@@ -93,7 +103,7 @@ export function decodeEntry(data: Uint8Array): StoreEntry {
     readonly [number, string] | null,
     readonly Uint8Array[],
   ]
-  if (format !== ENTRY_FORMAT) throw unknownEntry(`an entry of format ${format}`)
+  if (format !== 1 && format !== ENTRY_FORMAT) throw unknownEntry(`an entry of format ${format}`)
   return {
     wallMs,
     checkpoint: checkpoint ? { index: checkpoint[0], hash: checkpoint[1] } : undefined,

@@ -1,6 +1,6 @@
 // The store as Raft's state machine: applies entries, returns their results, writes and loads snapshots.
 
-import type { StoreObject } from '../../api/objects.ts'
+import { formatFor, type StoreObject } from '../../api/objects.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { decode, encode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -10,8 +10,8 @@ import { type Checkpoint, decodeEntry, decodeObject, encodeObject } from './entr
 import { OBJECT_KINDS, type Store } from './store.ts'
 import type { TransactionResult } from './types.ts'
 
-/** Format version of snapshots. A manager that reads a snapshot with another version stops. */
-export const SNAPSHOT_FORMAT = 1
+/** The newest format of snapshots. A manager that reads a newer one stops. */
+export const SNAPSHOT_FORMAT = 2
 
 /** Managers compare the hashes of their states after each entry whose index is a multiple of this number. */
 export const CHECKPOINT_INTERVAL = 1000
@@ -76,7 +76,7 @@ export class StoreMachine {
       const record = decode(chunk) as readonly unknown[] | Part
       if (index === undefined) {
         const [format, at] = Array.isArray(record) ? (record as readonly unknown[]) : []
-        if (format !== SNAPSHOT_FORMAT) throw unknownSnapshot(format)
+        if (format !== 1 && format !== SNAPSHOT_FORMAT) throw unknownSnapshot(format)
         index = at as number
       } else if ('part' in record) {
         begun.push(record.part)
@@ -122,7 +122,7 @@ export class StoreMachine {
 
 /** Yields a header and then groups of up to a hundred objects, limited by size. An object that is too large for one chunk is split. */
 async function* chunks(index: number, objects: readonly StoreObject[]): AsyncIterable<Uint8Array> {
-  yield encode([SNAPSHOT_FORMAT, index])
+  yield encode([formatFor(objects), index])
   let some: Uint8Array[] = []
   let someBytes = 0
   for (const object of objects) {

@@ -4,7 +4,7 @@
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { Histogram } from '../../lib/histogram.ts'
-import { type Checkpoint, encodeEntry, encodeTransaction } from './entry.ts'
+import { type Checkpoint, encodeEntry, encodeTransaction, formatOf } from './entry.ts'
 import { MAX_CHANGES_PER_ENTRY, type Proposer, type Transaction, type TransactionResult } from './types.ts'
 
 /** Maximum size of an entry's transactions. An entry may have 1 MiB, of which 4 KiB are left for its other fields. */
@@ -36,6 +36,7 @@ export interface ProposerMetrics {
 interface Waiting {
   readonly startMs: number
   readonly changes: number
+  readonly format: number
   readonly bytes: Uint8Array
   readonly resolve: (index: number) => void
   readonly reject: (error: unknown) => void
@@ -89,7 +90,7 @@ export class StoreProposer implements Proposer {
     }
     return new Promise((resolve, reject) => {
       const startMs = this.#options.clock.nowMs()
-      this.#queue.push({ startMs, changes: transaction.length, bytes, resolve, reject })
+      this.#queue.push({ startMs, changes: transaction.length, format: formatOf(transaction), bytes, resolve, reject })
       this.#queuedChanges += transaction.length
       this.#queuedBytes += bytes.byteLength
       this.#schedule()
@@ -138,6 +139,7 @@ export class StoreProposer implements Proposer {
         clock.wallMs(),
         takeCheckpoint(),
         batch.map((waiting) => waiting.bytes),
+        Math.max(...batch.map(({ format }) => format)),
       )
       const proposedMs = clock.nowMs()
       const results = await propose(data)
