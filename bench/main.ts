@@ -2,7 +2,7 @@
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes, secrets, deploy, update, failover, loss, overlay, start, spread, tables, dns or
- *                 scale; may be repeated; endurance, ten minutes of full load, runs only if it is named
+ *                 scale; may be repeated; endurance (ten minutes of full load) and routes run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
@@ -24,6 +24,7 @@ import { describeMachine, gitRevision, loadNow } from './machine.ts'
 import type { Bench, Figure, Measure } from './measure.ts'
 import { overlay } from './overlay.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
+import { routes } from './routes.ts'
 import { SCALE_LAB, scale } from './scale.ts'
 import { secrets } from './secrets.ts'
 import { spreading } from './spread.ts'
@@ -40,13 +41,13 @@ import { writes } from './writes.ts'
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, writes, secrets, deploy, update, failover, loss],
   ...[overlay, start, spreading, tables, dns, scale],
-  endurance,
+  ...[endurance, routes],
 ]
 
 const OURS = 'bench'
 const THEIRS = 'benchdocker'
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
-const LIMIT_MINUTES = { full: 32, quick: 8 } as const
+const LIMIT_MINUTES = { full: 35, quick: 8 } as const
 /** The part of these minutes that is kept for starting the labs and for rounds that take longer than planned. */
 const OTHER_MINUTES = 2
 /** In a quick run, each measure gets this fraction of its normal time. */

@@ -10,7 +10,7 @@ import { load } from './load.ts'
 import { type Bench, type Figure, type Measure, sampleOf } from './measure.ts'
 import { plot } from './plot.ts'
 import { saveBesideResults } from './results.ts'
-import { serviceSpec } from './services.ts'
+import { serviceSpec, type TaskObject } from './services.ts'
 import { cpuMs, residentMiB, sum } from './usage.ts'
 
 export const SCALE_LAB = 'benchscale'
@@ -48,6 +48,7 @@ interface NodeObject {
   readonly ID: string
   readonly Version: { readonly Index: number }
   readonly Spec: object
+  readonly Description: { readonly Hostname: string }
   readonly Status: { readonly State: string }
 }
 
@@ -70,6 +71,15 @@ async function allRun(cluster: BenchCluster, leader: LabHost, crowds: readonly C
     const services = await cluster.api<{ ServiceStatus: { RunningTasks: number } }[]>(leader, 'GET', path)
     return services.every(({ ServiceStatus }) => ServiceStatus.RunningTasks >= REPLICAS)
   })
+}
+
+/** Counts the tasks that were given up on other workers than the lost ones, which have the lowest numbers. */
+async function stoppedOnLiving(cluster: BenchCluster, losses: number): Promise<number> {
+  const leader = await cluster.leader()
+  const nodes = await cluster.api<NodeObject[]>(leader, 'GET', '/nodes')
+  const lost = nodes.filter(({ Description }) => Number(Description.Hostname.replace('worker', '')) <= losses)
+  const tasks = await cluster.api<TaskObject[]>(leader, 'GET', '/tasks')
+  return tasks.filter((task) => task.DesiredState !== 'running' && !lost.some(({ ID }) => ID === task.NodeID)).length
 }
 
 async function total(crowds: readonly Crowd[], what: 'sessions' | 'runningContainers'): Promise<number> {
@@ -126,8 +136,7 @@ async function exercise(cluster: BenchCluster, workers: number, staying: Crowd, 
     await cluster.leader()
     await until('all workers are back', async () => (await total([staying], 'sessions')) === workers - gone.sessions)
   })
-  const made = await cluster.api<unknown[]>(await cluster.leader(), 'GET', '/tasks')
-  const needless = made.length - tasks - gone.runningContainers
+  const needless = await stoppedOnLiving(cluster, gone.sessions)
   return { joinS, joinCpuS, deployS, deployCpuS, ...rest, memoryMiB, ...list, replaceS, failoverS, needless }
 }
 
@@ -173,4 +182,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   )
 }
 
-export const scale: Measure = { name: 'scale', minutes: 3.5, run }
+export const scale: Measure = { name: 'scale', minutes: 5, run }
