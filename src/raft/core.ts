@@ -401,8 +401,7 @@ export class RaftCore {
 
   #voteReply({ pre, granted, from, term }: MessageOf<'vote-reply'>): void {
     if (this.#role !== (pre ? 'pre-candidate' : 'candidate')) return
-    // The reply to a granted pre-vote has the term that the pre-vote asked about. If this is not the next term, the
-    // reply belongs to an earlier pre-vote.
+    // Ignore a late reply to an earlier pre-vote. A grant repeats the term of its request, which is now this member's term plus one.
     if (pre && granted && term !== this.#context.ballot.term + 1) return
     this.#tally(this.#election.record(from, granted))
   }

@@ -25,7 +25,7 @@ export function foldersOf(info: JsonObject, containerdConfig: string): readonly 
     asText(asList(entry)[1]).startsWith('io.containerd.snapshotter'),
   )
   if (!hasContainerdStore) return [root]
-  // The socket of a containerd that the engine started itself is below the engine's folder in /run.
+  // If the engine has started its own containerd, the socket is in the engine's folder, such as /run/docker/containerd.
   const isOwn = /\/run\/.+\/containerd\/containerd\.sock$/.test(asText(asObject(info.Containerd).Address))
   if (isOwn) return [join(root, 'containerd/daemon'), root]
   // Only the text before the first TOML table is searched, because `root` inside a table is another setting.

@@ -21,7 +21,7 @@ import type { StoreView } from '../store/types.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
 
-/** The scope that every node follows. The other scopes are network ids. */
+/** The scope of records that every node receives. Any other scope is a network's id, and its records go to the nodes on that network. */
 export const EVERYWHERE = ''
 
 /**
