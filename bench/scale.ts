@@ -152,8 +152,11 @@ export async function measureSize(workers: number, swarmd: Bench['swarmd']): Pro
     const losses = workers * LOST_PART
     const lost = new Crowd(lab, { ...at, first: 1, workers: losses })
     const staying = new Crowd(lab, { ...at, first: 1 + losses, workers: workers - losses })
-    const taken = Promise.race([exercise(cluster, workers, staying, lost), staying.failure(), lost.failure()])
-    return await taken.finally(() => Promise.all([staying.close(), lost.close()]))
+    try {
+      return await Promise.race([exercise(cluster, workers, staying, lost), staying.failure(), lost.failure()])
+    } finally {
+      await Promise.all([staying.close(), lost.close()])
+    }
   } finally {
     await Lab.down({ name: SCALE_LAB })
   }

@@ -90,10 +90,14 @@ async function compare(bench: Bench, both: readonly Side[]): Promise<readonly Fi
   })
 }
 
-function run(bench: Bench): Promise<readonly Figure[]> {
+async function run(bench: Bench): Promise<readonly Figure[]> {
   const ours = ourSide(bench.ours)
   const etcd = new Etcd(bench.ours.lab.managers)
-  return compare(bench, [ours, etcdSide(etcd)]).finally(() => etcd.close())
+  try {
+    return await compare(bench, [ours, etcdSide(etcd)])
+  } finally {
+    await etcd.close()
+  }
 }
 
 export const secrets: Measure = { name: 'secrets', minutes: 1.5, run }

@@ -59,7 +59,7 @@ export function volumeOfSlot(view: StoreView, task: SlotSpec, name: string): Vol
   return view.volumesOfSlot(task.serviceName, task.slot).find(({ spec }) => spec.Name === name)
 }
 
-/** The slots that will return to the volume. */
+/** Lists the replicas whose next task needs this volume. */
 export function usersOf(view: StoreView, volume: Volume): readonly VolumeUser[] {
   if (volume.storage === 'shared') return []
   return volume.slots.flatMap(({ service: serviceName, slot }) => {
