@@ -7,7 +7,7 @@ import { brotliCompressSync } from 'node:zlib'
 import { build, transform } from 'esbuild'
 
 /** The imports that become a packed part: commands with much code, or with large packages. */
-const PACKED = /\/(context|(service|stack|swarm)\/commands)\.ts'/
+const PACKED = /\/(context|route|(service|stack|swarm|volume)\/commands)\.ts'/
 
 const lazyModules = {
   name: 'modules with import() that are not packed: evaluated at the first import()',
