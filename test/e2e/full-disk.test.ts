@@ -15,6 +15,7 @@ import { RaftStorage } from '../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../src/raft/record-codec.ts'
 import type { RecordOperation } from '../../src/raft/record-store.ts'
 import { CleanUp } from '../../src/worker/docker/clean-up.ts'
+import { TASK_ID_LABEL } from '../../src/worker/docker/container-body.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { Cluster } from './support/cluster.ts'
 import { bareLab } from './support/fresh-cluster.ts'
@@ -27,8 +28,9 @@ const MIB = 2 ** 20
 const DISK = '96m'
 const FLAGS = ['--disk-reserve', '16m', '--disk-pressure', '40m']
 
-// These tests have no common objects and mostly wait, so they run in parallel.
-const beside = { buffered: true }
+// These tests have no common objects and mostly wait, so they run in parallel. Each needs its own options, because tap keeps a test's
+// output in them.
+const beside = () => ({ buffered: true })
 t.jobs = 5
 
 const lab = await bareLab(t)
@@ -115,7 +117,7 @@ for (const [what, sizeBytes, fillerBytes] of [
   ['its log', 6 * MIB, 3.5 * MIB],
   ['a table', 14 * MIB, 7 * MIB],
 ] as const) {
-  t.test(`a store on a disk without room for ${what} waits and keeps all acknowledged writes`, beside, async (t) => {
+  t.test(`a store on a disk without room for ${what} waits and keeps all acknowledged writes`, beside(), async (t) => {
     const folder = smallDisk(String(sizeBytes))
     const filler = join(folder, 'filler')
     writeFileSync(filler, new Uint8Array(fillerBytes))
@@ -151,7 +153,7 @@ for (const [what, sizeBytes, fillerBytes] of [
   })
 }
 
-t.test('a write that may fail does not block later ones', beside, async (t) => {
+t.test('a write that may fail does not block later ones', beside(), async (t) => {
   const folder = smallDisk('3m')
   const reserve = join(folder, 'reserve')
   writeFileSync(reserve, new Uint8Array(MIB))
@@ -166,7 +168,7 @@ t.test('a write that may fail does not block later ones', beside, async (t) => {
   await store.close()
 })
 
-t.test('a store that waits for free space can be closed', beside, async (t) => {
+t.test('a store that waits for free space can be closed', beside(), async (t) => {
   const folder = smallDisk('3m')
   const policy = { clock: new SystemClock(), onFull: async () => {} }
   const storage = new RaftStorage({
@@ -184,7 +186,7 @@ t.test('a store that waits for free space can be closed', beside, async (t) => {
 
 // ---- a cluster ----
 
-t.test('a cluster with small disks', beside, async (t) => {
+t.test('a cluster with small disks', beside(), async (t) => {
   t.test('each manager keeps a reserve', async () => {
     for (const host of lab.hosts) {
       await cluster.waitFor(`${host.name} has made its reserve`, () => reserved(host), WAIT_MS)
@@ -342,12 +344,14 @@ t.test('a cluster with small disks', beside, async (t) => {
 
 // ---- an engine ----
 
-t.test('a clean-up removes unused images and containers, and nothing else', beside, async (t) => {
+t.test('a clean-up removes unused images and containers, and nothing else', beside(), async (t) => {
   const engine = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await n2.docker(args)
     if (code !== 0) throw new Error(`docker ${args.join(' ')}: ${code} ${stderr}`)
     return stdout.trim()
   }
+  // The clean-up would also count stopped containers that earlier files have left on this host.
+  await engine('container', 'prune', '-f', '--filter', `label!=${TASK_ID_LABEL}`)
   for (const name of ['disk-unused:1', 'disk-task:1', 'disk-held:1']) {
     const made = await engine('create', 'busybox', name)
     await engine('commit', made, name)
