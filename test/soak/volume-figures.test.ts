@@ -35,7 +35,7 @@ async function fill(host: LabHost, name: string, files: number): Promise<void> {
   await lab.swarmctl('volume ls')
 }
 
-t.test('a move beside rsync', LONG, async (t) => {
+t.test('a move beside rsync', { ...LONG }, async (t) => {
   const folder = join(n3.paths.dir, 'ssh')
   mkdirSync(folder)
   const server = await startSshServer({ server: n2, client: n3, folder, environment: {} })
@@ -58,7 +58,7 @@ t.test('a move beside rsync', LONG, async (t) => {
   t.comment(`move ${ours} ms, rsync ${theirs} ms: ${(median(ours) / median(theirs)).toFixed(2)}×`)
 })
 
-t.test('the pause of a copy', LONG, async (t) => {
+t.test('the pause of a copy', { ...LONG }, async (t) => {
   const measure = async (what: string, files: number): Promise<void> => {
     await fill(n2, 'busy', files)
     const target = files === 1 ? 'of=f0000 seek=$((i * 100))' : 'of=f000$i'
@@ -83,7 +83,7 @@ t.test('the pause of a copy', LONG, async (t) => {
   await measure('one file on XFS', 1)
 })
 
-t.test('10,000 volumes', LONG, async (t) => {
+t.test('10,000 volumes', { ...LONG }, async (t) => {
   const residentMib = (): number =>
     Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${n1.process('swarmd')?.pid}/status`, 'utf8'))?.[1]) >> 10
   const count = async (): Promise<number> => (await cluster.api<unknown[]>(n1, 'GET', '/swarmd/volumes')).length
