@@ -39,7 +39,10 @@ async function update(flags: string, ...more: string[]): Promise<void> {
 t.test('a new service goes to the node that has its volume, and stays there through an update', async (t) => {
   await n3.docker(['volume', 'create', NAME])
   await inVolume(n3, FILL)
-  t.match(await lab.swarmctl('volume ls --filter name=keep'), /keep_data +n3 +unused +2\.\d+MiB/)
+  // The survey after the node's join may have measured the volume half filled.
+  await lab.until('volume ls shows the whole size', async () =>
+    /keep_data +n3 +unused +2\.\d+MiB/.test(await lab.swarmctl('volume ls --filter name=keep')),
+  )
   const flags = '--no-resolve-image --update-monitor 1ms --restart-delay 10ms --health-cmd true --health-interval 1s'
   await lab.swarmctl(
     `service create --detach --name keep ${flags} --label io.swarmctl.pull-policy=never --mount ${mount()} busybox`,
