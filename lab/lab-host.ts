@@ -143,7 +143,8 @@ export class LabHost {
   /** Simulates the return of power: starts the host, its engine, and `swarmd` if it has run before (unless `swarmd: false`). */
   async boot(options: { swarmd?: boolean } = {}): Promise<void> {
     await this.powerOn()
-    await this.startNet()
+    // A running host has its data plane. A second one could start late, and so outlive a `swarm leave`.
+    if (!this.process('engine')) await this.startNet()
     await this.startEngine()
     if (options.swarmd ?? this.#lastSwarmd() !== undefined) await this.startSwarmd()
   }
