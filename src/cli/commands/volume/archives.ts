@@ -33,7 +33,9 @@ async function save(archive: Readable, path: string): Promise<void> {
   if (existing && !existing.isFile()) throw new Error(`${path} is not a regular file`)
   const partial = `${path}.partial`
   try {
-    const file = await open(partial, 'w', 0o600)
+    // An existing file would keep its mode, and a link would lead the data elsewhere.
+    await rm(partial, { force: true })
+    const file = await open(partial, 'wx', 0o600)
     await pipeline(archive, file.createWriteStream({ flush: true }))
     await rename(partial, path)
   } finally {

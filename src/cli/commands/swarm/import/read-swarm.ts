@@ -67,6 +67,9 @@ export async function readSwarm(client: ApiClient): Promise<SwarmReading> {
         .filter(([, group]) => group.length > 1)
         .map(([host, { length }]) => `${length} nodes are called ${host}: their labels and roles are left out`),
       ...services.flatMap(chosenPorts),
+      ...(services.length < all.length
+        ? [`the service ${PROXY_SERVICE} is left out: each cluster creates its own`]
+        : []),
     ],
   }
 }
