@@ -97,3 +97,24 @@ t.test('invalid, mistyped and misplaced labels are refused', async (t) => {
   t.match(await refusal(copies, { Mode: { Global: {} } }), 'needs a replicated service')
   t.equal(cluster.store.count('service'), 0)
 })
+
+t.test('the plan of a stack refuses a mistyped label, so that no part of the stack is deployed', async (t) => {
+  const Mounts = [
+    { Type: 'volume', Source: 'd', Target: '/d', VolumeOptions: { Labels: { 'io.swarmctl.copies': 'one' } } },
+  ]
+  const Spec = { Name: 'shop_db', TaskTemplate: { ContainerSpec: { Image: 'x', Mounts } } }
+  const body = { Networks: [], Secrets: [], Configs: [], Services: [{ Spec, Secrets: [], Configs: [] }] }
+  t.match(await ask(socket, 'POST', '/swarmd/stacks/shop/plan', { body }), {
+    status: 400,
+    text: /service shop_db: .*must be a number/,
+  })
+})
+
+t.test('a recovery from the last copy of a lost volume cannot be stopped', async (t) => {
+  const copies = [{ nodeId: 'b', generation: 1, takenAt: at(50), pauseMs: 0 }]
+  const object = { ...present('v4', 'lost', 'a'), presence: 'missing', copies } as const
+  cluster.store.apply(cluster.store.index + 1, 0, [[{ kind: 'create', object }]])
+  t.match(await swarmctl('volume move --detach --from-copy lost b'), /^0 /)
+  t.match(await swarmctl('volume move --stop lost'), /^1 .*its last copy would be lost/)
+  t.match(cluster.store.get('volume', 'v4'), { copies, move: { cause: 'recovery' } })
+})

@@ -9,7 +9,10 @@ type Handle<Context extends unknown[]> = (call: Call, ...context: Context) => Pr
 export type Route = {
   /** The handler reads the request's body itself. */
   readonly streamsBody?: boolean
-} /** answered on this node, even if it is not in a cluster */ & (
+} & PlacedRoute
+
+type PlacedRoute =
+  /** answered on this node, even if it is not in a cluster */
   | {
       readonly place: 'node'
       readonly method: string
@@ -32,7 +35,6 @@ export type Route = {
       readonly path: string
       readonly handle: Handle<[ManagerState]>
     }
-)
 
 export interface Match {
   readonly route: Route

@@ -11,7 +11,7 @@ import { findVolume, matchingVolumes, requireVolumeRecords } from '../../manager
 import { isDown } from '../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 import { nodeName } from '../../manager/volumes/volume-texts.ts'
-import { settingsOf } from '../../manager/volumes/volume-users.ts'
+import { isLost, settingsOf } from '../../manager/volumes/volume-users.ts'
 import { type Call, parameter, sendJson } from './call.ts'
 import { Engine } from './engine.ts'
 import { passThrough } from './pass-through.ts'
@@ -76,11 +76,11 @@ function restorePlace(view: StoreView, input: string): Place {
     throw new CodedError('NO_SUCH_OBJECT', `no node has a volume ${input}: write NODE/${input} to create it`)
   // With the stamp of a lost volume, the new one takes its place.
   const [only, ...others] = view.volumesNamed(name)
-  const isLost = only && others.length === 0 && (only.presence === 'missing' || isDown(view.get('node', only.nodeId)))
+  const replaces = only && others.length === 0 && isLost(view, only)
   return {
     nodeId: find(view, 'node', node).id,
     name,
-    options: isLost ? { Stamp: only.stamp, Labels: only.spec.Labels } : {},
+    options: replaces ? { Stamp: only.stamp, Labels: only.spec.Labels } : {},
   }
 }
 

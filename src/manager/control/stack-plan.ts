@@ -18,6 +18,7 @@ import {
   type WantedStack,
 } from '../../api/stack-plan.ts'
 import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
+import { volumeLabelProblem } from '../../api/volumes/labels.ts'
 import { routeReader } from '../http/service-routes.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import type { StoreView } from '../store/types.ts'
@@ -98,7 +99,11 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   const current = view.byName('service', spec.Name ?? '')
   const isKnown = current && sameContainerOptions(current.spec.Labels, spec.Labels)
   const found = isKnown ? undefined : (serviceLabelProblem(spec.Labels) ?? containerOptionsProblem(view, spec))
-  const problem = found ?? labelRoutes(spec.Labels).problems[0] ?? addressLabelsProblem(view, spec, current)
+  const problem =
+    found ??
+    volumeLabelProblem(spec) ??
+    labelRoutes(spec.Labels).problems[0] ??
+    addressLabelsProblem(view, spec, current)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
 }
 

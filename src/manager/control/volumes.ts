@@ -9,13 +9,14 @@ import { CodedError } from '../../lib/errors.ts'
 import { isDown, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { updated } from '../volumes/binding.ts'
-import { abandonMove, withMove } from '../volumes/moves.ts'
+import { abandonMove, isFromCopy, withMove } from '../volumes/moves.ts'
 import { wholeCopies } from '../volumes/next-step.ts'
 import { moveObstacle, nodeObstacle, sourceObstacle, targetObstacle, targetsOf } from '../volumes/targets.ts'
 import { lastUsedAt, nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import {
   groupOf,
   hasVolumeRecords,
+  isLost,
   namesOf,
   settingsOf,
   stays,
@@ -111,7 +112,12 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
   await proposeCurrent(context, (view) => {
     const group = groupOf(view, findVolume(view, id))
     const [{ move }] = group
-    return move && abandonMove(view, group, move, 'a user has stopped it', context.clock.wallMs())
+    if (!move) return undefined
+    // A stopped recovery gives up its copy, because the target may have turned it into a volume already.
+    const hasOtherCopy = wholeCopies(group).some(({ generation }) => generation !== move.copy?.generation)
+    if (isFromCopy(move) && !hasOtherCopy && group.some((volume) => isLost(view, volume)))
+      throw refused('stop the recovery of', group, 'its last copy would be lost')
+    return abandonMove(view, group, move, 'a user has stopped it', context.clock.wallMs())
   })
 }
 

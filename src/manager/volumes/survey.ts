@@ -8,11 +8,19 @@ import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
+import { isLive, mayRun } from '../orchestrator/slots.ts'
 import { closedNodes } from '../scheduler/volume-filter.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { newVolume, removed, updated } from './binding.ts'
-import { hasLastingSlot, isFilled, trackedMounts, usersOf, type VolumeUser, volumeOfSlot } from './volume-users.ts'
+import {
+  hasLastingSlot,
+  isFilled,
+  isLost,
+  trackedMounts,
+  usersOf,
+  type VolumeUser,
+  volumeOfSlot,
+} from './volume-users.ts'
 
 /** Smaller changes of size are not worth a write. */
 const SIZE_TOLERANCE = 0.01
@@ -148,10 +156,9 @@ function isScaledAway(view: StoreView, { service, slot, mount }: VolumeUser): bo
 function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs, random }: ReconcileContext): Change {
   const { name, labels, stamp, storage, sizeBytes } = found
   // The same data under a new node: its machine has left and joined again, or a backup was restored there.
-  const isLost = (other: Volume): boolean => other.presence === 'missing' || isDown(view.get('node', other.nodeId))
   const lost = view
     .volumesNamed(name)
-    .find((other) => stamp !== '' && other.stamp === stamp && !other.move && isLost(other))
+    .find((other) => stamp !== '' && other.stamp === stamp && !other.move && isLost(view, other))
   if (!lost) {
     const given = { spec: { Name: name, Labels: labels }, nodeId, storage, stamp, sizeBytes }
     return { kind: 'create', object: newVolume(random.id(), { ...given, presence: 'present' }) }

@@ -7,7 +7,7 @@ import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mou
 import { VOLUME_FEATURE_LEVEL, type VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { serviceKind } from '../orchestrator/service-settings.ts'
-import { isLive, mayRun } from '../orchestrator/slots.ts'
+import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface VolumeUser {
@@ -138,4 +138,9 @@ export function settingsOf(view: StoreView, volumes: readonly Volume[]): CopySet
     ),
   )
   return all.sort((a, b) => b.copies - a.copies || a.everyMs - b.everyMs)[0] ?? copySettings({})
+}
+
+/** Whether the volume's data is gone, or its node is down. */
+export function isLost(view: StoreView, { presence, nodeId }: Volume): boolean {
+  return presence === 'missing' || isDown(view.get('node', nodeId))
 }
