@@ -481,6 +481,26 @@ t.test('managers can be demoted or leave only while the others have a quorum', a
   })
 })
 
+t.test('the update of a node conflicts with other updates, but not with reports of the node', async (t) => {
+  const { cluster, control } = await newCluster()
+  const read = find(cluster.store, 'node', NODE_ID)
+  const sight = { leaderId: NODE_ID, reachability: () => 'reachable' as const }
+  const label = (zone: string) =>
+    refusalOf(updateNode(control, sight, NODE_ID, read.meta.version, { ...read.spec, Labels: { zone } }))
+  for (const Hostname of ['first', 'second']) {
+    const expectedVersion = find(cluster.store, 'node', NODE_ID).meta.version
+    await control.proposer.propose([
+      { kind: 'update', object: { ...read, description: { Hostname } }, expectedVersion },
+    ])
+  }
+  t.match(await label('a'), { status: 0 })
+  t.match(await label('b'), { message: /update out of sequence/ })
+  t.match(find(cluster.store, 'node', NODE_ID), {
+    spec: { Labels: { zone: 'a' } },
+    description: { Hostname: 'second' },
+  })
+})
+
 t.test('a node can be removed when it is down or by force, and its tasks are orphaned', async (t) => {
   const { cluster, control } = await newCluster()
   const tasks = Array.from(

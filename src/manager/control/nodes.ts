@@ -37,8 +37,9 @@ export async function updateNode(
   await proposeCurrent(context, (view) => {
     const current = find(view, 'node', input)
     if (current.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(view, sight, current)
-    if (version !== current.meta.version) throw outOfSequence()
-    return [{ kind: 'update', object: { ...current, spec }, expectedVersion: version }]
+    // The node's own reports also raise its version, often just after it has joined. They conflict with no spec.
+    if (version < view.specUnchangedSince(current) || version > current.meta.version) throw outOfSequence()
+    return [{ kind: 'update', object: { ...current, spec }, expectedVersion: current.meta.version }]
   })
 }
 

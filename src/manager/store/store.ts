@@ -1,6 +1,7 @@
 // The replicated state in memory. Apart from loading a snapshot, only `apply` changes it. The same entries give the same state and the same
 // results on every manager. Invalid changes do not throw errors: they are refused in the results.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus, Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -61,6 +62,7 @@ function supersedes(next: TaskStatus, current: TaskStatus): boolean {
 export class Store implements StoreView {
   #index = 0
   #state = new StoreState()
+  readonly #specUnchangedSince = new WeakMap<StoreObject, number>()
   readonly #listeners = new Set<(events: readonly StoreEvent[]) => void>()
 
   get index(): number {
@@ -77,6 +79,10 @@ export class Store implements StoreView {
 
   count(kind: ObjectKind): number {
     return this.#state.tables[kind].size
+  }
+
+  specUnchangedSince(node: ObjectsByKind['node']): number {
+    return this.#specUnchangedSince.get(node) ?? node.meta.version
   }
 
   byName<K extends 'service' | 'network' | 'secret' | 'config'>(kind: K, name: string): ObjectsByKind[K] | undefined {
@@ -255,6 +261,8 @@ export class Store implements StoreView {
         ? { ...object, status: old.status, statusVersion: old.statusVersion }
         : object
     const updated = stamped(merged, { version: index, createdAt: old.meta.createdAt, updatedAt: time })
+    if (old.kind === 'node' && updated.kind === 'node' && isDeepStrictEqual(old.spec, updated.spec))
+      this.#specUnchangedSince.set(updated, this.specUnchangedSince(old))
     return this.#replace(index, old, updated, events)
   }
 

@@ -80,6 +80,8 @@ export interface StoreView {
   /** all objects of a kind, sorted by id */
   list<K extends ObjectKind>(kind: K): readonly ObjectsByKind[K][]
   count(kind: ObjectKind): number
+  /** The node's version since which its spec is unchanged. Managers may differ: none knows a version before its snapshot. */
+  specUnchangedSince(node: ObjectsByKind['node']): number
   /** finds an object by `spec.Name`, which is unique for services, networks, secrets and configs, but not for nodes */
   byName<K extends 'service' | 'network' | 'secret' | 'config'>(kind: K, name: string): ObjectsByKind[K] | undefined
   cluster(): ObjectsByKind['cluster'] | undefined
