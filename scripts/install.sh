@@ -63,7 +63,7 @@ folder "$lib"
 printf %s "$pending" >>"$manifest"
 
 for program in swarmctl swarmd swarmd-net; do
-  # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle.mjs.
+  # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle-program.mjs.
   sed "1s|.*|#!$node --|" "dist/$program.mjs" | place 755 "$lib/$program.mjs"
   [ ! -f "dist/$program.mjs.LEGAL.txt" ] || place 644 "$lib/$program.mjs.LEGAL.txt" <"dist/$program.mjs.LEGAL.txt"
   folder "$prefix/bin"

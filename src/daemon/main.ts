@@ -282,4 +282,4 @@ async function main(): Promise<void> {
   }
 }
 
-await main()
+void main()

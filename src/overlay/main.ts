@@ -12,7 +12,6 @@ import { createLog, type Log } from '../lib/log.ts'
 import { SystemRandom } from '../lib/random.ts'
 import { VERSION } from '../lib/version.ts'
 import { CONTROL_FILE } from './control/control-protocol.ts'
-import { runNetServer } from './net-server.ts'
 import type { ProbeTarget } from './probe/probe-plan.ts'
 import { probe } from './probe/prober.ts'
 import { Holder, parentChannel } from './process/holder.ts'
@@ -20,7 +19,6 @@ import { CONTROL_SOCKET, LOCK_SOCKET, PLUGIN_SOCKET, STATE_LOCK_SOCKET } from '.
 import { candidates, driverName, lockPath, noFreeInstance, noteInstance, stateLockPath } from './process/instance.ts'
 import { NET_HELP, type NetOptions, optionArguments, parseNetCommand } from './process/net-options.ts'
 import type { SocketSpec } from './process/raw-socket.ts'
-import { removeDataPlane } from './process/remove.ts'
 import { runOpener } from './process/socket-opener.ts'
 import { inheritedSockets } from './process/systemd-sockets.ts'
 
@@ -52,12 +50,15 @@ async function main(argv: readonly string[]): Promise<void> {
     case 'serve': {
       const { options, instance } = command
       const log = createLog({ level: options.logLevel }).child({ program: 'swarmd-net' })
+      const { runNetServer } = await import('./net-server.ts')
       await runNetServer({ options, instance, program, clock: new SystemClock(), random: new SystemRandom(), log })
       return
     }
-    case 'remove':
+    case 'remove': {
+      const { removeDataPlane } = await import('./process/remove.ts')
       await removeDataPlane(command.options, (line) => process.stdout.write(`${line}\n`))
       return
+    }
   }
 }
 
@@ -127,12 +128,11 @@ async function hold(options: NetOptions, instance: number): Promise<void> {
   await holder.ended
 }
 
-try {
-  await main(process.argv.slice(2))
-  process.exit(0)
-} catch (error) {
+function fail(error: unknown): never {
   const coded = error instanceof CodedError || !(error instanceof Error)
   process.stderr.write(`swarmd-net: ${coded ? errorMessage(error) : error.stack}\n`)
   if (errorCode(error) === 'INVALID_FLAG') process.stderr.write('Run "swarmd-net --help" for its flags.\n')
   process.exit(errorCode(error) === 'INVALID_FLAG' ? 125 : 1)
 }
+
+main(process.argv.slice(2)).then(() => process.exit(0), fail)

@@ -1,4 +1,4 @@
-// The finished program dist/swarmctl.mjs. Its large commands are packed, see scripts/bundle-cli.mjs.
+// The finished program dist/swarmctl.mjs. Its large commands are packed, see scripts/cli-plugins.mjs.
 
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -27,5 +27,5 @@ t.test('a copy of the program runs alone and through a link, with every command'
 
 t.test('every command starts fast, because the code outside the packed parts is small', async (t) => {
   const unpacked = readFileSync(swarmctlProgram, 'utf8').replace(/'[\w+/=]{1000,}'/g, '')
-  t.ok(unpacked.length < MAX_UNPACKED, `${unpacked.length} bytes: add an import to PACKED in scripts/bundle-cli.mjs`)
+  t.ok(unpacked.length < MAX_UNPACKED, `${unpacked.length} bytes: add an import to PACKED in scripts/cli-plugins.mjs`)
 })

@@ -47,6 +47,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /** @throws {TemplateError} for an unclosed action or comment, and for invalid characters */
 export function tokenize(source: string, name: string): Token[] {
   const tokens: Token[] = []
+  const rules = /[\u0080-\uffff]/.test(source) ? rulesWith('\\p{L}', '\\p{N}') : ASCII_RULES
   let at = 0
   let trimNext = false
   const error = (offset: number, message: string) =>
@@ -71,7 +72,7 @@ export function tokenize(source: string, name: string): Token[] {
       continue
     }
     tokens.push({ kind: '{{', text: '{{', value: '', at: open })
-    at = readAction(source, start, tokens, error)
+    at = readAction(source, rules, start, tokens, error)
     trimNext = /^\s-$/.test(source.slice(at - 4, at - 2))
   }
   tokens.push({ kind: 'eof', text: '', value: '', at: source.length })
@@ -79,14 +80,14 @@ export function tokenize(source: string, name: string): Token[] {
 }
 
 /** The patterns of tokens inside {{ }}. At each position, they are tried in this order. */
-const RULES: readonly [Token['kind'], RegExp][] = [
+const rulesWith = (letters: string, digits: string): readonly [Token['kind'], RegExp][] => [
   ['}}', /\}\}/y],
   ['space', /\s+/y],
-  ['field', /\.[\p{L}_][\p{L}\p{N}_]*/uy],
+  ['field', new RegExp(`\\.[${letters}_][${letters}${digits}_]*`, 'uy')],
   ['number', /[+-]?(0[xX][0-9a-fA-F_]+|[0-9][0-9_]*\.?[0-9]*([eE][+-]?[0-9]+)?|\.[0-9]+([eE][+-]?[0-9]+)?)/y],
   ['dot', /\./y],
-  ['variable', /\$[\p{L}\p{N}_]*/uy],
-  ['identifier', /[\p{L}_][\p{L}\p{N}_]*/uy],
+  ['variable', new RegExp(`\\$[${letters}${digits}_]*`, 'uy')],
+  ['identifier', new RegExp(`[${letters}_][${letters}${digits}_]*`, 'uy')],
   ['string', /"(\\.|[^"\\\n])*"/y],
   ['string', /`[^`]*`/y],
   ['char', /'(\\.|[^'\\\n])+'/y],
@@ -97,10 +98,13 @@ const RULES: readonly [Token['kind'], RegExp][] = [
   ['(', /\(/y],
   [')', /\)/y],
 ]
+/** Compiling Unicode's classes takes milliseconds, which a command with a template in ASCII can save. */
+const ASCII_RULES = rulesWith('A-Za-z', '0-9')
 const TRIMMED_END = /\s-\}\}/y
 
 function readAction(
   source: string,
+  rules: typeof ASCII_RULES,
   start: number,
   tokens: Token[],
   error: (offset: number, message: string) => TemplateError,
@@ -113,7 +117,7 @@ function readAction(
       return at + 4
     }
     let text = ''
-    const rule = RULES.find(([, pattern]) => {
+    const rule = rules.find(([, pattern]) => {
       pattern.lastIndex = at
       text = pattern.exec(source)?.[0] ?? ''
       return text !== ''
