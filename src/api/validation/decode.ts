@@ -120,25 +120,31 @@ type Fields<T> = { readonly [K in keyof T]-?: Decoder<Exclude<T[K], undefined>> 
  */
 export function object<T extends object>(fields: Fields<T>): Decoder<T> {
   const decoders: readonly (readonly [string, Decoder<unknown>])[] = Object.entries<Decoder<unknown>>(fields)
-  const names = new Map(decoders.map(([name]) => [name.toLowerCase(), name]))
+  const names = new Map(
+    decoders.flatMap(([name]) => [
+      [name, name],
+      [name.toLowerCase(), name],
+    ]),
+  )
   return (value, path) => {
     if (value === null || value === undefined) return undefined
     if (!isRecord(value)) throw expected(path, 'object', value)
     const given = new Map<string, unknown>()
-    for (const [key, each] of Object.entries(value)) {
-      const name = names.get(key.toLowerCase())
+    for (const key of Object.keys(value)) {
+      const each = value[key]
+      const name = names.get(key) ?? names.get(key.toLowerCase())
       if (name !== undefined && each !== null) given.set(name, exactInteger(value, key) ?? each)
     }
-    const result: [string, unknown][] = []
+    const result: Record<string, unknown> = {}
     const digits: [string, string][] = []
     for (const [name, decoder] of decoders) {
       const whole = given.get(name)
       const decoded = decoder(whole, path === '' ? name : `${path}.${name}`)
-      if (decoded !== undefined) result.push([name, decoded])
+      if (decoded !== undefined) result[name] = decoded
       if (typeof whole === 'bigint') digits.push([name, String(whole)])
     }
-    if (digits.length > 0) result.push(['Digits', Object.fromEntries(digits)])
-    return Object.fromEntries(result) as T
+    if (digits.length > 0) result.Digits = Object.fromEntries(digits)
+    return result as T
   }
 }
 

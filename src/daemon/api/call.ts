@@ -142,9 +142,8 @@ export function versionParameter(call: Call, what: string): number {
 }
 
 export function sendText(call: Pick<Call, 'response'>, status: number, type: string, text: string): void {
-  const body = Buffer.from(text, 'utf8')
-  call.response.writeHead(status, { 'Content-Type': type, 'Content-Length': body.length })
-  call.response.end(body)
+  call.response.writeHead(status, { 'Content-Type': type, 'Content-Length': Buffer.byteLength(text) })
+  call.response.end(text)
 }
 
 /** @param json already encoded */

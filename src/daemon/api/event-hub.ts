@@ -12,7 +12,7 @@ export class EventHub {
   readonly #cluster: ClusterAccess
   readonly #clock: Clock
   readonly #listeners = new Set<(event: ClusterEvent) => void>()
-  #history: readonly ClusterEvent[] = []
+  readonly #history: ClusterEvent[] = []
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
   #leaderId: string | undefined
 
@@ -22,7 +22,7 @@ export class EventHub {
   }
 
   get history(): readonly ClusterEvent[] {
-    return this.#history
+    return [...this.#history]
   }
 
   subscribe(listener: (event: ClusterEvent) => void): () => void {
@@ -67,7 +67,7 @@ export class EventHub {
   }
 
   #tell(event: ClusterEvent): void {
-    this.#history = [...this.#history.slice(1 - KEPT_EVENTS), event]
+    if (this.#history.push(event) > KEPT_EVENTS) this.#history.shift()
     for (const listener of this.#listeners) listener(event)
   }
 }

@@ -3,7 +3,7 @@
 import type { Service } from '../../api/objects.ts'
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
-import { encode } from '../../lib/codec.ts'
+import { encodeTransient } from '../../lib/codec.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { find, findOptional } from './lookup.ts'
 
@@ -90,7 +90,7 @@ function portKey(port: PortConfig): string {
  *   restarted
  */
 export function checkSize(spec: ServiceSpec): void {
-  const sizeBytes = encode(spec).byteLength
+  const sizeBytes = encodeTransient(spec).byteLength
   if (sizeBytes <= MAX_SPEC_BYTES) return
   throw invalidArgument(`service spec is too large: ${sizeBytes} bytes, ${MAX_SPEC_BYTES} at most`)
 }

@@ -43,7 +43,7 @@ export class SiteDispatch {
   }
 
   observe(events: readonly StoreEvent[]): void {
-    if (events.some((event) => changesTasks(event) || changesRoutes(event))) this.#flushSoon()
+    if (events.some((event) => changesTasks(event) || changesRoutes(event, this.#options.view))) this.#flushSoon()
   }
 
   clear(): void {

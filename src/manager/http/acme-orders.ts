@@ -60,10 +60,10 @@ export class AcmeOrders {
   }
 
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
-    const { subscribe, clock } = this.#options
+    const { view, subscribe, clock } = this.#options
     const scope = new Scope(signal)
     const wake = (): void => this.#changed.abort()
-    const unsubscribe = subscribe((events) => events.some(concerns) && wake())
+    const unsubscribe = subscribe((events) => events.some((event) => concerns(event, view)) && wake())
     signal.addEventListener('abort', wake, { once: true })
     try {
       while (!signal.aborted) {
@@ -195,10 +195,10 @@ function answersChallenges(view: StoreView): boolean {
   return nodes.every(({ description }) => description.Proxy?.Thumbprint === thumbprint)
 }
 
-function concerns(event: StoreEvent): boolean {
+function concerns(event: StoreEvent, view: StoreView): boolean {
   return (
     event.objectKind === 'node' ||
     (event.new?.kind === 'task' && event.new.httpRole === 'proxy') ||
-    changesRoutes(event)
+    changesRoutes(event, view)
   )
 }

@@ -20,8 +20,8 @@ export class CertificateController implements Controller {
     return ['cluster']
   }
 
-  affected(event: StoreEvent): readonly string[] {
-    return changesRoutes(event) ? ['cluster'] : []
+  affected(event: StoreEvent, view: StoreView): readonly string[] {
+    return changesRoutes(event, view) ? ['cluster'] : []
   }
 
   reconcile(view: StoreView, _key: string, context: ReconcileContext): Decision {

@@ -20,10 +20,10 @@ export class ProxyController implements Controller {
     return ['cluster']
   }
 
-  affected(event: StoreEvent): readonly string[] {
+  affected(event: StoreEvent, view: StoreView): readonly string[] {
     const isProxy = event.old?.kind === 'service' && event.old.httpRole === 'proxy'
     const mayFree = this.#waits && (event.objectKind === 'service' || event.objectKind === 'network')
-    return isProxy || mayFree || changesRoutes(event) ? ['cluster'] : []
+    return isProxy || mayFree || changesRoutes(event, view) ? ['cluster'] : []
   }
 
   reconcile(view: StoreView, _key: string, { random }: ReconcileContext): Decision {

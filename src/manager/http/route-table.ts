@@ -36,11 +36,10 @@ const DEFAULT_PORT = 80
 
 export function routeTable(view: StoreView): RouteTable {
   const read = routeReader(view)
-  const services = view.list('service').filter(({ httpRole }) => httpRole === 'backend')
   // The API refuses a clash, but two requests at once or an automatic rollback can still cause one.
   const owners = new Map<string, Service>()
   const all: RouteEntry[] = []
-  for (const service of services.sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
+  for (const service of view.httpBackends().toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
     const ports = portsOf(view, service)
     for (const route of read(service.spec).routes) {
       const claim = routeClaim(route)

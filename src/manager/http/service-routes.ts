@@ -54,8 +54,9 @@ export function routeClaim({ host, path, match, options }: Route): string {
 }
 
 /** Whether the event may change routes or the certificates that they need. */
-export function changesRoutes({ objectKind, old, new: next }: StoreEvent): boolean {
-  if (objectKind !== 'service') return ['cluster', 'secret', 'config', 'certificate'].includes(objectKind)
+export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: StoreView): boolean {
+  if (objectKind === 'secret' || objectKind === 'config') return view.httpBackends().length > 0
+  if (objectKind !== 'service') return objectKind === 'cluster' || objectKind === 'certificate'
   if (old?.kind === 'service' && next?.kind === 'service' && old.specVersion === next.specVersion) return false
   const isRouting = (label: string): boolean => label === HTTP_LABEL || /^traefik\./i.test(label)
   return [old, next].some((one) => one?.kind === 'service' && Object.keys(one.spec.Labels ?? {}).some(isRouting))

@@ -192,7 +192,7 @@ export function claims(object: StoreObject): readonly Claim[] {
   }
 }
 
-/** the index groups of a service, one for each secret, config and network that it uses */
+/** the index groups of a service, one for each secret, config and network that it uses, and for its role in HTTP */
 export function serviceGroups(service: Service): readonly string[] {
   const container = service.spec.TaskTemplate?.ContainerSpec
   const networks = [...(service.spec.TaskTemplate?.Networks ?? []), ...(service.spec.Networks ?? [])]
@@ -201,6 +201,7 @@ export function serviceGroups(service: Service): readonly string[] {
     ...(container?.Configs ?? []).map((reference) => `config/${reference.ConfigID ?? ''}`),
     ...networks.map((network) => `network/${network.Target ?? ''}`),
     ...(service.endpoint?.virtualIps ?? []).map((ip) => `network/${ip.networkId}`),
+    ...(service.httpRole ? [`http/${service.httpRole}`] : []),
   ]
   return [...new Set(keys)]
 }

@@ -118,6 +118,10 @@ export class Store implements StoreView {
     return this.#state.services.get(`network/${networkId}`)
   }
 
+  httpBackends(): readonly ObjectsByKind['service'][] {
+    return this.#state.services.get('http/backend')
+  }
+
   tasksUsingNetwork(networkId: string): readonly Task[] {
     return this.#state.tasks.get(`network/${networkId}`)
   }

@@ -84,6 +84,8 @@ export interface StoreView {
   specUnchangedSince(node: ObjectsByKind['node']): number
   /** finds an object by `spec.Name`, which is unique for services, networks, secrets and configs, but not for nodes */
   byName<K extends 'service' | 'network' | 'secret' | 'config'>(kind: K, name: string): ObjectsByKind[K] | undefined
+  /** services with routes */
+  httpBackends(): readonly ObjectsByKind['service'][]
   cluster(): ObjectsByKind['cluster'] | undefined
   tasksOfService(serviceId: string): readonly ObjectsByKind['task'][]
   tasksOfNode(nodeId: string): readonly ObjectsByKind['task'][]
