@@ -8,7 +8,7 @@ import type { Engine } from './api/engine.ts'
 import { refuseEnginesSwarm } from './api/swarm-routes.ts'
 
 /** An engine that joins an existing Swarm sends no event, so its state is read regularly. */
-const LOOK_MS = 10_000
+const LOOK_MS = 60_000
 /** Events that `docker swarm init` causes, because it creates a node and a network. They make swarmd check the engine at once. */
 const EVENTS = `/events?filters=${encodeURIComponent(JSON.stringify({ type: ['node', 'network'], event: ['create'] }))}`
 
@@ -26,8 +26,7 @@ export async function watchEngineSwarm(options: EngineSwarmWatchOptions, signal:
   let known = ''
   while (!signal.aborted) {
     const event = new AbortController()
-    const round = AbortSignal.any([signal, event.signal])
-    const listening = engine.request({ path: EVENTS, headers: { host: 'docker' }, signal: round })
+    const listening = engine.request({ path: EVENTS, headers: { host: 'docker' }, signal: event.signal })
     listening.on('error', () => {}) // aborted below, or the engine does not run: the next round tries again
     listening.on('response', (answer) => {
       answer.on('error', () => {})
@@ -44,7 +43,7 @@ export async function watchEngineSwarm(options: EngineSwarmWatchOptions, signal:
         )
       known = problem
     }
-    await sleep(clock, LOOK_MS, round)
+    await sleep(clock, LOOK_MS, signal, event.signal)
     event.abort()
   }
 }

@@ -54,26 +54,36 @@ export class SystemClock implements Clock {
   }
 }
 
-/** Resolves after `delayMs`, or as soon as `signal` aborts. The promise never rejects, so a loop can check its signal in one place. */
-export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
-  if (signal?.aborted) return Promise.resolve()
+/**
+ * Resolves after `delayMs`, or as soon as one of the signals aborts. The promise never rejects, so a loop can check its signal in one place.
+ * Loops pass their signals one by one: in Node.js 20, each `AbortSignal.any` leaves memory behind as long as one of its signals lives.
+ */
+export function sleep(clock: Clock, delayMs: number, ...signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+  if (signals.some((signal) => signal?.aborted)) return Promise.resolve()
   return new Promise((resolve) => {
     const done = () => {
       timer.cancel()
-      signal?.removeEventListener('abort', done)
+      for (const signal of signals) signal?.removeEventListener('abort', done)
       resolve()
     }
     const timer = clock.setTimer(delayMs, done)
-    signal?.addEventListener('abort', done, { once: true })
+    for (const signal of signals) signal?.addEventListener('abort', done, { once: true })
   })
 }
 
+/** All objects of a log entry have the same time, so most times that are formatted or parsed equal the last one. */
+let last = { wallMs: Number.NaN, text: '' }
+
 /** RFC 3339 in UTC with nine decimals, as Docker's API prints times; the precision is milliseconds. */
 export function formatTime(wallMs: number): string {
-  return `${new Date(wallMs).toISOString().slice(0, -1)}000000Z`
+  if (wallMs !== last.wallMs) {
+    const date = new Date(wallMs)
+    last = { wallMs: date.getTime(), text: `${date.toISOString().slice(0, -1)}000000Z` }
+  }
+  return last.text
 }
 
 /** Parses an RFC 3339 time into milliseconds since 1970, rounded down; NaN if it is invalid. */
 export function parseTime(text: string): number {
-  return Date.parse(text.replace(/(\.\d{3})\d+/, '$1'))
+  return text === last.text ? last.wallMs : Date.parse(text.replace(/(\.\d{3})\d+/, '$1'))
 }

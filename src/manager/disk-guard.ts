@@ -107,9 +107,8 @@ export class DiskGuard {
       this.#wake = new AbortController()
       const heir = this.#heir()
       if (heir !== undefined) await this.#handOver(heir)
-      const until = AbortSignal.any([signal, this.#wake.signal])
-      if (this.#disk.kind === 'low') await sleep(this.#options.clock, RETRY_MS, until)
-      else await untilAborted(until)
+      if (this.#disk.kind === 'low') await sleep(this.#options.clock, RETRY_MS, signal, this.#wake.signal)
+      else await untilAborted(AbortSignal.any([signal, this.#wake.signal]))
     }
   }
 

@@ -50,8 +50,8 @@ export interface NodeDataPlaneOptions {
 }
 
 const AUDIT_EVERY_MS = 5000
-/** Of this many audits, one also removes end points that a crashed engine has left behind. */
-const ENGINE_AUDITS = 6
+/** Of this many audits, one also checks the tunnels of encrypted networks. */
+const TUNNEL_AUDITS = 6
 const NETWORK_TIMEOUT_MS = 8000
 /** How often `drained` checks a task's connections. Each check starts about five programs, so it should not run more often. */
 const DRAIN_POLL_MS = 250
@@ -378,17 +378,17 @@ export class NodeDataPlane {
   }
 
   async #audit(): Promise<void> {
-    const checksEngine = this.#audits++ % ENGINE_AUDITS === 0
-    const comparesKernel = this.#kernel?.isAuditDue ?? checksEngine
+    const checksTunnels = this.#audits++ % TUNNEL_AUDITS === 0
+    const comparesKernel = this.#kernel?.isAuditDue ?? checksTunnels
     try {
       if (this.#queue.isBehind || (this.state.self && !this.#kernel)) await this.#queue.take(undefined)
       await this.#queue.settled()
       if (this.#kernel) {
         // Check the encryption more often than the kernel: the check costs nothing if no network is encrypted.
-        if (comparesKernel || checksEngine) await this.#encryption.audit()
+        if (comparesKernel || checksTunnels) await this.#encryption.audit()
         if (comparesKernel) await this.#kernel?.audit()
         await this.#steps.take(() => this.#auditNamesAndPorts())
-        if (checksEngine) await this.#sweepLeftovers()
+        if (comparesKernel) await this.#sweepLeftovers()
       }
     } catch (error) {
       this.#log.warn({ code: errorCode(error), reason: errorMessage(error) }, 'the data plane audit failed')

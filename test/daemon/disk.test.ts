@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { pressureText } from '../../src/api/disk-pressure.ts'
 import { parsePressure, parseReserve } from '../../src/daemon/disk/disk-flags.ts'
-import { type DiskSpace, nextPressure, nextReserve } from '../../src/daemon/disk/disk-level.ts'
+import { type DiskSpace, measuringPauseMs, nextPressure, nextReserve } from '../../src/daemon/disk/disk-level.ts'
 import { type DiskState, DiskWatch } from '../../src/daemon/disk/disk-watch.ts'
 import { foldersOf } from '../../src/daemon/disk/engine-folders.ts'
 import { ReserveFile } from '../../src/daemon/disk/reserve-file.ts'
@@ -194,4 +194,18 @@ t.test('an engine with containerd’s image store also uses containerd’s disk'
   ])
   t.same(foldersOf({}, config), [])
   t.end()
+})
+
+t.test('disks are measured more often as the fullest one nears a limit', async (t) => {
+  const pauseMs = (freeBytes: number, reserveBytes = 0): number =>
+    measuringPauseMs(
+      [space('/a', 900e9, 1, 1e12), space('/b', freeBytes, 2, 1e12)],
+      { share: 0.1, atMostBytes: 2e9 },
+      reserveBytes,
+    )
+  t.same(
+    [500e9, 10e9, 4e9, 0].map((freeBytes) => pauseMs(freeBytes)),
+    [20_000, 7_000, 2_000, 2_000],
+  )
+  t.equal(pauseMs(10e9, 2e9), 4_000, 'a large reserve is a limit too')
 })

@@ -325,7 +325,7 @@ export class ApiServer {
     const { cluster, clock } = this.#options
     const answered = new AbortController()
     const leaderless = async (): Promise<void> => {
-      await sleep(clock, LEADER_WAIT_MS, AbortSignal.any([signal, answered.signal]))
+      await sleep(clock, LEADER_WAIT_MS, signal, answered.signal)
       if (answered.signal.aborted) return
       const state = cluster.state()
       const isLed = state.kind !== 'manager' || state.isLeader || state.leader !== undefined

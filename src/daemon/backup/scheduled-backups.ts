@@ -74,7 +74,7 @@ export class ScheduledBackups {
         this.#isWanted = settings !== undefined
         if (!settings) this.#tell('')
         const restMs = settings ? await this.#step(settings, signal) : LOOK_AGAIN_MS
-        await sleep(clock, Math.min(restMs, LOOK_AGAIN_MS), AbortSignal.any([signal, woken.signal]))
+        await sleep(clock, Math.min(restMs, LOOK_AGAIN_MS), signal, woken.signal)
       }
     } finally {
       unsubscribe()

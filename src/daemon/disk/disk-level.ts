@@ -50,8 +50,11 @@ const NEWS_SHARE = 0.25
 
 export function isUnderPressure(wasUnder: boolean, space: DiskSpace, limit: PressureLimit | undefined): boolean {
   if (limit === undefined) return false
-  const limitBytes = Math.min(space.sizeBytes * limit.share, limit.atMostBytes)
-  return space.freeBytes < limitBytes * (wasUnder ? RELIEF : 1)
+  return space.freeBytes < limitBytes(space, limit) * (wasUnder ? RELIEF : 1)
+}
+
+function limitBytes({ sizeBytes }: DiskSpace, limit: PressureLimit | undefined): number {
+  return limit ? Math.min(sizeBytes * limit.share, limit.atMostBytes) : 0
 }
 
 /**
@@ -84,4 +87,21 @@ export function nextPressure(
     })
   }
   return JSON.stringify(now) === JSON.stringify(before) ? before : now
+}
+
+// ---- how often to measure ----
+
+const PAUSE_MS = { least: 2_000, most: 20_000 } as const
+/** 1 GB a second */
+const FAST_WRITER_BYTES_PER_MS = 1e6
+
+/** The time until the next measurement: about as long as a fast writer needs to bring a disk near a limit. */
+export function measuringPauseMs(
+  spaces: readonly DiskSpace[],
+  limit: PressureLimit | undefined,
+  reserveBytes: number,
+): number {
+  if (spaces.length === 0) return PAUSE_MS.least
+  const spare = spaces.map((space) => space.freeBytes - Math.max(RELIEF * limitBytes(space, limit), 3 * reserveBytes))
+  return Math.max(PAUSE_MS.least, Math.min(PAUSE_MS.most, Math.min(...spare) / FAST_WRITER_BYTES_PER_MS))
 }

@@ -8,7 +8,7 @@ import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { Turns } from '../../lib/turns.ts'
 import type { ManagerDisk } from '../../manager/disk-guard.ts'
-import { type DiskSpace, nextPressure, nextReserve, type PressureLimit } from './disk-level.ts'
+import { type DiskSpace, measuringPauseMs, nextPressure, nextReserve, type PressureLimit } from './disk-level.ts'
 import type { ReserveFile } from './reserve-file.ts'
 
 export interface DiskState {
@@ -30,7 +30,6 @@ export interface DiskWatchOptions {
   readonly measure?: (path: string) => Promise<DiskSpace>
 }
 
-const EVERY_MS = 2_000
 /** How often the engine is asked for its folders, which change only with its configuration. */
 const ENGINE_FOLDERS_MS = 300_000
 const ENGINE_RETRY_MS = 10_000
@@ -73,15 +72,16 @@ export class DiskWatch {
 
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, log } = this.#options
+    const { pressureLimit, reserve, clock, log } = this.#options
     while (!signal.aborted) {
+      if (this.#wake.signal.aborted) this.#wake = new AbortController()
       try {
         await this.look()
       } catch (error) {
         log.warn({ reason: errorMessage(error) }, 'could not measure the disk')
       }
-      this.#wake = new AbortController()
-      await sleep(clock, EVERY_MS, AbortSignal.any([signal, this.#wake.signal]))
+      const pauseMs = measuringPauseMs(this.#state.spaces, pressureLimit, reserve.sizeBytes)
+      await sleep(clock, pauseMs, signal, this.#wake.signal)
     }
   }
 

@@ -34,11 +34,16 @@ export async function callControl<Name extends keyof ControlCalls>(
 /** @throws {CodedError} DATA_PLANE_DOWN (retryable) if swarmd-net does not answer within ANSWER_TIMEOUT_MS */
 export async function askVersion(socketPath: string, clock: Clock, signal?: AbortSignal): Promise<VersionAnswer> {
   const late = new AbortController()
-  const timer = clock.setTimer(ANSWER_TIMEOUT_MS, () => late.abort())
+  const abort = (): void => late.abort()
+  const timer = clock.setTimer(ANSWER_TIMEOUT_MS, abort)
+  // Not `AbortSignal.any`, see `sleep`: this runs before each change, with a signal that lives as long as swarmd.
+  if (signal?.aborted) abort()
+  signal?.addEventListener('abort', abort)
   try {
-    return await callControl(socketPath, 'Version', {}, signal ? AbortSignal.any([signal, late.signal]) : late.signal)
+    return await callControl(socketPath, 'Version', {}, late.signal)
   } finally {
     timer.cancel()
+    signal?.removeEventListener('abort', abort)
   }
 }
 

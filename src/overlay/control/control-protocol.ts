@@ -41,4 +41,4 @@ export interface ControlCalls {
   readonly Stop: { readonly request: object; readonly answer: object }
 }
 
-export const WATCH_MS = 20_000
+export const WATCH_MS = 120_000

@@ -147,8 +147,7 @@ export class NetClient implements DataPlane {
    * @throws {CodedError} DATA_PLANE_DOWN if swarmd-net is not running; NO_METHOD if its version is too old
    */
   statistics(kernel: boolean, signal: AbortSignal): Promise<DataPlaneStatistics> {
-    const stop = AbortSignal.any([signal, this.#closed.signal])
-    return callControl(this.#options.socketPath, 'Statistics', { kernel }, stop)
+    return callControl(this.#options.socketPath, 'Statistics', { kernel }, signal)
   }
 
   async rotateKeys(): Promise<void> {
@@ -182,8 +181,7 @@ export class NetClient implements DataPlane {
   async #allSent(signal: AbortSignal): Promise<void> {
     if (!this.#sending) return
     const over = new AbortController()
-    const end = AbortSignal.any([signal, over.signal])
-    await Promise.race([this.#sending, sleep(this.#options.clock, SEND_MAX_MS, end)])
+    await Promise.race([this.#sending, sleep(this.#options.clock, SEND_MAX_MS, signal, over.signal)])
     over.abort()
   }
 

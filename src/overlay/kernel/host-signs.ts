@@ -1,10 +1,10 @@
 // Shows whether somebody changed the host's network, by reading files in /proc. That is fast: it starts no program and never
 // waits for a disk. It is needed because the Watcher's monitors do not report the host's kernel settings, links and routes.
 
-import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 
-/** Only this much of the list of routes is read, since a router may have a million routes. Audits find changes in the rest. */
-const ROUTES_BYTES = 256 * 1024
+/** Only this much of a file is read, since a router may have a million routes. Audits find changes in the rest. */
+const buffer = Buffer.alloc(256 * 1024)
 
 /** Links of single containers, which are ignored because they come and go all the time. */
 const CONTAINER_LINK = /^(veth|fc)/
@@ -30,7 +30,7 @@ export function hostSigns(settings: readonly string[]): string | undefined {
     links,
     links.map((name) => textOf(`/proc/sys/net/ipv6/conf/${name}/mtu`)),
     addresses,
-    startOf('/proc/net/route', ROUTES_BYTES),
+    textOf('/proc/net/route'),
   ])
 }
 
@@ -44,25 +44,18 @@ export function settingOf(name: string): string {
 
 /** Empty: the file cannot be read. */
 function textOf(path: string): string {
+  let file: number | undefined
   try {
-    return readFileSync(path, 'utf8')
-  } catch {
-    return ''
-  }
-}
-
-function startOf(path: string, sizeBytes: number): string {
-  if (!existsSync(path)) return ''
-  const file = openSync(path, 'r')
-  try {
-    const buffer = Buffer.alloc(sizeBytes)
+    file = openSync(path, 'r')
     let filled = 0
     // the kernel returns the file in pieces, one for each read
-    for (let read = -1; read !== 0 && filled < sizeBytes; filled += read) {
-      read = readSync(file, buffer, filled, sizeBytes - filled, null)
+    for (let read = -1; read !== 0 && filled < buffer.length; filled += read) {
+      read = readSync(file, buffer, filled, buffer.length - filled, null)
     }
-    return buffer.toString('latin1', 0, filled)
+    return buffer.toString('utf8', 0, filled)
+  } catch {
+    return ''
   } finally {
-    closeSync(file)
+    if (file !== undefined) closeSync(file)
   }
 }

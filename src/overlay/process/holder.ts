@@ -27,7 +27,7 @@ export interface Channel {
 }
 
 const OPEN_TIMEOUT_MS = 10_000
-const PING_EVERY_MS = 3000
+const PING_EVERY_MS = 5000
 /**
  * A server process that sends nothing for this time is killed: it hangs, and so would all calls of the engine to it.
  */

@@ -89,7 +89,7 @@ export class CleanUp {
         if (!(error instanceof CodedError)) throw error
         log.debug({ reason: errorMessage(error) }, 'could not remove unused images and containers')
       }
-      await sleep(clock, this.#everyMs(), AbortSignal.any([signal, this.#wake.signal]))
+      await sleep(clock, this.#everyMs(), signal, this.#wake.signal)
     }
   }
 
