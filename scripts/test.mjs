@@ -38,7 +38,8 @@ const steps = {
     tap(
       testFiles((file) => !/^(e2e|soak)\//.test(file)),
       [],
-      ownProcesses(),
+      // Node.js reads these certificates at each start, which takes longer than many tests. Unit tests download nothing.
+      [...ownProcesses(), 'env', '-u', 'NODE_EXTRA_CA_CERTS'],
     ),
   // The runner starts the lab that the end-to-end tests share, and runs tap itself.
   e2e: (names) => counted(process.execPath, ['build/test/e2e/support/run.js', ...names]),
