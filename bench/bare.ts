@@ -16,9 +16,14 @@ async function engineCall(socketPath: string, method: string, path: string, body
   return answer.body
 }
 
-async function begin(socketPath: string, more: Readonly<Record<string, unknown>>): Promise<BareContainer> {
+async function begin(
+  socketPath: string,
+  more: Readonly<Record<string, unknown>>,
+  networks: readonly string[] = [],
+): Promise<BareContainer> {
   const body = { Image: 'busybox:latest', StopTimeout: 1, ...more }
   const { Id: id } = JSON.parse(await engineCall(socketPath, 'POST', '/containers/create', body)) as { Id: string }
+  for (const name of networks) await engineCall(socketPath, 'POST', `/networks/${name}/connect`, { Container: id })
   await engineCall(socketPath, 'POST', `/containers/${id}/start`)
   return { socketPath, id }
 }
@@ -72,4 +77,22 @@ export async function bareReplaceMs(lab: Lab, count: number, more: Readonly<Reco
   const tookMs = performance.now() - startedMs
   await Promise.all([...before, ...after].map(remove))
   return tookMs
+}
+
+/** How many milliseconds longer a container takes to start on two of the engine's own bridges than on one, for each of `pairs` tries. */
+export async function secondLinkMs(lab: Lab, pairs: number): Promise<readonly number[]> {
+  const [socketPath = ''] = places(lab, 1)
+  const Name = 'bench-second'
+  const startMs = async (networks: readonly string[]): Promise<number> => {
+    const startedMs = performance.now()
+    const container = await begin(socketPath, {}, networks)
+    const tookMs = performance.now() - startedMs
+    await remove(container)
+    return tookMs
+  }
+  await engineCall(socketPath, 'POST', '/networks/create', { Name })
+  const added: number[] = []
+  while (added.length < pairs) added.push((await startMs([Name])) - (await startMs([])))
+  await engineCall(socketPath, 'DELETE', `/networks/${Name}`)
+  return added
 }

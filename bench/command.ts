@@ -1,16 +1,17 @@
-/** Measures the processor time of a short command of swarmctl, and of a Node.js program that does nothing. */
+/** Measures the processor time of a short command of swarmctl, of the same with docker, and of a Node.js program that does nothing. */
 import { swarmctlProgram } from '../lab/lab-host.ts'
 import { run as runProgram } from '../lab/run.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
 
 const BARE = 'node -e 0'
 const ROUNDS = 20
-const TARGET = 1.5
+const DOCKER = 'docker'
+const LIMIT_MS = 100
 
 /** User and system time of the process and its children, in milliseconds. */
 async function processorMs(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
   const script = 'TIMEFORMAT="%3U %3S"; time "$@" >/dev/null'
-  const { code, stderr } = await runProgram(['bash', '-c', script, 'bash', process.execPath, ...argv], { env })
+  const { code, stderr } = await runProgram(['bash', '-c', script, 'bash', ...argv], { env })
   const seconds = stderr.trim().split(' ').map(Number)
   if (code !== 0 || seconds.length !== 2) throw new Error(`${argv.join(' ')} failed: ${stderr}`)
   return seconds.reduce((sum, part) => sum + part * 1000, 0)
@@ -20,11 +21,15 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const env = { ...(await bench.ours.leader()).clientEnv('swarmd'), LC_ALL: 'C' }
   const values = new Values()
   for (const _ of rounds(bench, ROUNDS)) {
-    values.add(bench.ours.title, await processorMs([swarmctlProgram, 'node', 'ls'], env))
-    values.add(BARE, await processorMs(['-e', '0'], env))
+    values.add(bench.ours.title, await processorMs([process.execPath, swarmctlProgram, 'node', 'ls'], env))
+    values.add(BARE, await processorMs([process.execPath, '-e', '0'], env))
+    values.add(DOCKER, await processorMs([DOCKER, 'node', 'ls'], env))
   }
-  const about = { name: 'processor time of `node ls`', unit: 'ms', better: 'lower', target: TARGET } as const
-  return [values.figure(bench, about, BARE)]
+  const about = { name: 'processor time of `node ls`', unit: 'ms', better: 'lower' } as const
+  return [
+    values.figure(bench, { ...about, limit: { median: LIMIT_MS } }, BARE),
+    values.figure(bench, { ...about, name: `${about.name}: ${DOCKER}` }, DOCKER),
+  ]
 }
 
 export const command: Measure = { name: 'command', minutes: 1, run }

@@ -8,7 +8,12 @@ import { type Bench, type Figure, type Measure, rounds, sides, Values } from './
 import { allRun, containers, createService, removeServices, serviceSpec } from './services.ts'
 
 const ENGINE = 'engine alone'
-const TARGET_ENGINE = 1.15
+/** by the number of replicas */
+const TARGETS_SWARM: Readonly<Record<number, { readonly target: number }>> = {
+  10: { target: 0.9 },
+  50: { target: 0.95 },
+}
+const TARGET_ENGINE = { one: 1.1, several: 1.05 } as const
 const TARGET_STOP = 0.6
 /**
  * The numbers of replicas that are measured in each round. Small numbers occur several times, because they take little
@@ -104,8 +109,12 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const figures = [...starts].flatMap(([replicas, values]) => {
     const about = { name: `create → all Running, ${replicas}`, unit: 's', better: 'lower' } as const
     return [
-      values.figure(bench, about),
-      values.figure(bench, { ...about, name: `${about.name}: engine alone`, target: TARGET_ENGINE }, ENGINE),
+      values.figure(bench, { ...about, ...TARGETS_SWARM[replicas] }),
+      values.figure(
+        bench,
+        { ...about, name: `${about.name}: engine alone`, target: TARGET_ENGINE[replicas === 1 ? 'one' : 'several'] },
+        ENGINE,
+      ),
     ]
   })
   const ends = [

@@ -1,5 +1,8 @@
 /** Measures how many secrets of 256 bytes three managers store in a second, beside puts of that size on three etcd. */
+import { fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { join } from 'node:path'
 import type { BenchCluster } from './bench-cluster.ts'
 import { Etcd, putRequest } from './etcd.ts'
 import { load } from './load.ts'
@@ -8,6 +11,7 @@ import { type Bench, type Figure, type Measure, rounds, Values } from './measure
 import { cpuMs } from './usage.ts'
 
 const ETCD = 'etcd'
+const EMPTY = 'empty server'
 const VALUE_BYTES = 256
 const LOADS = [
   { clients: 1, writes: 1000, target: 1 },
@@ -64,14 +68,14 @@ async function write(side: Side, clients: number, count: number): Promise<{ perS
   return written
 }
 
-async function compare(bench: Bench, both: readonly Side[]): Promise<readonly Figure[]> {
+async function compare(bench: Bench, sides: readonly Side[]): Promise<readonly Figure[]> {
   const part = bench.quick ? 0.2 : 1
   // warms up the daemons, because in practice they run for a long time
-  for (const side of both) await write(side, 8, 5000 * part)
+  for (const side of sides) await write(side, 8, 5000 * part)
   const loads = LOADS.map((each) => ({ ...each, perSecond: new Values(), cpu: new Values() }))
   for (const round of rounds(bench)) {
     for (const { clients, writes, perSecond, cpu } of loads) {
-      for (const side of round % 2 === 0 ? both : both.toReversed()) {
+      for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
         const written = await write(side, clients, writes * part)
         perSecond.add(side.title, written.perSecond)
         cpu.add(side.title, written.cpuMs)
@@ -85,6 +89,7 @@ async function compare(bench: Bench, both: readonly Side[]): Promise<readonly Fi
     const who = `${clients} client${clients > 1 ? 's' : ''}`
     return [
       perSecond.figure(bench, { name: `secrets written, ${who}`, unit: '/s', better: 'higher', target }, ETCD),
+      perSecond.figure(bench, { name: `secrets written, ${who}: ${EMPTY}`, unit: '/s', better: 'higher' }, EMPTY),
       cpu.figure(bench, { name: `CPU of all managers a secret, ${who}`, unit: 'ms', better: 'lower' }, ETCD),
     ]
   })
@@ -93,9 +98,18 @@ async function compare(bench: Bench, both: readonly Side[]): Promise<readonly Fi
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const ours = ourSide(bench.ours)
   const etcd = new Etcd(bench.ours.lab.managers)
+  const socketPath = join(bench.ours.lab.dir, 'empty.sock')
+  const server = fork(join(import.meta.dirname, 'empty-server.js'), [socketPath])
+  const empty: Side = {
+    title: EMPTY,
+    pids: [server.pid ?? 0],
+    plan: async (names) => ({ ...(await ours.plan(names)), socketPath }),
+  }
   try {
-    return await compare(bench, [ours, etcdSide(etcd)])
+    await once(server, 'message')
+    return await compare(bench, [ours, etcdSide(etcd), empty])
   } finally {
+    server.kill()
     await etcd.close()
   }
 }

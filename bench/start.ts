@@ -3,7 +3,9 @@
  * without one. Also measures how soon a running task can be reached: by its service's virtual address, by its name, and
  * by a published port of another node.
  */
+
 import { parseTime } from '../src/lib/clock.ts'
+import { secondLinkMs } from './bare.ts'
 import { type BenchCluster, until } from './bench-cluster.ts'
 import { deployed } from './deploy.ts'
 import { type Bench, type Figure, type Measure, rounds, sampleOf, sides, Values } from './measure.ts'
@@ -150,6 +152,11 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const about = { unit: 'ms', better: 'lower' } as const
   return [
     ...figures,
+    {
+      ...about,
+      name: 'what a second bridge adds, engine alone',
+      ours: sampleOf(await secondLinkMs(ours.lab, 3 * bench.runs)),
+    },
     ...PATHS.map((path, at) => ({ ...about, name: `Running → first answer, ${path}`, ours: sampleOf(took[at] ?? []) })),
   ]
 }
