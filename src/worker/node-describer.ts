@@ -1,4 +1,4 @@
-// Keeps the engine's description of this node up to date: reads it regularly, and whenever something may have changed.
+// Keeps the engine's description of this node up to date: reads it every few seconds, and whenever something may have changed.
 
 import type { NodeDescription } from '../api/spec.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
@@ -13,8 +13,8 @@ export interface NodeDescriberOptions {
   readonly log: Log
 }
 
-/** As in Docker. A task may wait this long for a plugin that was just installed. */
-const EVERY_MS = 20_000
+/** This interval is short, because a task may wait for a plugin that was just installed. */
+const EVERY_MS = 10_000
 const ENGINE_RETRY_MS = 500
 
 export class NodeDescriber {
