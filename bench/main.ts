@@ -184,6 +184,8 @@ async function main(): Promise<number> {
   }
 }
 
-process.exitCode = await contained(main, async () => {
+const code = await contained(main, async () => {
   for (const name of [OURS, THEIRS, SCALE_LAB]) await Lab.down({ name })
 })
+// The labs' processes end only after this one, so it must not wait for its pipes and connections to them.
+process.stdout.write('', () => process.exit(code))
