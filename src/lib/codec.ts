@@ -12,7 +12,7 @@ export function encode(value: unknown): Uint8Array {
   return new Uint8Array(packr.pack(value))
 }
 
-/** Like `encode` without its copy, for bytes that are not kept for long. */
+/** Like `encode` without its copy, for bytes that are used at once and not kept. */
 export function encodeTransient(value: unknown): Uint8Array {
   return packr.pack(value)
 }

@@ -3,7 +3,7 @@
 // encoded separately, because its size is checked before it is proposed.
 
 import { formatFor, type StoreObject } from '../../api/objects.ts'
-import { decode, encode, encodeTransient } from '../../lib/codec.ts'
+import { decode, encode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Change, Transaction } from './types.ts'
 
@@ -57,7 +57,7 @@ export function decodeObject(bytes: Uint8Array): StoreObject {
 }
 
 export function encodeTransaction(transaction: Transaction): Uint8Array {
-  return encodeTransient(
+  return encode(
     transaction.map((change) =>
       change.kind === 'create' || change.kind === 'update' ? { ...change, object: packObject(change.object) } : change,
     ),
