@@ -5,6 +5,7 @@ import { type Bench, type Figure, type Measure, rounds, Values } from './measure
 
 const BARE = 'node -e 0'
 const ROUNDS = 20
+const TARGET = 1.5
 const DOCKER = 'docker'
 const LIMIT_MS = 100
 
@@ -27,8 +28,8 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   }
   const about = { name: 'processor time of `node ls`', unit: 'ms', better: 'lower' } as const
   return [
-    values.figure(bench, { ...about, limit: { median: LIMIT_MS } }, BARE),
-    values.figure(bench, { ...about, name: `${about.name}: ${DOCKER}` }, DOCKER),
+    values.figure(bench, { ...about, target: TARGET }, BARE),
+    values.figure(bench, { ...about, name: `${about.name}: ${DOCKER}`, limit: { median: LIMIT_MS } }, DOCKER),
   ]
 }
 
