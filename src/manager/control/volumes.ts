@@ -116,7 +116,11 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
     // A stopped recovery gives up its copy, because the target may have turned it into a volume already.
     const hasOtherCopy = wholeCopies(group).some(({ generation }) => generation !== move.copy?.generation)
     if (isFromCopy(move) && !hasOtherCopy && group.some((volume) => isLost(view, volume)))
-      throw refused('stop the recovery of', group, 'its last copy would be lost')
+      throw refused(
+        'stop the recovery of',
+        group,
+        'its last copy would be lost. Wait until the recovery has ended, then move the volume',
+      )
     return abandonMove(view, group, move, 'a user has stopped it', context.clock.wallMs())
   })
 }
