@@ -8,7 +8,7 @@ import type { Engine } from './api/engine.ts'
 import { refuseEnginesSwarm } from './api/swarm-routes.ts'
 
 /** An engine that joins an existing Swarm sends no event, so its state is read regularly. */
-const LOOK_MS = 60_000
+const LOOK_MS = 10_000
 /** Events that `docker swarm init` causes, because it creates a node and a network. They make swarmd check the engine at once. */
 const EVENTS = `/events?filters=${encodeURIComponent(JSON.stringify({ type: ['node', 'network'], event: ['create'] }))}`
 
