@@ -2,6 +2,7 @@
 import { fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BenchCluster } from './bench-cluster.ts'
 import { Etcd, putRequest } from './etcd.ts'
@@ -99,6 +100,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const ours = ourSide(bench.ours)
   const etcd = new Etcd(bench.ours.lab.managers)
   const socketPath = join(bench.ours.lab.dir, 'empty.sock')
+  rmSync(socketPath, { force: true }) // an interrupted run leaves it
   const server = fork(join(import.meta.dirname, 'empty-server.js'), [socketPath])
   const empty: Side = {
     title: EMPTY,
@@ -106,10 +108,12 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     plan: async (names) => ({ ...(await ours.plan(names)), socketPath }),
   }
   try {
-    await once(server, 'message')
+    const [word] = await Promise.race([once(server, 'message'), once(server, 'exit')])
+    if (word !== 'listening') throw new Error('the empty server did not start')
     return await compare(bench, [ours, etcdSide(etcd), empty])
   } finally {
     server.kill()
+    rmSync(socketPath, { force: true })
     await etcd.close()
   }
 }
