@@ -9,7 +9,7 @@ import type { LabHost, Target } from '../lab/lab-host.ts'
 import { cpuMs, pidsOf, residentMiB } from './usage.ts'
 
 export const CONTROL_PORT = 2377
-const SETTLE_MS = 240_000
+export const SETTLE_MS = 240_000
 /**
  * The pause between two polls: 20 ms, or 2 % of the elapsed time if that is longer. Frequent polls would slow the
  * cluster down.
@@ -135,7 +135,11 @@ export class BenchCluster {
 }
 
 /** Repeats `fact` until it returns a truthy value, and returns this value. An error counts as false. */
-export async function until<T>(what: string, fact: () => Promise<T | undefined | false>): Promise<T> {
+export async function until<T>(
+  what: string,
+  fact: () => Promise<T | undefined | false>,
+  leastMs: number = POLL.leastMs,
+): Promise<T> {
   const startedMs = performance.now()
   let last: unknown = 'it was not'
   for (;;) {
@@ -147,7 +151,7 @@ export async function until<T>(what: string, fact: () => Promise<T | undefined |
     }
     const passedMs = performance.now() - startedMs
     if (passedMs > SETTLE_MS) throw new Error(`not reached within ${SETTLE_MS / 1000} s: ${what} (${last})`)
-    await pause(Math.max(POLL.leastMs, passedMs * POLL.part))
+    await pause(Math.max(leastMs, passedMs * POLL.part))
   }
 }
 

@@ -5,7 +5,7 @@
 import { bareRun } from './bare.ts'
 import { type BenchCluster, until } from './bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sides, Values } from './measure.ts'
-import { allRun, containers, createService, removeServices, serviceSpec } from './services.ts'
+import { containers, createAndRun, removeServices, serviceSpec } from './services.ts'
 
 const ENGINE = 'engine alone'
 /** by the number of replicas */
@@ -38,10 +38,7 @@ async function measureOnce(
 ): Promise<Deployed> {
   const leader = await cluster.leader()
   const spec = serviceSpec('deployed', { replicas, more })
-  const startedMs = performance.now()
-  const id = await createService(cluster, leader, spec)
-  await allRun(cluster, leader, id, replicas)
-  const runMs = performance.now() - startedMs
+  const { id, runMs } = await createAndRun(cluster, leader, spec)
   const scaleMs =
     replicas === SCALED.from
       ? await scaledMs(cluster, id, { ...spec, Mode: { Replicated: { Replicas: SCALED.to } } })

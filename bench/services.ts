@@ -1,10 +1,13 @@
 /** Creates and removes services for the measures. */
 import { callApi } from '../lab/engine-api.ts'
 import type { LabHost } from '../lab/lab-host.ts'
-import { type BenchCluster, until } from './bench-cluster.ts'
+import { type BenchCluster, SETTLE_MS, until } from './bench-cluster.ts'
+import { watchStarts } from './engine-starts.ts'
 import { load } from './load.ts'
 
 const DELETE_CLIENTS = 16
+/** The pause between polls when the containers run already, and only the cluster's word is missing. */
+const LAST_POLLS_MS = 2
 
 export interface ServiceOptions {
   readonly replicas: number
@@ -50,6 +53,28 @@ export async function runningTasks(cluster: BenchCluster, host: LabHost, service
 
 export async function allRun(cluster: BenchCluster, host: LabHost, serviceId: string, replicas: number): Promise<void> {
   await until('all replicas run', async () => (await runningTasks(cluster, host, serviceId)) === replicas)
+}
+
+/** Creates a service. @returns its id, and the milliseconds from the request until the cluster says that all replicas run */
+export async function createAndRun(
+  cluster: BenchCluster,
+  host: LabHost,
+  spec: ServiceSpec,
+): Promise<{ readonly id: string; readonly runMs: number }> {
+  const replicas = spec.Mode.Replicated.Replicas
+  const watching = new AbortController()
+  const late = setTimeout(() => watching.abort(), SETTLE_MS)
+  try {
+    const starts = await watchStarts(cluster.lab, replicas, watching.signal)
+    const startedMs = performance.now()
+    const id = await createService(cluster, host, spec)
+    await starts.ended
+    await until('all replicas run', async () => (await runningTasks(cluster, host, id)) === replicas, LAST_POLLS_MS)
+    return { id, runMs: performance.now() - startedMs }
+  } finally {
+    clearTimeout(late)
+    watching.abort()
+  }
 }
 
 interface ServiceObject {
