@@ -1,6 +1,7 @@
 // Logs an error when the Docker Engine enters a Swarm of its own while swarmd runs, for example after `docker swarm init` on the engine's
 // socket. That Swarm and swarmd's cluster would compete for ports and networks, so swarmd refuses to start beside such an engine.
 
+import type { ClientRequest } from 'node:http'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -24,15 +25,11 @@ export interface EngineSwarmWatchOptions {
 export async function watchEngineSwarm(options: EngineSwarmWatchOptions, signal: AbortSignal): Promise<void> {
   const { engine, isMember, clock, log } = options
   let known = ''
+  let event = new AbortController()
+  let listening: ClientRequest | undefined
   while (!signal.aborted) {
-    const event = new AbortController()
-    const listening = engine.request({ path: EVENTS, headers: { host: 'docker' }, signal: event.signal })
-    listening.on('error', () => {}) // aborted below, or the engine does not run: the next round tries again
-    listening.on('response', (answer) => {
-      answer.on('error', () => {})
-      answer.once('data', () => event.abort())
-    })
-    listening.end()
+    event = new AbortController()
+    if (!listening || listening.destroyed) listening = listen(engine, () => event.abort())
     const problem = isMember() ? await problemOf(engine, signal) : ''
     if (problem !== undefined && problem !== known) {
       if (problem === '') log.info({}, 'the Docker Engine has left its own swarm')
@@ -44,8 +41,20 @@ export async function watchEngineSwarm(options: EngineSwarmWatchOptions, signal:
       known = problem
     }
     await sleep(clock, LOOK_MS, signal, event.signal)
-    event.abort()
   }
+  listening?.destroy()
+}
+
+function listen(engine: Engine, onEvent: () => void): ClientRequest {
+  const request = engine.request({ path: EVENTS, headers: { host: 'docker' } })
+  request.on('error', () => {}) // the engine does not run: the next round tries again
+  request.on('response', (answer) => {
+    answer.on('error', () => {})
+    // the text of a refusal is no event
+    if (answer.statusCode === 200) answer.on('data', onEvent)
+    else request.destroy()
+  })
+  return request.end()
 }
 
 /** @returns a text for the log if the engine is in swarm mode; '' if it is not; undefined if it does not answer */

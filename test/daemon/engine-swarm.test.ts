@@ -11,6 +11,7 @@ import { Engine } from '../../src/daemon/api/engine.ts'
 import { watchEngineSwarm } from '../../src/daemon/engine-swarm-watch.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { type Log, silentLog } from '../../src/lib/log.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
 import { ask } from '../support/api-client.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
 
@@ -22,11 +23,13 @@ const ADVICE =
   'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.'
 
 let state = 'inactive'
+let streams = 0
 const listeners = new Set<ServerResponse>()
 const engine = createServer((request, response) => {
   const url = request.url ?? ''
   if (url.includes('/events')) {
     response.writeHead(200).flushHeaders()
+    streams++
     listeners.add(response)
     response.on('close', () => listeners.delete(response))
   } else if (url.includes('/volumes/create')) {
@@ -66,6 +69,22 @@ t.test('an engine that enters a Swarm of its own is logged once, and again when 
   await watch
   t.match(told, [/^the Docker Engine has a swarm of its own/, /^the Docker Engine has left/])
   t.equal(told.length, 2)
+  t.equal(streams, 1, 'one stream of events serves all rounds')
+})
+
+t.test('the events are followed again after the engine has ended their stream', async (t) => {
+  const clock = new VirtualClock()
+  const end = new AbortController()
+  const options = { engine: new Engine(address, clock), isMember: () => false, clock, log: silentLog }
+  const watch = watchEngineSwarm(options, end.signal)
+  for (const how of ['end', 'destroy', 'end'] as const) {
+    const before = streams
+    while (streams === before) await clock.advance(10_000)
+    t.equal(streams, before + 1)
+    for (const listener of listeners) listener[how]()
+  }
+  end.abort()
+  await watch
 })
 
 t.test('/info contains a warning, and clients do not see the engine’s advice to create a Swarm', async (t) => {
