@@ -189,7 +189,7 @@ export class ApiServer {
   async #serve(request: IncomingMessage, response: ServerResponse, forwarded: boolean): Promise<void> {
     const target = parseTarget(request.url ?? '/')
     try {
-      await this.#setHeaders(response)
+      await this.#setHeaders(response, target)
       const version = acceptedMinor(target.minor)
       if (
         !forwarded &&
@@ -213,8 +213,9 @@ export class ApiServer {
     return this.#viewers.has(request.socket) || request.headers[VIEW_HEADER] === 'cluster'
   }
 
-  async #setHeaders(response: ServerResponse): Promise<void> {
-    const { newestMinor } = await this.#engine.limits()
+  async #setHeaders(response: ServerResponse, { path }: Target): Promise<void> {
+    // Clients choose their API version from the answer to a ping, so only that one must show an engine that was just replaced.
+    const { newestMinor } = await (path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
     response.setHeader('Api-Version', versionText(Math.min(NEWEST_MINOR, newestMinor)))
     response.setHeader('Docker-Experimental', 'false')
     response.setHeader('Ostype', 'linux')

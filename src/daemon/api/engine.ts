@@ -179,6 +179,12 @@ export class Engine {
     return known?.value ?? UNKNOWN_ENGINE
   }
 
+  /** As `limits`, but it waits only if no values are known. Newer ones are read in the background. */
+  async knownLimits(): Promise<EngineLimits> {
+    const fresh = this.limits()
+    return this.#limits?.value ?? fresh
+  }
+
   async #readLimits(nowMs: number): Promise<EngineLimits> {
     try {
       const [ping, version] = await Promise.all([this.get('/_ping'), this.get('/version')])
