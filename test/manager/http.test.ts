@@ -21,6 +21,7 @@ import { createNetwork } from '../../src/manager/control/networks.ts'
 import { listRoutes, whyRoutes } from '../../src/manager/control/routes.ts'
 import { createSecret, removeUnused } from '../../src/manager/control/secrets-configs.ts'
 import { createService, removeService } from '../../src/manager/control/services.ts'
+import { planStackDeployment } from '../../src/manager/control/stack-plan.ts'
 import { createControlLoops } from '../../src/manager/control-loops.ts'
 import { AcmeOrders, type OrderCertificate, type OrderRequest } from '../../src/manager/http/acme-orders.ts'
 import { proxyService } from '../../src/manager/http/proxy-service.ts'
@@ -105,6 +106,30 @@ function issued({ host, keyPem }: OrderRequest, nowMs: number): string {
     notAfterMs: nowMs + 9 * DAY_MS,
   })
 }
+
+t.test('the plan of a stack refuses a taken route, but not one that the deployment frees', async (t) => {
+  const { create, store } = await start(t)
+  const labels = (host: string): Labels => ({ 'com.docker.stack.namespace': 'st', [HTTP]: host })
+  await create('other', { [HTTP]: 'other.test' })
+  await create('st_a', labels('a.test'))
+  const plan =
+    (hosts: Labels, Prune = false) =>
+    () => {
+      const Services = Object.entries(hosts).map(([Name, host]) => ({
+        Spec: { Name, Labels: labels(host), TaskTemplate: { ContainerSpec: { Image: 'web' } } },
+        Secrets: [],
+        Configs: [],
+        KeepImage: false,
+      }))
+      planStackDeployment(store, 'st', { Networks: [], Secrets: [], Configs: [], Services, Prune })
+    }
+  t.throws(plan({ st_b: 'other.test' }), /service st_b: route .* in use by service 'other' \(\w+\)$/)
+  t.throws(plan({ st_b: 'b.test', st_c: 'b.test' }), /service st_c: route .* in use by service 'st_b'$/)
+  t.throws(plan({ st_b: 'a.test' }), /in use by service 'st_a'/)
+  t.doesNotThrow(plan({ st_a: 'a.test' }), 'unchanged')
+  t.doesNotThrow(plan({ st_b: 'a.test' }, true), 'its service is pruned')
+  t.doesNotThrow(plan({ st_a: 'new.test', st_b: 'a.test' }), 'its service gives it up first')
+})
 
 t.test('a clash is refused with the other service, and one between two requests at once is shown', async (t) => {
   const { create, request, done, store } = await start(t)

@@ -36,7 +36,8 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
   }
   for (const route of routes)
     orElse(() => [resolvedSteps(view, spec, route), givenCertificate(view, spec, route)], refuse)
-  checkClashes(view, service, read)
+  const clash = routeClash(spec, previousSpec, () => view.list('service').filter(({ id }) => id !== service.id), read)
+  if (clash) refuse(clash)
   return routes.length > 0 || (httpRole && read(previousSpec).routes.length > 0)
     ? { ...rest, httpRole: 'backend' }
     : rest
@@ -59,15 +60,28 @@ export function servicesRoutingWith(view: StoreView, { kind, id }: Secret | Conf
   })
 }
 
-/** Checks only new routes, so that an existing clash does not block other changes. */
-function checkClashes(view: StoreView, { id, spec, previousSpec }: Service, read: RouteReader): void {
+/** A service whose routes are taken. One that is only planned has no id. */
+export interface RouteOwner {
+  readonly id?: string | undefined
+  readonly spec: ServiceSpec
+}
+
+/** Checks only new routes, so that an existing clash does not block other changes. @returns the text of the refusal */
+export function routeClash(
+  spec: ServiceSpec,
+  previousSpec: ServiceSpec | undefined,
+  others: () => Iterable<RouteOwner>,
+  read: RouteReader,
+): string | undefined {
   const claims = new Set(read(spec).routes.map(routeClaim))
   for (const route of read(previousSpec).routes) claims.delete(routeClaim(route))
-  if (claims.size === 0) return
-  for (const other of view.list('service')) {
-    const taken = other.id !== id && read(other.spec).routes.find((route) => claims.has(routeClaim(route)))
-    if (taken) refuse(`route '${routeUrl(taken)}' is already in use by service '${other.spec.Name}' (${other.id})`)
+  if (claims.size === 0) return undefined
+  for (const other of others()) {
+    const taken = read(other.spec).routes.find((route) => claims.has(routeClaim(route)))
+    if (taken)
+      return `route '${routeUrl(taken)}' is already in use by service '${other.spec.Name}'${other.id ? ` (${other.id})` : ''}`
   }
+  return undefined
 }
 
 function refuse(message: string): never {

@@ -11,6 +11,7 @@ import {
   type CurrentNetwork,
   type CurrentPayload,
   type CurrentService,
+  type PlannedAction,
   planStack,
   STACK_LABEL,
   type StackPlan,
@@ -25,6 +26,7 @@ import type { StoreView } from '../store/types.ts'
 import { addressLabelsProblem } from './address-labels.ts'
 import { containerOptionsProblem } from './container-options.ts'
 import { findOptional } from './lookup.ts'
+import { type RouteOwner, routeClash } from './route-checks.ts'
 
 /**
  * @param stack a stack's name, or ANY_STACK for all objects with one of the wanted names; ANY_STACK cannot be pruned
@@ -63,6 +65,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     tasksReplaced: ({ ID }, spec) => tasksReplaced(view, view.get('service', ID), spec),
     tasksOf: ({ ID }) => running(view, ID).length,
   })
+  requireFreeRoutes(view, wanted, plan.Actions)
   return { ...plan, StoreVersion: view.index }
 }
 
@@ -105,6 +108,23 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
     labelRoutes(spec.Labels).problems[0] ??
     addressLabelsProblem(view, spec, current)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
+}
+
+/** Refuses a deployment that would stop halfway at a taken route. Like the client, it removes services first and then goes in order. */
+function requireFreeRoutes(view: StoreView, wanted: WantedStack, actions: readonly PlannedAction[]): void {
+  const read = routeReader(view)
+  const specs = new Map(wanted.Services.map(({ Spec }) => [Spec.Name, Spec]))
+  const owners = new Map<string, RouteOwner>(view.list('service').map((service) => [service.spec.Name ?? '', service]))
+  const steps = actions.filter(({ Kind }) => Kind === 'service')
+  for (const { Name, Action } of steps) if (Action === 'remove') owners.delete(Name)
+  for (const { Name } of steps) {
+    const spec = specs.get(Name)
+    if (!spec) continue
+    const before = owners.get(Name)
+    const clash = routeClash(spec, before?.spec, () => owners.values(), read)
+    if (clash) throw invalidArgument(`service ${Name}: ${clash}`)
+    owners.set(Name, { id: before?.id, spec })
+  }
 }
 
 /** Objects of the stack, and other objects with one of the wanted names. */
