@@ -2,6 +2,7 @@
  * Measures the time from creating a service until all replicas run, and how soon containers are gone after scaling down
  * or removing a service. The results are compared with Docker Swarm and with the engines alone.
  */
+import { availableParallelism } from 'node:os'
 import { bareRun } from './bare.ts'
 import { type BenchCluster, until } from './bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sides, Values } from './measure.ts'
@@ -26,6 +27,8 @@ const SCALED = { from: 100, to: 10 } as const
 
 interface Deployed {
   readonly runMs: number
+  /** processor time of the daemons of all hosts in that time */
+  readonly cpuMs: number
   /** time to scale down; undefined if the service was removed without scaling it down first */
   readonly scaleMs: number | undefined
   readonly removeMs: number
@@ -38,12 +41,14 @@ async function measureOnce(
 ): Promise<Deployed> {
   const leader = await cluster.leader()
   const spec = serviceSpec('deployed', { replicas, more })
+  const beforeMs = cluster.cpuMs()
   const { id, runMs } = await createAndRun(cluster, leader, spec)
+  const cpuMs = cluster.cpuMs() - beforeMs
   const scaleMs =
     replicas === SCALED.from
       ? await scaledMs(cluster, id, { ...spec, Mode: { Replicated: { Replicas: SCALED.to } } })
       : undefined
-  return { runMs, scaleMs, removeMs: await removeServices(cluster) }
+  return { runMs, cpuMs, scaleMs, removeMs: await removeServices(cluster) }
 }
 
 /**
@@ -72,11 +77,14 @@ export async function deployed(
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const sizes = bench.quick ? QUICK_SIZES : SIZES
   const starts = new Map([...new Set(sizes)].toSorted((a, b) => a - b).map((size) => [size, new Values()]))
+  const shares = new Map([...starts.keys()].map((size) => [size, new Values()]))
   const scaled = new Values()
   const removed = new Values()
   const measure = async (cluster: BenchCluster, replicas: number): Promise<void> => {
-    const { runMs, scaleMs, removeMs } = await measureOnce(cluster, replicas, {})
+    const { runMs, cpuMs, scaleMs, removeMs } = await measureOnce(cluster, replicas, {})
     starts.get(replicas)?.add(cluster.title, runMs / 1000)
+    // Swarm's own work cannot be told from that of its engines
+    if (cluster === bench.ours) shares.get(replicas)?.add(cluster.title, (100 * cpuMs) / runMs / availableParallelism())
     if (scaleMs !== undefined) scaled.add(cluster.title, scaleMs / 1000)
     if (replicas === REMOVED) removed.add(cluster.title, removeMs / 1000)
     const scale = scaleMs === undefined ? '' : `scaled to ${SCALED.to} in ${(scaleMs / 1000).toFixed(2)} s, `
@@ -114,6 +122,10 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
       ),
     ]
   })
+  for (const [replicas, values] of shares)
+    figures.push(
+      values.figure(bench, { name: `all swarmd, of all cores, starting ${replicas}`, unit: '%', better: 'lower' }),
+    )
   const ends = [
     { name: `scale ${SCALED.from} → ${SCALED.to}, stopped`, values: scaled },
     { name: `remove ${REMOVED}, gone`, values: removed },

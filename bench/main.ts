@@ -103,14 +103,11 @@ async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
   return { ours, theirs, swarmd, runs: options.runs, quick: options.quick, say: (line) => say(`  ${line}`) }
 }
 
-/**
- * How many milliseconds a measure gets for each minute that it asks for: fewer than 60,000 if all measures together
- * would exceed the time limit.
- */
+/** How many milliseconds a measure gets for each minute that it asks for. The chosen measures share the whole time limit. */
 function shares({ measures, quick }: Options): number {
   if (quick) return QUICK * 60_000
-  const wanted = measures.filter(({ onlyIfNamed }) => !onlyIfNamed).reduce((sum, { minutes }) => sum + minutes, 0)
-  return Math.min(1, (LIMIT_MINUTES.full - OTHER_MINUTES) / wanted) * 60_000
+  const wanted = measures.reduce((sum, { minutes }) => sum + minutes, 0)
+  return ((LIMIT_MINUTES.full - OTHER_MINUTES) / wanted) * 60_000
 }
 
 async function measure(options: Options, endMs: number): Promise<void> {
