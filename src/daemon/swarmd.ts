@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import { sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import { unlessAborted } from '../lib/scope.ts'
 import { Turns } from '../lib/turns.ts'
 import { parseUnlockKey } from '../manager/ca/unlock-key.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
@@ -41,6 +42,8 @@ const INIT_TIMEOUT_MS = 20_000
 const UNLOCK_TIMEOUT_MS = 20_000
 const REGISTER_TIMEOUT_MS = 5000
 const RESIGN_TIMEOUT_MS = 5000
+/** the default of dockerd's --shutdown-timeout */
+const STOP_TIMEOUT_MS = 15_000
 
 export class Swarmd {
   readonly #options: SwarmdOptions
@@ -128,10 +131,19 @@ export class Swarmd {
     if (identity) this.#runner.start(this.#newNode(identity, membership))
   }
 
-  /** Stops the node without leaving the cluster: its containers keep running. */
+  /**
+   * Stops the node without leaving the cluster: its containers keep running. The process must end afterwards, because a request
+   * that a hanging engine never answers is left behind. The next start continues from there, as after a crash.
+   */
   async close(): Promise<void> {
+    const { clock, log } = this.#options
     await this.#turns.idle()
-    await this.#runner.stop()
+    const late = new AbortController()
+    const timer = clock.setTimer(STOP_TIMEOUT_MS, () => late.abort())
+    await unlessAborted(this.#runner.stop(), late.signal)
+    timer.cancel()
+    if (late.signal.aborted)
+      log.warn({ waitedMs: STOP_TIMEOUT_MS }, 'stopping with unfinished work: the Docker Engine or the disk may hang')
   }
 
   /** @returns the node's id */

@@ -7,6 +7,16 @@ export function untilAborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }))
 }
 
+/** The result of `work`; undefined as soon as `signal` aborts. The work goes on, so it must be harmless, such as a read. */
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const leave = (): void => resolve(undefined)
+    if (signal?.aborted) leave()
+    else signal?.addEventListener('abort', leave, { once: true })
+    void work.then(resolve, reject).then(() => signal?.removeEventListener('abort', leave))
+  })
+}
+
 /** Runs tasks together. The first failure aborts the others; `close` waits until all tasks have ended. */
 export class Scope {
   readonly #controller = new AbortController()

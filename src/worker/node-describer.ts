@@ -4,6 +4,7 @@ import type { NodeDescription } from '../api/spec.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { unlessAborted } from '../lib/scope.ts'
 
 export interface NodeDescriberOptions {
   readonly describe: () => Promise<NodeDescription>
@@ -43,7 +44,7 @@ export class NodeDescriber {
     const { describe, clock, log } = this.#options
     for (let failures = 0; !signal.aborted; failures++) {
       try {
-        this.#description = await describe()
+        this.#description = await unlessAborted(describe(), signal)
         return
       } catch (error) {
         if (failures % 20 === 0) log.warn({ err: errorMessage(error) }, 'waiting for the Docker Engine')
@@ -70,8 +71,8 @@ export class NodeDescriber {
       if (signal.aborted) return
       this.#asked = false
       try {
-        const description = await describe()
-        if (JSON.stringify(description) === JSON.stringify(this.#description)) continue
+        const description = await unlessAborted(describe(), signal)
+        if (!description || JSON.stringify(description) === JSON.stringify(this.#description)) continue
         this.#description = description
         onChange(description)
       } catch (error) {

@@ -1,6 +1,6 @@
 // One machine with Docker: from nothing to a running service, through a restart, and back to nothing.
 
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
@@ -58,6 +58,21 @@ t.test('a restart of swarmd restarts no container and loses no state', async (t)
   t.match(await answer(), /^hello version=1 /)
   t.equal(await swarmctl('node', 'ls', '-q'), node)
   t.equal(await swarmctl('stack', 'ls', '--format', '{{.Name}} {{.Services}}'), 'hello 1')
+  t.equal(await containers(), before)
+})
+
+t.test('swarmd stops and starts while its engine hangs', async (t) => {
+  const before = await containers()
+  host.pause('engine')
+  try {
+    await host.restartSwarmd()
+    const logged = readFileSync(host.paths.swarmdLog, 'utf8').length
+    await host.restartSwarmd()
+    t.notMatch(readFileSync(host.paths.swarmdLog, 'utf8').slice(logged), /unfinished work/, 'reads do not delay it')
+  } finally {
+    host.resume('engine')
+  }
+  t.match(await answer(), /^hello version=1 /)
   t.equal(await containers(), before)
 })
 

@@ -6,6 +6,7 @@ import type { Readable } from 'node:stream'
 import { inspect } from 'node:util'
 import type Docker from 'dockerode'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { unlessAborted } from '../../lib/scope.ts'
 import { stepAborted } from '../executor.ts'
 import { apiRank } from './engine-features.ts'
 
@@ -66,14 +67,18 @@ export class EngineClient {
 
   /** @throws {CodedError} ENGINE_ERROR, ENGINE_UNAVAILABLE (retryable), ENGINE_TOO_OLD, STEP_ABORTED */
   async json<T>(request: EngineRequest): Promise<T> {
-    const { docker } = await this.#connect()
-    return (await dial(docker, request, false)) as T
+    return (await this.#send(request, false)) as T
   }
 
   /** Returns the response body as a stream; destroy the stream to end the request. Throws the same errors as `json`. */
   async stream(request: EngineRequest): Promise<Readable> {
-    const { docker } = await this.#connect()
-    return (await dial(docker, request, true)) as Readable
+    return (await this.#send(request, true)) as Readable
+  }
+
+  async #send(request: EngineRequest, isStream: boolean): Promise<unknown> {
+    const connected = await unlessAborted(this.#connect(), request.signal)
+    if (!connected) throw stepAborted()
+    return dial(connected.docker, request, isStream)
   }
 
   #connect(): Promise<{ readonly docker: Docker; readonly apiVersion: string }> {

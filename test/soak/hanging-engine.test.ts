@@ -1,0 +1,50 @@
+// swarmd is stopped while it waits for an engine that does not answer its request to create a container.
+
+import { readFileSync } from 'node:fs'
+import t from 'tap'
+import { Lab } from '../../lab/lab.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { waitFor } from '../e2e/support/wait-for.ts'
+import { tasksOf } from '../e2e/support/workload.ts'
+
+const WAIT_MS = 120_000
+
+const name = 'e2ehang'
+const dir = defaultLabDir(name)
+t.setTimeout(600_000)
+t.teardown(() => Lab.down({ name, dir }))
+const lab = await Lab.up({ name, dir, managers: 1, workers: 0, log: (line) => t.comment(line) })
+const cluster = await Cluster.form(lab)
+const host = lab.host('n1')
+
+const create = (Name: string) =>
+  cluster.api(host, 'POST', '/services/create', {
+    Name,
+    Labels: { 'io.swarmctl.pull-policy': 'never' },
+    TaskTemplate: { ContainerSpec: { Image: 'busybox:latest' } },
+  })
+const reaches = (service: string, state: string) =>
+  waitFor(
+    `${service} is ${state}`,
+    async () => (await tasksOf(cluster, host, service)).some(({ Status }) => Status.State === state),
+    WAIT_MS,
+    host.paths.swarmdSocket,
+  )
+
+t.test('swarmd ends by itself, and the next one finishes the task', async (t) => {
+  await create('first')
+  await reaches('first', 'running')
+  host.pause('engine')
+  await create('second')
+  await reaches('second', 'preparing')
+  await host.stopSwarmd()
+  t.match(readFileSync(host.paths.swarmdLog, 'utf8'), /stopping with unfinished work/)
+  host.resume('engine')
+  await host.startSwarmd()
+  await reaches('second', 'running')
+  const { stdout } = await host.docker(['ps', '--format', '{{.Label "com.docker.swarm.service.name"}}'], {
+    to: 'engine',
+  })
+  t.strictSame(stdout.trim().split('\n').toSorted(), ['first', 'second'])
+})
