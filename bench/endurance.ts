@@ -14,6 +14,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const { ours } = bench
   const term = ours.raftTerm()
   const perSecond: number[] = []
+  const endMs = performance.now() + MINUTES * 60_000
   do {
     const requests = Array.from({ length: WRITES }, (_, index) => ({
       method: 'POST',
@@ -23,7 +24,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     const { elapsedMs } = await load({ socketPath: ours.socket(await ours.leader()), clients: CLIENTS, requests })
     perSecond.push(WRITES / (elapsedMs / 1000))
     await removeServices(ours)
-  } while (bench.hasTime())
+  } while (performance.now() < endMs && bench.hasTime())
   const elections = ours.raftTerm() - term
   bench.say(`${elections} elections in ${MINUTES} minutes of ${CLIENTS} clients`)
   return [
