@@ -65,10 +65,8 @@ export class Listeners {
    */
   async listen(address: ListenAddress): Promise<number | undefined> {
     const accept = (socket: Socket) => {
-      this.#sockets.add(socket)
       // Handlers learn of a lost client from 'close'. Without this listener, an error would stop the process.
       socket.on('error', () => {})
-      socket.on('close', () => this.#sockets.delete(socket))
       this.#accept(socket, address)
     }
     const options = { allowHalfOpen: true, highWaterMark: AHEAD_BYTES }
@@ -77,8 +75,13 @@ export class Listeners {
       tls === undefined
         ? createServer(options, accept)
         : 'admit' in tls
-          ? guardedServer(options, tls, accept, this.#sockets)
+          ? guardedServer(options, tls, accept)
           : createTlsServer({ ...options, ...tls }, accept)
+    // `close` must also end connections that are refused or never finish their handshake.
+    server.on('connection', (socket: Socket) => {
+      this.#sockets.add(socket)
+      socket.on('close', () => this.#sockets.delete(socket))
+    })
     // A failed TLS handshake is ignored, because it affects only that client.
     server.on('tlsClientError', () => {})
     if (address.kind === 'unix') {
@@ -112,13 +115,7 @@ export class Listeners {
   }
 }
 
-/** @param all receives every open connection, including those whose client is refused, so that `close` can end them */
-function guardedServer(
-  options: TlsOptions,
-  guard: ConnectionGuard,
-  accept: (socket: Socket) => void,
-  all: Set<Socket>,
-): Server {
+function guardedServer(options: TlsOptions, guard: ConnectionGuard, accept: (socket: Socket) => void): Server {
   const server = createTlsServer({ ...options, requestCert: true, rejectUnauthorized: false }, (socket) => {
     socket.on('error', () => {})
     guard.admit(socket).then(
@@ -133,8 +130,6 @@ function guardedServer(
     const credentials = guard.credentials()
     if (credentials && credentials !== current) server.setSecureContext(credentials)
     current = credentials
-    all.add(socket)
-    socket.on('close', () => all.delete(socket))
     if (!credentials) socket.destroy()
   })
   return server
