@@ -171,7 +171,11 @@ t.test('a plugin on the managers gives each task its secret, and its error if it
     })
   })
   plugin.listen(socket)
-  t.teardown(() => plugin.close())
+  t.teardown(async () => {
+    // with the file of a plugin that does not answer, an engine takes 15 s for each list of its volumes
+    for (const host of cluster.lab.managers) await host.exec(['rm', '-f', '/etc/docker/plugins/vault.spec'])
+    plugin.close()
+  })
   for (const host of cluster.lab.managers) {
     await host.exec(['sh', '-c', `mkdir -p /etc/docker/plugins; echo unix://${socket} >/etc/docker/plugins/vault.spec`])
   }

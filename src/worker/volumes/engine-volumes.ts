@@ -93,7 +93,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   async list({ maxSizeAgeMs }: Order<'list'>): Promise<Inventory> {
-    const found = await this.#inTurn('catalog', () => this.#catalog.list())
+    const found = await this.#inTurn('catalog', () => this.#catalog.list(this.#scope.signal))
     const filled = found.filter(({ directory, isEmpty }) => directory !== '' && !isEmpty)
     await this.#sizes.refresh(new Set(filled.map(({ directory }) => directory)), maxSizeAgeMs, this.#scope.signal)
     if (maxSizeAgeMs === 0) this.#rsync = '' // a user asks, who may just have changed it

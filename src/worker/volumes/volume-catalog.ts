@@ -42,10 +42,12 @@ export class VolumeCatalog {
     this.#random = random
   }
 
-  async list(): Promise<readonly CatalogVolume[]> {
+  /** @param signal ends the wait for the engine, which asks every plugin and waits 15 s for a silent one */
+  async list(signal: AbortSignal): Promise<readonly CatalogVolume[]> {
     const { Volumes } = await this.#engine.json<{ Volumes: readonly EngineVolume[] | null }>({
       method: 'GET',
       path: '/volumes',
+      signal,
     })
     const found: CatalogVolume[] = []
     for (const volume of (Volumes ?? []).filter(({ Name }) => !ANONYMOUS.test(Name))) {
