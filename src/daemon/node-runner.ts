@@ -93,12 +93,14 @@ export class NodeRunner {
     const { retireDataPlane, clock, log } = this.#options
     const limit = new AbortController()
     const timer = clock.setTimer(REMOVE_CONTAINERS_TIMEOUT_MS, () => limit.abort())
+    const warn = (error: unknown): void =>
+      log.warn({ reason: errorMessage(error) }, 'could not remove all containers and networks of the swarm')
     try {
-      await node.removeContainers(limit.signal)
+      await node.removeContainers(limit.signal).catch(warn)
       if (!limit.signal.aborted) await Promise.race([retireDataPlane(), once(limit.signal, 'abort')])
       if (limit.signal.aborted) throw new CodedError('LEAVE_TIMEOUT', 'it took longer than a minute')
     } catch (error) {
-      log.warn({ reason: errorMessage(error) }, 'could not remove all containers and networks of the swarm')
+      warn(error)
     } finally {
       timer.cancel()
     }

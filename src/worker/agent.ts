@@ -257,7 +257,7 @@ export class Agent {
       scope.spawn('engine', (signal) => executor.watch(tasks, signal))
       await tasks.untilEmpty(scope.signal)
       await this.#leaveDataPlane(scope.signal)
-      await executor.sweep(() => false)
+      await this.#sweep(() => false)
     } finally {
       await tasks.close()
       await scope.close()
@@ -522,7 +522,7 @@ export class Agent {
     if (!change.complete) return
     this.#reportAll(tasks)
     tasks.confirm()
-    scope.spawn('sweep', () => this.#sweep(tasks))
+    scope.spawn('sweep', () => this.#sweep((taskId) => tasks.taskIds().has(taskId)))
   }
 
   /** Reports every status that is newer than the leader's. A new leader may even lack statuses that an earlier leader has acknowledged. */
@@ -533,9 +533,9 @@ export class Agent {
     }
   }
 
-  async #sweep(tasks: TaskManager): Promise<void> {
+  async #sweep(exists: (taskId: string) => boolean): Promise<void> {
     try {
-      await this.#options.executor.sweep((taskId) => tasks.taskIds().has(taskId))
+      await this.#options.executor.sweep(exists)
     } catch (error) {
       this.#log.warn({ err: errorMessage(error) }, 'could not remove files of ended tasks')
     }

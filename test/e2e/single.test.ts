@@ -89,3 +89,17 @@ t.test('leave --force leaves nothing, and the machine can start a new swarm', as
   await swarmctl('stack', 'deploy', '-c', join(projectRoot, 'compose-examples/hello.yml'), 'hello')
   t.match(await answer(), /^hello version=1 /)
 })
+
+t.test("leave removes networks and swarmd-net although a task's files cannot be removed", async (t) => {
+  const busy = '/run/swarmd/task-files/busy'
+  await must(host.execArgv(['sh', '-c', `mkdir -p ${busy} && mount -t tmpfs busy ${busy}`]))
+  const logged = readFileSync(host.paths.swarmdLog, 'utf8').length
+  try {
+    await swarmctl('swarm', 'leave', '--force')
+  } finally {
+    await must(host.execArgv(['sh', '-c', `umount ${busy} && rm -r /run/swarmd/task-files`]))
+  }
+  t.match(readFileSync(host.paths.swarmdLog, 'utf8').slice(logged), /EBUSY.*could not remove all containers/)
+  t.equal(await engine('network', 'ls', '-q', '--filter', 'name=hello'), '')
+  t.strictSame(await runtimeFiles(), filesBefore)
+})
