@@ -65,6 +65,13 @@ t.test('route ls, route inspect and why show the routes', async (t) => {
   t.match(await web.swarmctl('why', 'shop_web'), 'https://shop.test leads to port 8080')
 })
 
+t.test('swarm import leaves the proxy out, and says so', async (t) => {
+  const { stdout, stderr } = await one.swarmctl(['-H', `unix://${one.paths.swarmdSocket}`, 'swarm', 'import'])
+  t.match(stderr, 'the service swarmctl_proxy is left out')
+  t.match(stdout, 'shop_web')
+  t.notMatch(stdout, 'swarmctl_proxy')
+})
+
 t.test('only the proxy reaches the tasks of a service that gets a route later', async (t) => {
   await web.swarmctl('network', 'create', '-d', 'overlay', '--internal', 'inner')
   await web.create('app', '--network=inner', '--mode=global', '--endpoint-mode=dnsrr', '--update-parallelism=0')

@@ -1,6 +1,6 @@
 // One volume with awkward files on real engines: it stays with its service, moves, is copied, survives its node, and is backed up.
 
-import { readFileSync } from 'node:fs'
+import { readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
@@ -143,7 +143,11 @@ t.test('the task waits for a lost node, then starts from the copy; the lost data
 
 t.test('a backup of a volume in use is restored whole, and a damaged one changes nothing', async (t) => {
   const before = await inVolume(n2, DESCRIBE)
+  writeFileSync(`${archive}.other`, 'other')
+  symlinkSync(`${archive}.other`, `${archive}.partial`)
   await lab.swarmctl(`volume backup --output ${archive} ${NAME}`)
+  t.equal(statSync(`${archive}.other`).size, 'other'.length, 'the data does not follow a link')
+  t.equal(statSync(archive).mode & 0o777, 0o600)
   const bytes = readFileSync(archive)
   t.match(await lab.refusal(`volume restore ${NAME}`, bytes), /the container keep\.1\.\w+ writes to the volume/)
   await lab.swarmctl(`volume restore --input ${archive} n3/keep_other`)

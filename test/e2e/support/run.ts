@@ -28,6 +28,7 @@ const LONGEST: readonly string[] = [
   'overlay',
   'voting-app',
   'volumes',
+  'versions',
   'swarm-security',
   'overlay-rules',
   'overlay-kernel',
