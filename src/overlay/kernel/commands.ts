@@ -5,6 +5,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type CommandResult, Launcher } from './launcher.ts'
 import { inDialect, NFT_TRIAL, type NftDialect, nftDialect } from './nft-dialect.ts'
+import { NftPrompt } from './nft-prompt.ts'
 import type { Batch, Step } from './plan.ts'
 
 /** Limit for one command. Tools can hang, for example on a kernel lock while a device is being removed. */
@@ -20,18 +21,21 @@ export interface Namespaces {
 export class Commands {
   readonly #namespaces: Namespaces
   readonly #launchers: Readonly<Record<keyof Namespaces, Launcher>> | undefined
+  readonly #prompt: NftPrompt | undefined
   #dialect: Promise<NftDialect> | undefined
 
-  /** @param clock with it, shells wait for the next commands, which makes them faster; the caller must then call `close` */
+  /** @param clock with it, shells and an `nft` wait for the next commands, which makes them faster; the caller must then call `close` */
   constructor(namespaces: Namespaces, clock?: Clock) {
     this.#namespaces = namespaces
     this.#launchers = clock && {
       host: new Launcher({ namespacePath: namespaces.host, timeoutMs: TIMEOUT_MS, clock }),
       dataPlane: new Launcher({ namespacePath: this.dataPlanePath, timeoutMs: TIMEOUT_MS, clock }),
     }
+    this.#prompt = clock && new NftPrompt({ namespacePath: this.dataPlanePath, timeoutMs: TIMEOUT_MS, clock })
   }
 
   close(): void {
+    this.#prompt?.close()
     this.#launchers?.host.close()
     this.#launchers?.dataPlane.close()
   }
@@ -39,7 +43,8 @@ export class Commands {
   /** Runs an `nft` script in the data plane's namespace. */
   async script(text: string): Promise<CommandResult> {
     const dialect = await this.#nft()
-    return this.dataPlane(dialect.argv[0] ?? '', dialect.argv.slice(1), inDialect(dialect, text))
+    const entered = dialect.swapsNumbers ? undefined : await this.#prompt?.run(text)
+    return entered ?? this.dataPlane(dialect.argv[0] ?? '', dialect.argv.slice(1), inDialect(dialect, text))
   }
 
   /** Runs an `nft` script in the host's namespace. */
