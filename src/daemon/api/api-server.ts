@@ -12,16 +12,7 @@ import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
 import { apiRoutes } from './api-routes.ts'
 import { acceptedMinor, NEWEST_MINOR, parseTarget, type Target, versionText } from './api-version.ts'
-import {
-  asksForRetry,
-  type Call,
-  isRepeatable,
-  OBJECT_ID_HEADER,
-  REMOVAL_HEADER,
-  RETRY_HEADER,
-  readBody,
-  sendError,
-} from './call.ts'
+import { asksForRetry, type Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './call.ts'
 import { type ClusterAccess, FORWARD_PREFIX } from './cluster-access.ts'
 import { ClusterView, VIEW_HEADER } from './cluster-view.ts'
 import { type ListenAddress, Listeners } from './connections.ts'
@@ -29,6 +20,7 @@ import { Engine, type EngineAddress } from './engine.ts'
 import { EventHub } from './event-hub.ts'
 import { forward } from './forward.ts'
 import { gate } from './hijack-gate.ts'
+import { IncomingCall } from './incoming-call.ts'
 import { NetworkParts } from './network-parts.ts'
 import { type ManagerState, noLeader, requireManager, unknownOutcome } from './node-state.ts'
 import { passRaw, passThrough, passUpgrade, refuseRaw } from './pass-through.ts'
@@ -48,7 +40,6 @@ export interface ApiServerOptions {
 }
 
 const ASKS_FOR_CLUSTER = new RegExp(`^${VIEW_HEADER}: *cluster *\r$`, 'im')
-const OBJECT_ID = /^[0-9a-z]{25}$/
 
 /** How long a request waits for a leader before it fails. */
 const LEADER_WAIT_MS = 5_000
@@ -240,34 +231,11 @@ export class ApiServer {
     { route, id }: Match,
     forwarded: boolean,
   ): Promise<void> {
-    const gone = new AbortController()
-    response.on('close', () => {
-      // Aborts only if the client left early, because `abort` creates an AbortError, which takes as long as answering a
-      // small request.
-      if (!response.writableFinished) gone.abort()
-    })
     const body = route.streamsBody
       ? Buffer.alloc(0)
       : await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
-    const call: Call = {
-      minor: target.minor,
-      path: target.path,
-      query: target.query,
-      search: target.search,
-      request,
-      response,
-      method: request.method ?? 'GET',
-      version,
-      id,
-      body,
-      // Node.js creates the signal at its first use, which is slow, and most writes never use it.
-      get signal() {
-        return gone.signal
-      },
-      forwarded,
-      objectId: this.#objectId(request, forwarded),
-      removal: { id: forwarded ? idHeader(request, REMOVAL_HEADER) : undefined },
-    }
+    const { random } = this.#options
+    const call = new IncomingCall({ target, request, response, version, id, body, forwarded, random })
     switch (route.place) {
       case 'node':
         return route.handle(call)
@@ -276,14 +244,6 @@ export class ApiServer {
       case 'leader':
         return this.#onLeader(call, (state) => route.handle(call, state))
     }
-  }
-
-  /**
-   * The id for the object that the request creates. A forwarded request brings its id along, so that sending it again
-   * does not create a second object. Clients cannot choose the id.
-   */
-  #objectId(request: IncomingMessage, forwarded: boolean): string {
-    return (forwarded ? idHeader(request, OBJECT_ID_HEADER) : undefined) ?? this.#options.random.id()
   }
 
   /**
@@ -364,11 +324,6 @@ export class ApiServer {
       await sleep(clock, LEADER_RETRY_MS, call.signal)
     }
   }
-}
-
-function idHeader(request: IncomingMessage, name: string): string | undefined {
-  const given = request.headers[name]
-  return typeof given === 'string' && OBJECT_ID.test(given) ? given : undefined
 }
 
 function pageNotFound(): CodedError {
