@@ -2,10 +2,12 @@
 // be decoded alone. (msgpackr can also leave the names out of later records.) Decoded bytes are copies, not views of
 // the input.
 
-import { Packr } from 'msgpackr'
+import { Packr, Unpackr } from 'msgpackr'
 import { CodedError, errorMessage } from './errors.ts'
 
-const packr = new Packr({ useRecords: false, encodeUndefinedAsNil: false, copyBuffers: true, int64AsType: 'number' })
+const OPTIONS = { useRecords: false, encodeUndefinedAsNil: false, int64AsType: 'number' } as const
+const packr = new Packr({ ...OPTIONS, copyBuffers: true })
+const viewing = new Unpackr({ ...OPTIONS, copyBuffers: false })
 
 export function encode(value: unknown): Uint8Array {
   // msgpackr returns a view of its buffer pool; without a copy, a small message would keep the whole pool in memory.
@@ -22,8 +24,17 @@ export function encodeTransient(value: unknown): Uint8Array {
  * @throws {CodedError} MALFORMED if the bytes are not MessagePack
  */
 export function decode(bytes: Uint8Array): unknown {
+  return unpack(packr, bytes)
+}
+
+/** Like `decode` without its copies: bytes in the result are views of the input, so they must not be kept. */
+export function decodeTransient(bytes: Uint8Array): unknown {
+  return unpack(viewing, bytes)
+}
+
+function unpack(decoder: Unpackr, bytes: Uint8Array): unknown {
   try {
-    return packr.unpack(bytes)
+    return decoder.unpack(bytes)
   } catch (error) {
     throw new CodedError('MALFORMED', `malformed message: ${errorMessage(error)}`, { cause: error })
   }

@@ -3,7 +3,7 @@
 // encoded separately, because its size is checked before it is proposed.
 
 import { formatFor, type StoreObject } from '../../api/objects.ts'
-import { decode, encode } from '../../lib/codec.ts'
+import { decodeTransient, encode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Change, Transaction } from './types.ts'
 
@@ -39,6 +39,7 @@ function packObject(object: StoreObject): unknown {
   return { ...object, spec: { ...object.spec, Data: Buffer.from(object.spec.Data, 'base64') } }
 }
 
+/** Afterwards the object has no bytes, and so no view of the entry that it came from. */
 function unpackObject(object: StoreObject): StoreObject {
   if (object.kind !== 'secret' && object.kind !== 'config') return object
   const data: unknown = object.spec.Data
@@ -53,7 +54,7 @@ export function encodeObject(object: StoreObject): Uint8Array {
 }
 
 export function decodeObject(bytes: Uint8Array): StoreObject {
-  return unpackObject(decode(bytes) as StoreObject)
+  return unpackObject(decodeTransient(bytes) as StoreObject)
 }
 
 export function encodeTransaction(transaction: Transaction): Uint8Array {
@@ -65,7 +66,7 @@ export function encodeTransaction(transaction: Transaction): Uint8Array {
 }
 
 function decodeTransaction(bytes: Uint8Array): Transaction {
-  const changes = decode(bytes) as readonly Change[]
+  const changes = decodeTransient(bytes) as readonly Change[]
   return changes.map((change) => {
     if (!CHANGE_KINDS.includes(change.kind)) throw unknownEntry(`a change '${String(change.kind)}'`)
     return change.kind === 'create' || change.kind === 'update'
@@ -97,7 +98,7 @@ export function encodeEntry(
  *   differ from the state of the other managers.
  */
 export function decodeEntry(data: Uint8Array): StoreEntry {
-  const [format, wallMs, checkpoint, transactions] = decode(data) as readonly [
+  const [format, wallMs, checkpoint, transactions] = decodeTransient(data) as readonly [
     number,
     number,
     readonly [number, string] | null,
