@@ -58,6 +58,7 @@ const STATUS: Readonly<Record<string, number>> = {
   // volumes
   VOLUME_MISSING: 404,
   VOLUME_DISK_FULL: 507,
+  WRITERS_CHANGED: 409,
   // backups
   BACKUP_DAMAGED: 400,
   BACKUP_NEWER: 400,

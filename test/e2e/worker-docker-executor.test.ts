@@ -15,7 +15,9 @@ import { errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
+import { EngineClient, type EngineRequest } from '../../src/worker/docker/engine-client.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
+import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
 import { executorConformance, type Fixture, type Workbench } from '../worker/executor-conformance.ts'
 import { makeConfig, makeOrder, makeSecret, makeTask } from '../worker/task-factory.ts'
 import { BOX_IMAGE, WorkerEngine } from './worker-engine.ts'
@@ -415,3 +417,28 @@ t.test('the engine’s description becomes that of the node', async (t) => {
   t.ok((description.Resources?.MemoryBytes ?? 0) > 1e8)
   t.ok(description.Engine?.Plugins?.some(({ Type, Name }) => Type === 'Network' && Name === 'bridge'))
 })
+
+t.test(
+  'a task that ends just before its copy hook or its pause interrupts the copy, and does not fail it',
+  async (t) => {
+    class StoppingClient extends EngineClient {
+      override async json<T>(request: EngineRequest): Promise<T> {
+        const container = /^(.*)\/(?:exec|pause)$/.exec(request.path)?.[1]
+        if (container) await super.json({ method: 'POST', path: `${container}/stop`, query: { t: 0 } })
+        return super.json(request)
+      }
+    }
+    const client = new StoppingClient(engine.socket)
+    t.teardown(() => client.close())
+    const containers = new VolumeContainers(client, clock)
+    for (const step of [
+      () => containers.runHook('copied', 'true', never),
+      () => containers.whileStill(['copied'], 60_000, join(engine.dir, 'paused'), async () => {}),
+    ]) {
+      const task = taskOf(shell(STEADY, { Mounts: [{ Type: 'volume', Source: 'copied', Target: '/data' }] }))
+      const container = await executor.start(await executor.prepare(makeOrder(task), never))
+      await t.rejects(step() as Promise<unknown>, { code: 'WRITERS_CHANGED' })
+      await executor.remove(container, never)
+    }
+  },
+)

@@ -92,7 +92,7 @@ export class SimulatedVolumes implements NodeVolumes {
     const before = lengths()
     this.#holds.add(names)
     await whileHeld().finally(() => this.#holds.delete(names))
-    if (lengths() !== before) throw new CodedError('CONFLICT', 'a container started or stopped during the copy')
+    if (lengths() !== before) throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
     return 1
   }
 

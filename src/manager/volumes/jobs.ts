@@ -29,7 +29,13 @@ export interface JobContext {
   readonly signal: AbortSignal
 }
 
-const SOURCE_FAULTS: ReadonlySet<string> = new Set(['HOOK_FAILED', 'PAUSE_TOO_LONG', 'CONFLICT', 'VOLUME_MISSING'])
+const SOURCE_FAULTS: ReadonlySet<string> = new Set([
+  'HOOK_FAILED',
+  'PAUSE_TOO_LONG',
+  'CONFLICT',
+  'WRITERS_CHANGED',
+  'VOLUME_MISSING',
+])
 
 export async function runJob(job: VolumeJob, context: JobContext): Promise<void> {
   // The write proves that this manager still leads, and its index is a generation that no other job on these volumes has.

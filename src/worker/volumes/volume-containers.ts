@@ -5,7 +5,7 @@ import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { TASK_ID_LABEL } from '../docker/container-body.ts'
-import type { EngineClient } from '../docker/engine-client.ts'
+import { type EngineClient, isEngineError } from '../docker/engine-client.ts'
 import { textIn } from './directories.ts'
 
 const HOOK_TIMEOUT_MS = 600_000
@@ -47,13 +47,19 @@ export class VolumeContainers {
     }
   }
 
-  /** Runs the command in the oldest running task that writes to the volume, if there is one. @throws {CodedError} HOOK_FAILED */
+  /**
+   * Runs the command in the oldest running task that writes to the volume, if there is one.
+   * @throws {CodedError} HOOK_FAILED; WRITERS_CHANGED if the task has ended meanwhile
+   */
   async runHook(name: string, command: string, signal: AbortSignal): Promise<void> {
     const tasks = (await this.#writers([name])).filter(
       ({ State, Labels }) => State === 'running' && Labels?.[TASK_ID_LABEL],
     )
     const [container] = tasks.sort((a, b) => a.Created - b.Created)
-    if (!container) return
+    if (container) await this.#whileRunning(container.Id, () => this.#exec(container, command, signal))
+  }
+
+  async #exec(container: Listed, command: string, signal: AbortSignal): Promise<void> {
     const failed = (how: string): CodedError =>
       new CodedError('HOOK_FAILED', `the copy hook in ${nameOf(container)} ${how}`)
     const body = { Cmd: ['sh', '-c', command], AttachStdout: true, AttachStderr: true, Tty: true, Env: ['PAGER=cat'] }
@@ -78,7 +84,7 @@ export class VolumeContainers {
    * Runs `work` while no container writes to the volumes.
    * @param pausedFile lists the paused containers, so that the next swarmd can resume them if this one is killed
    * @returns how long containers were paused, in milliseconds
-   * @throws {CodedError} PAUSE_TOO_LONG; CONFLICT if a container may have written meanwhile
+   * @throws {CodedError} PAUSE_TOO_LONG; CONFLICT; WRITERS_CHANGED if a container has started or stopped meanwhile
    */
   async whileStill(
     names: readonly string[],
@@ -99,7 +105,8 @@ export class VolumeContainers {
       )
     }
     try {
-      for (const id of running) await this.#engine.json({ method: 'POST', path: `/containers/${id}/pause` })
+      for (const id of running)
+        await this.#whileRunning(id, () => this.#engine.json({ method: 'POST', path: `/containers/${id}/pause` }))
       const before = await this.#starts(names)
       await Promise.race([work(over.signal), ...(running.length > 0 ? [limit()] : [])])
       if ([...(await this.#starts(names))].some((start) => !before.has(start))) throw disturbed()
@@ -119,6 +126,21 @@ export class VolumeContainers {
       }
     }
     await rm(pausedFile, { force: true })
+  }
+
+  /** If `work` fails because the container has ended, for example in an update, the error says so instead. */
+  async #whileRunning(id: string, work: () => Promise<unknown>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      const hasEnded = await this.#engine
+        .json<{ State: { Running: boolean } }>({ method: 'GET', path: `/containers/${id}/json` })
+        .then(
+          ({ State }) => !State.Running,
+          (cause: unknown) => isEngineError(cause, 404),
+        )
+      throw hasEnded ? disturbed() : error
+    }
   }
 
   /** One text for each container that has ever run. The text changes if the container runs again. */
@@ -152,7 +174,7 @@ export class VolumeContainers {
 }
 
 function disturbed(): CodedError {
-  return new CodedError('CONFLICT', 'a container with the volume started or stopped during the copy')
+  return new CodedError('WRITERS_CHANGED', 'a container with the volume started or stopped during the copy')
 }
 
 function isAlive({ State }: Listed): boolean {
