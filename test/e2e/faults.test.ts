@@ -158,6 +158,8 @@ t.test('faults of a worker', async (t) => {
         wantedTasks(await tasks(n1)).map((task) => task.ID),
         tasksBefore.map((task) => task.ID),
       )
+      // Well before the power loss, because a node keeps its old deadline until the leader hears from it again.
+      await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '5s')
     },
   )
 
@@ -190,7 +192,6 @@ t.test('faults of a worker', async (t) => {
   }
 
   t.test('a power loss moves the node’s tasks; when it returns, it does not start replaced ones', async (t) => {
-    await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '5s')
     const [first = [], second = []] = await allContainers()
     await n3.powerOff()
     const offMs = performance.now()
