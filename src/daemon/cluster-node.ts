@@ -111,6 +111,7 @@ export class ClusterNode {
       clock,
       log,
       dataPlane,
+      onInfo: options.onEngineInfo,
       dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.
       ...(engineAddress.kind === 'unix' && { plugins: () => drivers.list() }),

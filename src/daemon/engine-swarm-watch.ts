@@ -6,7 +6,8 @@ import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Engine } from './api/engine.ts'
-import { refuseEnginesSwarm } from './api/swarm-routes.ts'
+import { asObject } from './api/engine-json.ts'
+import { enginesSwarmProblem, refuseEnginesSwarm } from './api/swarm-routes.ts'
 
 /** An engine that joins an existing Swarm sends no event, so its state is read regularly. */
 const LOOK_MS = 10_000
@@ -21,28 +22,48 @@ export interface EngineSwarmWatchOptions {
   readonly log: Log
 }
 
-/** Runs until `signal` aborts. */
-export async function watchEngineSwarm(options: EngineSwarmWatchOptions, signal: AbortSignal): Promise<void> {
-  const { engine, isMember, clock, log } = options
-  let known = ''
-  let event = new AbortController()
-  let listening: ClientRequest | undefined
-  while (!signal.aborted) {
-    event = new AbortController()
-    if (!listening || listening.destroyed) listening = listen(engine, () => event.abort())
-    const problem = isMember() ? await problemOf(engine, signal) : ''
-    if (problem !== undefined && problem !== known) {
-      if (problem === '') log.info({}, 'the Docker Engine has left its own swarm')
-      else
-        log.error(
-          { reason: problem },
-          'the Docker Engine has a swarm of its own: swarmd will not start again beside it',
-        )
-      known = problem
-    }
-    await sleep(clock, LOOK_MS, signal, event.signal)
+export class EngineSwarmWatch {
+  readonly #options: EngineSwarmWatchOptions
+  #known = ''
+  #observedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: EngineSwarmWatchOptions) {
+    this.#options = options
   }
-  listening?.destroy()
+
+  /**
+   * Takes an answer to `GET /info` that somebody else has asked for. It saves a question, for which the engine would start
+   * several programs.
+   */
+  observe(info: unknown): void {
+    this.#observedMs = this.#options.clock.nowMs()
+    this.#report(enginesSwarmProblem(this.#options.engine, asObject(info)) ?? '')
+  }
+
+  /** Runs until `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { engine, isMember, clock } = this.#options
+    let event = new AbortController()
+    let listening: ClientRequest | undefined
+    while (!signal.aborted) {
+      const isDue = event.signal.aborted || clock.nowMs() - this.#observedMs > 2 * LOOK_MS
+      event = new AbortController()
+      if (!listening || listening.destroyed) listening = listen(engine, () => event.abort())
+      if (!isMember()) this.#report('')
+      else if (isDue) this.#report(await problemOf(engine, signal))
+      await sleep(clock, LOOK_MS, signal, event.signal)
+    }
+    listening?.destroy()
+  }
+
+  #report(problem: string | undefined): void {
+    if (problem === undefined || problem === this.#known) return
+    const { log } = this.#options
+    if (problem === '') log.info({}, 'the Docker Engine has left its own swarm')
+    else
+      log.error({ reason: problem }, 'the Docker Engine has a swarm of its own: swarmd will not start again beside it')
+    this.#known = problem
+  }
 }
 
 function listen(engine: Engine, onEvent: () => void): ClientRequest {

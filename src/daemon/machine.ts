@@ -20,6 +20,8 @@ export interface Machine {
   readonly disk: DiskWatch
   /** Adds this machine's labels and generic resources to the engine's description. */
   readonly describe: (engine: NodeDescription) => NodeDescription
+  /** Called with the engine's answer to `GET /info`, which the node reads regularly. */
+  readonly onEngineInfo?: (info: unknown) => void
   /** Serves the API requests that other managers forward to this manager. */
   readonly forwarded: RequestHandler
   /** Connects to this machine's own API. */

@@ -22,7 +22,7 @@ import { lockDirectory } from './directory-lock.ts'
 import { DiskWatch } from './disk/disk-watch.ts'
 import { engineFolders } from './disk/engine-folders.ts'
 import { ReserveFile } from './disk/reserve-file.ts'
-import { watchEngineSwarm } from './engine-swarm-watch.ts'
+import { EngineSwarmWatch } from './engine-swarm-watch.ts'
 import { LocalClusterAccess } from './local-cluster-access.ts'
 import type { MetricsServer } from './metrics/metrics-server.ts'
 import { Sampler } from './metrics/sampler.ts'
@@ -135,6 +135,8 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     clock,
     log,
   })
+  const isMember = (): boolean => cluster.state().kind !== 'inactive'
+  const engineSwarm = new EngineSwarmWatch({ engine: new Engine(engineAddress, clock), isMember, clock, log })
   const swarmd = new Swarmd({
     dataPlane,
     disk,
@@ -145,6 +147,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     dockerSocket: () => taskSocket.source(),
     hostRoutes,
     describe: describer(options),
+    onEngineInfo: (info) => engineSwarm.observe(info),
     forwarded: { request: (message, response) => server.handleForwarded(message, response) },
     localApi: () => server.dial(),
     onChange: () => {
@@ -185,11 +188,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   })
   let metrics: MetricsServer | undefined
   const watching = new AbortController()
-  const isMember = () => cluster.state().kind !== 'inactive'
-  const watched = Promise.all([
-    disk.run(watching.signal),
-    watchEngineSwarm({ engine: new Engine(engineAddress, clock), isMember, clock, log }, watching.signal),
-  ])
+  const watched = Promise.all([disk.run(watching.signal), engineSwarm.run(watching.signal)])
   const stopped = new Promise<string>((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => resolve(signal))
   })
@@ -252,7 +251,7 @@ function newDataPlane(options: DaemonOptions, clock: SystemClock, log: Log): Net
   })
 }
 
-/** Rejects if the engine is in swarm mode. An engine that does not answer yet is accepted; watchEngineSwarm checks it later. */
+/** Rejects if the engine is in swarm mode. An engine that does not answer yet is accepted; EngineSwarmWatch checks it later. */
 async function refuseSwarmWhereReachable(engine: Engine, log: Log): Promise<void> {
   try {
     await refuseEnginesSwarm(engine)

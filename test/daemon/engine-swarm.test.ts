@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { Engine } from '../../src/daemon/api/engine.ts'
-import { watchEngineSwarm } from '../../src/daemon/engine-swarm-watch.ts'
+import { EngineSwarmWatch } from '../../src/daemon/engine-swarm-watch.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { type Log, silentLog } from '../../src/lib/log.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
@@ -53,7 +53,9 @@ t.test('an engine that enters a Swarm of its own is logged once, and again when 
   }
   const log: Log = { ...silentLog, error: tell, info: tell }
   const end = new AbortController()
-  const watch = watchEngineSwarm({ engine: new Engine(address, clock), isMember: () => true, clock, log }, end.signal)
+  const watcher = new EngineSwarmWatch({ engine: new Engine(address, clock), isMember: () => true, clock, log })
+  watcher.observe({}) // an event makes it ask nevertheless
+  const watch = watcher.run(end.signal)
   const changed = async (next: string) => {
     while (listeners.size === 0) await new Promise((resolve) => setTimeout(resolve, 5))
     state = next
@@ -72,11 +74,33 @@ t.test('an engine that enters a Swarm of its own is logged once, and again when 
   t.equal(streams, 1, 'one stream of events serves all rounds')
 })
 
+t.test('the engine is asked only when nobody else brings its answers', async (t) => {
+  const clock = new VirtualClock()
+  const told: string[] = []
+  const log: Log = { ...silentLog, error: (_fields, message) => told.push(message) }
+  const asked = new Engine(address, clock)
+  const questions = t.capture(asked, 'get', asked.get)
+  const watcher = new EngineSwarmWatch({ engine: asked, isMember: () => true, clock, log })
+  const end = new AbortController()
+  watcher.observe({ Swarm: { LocalNodeState: 'inactive' } })
+  const watch = watcher.run(end.signal)
+  for (let round = 0; round < 5; round++) {
+    await clock.advance(10_500)
+    watcher.observe({ Swarm: { LocalNodeState: 'active' } })
+  }
+  t.same(questions(), [])
+  t.same(told, ['the Docker Engine has a swarm of its own: swarmd will not start again beside it'])
+  await clock.advance(30_000)
+  t.match(questions(), [{ args: ['/info'] }])
+  end.abort()
+  await watch
+})
+
 t.test('the events are followed again after the engine has ended their stream', async (t) => {
   const clock = new VirtualClock()
   const end = new AbortController()
   const options = { engine: new Engine(address, clock), isMember: () => false, clock, log: silentLog }
-  const watch = watchEngineSwarm(options, end.signal)
+  const watch = new EngineSwarmWatch(options).run(end.signal)
   for (const how of ['end', 'destroy', 'end'] as const) {
     const before = streams
     while (streams === before) await clock.advance(10_000)

@@ -68,6 +68,8 @@ export interface DockerExecutorOptions {
   readonly dataPlane?: Pick<DataPlane, 'facts'>
   /** plugins that the engine can use but does not list */
   readonly plugins?: () => Promise<readonly EnginePlugin[]>
+  /** Called with the engine's whole answer each time the node is described. */
+  readonly onInfo?: ((info: EngineInfo) => void) | undefined
   /** maximum number of parallel requests that create or start containers (default 16, see bench/worker.ts) */
   readonly concurrency?: number
 }
@@ -118,6 +120,7 @@ export class DockerExecutor implements Executor {
   async describe(): Promise<NodeDescription> {
     const info = this.#engine.json<EngineInfo>({ method: 'GET', path: '/info' })
     const [told, more] = await Promise.all([info, this.#options.plugins?.()])
+    this.#options.onInfo?.(told)
     return nodeDescription(told, more)
   }
 
