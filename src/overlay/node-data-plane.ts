@@ -34,7 +34,7 @@ import {
 } from './records/desired-state.ts'
 import { StateFile } from './records/state-file.ts'
 import { DataPlaneReporter } from './report/data-plane-reporter.ts'
-import { hasIpv6Address, hostAddresses, linksIn, ownerOfPort } from './report/host-facts.ts'
+import { hasIpv6Address, hostAddresses, ownerOfPort } from './report/host-facts.ts'
 import type { ReportBoard } from './report/report-board.ts'
 import { type KernelCounters, kernelCounters } from './report/statistics.ts'
 import { StepQueue } from './report/step-queue.ts'
@@ -106,6 +106,7 @@ export class NodeDataPlane {
     })
     this.#report = new DataPlaneReporter({
       self: () => this.state.self,
+      command: () => this.#kernel?.hostCommand,
       parts: () => ({
         port: this.#configFor(this.state.self?.dataPathPort ?? DEFAULT_PORT).dataPathPort,
         encryptionKeys: this.#encryption.publicKeys(),
@@ -418,8 +419,8 @@ export class NodeDataPlane {
   }
 
   async #sweepLeftovers(): Promise<void> {
-    if (!this.#config || this.engine.endpoints.size + this.engine.egress.size === 0) return
-    const links = await linksIn(namespacePath(this.#config))
+    if (!this.#kernel || this.engine.endpoints.size + this.engine.egress.size === 0) return
+    const links = await this.#kernel.linkNames()
     if (links.size === 0) return // the links could not be listed, so it is unknown which end points are stale
     const linked = new Set([...this.engine.endpoints.keys()].filter((id) => links.has(bridgePort(id))))
     const gone = await this.#leftovers.sweep(linked, this.#options.clock.nowMs())

@@ -16,6 +16,7 @@ import { bridgeOfLocal, localMtu } from './derive.ts'
 import { DesiredKernel } from './desired-kernel.ts'
 import type { Drift } from './drift.ts'
 import { EntryKeeper } from './entry-keeper.ts'
+import { type Command, onHost } from './host-command.ts'
 import { HostLink } from './host-link.ts'
 import { hostSigns } from './host-signs.ts'
 import { DataPlaneNamespace } from './namespace.ts'
@@ -133,6 +134,17 @@ export class KernelDataPlane {
       clock,
       log,
     })
+  }
+
+  /** Runs programs on the host from the waiting shells. */
+  get hostCommand(): Command {
+    return onHost(this.#commands)
+  }
+
+  /** Names of the links in the data plane's namespace; empty if they cannot be listed. */
+  async linkNames(): Promise<ReadonlySet<string>> {
+    const { status, stdout } = await this.#commands.dataPlane('ip', ['-br', 'link', 'show'])
+    return new Set(status === 0 ? namesOfLinks(stdout) : [])
   }
 
   get repairs(): number {
@@ -305,8 +317,7 @@ export class KernelDataPlane {
     // The links are removed first: an open socket can keep the namespace alive after its name is deleted, and
     // the tunnels in it would still use their UDP ports.
     const links = await commands.dataPlane('ip', ['-br', 'link', 'show'])
-    const names = links.stdout.split('\n').map((line) => (line.split(/[\s@]/)[0] ?? '').trim())
-    const lines = names.filter((name) => name !== '' && name !== 'lo').map((name) => `link del ${name}`)
+    const lines = namesOfLinks(links.stdout).flatMap((name) => (name === 'lo' ? [] : [`link del ${name}`]))
     await commands.dataPlane('ip', ['-force', '-batch', '-'], `${lines.join('\n')}\n`)
     await commands.host('ip', ['netns', 'del', config.namespace])
   }
@@ -420,6 +431,11 @@ export class KernelDataPlane {
     if (damage.length > 0) await this.#watcher.forgetForeign()
     return damage
   }
+}
+
+/** @param listing output of `ip -br link show` */
+function namesOfLinks(listing: string): readonly string[] {
+  return listing.match(/^[^\s@]+/gm) ?? []
 }
 
 async function runAll({ parts }: Repair): Promise<void> {

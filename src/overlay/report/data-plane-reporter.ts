@@ -2,12 +2,15 @@
 // change it posts the report to `board`, where swarmd reads it.
 
 import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
+import type { Command } from '../kernel/host-command.ts'
 import type { Self } from '../records/desired-state.ts'
 import { hostRoutes, mtuOfAddress } from './host-facts.ts'
 import { ReportBoard } from './report-board.ts'
 
 export interface DataPlaneReporterOptions {
   readonly self: () => Self | undefined
+  /** A faster way to run programs, if there is one now. */
+  readonly command?: () => Command | undefined
   /** Fields of the report that other parts of the data plane provide. */
   readonly parts: () => Pick<DataPlaneReport, 'port' | 'encryptionKeys' | 'encryptionProblem' | 'problems'>
 }
@@ -99,7 +102,8 @@ export class DataPlaneReporter {
       while (this.#refreshAgain) {
         this.#refreshAgain = false
         const self = this.#options.self()
-        const [routes, mtu] = await Promise.all([hostRoutes(), self ? mtuOfAddress(self.address) : 0])
+        const command = this.#options.command?.()
+        const [routes, mtu] = await Promise.all([hostRoutes(command), self ? mtuOfAddress(self.address, command) : 0])
         this.#machine = { routes, mtu }
       }
     } finally {

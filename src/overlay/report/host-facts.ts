@@ -6,13 +6,13 @@ import { networkInterfaces } from 'node:os'
 import { MAX_REPORTED } from '../../api/data-plane.ts'
 import type { NodeAddress } from '../../api/publish-addresses.ts'
 import { parseCidr } from '../../lib/cidr.ts'
+import { type Command, hostCommand } from '../kernel/host-command.ts'
 import type { HostPort } from '../ports/reserved-ports.ts'
-import { hostCommand } from '../wireguard/command.ts'
 
-const command = hostCommand('')
+const DIRECT = hostCommand('')
 
 /** The output of a command; empty if the command fails. */
-async function outputOf(argv: readonly string[]): Promise<string> {
+async function outputOf(argv: readonly string[], command: Command = DIRECT): Promise<string> {
   const { status, stdout } = await command(argv)
   return status === 0 ? stdout : ''
 }
@@ -49,9 +49,9 @@ export function hasIpv6Address(): boolean {
 }
 
 /** Destinations of this machine's routes in CIDR notation, without default routes and without the data plane's own routes. */
-export async function hostRoutes(): Promise<readonly string[]> {
+export async function hostRoutes(command?: Command): Promise<readonly string[]> {
   const texts = await Promise.all(
-    ['-4', '-6'].map((family) => outputOf(['ip', family, '-json', 'route', 'show', 'table', 'main'])),
+    ['-4', '-6'].map((family) => outputOf(['ip', family, '-json', 'route', 'show', 'table', 'main'], command)),
   )
   return largestSubnets([...new Set(texts.flatMap(routedSubnets))]).sort()
 }
@@ -84,19 +84,15 @@ const LARGEST_PACKET_BYTES = 65_535
  * MTU of the link that has this address. If no link has it, because the node is behind a NAT, returns the MTU of the default route's link.
  * 0: unknown.
  */
-export async function mtuOfAddress(address: string): Promise<number> {
-  const links = JSON.parse((await outputOf(['ip', '-json', 'addr', 'show'])) || '[]') as readonly Link[]
+export async function mtuOfAddress(address: string, command?: Command): Promise<number> {
+  const links = JSON.parse((await outputOf(['ip', '-json', 'addr', 'show'], command)) || '[]') as readonly Link[]
   const link = links.find((one) => one.addr_info?.some(({ local }) => local === address))
   if (link) return Math.min(link.mtu, LARGEST_PACKET_BYTES)
-  const routes = JSON.parse((await outputOf(['ip', '-json', 'route', 'show', 'default'])) || '[]') as readonly Route[]
+  const routes = JSON.parse(
+    (await outputOf(['ip', '-json', 'route', 'show', 'default'], command)) || '[]',
+  ) as readonly Route[]
   const device = routes.find(({ dev }) => dev !== undefined)?.dev
   return links.find(({ ifname }) => ifname === device)?.mtu ?? 0
-}
-
-/** Names of the links in a network namespace; empty if they cannot be listed. @param namespace path of the namespace */
-export async function linksIn(namespace: string): Promise<ReadonlySet<string>> {
-  const text = await outputOf(['nsenter', `--net=${namespace}`, 'ip', '-json', 'link', 'show'])
-  return new Set((JSON.parse(text || '[]') as readonly Link[]).map(({ ifname }) => ifname))
 }
 
 /** All addresses of this machine, including loopback, but without those of the data plane's links. */

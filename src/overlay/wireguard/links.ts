@@ -2,8 +2,8 @@
 // device is deleted, the kernel deletes its routes, too. Packets to its peers then take the blackhole route and
 // are discarded, instead of leaving unencrypted.
 
+import type { Command } from '../kernel/host-command.ts'
 import { type DataPlaneConfig, WIREGUARD_SUBNET, wireguardDevice } from '../records/data-plane-config.ts'
-import type { Command } from './command.ts'
 import type { Tunnels } from './plan.ts'
 
 export interface ObservedLinks {

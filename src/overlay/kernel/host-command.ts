@@ -1,8 +1,8 @@
 // Runs system tools in the host's network namespace. If a tool is not installed, the result has an error status; nothing is thrown.
 
 import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { Commands } from '../kernel/commands.ts'
-import type { CommandResult } from '../kernel/launcher.ts'
+import { Commands } from './commands.ts'
+import type { CommandResult } from './launcher.ts'
 
 /** Never rejects. */
 export type Command = (argv: readonly string[], input?: string) => Promise<CommandResult>
@@ -11,7 +11,10 @@ const NOT_STARTED = 127
 
 /** @param hostNamespace path of the host's network namespace; empty: this process's own */
 export function hostCommand(hostNamespace: string): Command {
-  const commands = new Commands({ dataPlane: '', host: hostNamespace })
+  return onHost(new Commands({ dataPlane: '', host: hostNamespace }))
+}
+
+export function onHost(commands: Commands): Command {
   return async ([program = '', ...args], input) => {
     try {
       return await commands.host(program, args, input)
