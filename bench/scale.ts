@@ -4,6 +4,7 @@
  */
 import { Lab } from '../lab/lab.ts'
 import type { LabHost } from '../lab/lab-host.ts'
+import { parseTime } from '../src/lib/clock.ts'
 import { BenchCluster, CONTROL_PORT, pause, until } from './bench-cluster.ts'
 import { Crowd } from './crowd.ts'
 import { load } from './load.ts'
@@ -34,6 +35,7 @@ const ROWS = {
   listS: { name: 'first list of all tasks', unit: 's', target: 1 },
   listHeartbeatMs: { name: 'slowest heartbeat during the list', unit: 'ms', target: 200 },
   replaceS: { name: '1 % lost → their tasks run elsewhere', unit: 's', target: 5 },
+  afterDownS: { name: 'of that, after the last of them counted as down', unit: 's' },
   failoverS: { name: 'leader killed → all have a session', unit: 's' },
   needless: { name: 'tasks replaced without need', unit: '', target: 0 },
 } as const
@@ -47,6 +49,7 @@ const PLOTTED: readonly Row[] = ['deployS', 'deployCpuS', 'memoryMiB', 'restCpu'
 interface NodeObject {
   readonly ID: string
   readonly Version: { readonly Index: number }
+  readonly UpdatedAt: string
   readonly Spec: object
   readonly Description: { readonly Hostname: string }
   readonly Status: { readonly State: string }
@@ -80,6 +83,12 @@ async function stoppedOnLiving(cluster: BenchCluster, losses: number): Promise<n
   const lost = nodes.filter(({ Description }) => Number(Description.Hostname.replace('worker', '')) <= losses)
   const tasks = await cluster.api<TaskObject[]>(leader, 'GET', '/tasks')
   return tasks.filter((task) => task.DesiredState !== 'running' && !lost.some(({ ID }) => ID === task.NodeID)).length
+}
+
+/** Wall time at which the leader called a node down for the last time. */
+async function lastDownMs(cluster: BenchCluster, leader: LabHost): Promise<number> {
+  const nodes = await cluster.api<NodeObject[]>(leader, 'GET', '/nodes')
+  return Math.max(...nodes.flatMap(({ Status, UpdatedAt }) => (Status.State === 'down' ? [parseTime(UpdatedAt)] : [])))
 }
 
 async function total(crowds: readonly Crowd[], what: 'sessions' | 'runningContainers'): Promise<number> {
@@ -130,6 +139,7 @@ async function exercise(cluster: BenchCluster, workers: number, staying: Crowd, 
   const gone = await lost.report()
   lost.silence()
   const replaceS = await seconds(() => allRun(cluster, leader, [staying], tasks))
+  const afterDownS = (Date.now() - (await lastDownMs(cluster, leader))) / 1000
 
   const failoverS = await seconds(async () => {
     await cluster.killDaemon(leader)
@@ -137,7 +147,19 @@ async function exercise(cluster: BenchCluster, workers: number, staying: Crowd, 
     await until('all workers are back', async () => (await total([staying], 'sessions')) === workers - gone.sessions)
   })
   const needless = await stoppedOnLiving(cluster, gone.sessions)
-  return { joinS, joinCpuS, deployS, deployCpuS, ...rest, memoryMiB, ...list, replaceS, failoverS, needless }
+  return {
+    joinS,
+    joinCpuS,
+    deployS,
+    deployCpuS,
+    ...rest,
+    memoryMiB,
+    ...list,
+    replaceS,
+    afterDownS,
+    failoverS,
+    needless,
+  }
 }
 
 /** @param workers a multiple of 100 */

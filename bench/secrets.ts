@@ -73,6 +73,7 @@ async function compare(bench: Bench, sides: readonly Side[]): Promise<readonly F
   const part = bench.quick ? 0.2 : 1
   // warms up the daemons, because in practice they run for a long time
   for (const side of sides) await write(side, 8, 5000 * part)
+  for (const side of sides) await write(side, 1, 2000 * part)
   const loads = LOADS.map((each) => ({ ...each, perSecond: new Values(), cpu: new Values() }))
   for (const round of rounds(bench)) {
     for (const { clients, writes, perSecond, cpu } of loads) {

@@ -8,6 +8,7 @@ import { type Bench, type Figure, type Measure, rounds, sampleOf, sides, Values 
 import { removeServices, serviceSpec } from './services.ts'
 
 const CLIENTS = [1, 8, 32] as const
+const WARM_UP = [8, 1, 1, 32] as const
 const TARGETS: Readonly<Record<number, number>> = { 1: 2.5, 8: 7, 32: 10 }
 
 interface Written {
@@ -31,8 +32,11 @@ async function write(cluster: BenchCluster, clients: number, count: number): Pro
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const count = bench.quick ? 500 : 1000
-  // warms up the daemons, because in practice they run for a long time
-  for (const cluster of sides(bench, 0)) await write(cluster, 8, count)
+  // Warms up the daemons, because in practice they run for a long time. V8 optimises the code for an entry only after
+  // thousands of entries, so a single client writes too.
+  for (const clients of bench.quick ? [8] : WARM_UP) {
+    for (const cluster of sides(bench, 0)) await write(cluster, clients, count)
+  }
   const loads = CLIENTS.map((clients) => ({ clients, perSecond: new Values(), cpu: new Values() }))
   const term = bench.ours.raftTerm()
   // Each round measures all numbers of clients. So they are affected equally if the time runs out or the machine gets
@@ -70,4 +74,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   return [...figures, elections]
 }
 
-export const writes: Measure = { name: 'writes', minutes: 2.2, run }
+export const writes: Measure = { name: 'writes', minutes: 3, run }
