@@ -33,13 +33,23 @@ node -e 'const [a,b]=process.versions.node.split(".").map(Number); process.exit(
   fail "Node.js 20.19 or newer is needed, this is $(node --version)" "see https://nodejs.org/en/download"
 have npm || fail "npm is needed, and is not in PATH" "it comes with Node.js; on Debian: apt-get install npm"
 
+work=
+npm_pid=
+# npm is never left running, so that a second attempt does not meet the first.
+trap 'rm -rf "$work"; wait' EXIT
+await_npm() { [ -z "$npm_pid" ] || wait "$npm_pid" || fail "npm could not install the packages of package-lock.json" "see above; then run this again"; }
+
 # npm writes this file at the end of an installation.
 if [ ! node_modules/.package-lock.json -nt package-lock.json ]; then
   say "installing the npm packages of package-lock.json into node_modules (npm ci)"
-  npm ci --no-audit --no-fund --ignore-scripts # this project's script would bundle the programs, which the build does
-  touch node_modules/.package-lock.json
+  # Beside apt, because each of them uses one core. This project's script would bundle the programs, which the build does.
+  { npm ci --no-audit --no-fund --ignore-scripts && touch node_modules/.package-lock.json; } &
+  npm_pid=$!
 fi
-[ "${1-}" != --node-only ] || exit 0
+if [ "${1-}" = --node-only ]; then
+  await_npm
+  exit 0
+fi
 
 # The lab's programs
 
@@ -174,9 +184,6 @@ if [ ${#packages[@]} -gt 0 ]; then
     fail "apt-get could not install ${packages[*]}" "see above; then run this again"
 fi
 
-work=
-trap 'rm -rf "$work"' EXIT
-
 # Downloads the .deb files of packages into a new $work
 fetch() {
   rm -rf "$work"
@@ -241,3 +248,5 @@ if [ -n "$unpack_servers" ]; then
   mv "$work/tree" "$servers"
   chmod 755 "$servers"
 fi
+
+await_npm

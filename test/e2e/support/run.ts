@@ -1,6 +1,7 @@
 /**
- * Runs the end-to-end tests, three files at a time, because a file leaves its core idle about a third of the time. Two rows begin with
- * the files that share a lab, and have one lab each. The third begins with the files that start their own hosts or engines.
+ * Runs the end-to-end tests, several files at a time, because a file leaves its core idle about a third of the time. Two rows begin with
+ * the files that share a lab, and have one lab each. The third begins with the files that start their own hosts or engines. After its first
+ * file, which keeps a core busy, a fourth row joins it.
  *   run.js [NAME...]    only the files whose path contains a NAME
  */
 import { spawn } from 'node:child_process'
@@ -35,6 +36,9 @@ const LONGEST: readonly string[] = [
   'overlay-api',
 ]
 
+/** Only this file downloads anything. The others run without the machine's extra certificates, which Node.js reads at each start. */
+const DOWNLOADING = 'fresh-machine'
+
 /** for scripts/test.mjs, which adds up its runs */
 const countsFile = process.env.SWARMCTL_TEST_COUNTS
 /** Labs start one after another, because they build the same images. */
@@ -58,7 +62,14 @@ async function main(words: readonly string[]): Promise<number> {
   const shared = files.filter(sharesLab)
   const labFirst = async (name: string) => [...(await runInLab(name, shared)), ...(await runAll(own))]
   const ownFirst = async (name: string) => [...(await runAll(own)), ...(await runInLab(name, shared))]
-  const counts = await Promise.all([labFirst(LAB_NAME), labFirst(`${LAB_NAME}2`), ownFirst(`${LAB_NAME}3`)])
+  const longest = runAll(own.splice(0, 1))
+  const counts = await Promise.all([
+    longest,
+    labFirst(LAB_NAME),
+    labFirst(`${LAB_NAME}2`),
+    longest.then(() => ownFirst(`${LAB_NAME}3`)),
+    longest.then(() => runAll(own)),
+  ])
   const total = sum(counts.flat())
   if (countsFile) writeFileSync(countsFile, JSON.stringify(total))
   return total.failed === 0 ? 0 : 1
@@ -103,11 +114,12 @@ async function runInLab(name: string, files: string[]): Promise<readonly Counts[
 function runFile(file: string, env: NodeJS.ProcessEnv): Promise<Counts> {
   const argv = ['scripts/tap-files.mjs', `--timeout=${FILE_TIMEOUT_MS / 1_000}`, file]
   const counts = join(tmpdir(), `counts-${basename(file)}`)
+  const certificates = file.includes(DOWNLOADING) ? {} : { NODE_EXTRA_CA_CERTS: undefined }
   return new Promise((resolve, reject) => {
     const runner = spawn(process.execPath, argv, {
       cwd: projectRoot,
       stdio: 'inherit',
-      env: { ...process.env, ...env, SWARMCTL_TEST_COUNTS: counts },
+      env: { ...process.env, ...certificates, ...env, SWARMCTL_TEST_COUNTS: counts },
     })
     runner.once('error', reject)
     runner.once('exit', () => {
