@@ -12,7 +12,7 @@ import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
 import { apiRoutes } from './api-routes.ts'
 import { acceptedMinor, NEWEST_MINOR, parseTarget, type Target, versionText } from './api-version.ts'
-import { asksForRetry, type Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './call.ts'
+import { asksForRetry, Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './call.ts'
 import { type ClusterAccess, FORWARD_PREFIX } from './cluster-access.ts'
 import { ClusterView, VIEW_HEADER } from './cluster-view.ts'
 import { type ListenAddress, Listeners } from './connections.ts'
@@ -20,7 +20,6 @@ import { Engine, type EngineAddress } from './engine.ts'
 import { EventHub } from './event-hub.ts'
 import { forward } from './forward.ts'
 import { gate } from './hijack-gate.ts'
-import { IncomingCall } from './incoming-call.ts'
 import { NetworkParts } from './network-parts.ts'
 import { type ManagerState, noLeader, requireManager, unknownOutcome } from './node-state.ts'
 import { passRaw, passThrough, passUpgrade, refuseRaw } from './pass-through.ts'
@@ -235,7 +234,7 @@ export class ApiServer {
       ? Buffer.alloc(0)
       : await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
     const { random } = this.#options
-    const call = new IncomingCall({ target, request, response, version, id, body, forwarded, random })
+    const call = new Call({ target, request, response, version, id, body, forwarded, random })
     switch (route.place) {
       case 'node':
         return route.handle(call)

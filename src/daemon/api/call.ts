@@ -7,10 +7,22 @@ import { type Decoder, decodeBody } from '../../api/validation/decode.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Random } from '../../lib/random.ts'
 import type { Removal } from '../../manager/control/context.ts'
 import type { Target } from './api-version.ts'
 
-export interface Call extends Target {
+export interface CallOptions extends Pick<Call, 'request' | 'response' | 'version' | 'id' | 'body' | 'forwarded'> {
+  readonly target: Target
+  readonly random: Random
+}
+
+const OBJECT_ID = /^[0-9a-z]{25}$/
+
+export class Call implements Target {
+  readonly minor: number | undefined
+  readonly path: string
+  readonly query: URLSearchParams
+  readonly search: string
   readonly request: IncomingMessage
   readonly response: ServerResponse
   readonly method: string
@@ -20,8 +32,6 @@ export interface Call extends Target {
   readonly id: string
   /** the whole body; empty on routes that stream it */
   readonly body: Buffer
-  /** aborts when the client goes away */
-  readonly signal: AbortSignal
   /** whether another manager forwarded this request, because it took this manager for the leader */
   readonly forwarded: boolean
   /**
@@ -34,6 +44,48 @@ export interface Call extends Target {
    * name
    */
   readonly removal: Removal
+  #signal: AbortSignal | undefined
+
+  constructor({ target, request, response, version, id, body, forwarded, random }: CallOptions) {
+    this.minor = target.minor
+    this.path = target.path
+    this.query = target.query
+    this.search = target.search
+    this.request = request
+    this.response = response
+    this.method = request.method ?? 'GET'
+    this.version = version
+    this.id = id
+    this.body = body
+    this.forwarded = forwarded
+    // Only managers bring these ids along: clients cannot choose them.
+    this.objectId = (forwarded ? idHeader(request, OBJECT_ID_HEADER) : undefined) ?? random.id()
+    this.removal = { id: forwarded ? idHeader(request, REMOVAL_HEADER) : undefined }
+  }
+
+  /**
+   * Aborts when the client goes away. It is made at its first use, because that is slow, and most writes never use it.
+   * An object literal must not have this getter: V8 would keep each request alive until its next full garbage collection.
+   */
+  get signal(): AbortSignal {
+    this.#signal ??= clientGone(this.response)
+    return this.#signal
+  }
+}
+
+function clientGone(response: ServerResponse): AbortSignal {
+  const gone = new AbortController()
+  const closed = (): void => {
+    if (!response.writableFinished) gone.abort()
+  }
+  if (response.closed) closed()
+  else response.once('close', closed)
+  return gone.signal
+}
+
+function idHeader(request: IncomingMessage, name: string): string | undefined {
+  const given = request.headers[name]
+  return typeof given === 'string' && OBJECT_ID.test(given) ? given : undefined
 }
 
 /** About three times the largest valid body: a config of 1000 KiB, which base64 makes a third larger. */

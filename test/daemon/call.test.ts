@@ -5,10 +5,10 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
 import { parseTarget } from '../../src/daemon/api/api-version.ts'
-import { IncomingCall } from '../../src/daemon/api/incoming-call.ts'
+import { Call } from '../../src/daemon/api/call.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 
-async function arrived(t: Test): Promise<{ readonly call: IncomingCall; readonly client: Socket }> {
+async function arrived(t: Test): Promise<{ readonly call: Call; readonly client: Socket }> {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
@@ -19,7 +19,7 @@ async function arrived(t: Test): Promise<{ readonly call: IncomingCall; readonly
   client.write('GET /events HTTP/1.1\r\nHost: docker\r\n\r\n')
   const [request, response] = (await once(server, 'request')) as [IncomingMessage, ServerResponse]
   const rest = { version: 51, id: '', body: Buffer.alloc(0), forwarded: false, random: new SeededRandom(1) }
-  return { call: new IncomingCall({ target: parseTarget('/events'), request, response, ...rest }), client }
+  return { call: new Call({ target: parseTarget('/events'), request, response, ...rest }), client }
 }
 
 for (const when of ['before', 'after']) {
