@@ -442,3 +442,26 @@ t.test(
     }
   },
 )
+
+t.test('an aborted copy hook ends although the engine hangs', async (t) => {
+  const abort = new AbortController()
+  class HangingClient extends EngineClient {
+    override async json<T>(request: EngineRequest): Promise<T> {
+      const answer = await super.json<T>(request)
+      if (request.path.endsWith('/exec')) {
+        await engine.signal('SIGSTOP')
+        abort.abort()
+      }
+      return answer
+    }
+  }
+  const client = new HangingClient(engine.socket)
+  const task = taskOf(shell(STEADY, { Mounts: [{ Type: 'volume', Source: 'copied', Target: '/data' }] }))
+  const container = await executor.start(await executor.prepare(makeOrder(task), never))
+  t.teardown(async () => {
+    await engine.signal('SIGCONT')
+    await executor.remove(container, never)
+    client.close()
+  })
+  await t.rejects(new VolumeContainers(client, clock).runHook('copied', 'true', abort.signal), { code: 'STEP_ABORTED' })
+})

@@ -87,8 +87,14 @@ export class WorkerEngine {
 
   /** Sends SIGTERM and waits for the end. Without live-restore, containers end too. */
   async stop(): Promise<void> {
-    process.kill(await onlyChild(this.#daemonParent), 'SIGTERM')
+    await this.signal('SIGTERM')
     await gone(this.#daemonParent, 'dockerd')
+  }
+
+  async signal(name: NodeJS.Signals): Promise<void> {
+    process.kill(await onlyChild(this.#daemonParent), name)
+    // nsenter stops itself together with its child
+    if (name === 'SIGCONT') process.kill(this.#daemonParent, name)
   }
 
   docker(...args: readonly string[]): Promise<string> {

@@ -56,7 +56,7 @@ export class VolumeContainers {
       ({ State, Labels }) => State === 'running' && Labels?.[TASK_ID_LABEL],
     )
     const [container] = tasks.sort((a, b) => a.Created - b.Created)
-    if (container) await this.#whileRunning(container.Id, () => this.#exec(container, command, signal))
+    if (container) await this.#whileRunning(container.Id, () => this.#exec(container, command, signal), signal)
   }
 
   async #exec(container: Listed, command: string, signal: AbortSignal): Promise<void> {
@@ -129,12 +129,16 @@ export class VolumeContainers {
   }
 
   /** If `work` fails because the container has ended, for example in an update, the error says so instead. */
-  async #whileRunning(id: string, work: () => Promise<unknown>): Promise<void> {
+  async #whileRunning(id: string, work: () => Promise<unknown>, signal?: AbortSignal): Promise<void> {
     try {
       await work()
     } catch (error) {
       const hasEnded = await this.#engine
-        .json<{ State: { Running: boolean } }>({ method: 'GET', path: `/containers/${id}/json` })
+        .json<{ State: { Running: boolean } }>({
+          method: 'GET',
+          path: `/containers/${id}/json`,
+          ...(signal && { signal }),
+        })
         .then(
           ({ State }) => !State.Running,
           (cause: unknown) => isEngineError(cause, 404),
