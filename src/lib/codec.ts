@@ -1,6 +1,5 @@
 // Encodes all messages and stored records as MessagePack. Each record contains the names of its fields, so that it can
-// be decoded alone. (msgpackr can also leave the names out of later records.) Decoded bytes are copies, not views of
-// the input.
+// be decoded alone. (msgpackr can also leave the names out of later records.)
 
 import { Packr, Unpackr } from 'msgpackr'
 import { CodedError, errorMessage } from './errors.ts'
@@ -20,7 +19,7 @@ export function encodeTransient(value: unknown): Uint8Array {
 }
 
 /**
- * Decodes data from a peer or a disk. The caller has to validate the result.
+ * Decodes data from a peer or a disk. Bytes in the result are copies. The caller has to validate the result.
  * @throws {CodedError} MALFORMED if the bytes are not MessagePack
  */
 export function decode(bytes: Uint8Array): unknown {

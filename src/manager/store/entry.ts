@@ -39,7 +39,7 @@ function packObject(object: StoreObject): unknown {
   return { ...object, spec: { ...object.spec, Data: Buffer.from(object.spec.Data, 'base64') } }
 }
 
-/** Afterwards the object has no bytes, and so no view of the entry that it came from. */
+/** Turns the payload into text again, so that the stored object does not keep the entry's bytes in memory. */
 function unpackObject(object: StoreObject): StoreObject {
   if (object.kind !== 'secret' && object.kind !== 'config') return object
   const data: unknown = object.spec.Data
