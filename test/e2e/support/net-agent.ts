@@ -45,6 +45,11 @@ const NEWLINE = 10
 /** Length of a question whose answer is kept until `answer`. */
 const LATER_BYTES = 5
 const LATER_TIMEOUT_MS = 20_000
+/**
+ * Each datagram gets a source port of its own, between those that tests name and those that the kernel draws. The kernel draws at random,
+ * so a port can repeat while conntrack still knows its flow, and that datagram would go to the same task again instead of the next one.
+ */
+let nextUdpPort = 20_000
 const kept: (() => void)[] = []
 const held = new Map<string, Socket>()
 const storms = new Map<string, { failed: number; asked: number; end: (() => void) | undefined }>()
@@ -194,7 +199,7 @@ function askUdp(request: Extract<AgentRequest, { op: 'ask' }>): Promise<string> 
       clearTimeout(timer)
       resolve(data.toString())
     })
-    socket.bind(request.localPort ?? 0, request.localAddress, () => {
+    socket.bind(request.localPort ?? nextUdpPort++, request.localAddress, () => {
       // Only a connected socket gets errors for refused datagrams.
       socket.connect(request.port, request.host, () =>
         socket.send(question(request.bytes), (error) => error && fail(error)),
