@@ -395,7 +395,7 @@ t.test("containers reach the outside with their node's address, unless their net
   t.match(await web2.place.ask('10.78.0.100', 9000, { protocol: 'udp' }), /^world 10\.78\.0\.2 /)
   t.match(await web2.place.ask('fd78::100', 9000), /^world fd78::2 /)
   world.change([networkRecord({ ...back, internal: true })])
-  t.equal(await other.place.ask('10.78.0.100', 9000), 'TIMEOUT')
+  t.equal(await other.place.probe('10.78.0.100', 9000), 'TIMEOUT')
   t.match(await asker.place.ask('10.78.0.100', 9000), /^world/)
   world.change([networkRecord(back)])
   t.match(await other.place.ask('10.78.0.100', 9000), /^world/)
@@ -415,7 +415,7 @@ t.test('containers reach neither other networks nor protected ports', async (t) 
     { from: web1, host: gatewayIpv6(web2.gateway), port: 80 },
     ...own.map((host) => ({ from: asker, host, port: CONTROL_PORT })),
   ]
-  const answers = await Promise.all(attempts.map(({ from, host, port }) => from.place.ask(host, port)))
+  const answers = await Promise.all(attempts.map(({ from, host, port }) => from.place.probe(host, port)))
   for (const [at, { from, host, port }] of attempts.entries()) {
     t.match(answers[at], /^(TIMEOUT|EHOSTUNREACH|ECONNREFUSED)$/, `${from.taskId} to port ${port} of ${host}`)
   }
@@ -442,9 +442,13 @@ t.test(
     })
     await Promise.all(neighbours.map((made, at) => made.request({ op: 'serve', name: bridges[at] ?? '', port: 80 })))
     one.run(one.rules.setEngineBridges(one.store.state, ['br-0123456789ab']))
-    const answers = await Promise.all(bridges.map((_, at) => asker.place.ask(`172.${17 + at}.0.2`, 80)))
-    t.same(answers.slice(0, 2), ['TIMEOUT', 'TIMEOUT'])
-    t.match(answers[2], /^br-lan 172\.19\.0\.1 /, "a bridge of the host's own is a way out like others")
+    const answers = await Promise.all(['172.17.0.2', '172.18.0.2'].map((host) => asker.place.probe(host, 80)))
+    t.same(answers, ['TIMEOUT', 'TIMEOUT'])
+    t.match(
+      await asker.place.ask('172.19.0.2', 80),
+      /^br-lan 172\.19\.0\.1 /,
+      "a bridge of the host's own is a way out like others",
+    )
     one.host.nft(`table ip engine {
     chain published { type nat hook prerouting priority dstnat; policy accept;
       fib daddr type local tcp dport 9080 dnat to 172.17.0.2:80
@@ -464,9 +468,9 @@ t.test('a container cannot send with the address of another', async (t) => {
   rogue.place.ip('addr add 10.0.1.12/32 dev eth0', 'addr add fd00:1::12/128 dev eth0 nodad')
   const before = counted(one.dataPlane, 'spoofed', 'bridge swarmctl')
   const answers = await Promise.all([
-    rogue.place.ask('10.0.1.21', 80, { localAddress: '10.0.1.12' }),
-    rogue.place.ask('10.0.1.11', 80, { localAddress: '10.0.1.12' }),
-    rogue.place.ask('fd00:1::2', 80, { localAddress: 'fd00:1::12' }),
+    rogue.place.probe('10.0.1.21', 80, { localAddress: '10.0.1.12' }),
+    rogue.place.probe('10.0.1.11', 80, { localAddress: '10.0.1.12' }),
+    rogue.place.probe('fd00:1::2', 80, { localAddress: 'fd00:1::12' }),
   ])
   for (const answer of answers) t.match(answer, /^(TIMEOUT|EHOSTUNREACH)$/)
   t.notMatch(asker.place.exec('ip', 'neigh', 'show', '10.0.1.12'), rogueMac, 'its ARP packets are dropped')
@@ -478,7 +482,7 @@ t.test('a container cannot send with the address of another', async (t) => {
     t.match(await asker.place.ask('fd00:1::12', 80), /^web2/)
   }
   rogue.place.ip('addr del 10.0.1.12/32 dev eth0', 'link set eth0 address 02:42:0a:00:01:0c')
-  t.match(await rogue.place.ask(web1.addresses[0], 80), /^(TIMEOUT|EHOSTUNREACH)$/, 'a foreign MAC is dropped, too')
+  t.match(await rogue.place.probe(web1.addresses[0], 80), /^(TIMEOUT|EHOSTUNREACH)$/, 'a foreign MAC is dropped, too')
 })
 
 t.test('tunnels accept packets from nodes only', async (t) => {
@@ -488,10 +492,10 @@ t.test('tunnels accept packets from nodes only', async (t) => {
     { from: asker.place, to: one },
     { from: asker.place, to: two },
   ]
-  await Promise.all(attempts.map(({ from, to }) => from.ask(to.address, 4789, { protocol: 'udp' })))
+  await Promise.all(attempts.map(({ from, to }) => from.probe(to.address, 4789, { protocol: 'udp' })))
   t.equal(counted(one.host, 'guarded') - before, 3, 'none from outside, or from a container to its own or another node')
   two.host.ip('route add 100.97.0.0/16 via 10.78.0.1')
-  await two.host.ask(one.address, one.config.encryptedPort, { protocol: 'udp' })
+  await two.host.probe(one.address, one.config.encryptedPort, { protocol: 'udp' })
   t.equal(
     await two.host.ask('100.97.0.1', one.config.encryptedPort, { protocol: 'udp' }),
     'EPERM',
@@ -514,7 +518,7 @@ t.test('traffic of encrypted networks never leaves unencrypted', async (t) => {
     serviceRecord(service({ serviceId: 'sealed', networkId: ingress.id, ports: [{ ...ports[0], published: 8086 }] })),
     endpointRecord(sealed),
   ])
-  t.equal(await client.ask(one.address, 8086), 'TIMEOUT', 'the encrypted tunnel is missing')
+  t.equal(await client.probe(one.address, 8086), 'TIMEOUT', 'the encrypted tunnel is missing')
   t.match(await client.ask(two.address, 8086), /^web2/, "on the task's own node nothing needs encryption")
   world.change([endpointRecord({ ...sealed, encrypted: false })])
   t.match(await client.ask(one.address, 8086), /^web2/)
@@ -634,7 +638,7 @@ t.test("the administrator's firewall rules close published ports, whichever were
       both('-D', 'FORWARD', '-j', 'DOCKER-USER')
     both('-I', 'FORWARD', '-j', 'DOCKER-USER')
   }
-  const answers = () => Promise.all([three.address, three.addressV6].map((at) => client.ask(at, 8080)))
+  const answers = () => Promise.all([three.address, three.addressV6].map((at) => client.probe(at, 8080)))
   const isOpen = async (what: string) => {
     await waitFor(`open: ${what}`, async () => (await answers()).every((answer) => answer.startsWith('web')), 30_000)
   }

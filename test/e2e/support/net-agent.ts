@@ -22,8 +22,9 @@ export type AgentRequest =
       readonly localAddress?: string
       /** length of the question */
       readonly bytes?: number
+      readonly timeoutMs?: number
     }
-  /** Sends TCP questions one after another until `calm`, which returns the numbers of failed and of all questions. */
+  /** Sends TCP questions one after another until `calm`, which returns the numbers of failed and of all questions, and the errors. */
   | { readonly op: 'storm'; readonly key: string; readonly host: string; readonly port: number }
   | { readonly op: 'calm'; readonly key: string }
   /** Opens a TCP connection for `again`. */
@@ -39,12 +40,12 @@ export type AgentRequest =
   | { readonly op: 'later'; readonly key: string }
   | { readonly op: 'answer' }
 
-const TIMEOUT_MS = 1500
+/** Only ends a hang: on a busy machine, an answer can take seconds. */
+const TIMEOUT_MS = 20_000
 const STORM_PAUSE_MS = 3
 const NEWLINE = 10
 /** Length of a question whose answer is kept until `answer`. */
 const LATER_BYTES = 5
-const LATER_TIMEOUT_MS = 20_000
 /**
  * Each datagram gets a source port of its own, between those that tests name and those that the kernel draws. The kernel draws at random,
  * so a port can repeat while conntrack still knows its flow, and that datagram would go to the same task again instead of the next one.
@@ -52,7 +53,7 @@ const LATER_TIMEOUT_MS = 20_000
 let nextUdpPort = 20_000
 const kept: (() => void)[] = []
 const held = new Map<string, Socket>()
-const storms = new Map<string, { failed: number; asked: number; end: (() => void) | undefined }>()
+const storms = new Map<string, { errors: string[]; asked: number; end: (() => void) | undefined }>()
 
 function codeOf(error: Error): string {
   return 'code' in error ? String(error.code) : error.message
@@ -77,7 +78,7 @@ function perform(request: AgentRequest): Promise<string> {
     }
     case 'later': {
       const socket = held.get(request.key)
-      return socket ? roundTrip(socket, LATER_BYTES, LATER_TIMEOUT_MS) : Promise.reject(new Error('NOT_HELD'))
+      return socket ? roundTrip(socket, LATER_BYTES) : Promise.reject(new Error('NOT_HELD'))
     }
     case 'answer':
       for (const answer of kept.splice(0)) answer()
@@ -131,13 +132,16 @@ function roundTrip(socket: Socket, bytes?: number, timeoutMs = TIMEOUT_MS): Prom
   })
 }
 
-function open(request: { host: string; port: number; localPort?: number; localAddress?: string }): Promise<Socket> {
+function open(
+  request: { host: string; port: number; localPort?: number; localAddress?: string },
+  timeoutMs = TIMEOUT_MS,
+): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect({ ...request, autoSelectFamily: false })
     const timer = setTimeout(() => {
       socket.destroy()
       reject(new Error('TIMEOUT'))
-    }, TIMEOUT_MS)
+    }, timeoutMs)
     socket.once('error', (error) => {
       clearTimeout(timer)
       reject(error)
@@ -150,9 +154,9 @@ function open(request: { host: string; port: number; localPort?: number; localAd
 }
 
 async function askTcp(request: Extract<AgentRequest, { op: 'ask' }>): Promise<string> {
-  const socket = await open(request)
+  const socket = await open(request, request.timeoutMs)
   try {
-    return await roundTrip(socket, request.bytes)
+    return await roundTrip(socket, request.bytes, request.timeoutMs)
   } finally {
     // With a reset, so that the port can be used again at once.
     socket.resetAndDestroy()
@@ -167,11 +171,11 @@ async function hold(request: Extract<AgentRequest, { op: 'hold' }>): Promise<str
 }
 
 async function storm(request: Extract<AgentRequest, { op: 'storm' }>): Promise<void> {
-  const told = { failed: 0, asked: 0, end: undefined as (() => void) | undefined }
+  const told = { errors: [] as string[], asked: 0, end: undefined as (() => void) | undefined }
   storms.set(request.key, told)
   while (!told.end) {
     told.asked++
-    await askTcp({ ...request, op: 'ask', protocol: 'tcp' }).catch(() => told.failed++)
+    await askTcp({ ...request, op: 'ask', protocol: 'tcp' }).catch((error: Error) => told.errors.push(codeOf(error)))
     await sleep(STORM_PAUSE_MS)
   }
   told.end()
@@ -183,13 +187,13 @@ async function calm(key: string): Promise<string> {
   await new Promise<void>((resolve) => {
     told.end = resolve
   })
-  return `${told.failed} of ${told.asked}`
+  return [`${told.errors.length} of ${told.asked}`, ...new Set(told.errors)].join(' ')
 }
 
 function askUdp(request: Extract<AgentRequest, { op: 'ask' }>): Promise<string> {
   const socket = createSocket(request.host.includes(':') ? 'udp6' : 'udp4')
   return new Promise<string>((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('TIMEOUT')), TIMEOUT_MS)
+    const timer = setTimeout(() => reject(new Error('TIMEOUT')), request.timeoutMs ?? TIMEOUT_MS)
     const fail = (error: Error) => {
       clearTimeout(timer)
       reject(error)

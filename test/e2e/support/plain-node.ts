@@ -40,6 +40,10 @@ import type { AgentRequest } from './net-agent.ts'
 const PORT = 4789
 export const CONTROL_PORT = 2377
 const MTU = 1450
+/** Long enough for TCP to repeat its first packet once. */
+const SILENCE_MS = 1_500
+
+type Question = Partial<Extract<AgentRequest, { op: 'ask' }>>
 
 export const ingress: OverlayNetwork = {
   id: 'ingress',
@@ -165,8 +169,13 @@ export class Place {
     })
   }
 
-  ask(host: string, port: number, more: Partial<Extract<AgentRequest, { op: 'ask' }>> = {}): Promise<string> {
+  ask(host: string, port: number, more: Question = {}): Promise<string> {
     return this.request({ op: 'ask', protocol: 'tcp', host, port, ...more })
+  }
+
+  /** Like `ask`, for a question that should get no answer: it gives up soon. */
+  probe(host: string, port: number, more: Question = {}): Promise<string> {
+    return this.ask(host, port, { timeoutMs: SILENCE_MS, ...more })
   }
 
   /** The names in the answers, in the order of the questions. */
