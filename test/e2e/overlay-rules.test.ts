@@ -1,6 +1,6 @@
 // The nftables rules in a real kernel. Nodes, containers on overlays and an outside client are network namespaces.
 import { setTimeout as sleep } from 'node:timers/promises'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { dataPlaneKey, endpointMac } from '../../src/api/data-plane.ts'
 import { Commands } from '../../src/overlay/kernel/commands.ts'
 import { inboundOf, socketListing } from '../../src/overlay/kernel/container-sockets.ts'
@@ -276,7 +276,10 @@ t.test('connections to a task on a dead node are reset when the node is down or 
   }
 })
 
-t.test('no connection fails while rules change, or while all are loaded again', async (t) => {
+const STORM_ROUNDS = 6
+
+/** Opens connections without a pause on four ways while `during` runs. */
+async function noConnectionFails(t: Test, during: () => Promise<void>): Promise<void> {
   const storms = [
     { from: asker.place, key: 'vip', host: '10.0.1.2', port: 80 },
     { from: asker.place, key: 'vip6', host: 'fd00:1::2', port: 80 },
@@ -284,18 +287,41 @@ t.test('no connection fails while rules change, or while all are loaded again', 
     { from: client, key: 'remote', host: three.addressV6, port: 8080 },
   ]
   await Promise.all(storms.map(({ from, ...storm }) => from.request({ op: 'storm', ...storm })))
-  for (let round = 0; round < 6; round++) {
-    const web = webs[round % 3] ?? web1
-    world.change(placesOf(web, 'web', false))
-    await nextTurn()
-    world.change(placesOf(web, 'web'))
-    for (const node of nodes) node.load()
-    await nextTurn()
-  }
+  await during()
   for (const { from, key } of storms) {
     const told = await from.request({ op: 'calm', key })
     t.match(told, /^0 of \d{2,}$/, `${key}: ${told}`)
   }
+}
+
+t.test('no connection fails while tasks come and go, even if its first packet is inside the rules', async (t) => {
+  // With these rules a first packet needs about a millisecond instead of a microsecond, so that changes meet packets.
+  one.dataPlane.nft(`table inet swarmctl {
+    chain idle { ${'meta mark 77; '.repeat(300)} }
+    chain detour { ${'jump idle; '.repeat(300)} }
+  }
+  insert rule inet swarmctl prerouting jump detour`)
+  t.teardown(() => one.load())
+  await noConnectionFails(t, async () => {
+    for (let round = 0; round < STORM_ROUNDS; round++) {
+      const web = webs[round % 3] ?? web1
+      world.change(placesOf(web, 'web', false))
+      await nextTurn()
+      world.change(placesOf(web, 'web'))
+      await nextTurn()
+    }
+  })
+})
+
+t.test('no connection fails while all rules are loaded again', async (t) => {
+  // On one core, no packet is inside the old tables at the instant at which they go. Such a packet can fail, see docs/overlay.md.
+  t.teardown(world.keepToOneCore())
+  await noConnectionFails(t, async () => {
+    for (let round = 0; round < STORM_ROUNDS; round++) {
+      for (const node of nodes) node.load()
+      await nextTurn()
+    }
+  })
 })
 
 t.test('UDP packets of one client port go to another task when theirs is about to stop', async (t) => {

@@ -265,15 +265,15 @@ const chainOf = (node: Node, name: string) => node.kernel.meaning.chains[`inet s
 t.test('a virtual address leads to the serving tasks, and each node starts with another one', async (t) => {
   const orders = [1, 2, 3].map((number) => chainOf(new Node(base, number), 'v4_web_front'))
   t.same(orders, [
-    ['dnat ip to numgen inc 10.0.1.12 10.0.1.13 10.0.1.11'],
-    ['dnat ip to numgen inc 10.0.1.13 10.0.1.11 10.0.1.12'],
-    ['dnat ip to numgen inc 10.0.1.11 10.0.1.12 10.0.1.13'],
+    ['dnat ip to numgen inc 10.0.1.12 10.0.1.13 10.0.1.11', 'drop'],
+    ['dnat ip to numgen inc 10.0.1.13 10.0.1.11 10.0.1.12', 'drop'],
+    ['dnat ip to numgen inc 10.0.1.11 10.0.1.12 10.0.1.13', 'drop'],
   ])
   const node = new Node(base)
   t.equal(node.kernel.set('inet swarmctl vips4').get('"br4097" . 10.0.1.2'), 'goto v4_web_front')
   t.equal(node.kernel.set('inet swarmctl vips6').get('"br4097" . fd00:1::2'), 'goto v6_web_front')
   node.change([endpoint('task12', 'front', '10.0.1.12 fd00:1::12', { serving: false })])
-  t.same(chainOf(node, 'v4_web_front'), ['dnat ip to numgen inc 10.0.1.13 10.0.1.11'])
+  t.same(chainOf(node, 'v4_web_front'), ['dnat ip to numgen inc 10.0.1.13 10.0.1.11', 'drop'])
 })
 
 t.test('with affinity the order is the same on all nodes', async (t) => {

@@ -2,6 +2,7 @@
 // end point's address. All chains share 32 maps. With one map for each chain, changes would be slow, since nft lists all sets before each
 // change. With a single map, loading would be slow, since the kernel then checks all chains for each element.
 
+import type { PublishedPort } from '../../api/data-plane.ts'
 import type { IpFamily } from '../../lib/cidr.ts'
 import type { Members, NumberRange, SetElement } from './fragment.ts'
 
@@ -57,17 +58,23 @@ export function memberElements({ family, addresses, numbers: { shard, first } }:
 }
 
 /**
- * The rule that chooses an end point for a connection.
+ * The rules that choose an end point for a connection.
+ * @param port of a published port: its protocol, and the port at the end point
  * @param affinitySeed seed of the hash that chooses by the client's address; `undefined`: end points take turns
  */
-export function balancedRule(
+export function balancedRules(
   { family, addresses, numbers: { shard, first } }: Members,
+  port: Pick<PublishedPort, 'protocol' | 'target'> | undefined,
   affinitySeed: string | undefined,
 ): string {
   const ip = family === 4 ? 'ip' : 'ip6'
   const count = addresses.length
-  if (count === 1) return `dnat ${ip} to ${addresses[0]}`
+  const translate = (to: string) =>
+    port ? `meta l4proto ${port.protocol} dnat ${ip} to ${to} : ${port.target}` : `dnat ${ip} to ${to}`
+  if (count === 1) return translate(`${addresses[0]}`)
   const chosen =
     affinitySeed === undefined ? `numgen inc mod ${count}` : `jhash ${ip} saddr mod ${count} seed ${affinitySeed}`
-  return `dnat ${ip} to ${chosen} offset ${first} map @${mapName(family, shard)}`
+  // A packet that is inside the rules at a change runs the old rule on the new map, and finds no end point. If it went on untranslated, its
+  // connection would be refused or hang. After a drop, the client sends it again.
+  return `${translate(`${chosen} offset ${first} map @${mapName(family, shard)}`)}\n    drop`
 }

@@ -8,7 +8,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { bridgeName, gatewayIpv6 } from '../records/data-plane-config.ts'
 import { REFUSE_CHAIN } from './data-plane-tables.ts'
 import { EMPTY_FRAGMENT, type Fragment, type Members, type SetElement } from './fragment.ts'
-import { balancedRule, type MemberNumbers, memberElements } from './members.ts'
+import { balancedRules, type MemberNumbers, memberElements } from './members.ts'
 import { publishedElements, type ServedPorts } from './published-ports.ts'
 
 const FAMILIES = [4, 6] as const
@@ -45,8 +45,7 @@ export function serviceFragment(view: ServiceView): Fragment {
     const own = membersOf(view, chain, family, turned)
     members.set(chain, own)
     elements.push(...memberElements(own))
-    const rule = balancedRule(own, service.affinity ? AFFINITY_SEED : undefined)
-    chains.set(chain, port ? `meta l4proto ${port.protocol} ${rule} : ${port.target}` : rule)
+    chains.set(chain, balancedRules(own, port, service.affinity ? AFFINITY_SEED : undefined))
     return `goto ${chain}`
   }
 

@@ -114,6 +114,11 @@ export class Place {
     this.ip('link set lo up')
   }
 
+  /** Of the program that serves and asks, once it runs. */
+  get pid(): number | undefined {
+    return this.#agent?.pid
+  }
+
   /** Runs lines of `ip`; lines that begin with `-6` are for IPv6. */
   ip(...lines: readonly string[]): void {
     const six = lines.filter((line) => line.startsWith('-6 ')).map((line) => line.slice(3))

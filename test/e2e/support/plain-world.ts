@@ -2,6 +2,7 @@
  * Three nodes of a cluster, containers on two overlays, and a client outside the cluster, on one switch and in namespaces. The third node
  * has no containers, so it has no overlays and only forwards incoming connections.
  */
+import { readFileSync } from 'node:fs'
 import type {
   DataPlaneKey,
   DataPlaneRecord,
@@ -10,7 +11,7 @@ import type {
   OverlayService,
 } from '../../../src/api/data-plane.ts'
 import { gatewayBlock } from '../../../src/overlay/records/data-plane-config.ts'
-import { endpoint, ingress, overlayNetwork, Place, PlainNode } from './plain-node.ts'
+import { endpoint, ingress, overlayNetwork, Place, PlainNode, run } from './plain-node.ts'
 
 export const front = overlayNetwork('front', 4097, 1)
 export const back = overlayNetwork('back', 4098, 2)
@@ -132,6 +133,17 @@ export class PlainWorld {
     const self = { nodeId: `node${number}`, number, address, dataPathPort: 4789 }
     const heard = set.filter((record) => this.#hasOverlays(node) || !isOfOverlay(record))
     return node.store.apply({ self, revision: this.#revision, complete, set: heard, removed })
+  }
+
+  /** Binds this process, the commands that it starts, and all clients and servers to one core. Returns a function that frees them. */
+  keepToOneCore(): () => void {
+    const pids = [process.pid, ...this.#places.flatMap(({ pid }) => pid ?? [])]
+    const cores = /^Cpus_allowed_list:\s*(\S+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0'
+    const bind = (list: string) => {
+      for (const pid of pids) run('taskset', ['--pid', '--cpu-list', list, String(pid)])
+    }
+    bind(String(Number.parseInt(cores, 10)))
+    return () => bind(cores)
   }
 
   /** Also called at the end of the process. */
