@@ -47,10 +47,10 @@ const NEWLINE = 10
 /** Length of a question whose answer is kept until `answer`. */
 const LATER_BYTES = 5
 /**
- * Each datagram gets a source port of its own, between those that tests name and those that the kernel draws. The kernel draws at random,
- * so a port can repeat while conntrack still knows its flow, and that datagram would go to the same task again instead of the next one.
+ * Each question gets a source port of its own, between those that tests name and those that the kernel draws. The kernel draws at random,
+ * so a port can repeat while conntrack or a task still knows its flow. The tasks would then not answer in turn.
  */
-let nextUdpPort = 20_000
+let nextPort = 20_000
 const kept: (() => void)[] = []
 const held = new Map<string, Socket>()
 const storms = new Map<string, { errors: string[]; asked: number; end: (() => void) | undefined }>()
@@ -64,7 +64,7 @@ function perform(request: AgentRequest): Promise<string> {
     case 'serve':
       return serve(request.name, request.port)
     case 'ask':
-      return request.protocol === 'udp' ? askUdp(request) : askTcp(request)
+      return (request.protocol === 'udp' ? askUdp : askTcp)({ localPort: nextPort++, ...request })
     case 'hold':
       return hold(request)
     case 'storm':
@@ -203,7 +203,7 @@ function askUdp(request: Extract<AgentRequest, { op: 'ask' }>): Promise<string> 
       clearTimeout(timer)
       resolve(data.toString())
     })
-    socket.bind(request.localPort ?? nextUdpPort++, request.localAddress, () => {
+    socket.bind(request.localPort, request.localAddress, () => {
       // Only a connected socket gets errors for refused datagrams.
       socket.connect(request.port, request.host, () =>
         socket.send(question(request.bytes), (error) => error && fail(error)),
