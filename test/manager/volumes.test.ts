@@ -4,10 +4,16 @@ import t from 'tap'
 import type { Cluster, Volume } from '../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { FoundVolume, Inventory } from '../../src/api/volumes/orders.ts'
+import { CodedError } from '../../src/lib/errors.ts'
+import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { KeyedLoop, type Subscribe } from '../../src/manager/loop/keyed-loop.ts'
+import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
 import { nextVolumeStep, type VolumeStep } from '../../src/manager/volumes/next-step.ts'
+import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
 import { parseInventory, surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
+import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import { groupOf } from '../../src/manager/volumes/volume-users.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
@@ -234,4 +240,28 @@ t.test('the newest copy takes over after the wait, unless the user has made it b
   })
   t.equal((await lose(spec([DATA]), 900_000)).kind, 'rest')
   t.equal((await lose(spec([COPIED], 1, { 'io.swarmctl.volumes.wait': 'never' }), 900_000)).kind, 'rest')
+})
+
+t.test('a copy that meets a starting or stopping task begins again five times before it shows a failure', async (t) => {
+  const attemptsUntilFailure = async (code: string): Promise<number> => {
+    const c = await start(spec([COPIED]))
+    await report(c, 'n1', {})
+    let attempts = 0
+    const orders = new NodeOrders(async () => {
+      attempts++
+      throw new CodedError(code, 'refused')
+    }, c.clock)
+    const subscribe: Subscribe = (listener) => c.store.subscribe(listener)
+    const options = { view: c.store, subscribe, proposer: c.log, orders, clock: c.clock, random, log: silentLog }
+    const keeper = new VolumeKeeper(options)
+    const loop = new KeyedLoop({ ...options, controller: keeper, budget: new TurnBudget(c.clock) })
+    const leadership = new AbortController()
+    const ended = Promise.all([keeper.run(leadership), loop.run(leadership)])
+    await c.until(() => record(c).problem?.message.endsWith('has failed: refused') === true, 'the failure', 30_000)
+    leadership.abort()
+    await c.clock.wait(ended, 10_000, 'the end of the loop')
+    return attempts
+  }
+  t.equal(await attemptsUntilFailure('WRITERS_CHANGED'), 6)
+  t.equal(await attemptsUntilFailure('HOOK_FAILED'), 1, 'other failures show at once')
 })
