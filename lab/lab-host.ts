@@ -345,5 +345,6 @@ export class LabHost {
 
 /** The environment of programs on a host, without variables of the machine's session (NOTIFY_SOCKET, DOCKER_HOST, proxies). */
 function hostEnv(): NodeJS.ProcessEnv {
-  return { PATH: process.env.PATH ?? '/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root', LANG: 'C.UTF-8' }
+  const { PATH = '/usr/sbin:/usr/bin:/sbin:/bin', GOGC } = process.env
+  return { PATH, HOME: '/root', LANG: 'C.UTF-8', ...(GOGC && { GOGC }) }
 }

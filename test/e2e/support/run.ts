@@ -44,6 +44,9 @@ const countsFile = process.env.SWARMCTL_TEST_COUNTS
 /** Labs start one after another, because they build the same images. */
 let lastLab: Promise<unknown> = Promise.resolve()
 
+// An engine starts its own program again for each container. With this setting, that short run ends before Go collects garbage.
+process.env.GOGC ??= '400'
+
 process.exitCode = await contained(() => main(process.argv.slice(2)), takeDownTestLabs)
 
 async function main(words: readonly string[]): Promise<number> {
