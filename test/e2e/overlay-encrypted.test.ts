@@ -285,12 +285,14 @@ t.test('changes by other programs are repaired', async (t) => {
 
 t.test('a rotation of keys loses no packet', async (t) => {
   const old = nodes.map(({ encryption }) => encryption.publicKeys()[0])
-  const argv = [...inNetns(one.netns), 'busybox', 'ping', '-i', '0.02', '-q', '10.50.0.2']
+  const argv = [...inNetns(one.netns), 'busybox', 'ping', '-i', '0.02', '10.50.0.2']
   const ping: ChildProcess = spawn(argv[0] ?? '', argv.slice(1), { stdio: ['ignore', 'pipe', 'ignore'] })
   let said = ''
   ping.stdout?.on('data', (chunk: Buffer) => {
     said += chunk.toString()
   })
+  const answered = () => new Set([...said.matchAll(/ seq=(\d+) /g)].map(([, number]) => Number(number)))
+  await eventually('the first answer', async () => answered().size > 0)
   for (const node of nodes) node.onChange = () => void applyAll()
   await two.encryption.rotate()
   const routes = () => Promise.all(nodes.map((node) => node.in('ip', 'route', 'show', 'root', '100.97.0.0/16')))
@@ -305,10 +307,17 @@ t.test('a rotation of keys loses no packet', async (t) => {
     return nodes.every(({ encryption }) => encryption.publicKeys().length === 1)
   })
   await applyAll()
-  await new Promise((resolve) => setTimeout(resolve, 500))
+  // ping's own summary would count a packet that is on its way at the end as lost
+  const sent = Math.max(...answered()) + 25
+  await eventually('more answers', async () => Math.max(...answered()) > sent)
   ping.kill('SIGINT')
   await once(ping, 'exit')
-  t.match(said, /[1-9]\d+ packets received, 0% packet loss/)
+  const numbers = answered()
+  t.same(
+    [...Array(sent).keys()].filter((number) => !numbers.has(number)),
+    [],
+    `none of ${sent} is missing`,
+  )
   t.notMatch(
     nodes.flatMap(({ encryption }) => encryption.publicKeys()),
     old,

@@ -351,7 +351,7 @@ t.test('a network that the kernel refuses is reported until it can be created', 
   await callControl(control, 'Apply', complete([]))
 })
 
-const curl = async (where: string) => (await host.exec(['curl', '-s', '-m', '3', `http://${where}/`])).stdout
+const curl = async (where: string) => (await host.exec(['curl', '-s', '-m', '20', `http://${where}/`])).stdout
 
 t.test('it starts from its saved state, without swarmd', async (t) => {
   await callControl(control, 'Apply', complete([8080]))

@@ -643,11 +643,13 @@ t.test('a connection through a virtual address survives the loss of all rules', 
       const key = `${at} ${address}`
       const name = (await asker.place.request({ op: 'hold', key, host: address, port: 80 })).split(' ')[0] ?? '?'
       const answer = asker.place.request({ op: 'later', key })
-      // by now the request is acknowledged; without rules, the next packet of either side would cause a reset
+      const server = (webs.find(({ taskId }) => taskId === name) ?? web1).place
+      await waitFor('the task has the request', async () => (await server.request({ op: 'kept' })) === '1', 30_000)
+      // The kernel delays its acknowledgement. Without rules, that packet would cause a reset.
       await sleep(150)
       lose()
       one.load()
-      await webs.find(({ taskId }) => taskId === name)?.place.request({ op: 'answer' })
+      await server.request({ op: 'answer' })
       t.match(await answer, new RegExp(`^${name} `), key)
     }
   }

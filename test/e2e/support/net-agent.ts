@@ -38,6 +38,8 @@ export type AgentRequest =
   | { readonly op: 'again'; readonly key: string }
   /** Like `again`, but the server keeps the answer until it gets the request `answer`. */
   | { readonly op: 'later'; readonly key: string }
+  /** How many answers the server keeps. */
+  | { readonly op: 'kept' }
   | { readonly op: 'answer' }
 
 /** Only ends a hang: on a busy machine, an answer can take seconds. */
@@ -80,6 +82,8 @@ function perform(request: AgentRequest): Promise<string> {
       const socket = held.get(request.key)
       return socket ? roundTrip(socket, LATER_BYTES) : Promise.reject(new Error('NOT_HELD'))
     }
+    case 'kept':
+      return Promise.resolve(String(kept.length))
     case 'answer':
       for (const answer of kept.splice(0)) answer()
       return Promise.resolve('answered')
