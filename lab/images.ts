@@ -155,8 +155,10 @@ export async function buildImages(log: (line: string) => void = () => {}, set: I
   return archive
 }
 
+/** A copied file counts by its content, not its place, so that copies of the project that share the cache do not delete each other's archive. */
 async function hashOf(images: readonly Image[], trees: Trees): Promise<string> {
-  const hash = createHash('sha256').update(JSON.stringify([FORMAT, process.arch, images, [...trees]]))
+  const withoutSources = (key: string, value: unknown): unknown => (key === 'from' ? undefined : value)
+  const hash = createHash('sha256').update(JSON.stringify([FORMAT, process.arch, images, [...trees]], withoutSources))
   for (const entry of [...trees.values()].flat()) {
     if (entry.kind !== 'copy') continue
     for await (const chunk of createReadStream(entry.from, { highWaterMark: 1 << 20 })) hash.update(chunk as Buffer)

@@ -12,9 +12,10 @@ import {
   rmSync,
   symlinkSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import t from 'tap'
 import { cgroupMounts } from '../../lab/cgroups.ts'
+import { buildImages } from '../../lab/images.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 
@@ -89,6 +90,12 @@ function interrupted(
     })
   })
 }
+
+t.test('the copy uses the archive of images that other tests use, instead of replacing it', async (t) => {
+  const theirs = await buildImages()
+  const copied = (await import(join(copy, 'build/lab/images.js'))) as { buildImages: typeof buildImages }
+  t.equal(basename(await copied.buildImages()), basename(theirs))
+})
 
 const demo = 'build/lab/demo.js'
 for (const { what, argv, line, code } of [
