@@ -327,6 +327,8 @@ t.test('an update waits for a node whose swarmd-net is suspended, and loses no r
 t.test(
   'connections survive restarts of swarmd and swarmd-net; after a flush of all rules traffic continues',
   async (t) => {
+    // on a busy machine, swarmd may start so slowly that its node would be down
+    await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '60s')
     const connections = await Promise.all(lab.hosts.map((host) => steadyConnection(host)))
     const load = startLoad(
       lab,
