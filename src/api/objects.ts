@@ -114,6 +114,11 @@ export interface Node extends Base {
   readonly dataPath?: DataPlaneReport
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */
   readonly downSince: string
+  /**
+   * Since when the leader has seen the node without a gap (RFC 3339, the leader's wall clock): the start of its session.
+   * undefined if only older managers have seen it.
+   */
+  readonly readySince?: string
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
   readonly awaitedUntil?: string
   /**
@@ -304,6 +309,11 @@ export interface Task extends Base {
   readonly requiredVolumes?: readonly RequiredVolume[]
   /** text for users if the task starts from a copy of its volume */
   readonly volumeNotice?: string
+  /**
+   * The worker stops the task when no leader has answered it for this long, because managers then start a successor
+   * elsewhere. undefined: the task continues without a leader.
+   */
+  readonly stopAloneAfterMs?: number
 }
 
 /**
