@@ -307,7 +307,9 @@ export interface Task extends Base {
   readonly httpRole?: HttpRole
   /** The worker rejects the task if one of these is gone, because the engine would create an empty volume in silence. */
   readonly requiredVolumes?: readonly RequiredVolume[]
-  /** text for users if the task starts from a copy of its volume */
+  /** names of the volumes that no other task may write to while this one runs */
+  readonly soleWriterOf?: readonly string[]
+  /** text for users if the task starts on other data than its slot's newest */
   readonly volumeNotice?: string
   /**
    * The worker stops the task when no leader has answered it for this long, because managers then start a successor

@@ -15,6 +15,7 @@ import type { DataPlane } from '../overlay/control/client.ts'
 import { type ContainerWatcher, type Executor, type ObservedContainer, type TaskOrder, taskFailed } from './executor.ts'
 import { failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
 import { type NodeVolumes, volumeGone } from './volumes/node-volumes.ts'
+import { hasRivalWriter, type RunningTask } from './volumes/rival-writer.ts'
 
 export interface TaskManagerOptions {
   readonly executor: Executor
@@ -27,7 +28,7 @@ export interface TaskManagerOptions {
   readonly onStatus: (task: Task, status: TaskStatus, unhealthy: boolean) => void
   /** undefined: the node has no data plane, and tasks stop without draining */
   readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
-  readonly volumes?: Pick<NodeVolumes, 'has'> | undefined
+  readonly volumes?: Pick<NodeVolumes, 'has' | 'beginWriting'> | undefined
   /** Called when a container has ended or a task was removed. */
   readonly onEnded?: () => void
   /** Resolves when the started container of an HTTP proxy can take requests. Throws as an executor does. */
@@ -80,6 +81,8 @@ export class TaskManager implements ContainerWatcher {
   readonly #entries = new Map<string, Entry>()
   readonly #scope = new Scope()
   readonly #waiting = new Map<string, Set<() => void>>()
+  /** tasks whose start waits for another writer of their volumes */
+  readonly #heldBack = new Set<Entry>()
   /** false until the engine has listed its containers, and again when it has stopped answering */
   #listed = false
   #confirmed = false
@@ -278,8 +281,18 @@ export class TaskManager implements ContainerWatcher {
   }
 
   #poke(entry: Entry): void {
+    this.#step(entry)
+    for (const other of [...this.#heldBack]) this.#step(other)
+  }
+
+  #step(entry: Entry): void {
+    this.#heldBack.delete(entry)
     while (!entry.performing && !entry.retry && !this.#scope.signal.aborted) {
       const step = this.#decide(entry)
+      if (step.kind === 'start' && entry.task && hasRivalWriter(entry.task, () => this.#runningTasks())) {
+        this.#heldBack.add(entry)
+        return
+      }
       switch (step.kind) {
         case 'rest':
           return
@@ -301,6 +314,15 @@ export class TaskManager implements ContainerWatcher {
           return
       }
     }
+  }
+
+  #runningTasks(): readonly RunningTask[] {
+    return [...this.#entries.values()].flatMap((entry) => {
+      const { task, container, performing, assigned, status } = entry
+      if (performing?.kind !== 'start' && (typeof container !== 'object' || container.state !== 'running')) return []
+      const isOver = isTerminal(status.state) || compareTaskStates(desiredOf(entry), 'complete') > 0
+      return [{ task, isStopping: !assigned || isOver }]
+    })
   }
 
   #decide(entry: Entry): Step {
@@ -380,6 +402,7 @@ export class TaskManager implements ContainerWatcher {
         return complete ? executor.prepare(complete, signal) : 'absent'
       }
       case 'start': {
+        if (entry.task) await volumes?.beginWriting?.(entry.task)
         const started = await executor.start(step.container, signal)
         if (entry.task?.httpRole !== 'proxy') return started
         this.#observe(started)

@@ -491,3 +491,29 @@ t.test('a stop announces a minute, leaving the cluster none', async (t) => {
     t.match(m1.heardOf('goodbye'), [{ graceMs: leaves ? 0 : 60_000 }])
   }
 })
+
+t.test('a task starts only when a stopping writer of its volume has ended, unless they are replicas', async (t) => {
+  const overlaps = async (change: Partial<Task>, desiredState: Task['desiredState']): Promise<boolean> => {
+    const { manager, startAgent, until, engine, clock } = world({
+      behaviour: () => ({ stop: { afterMs: 8_000, code: 0 } }),
+    })
+    const spec = { ContainerSpec: { Image: 'db', Mounts: [{ Source: 'data', Target: '/data' }] } }
+    const m1 = manager('m1')
+    m1.assigned = [assigned(makeTask({ id: 'old', spec }))]
+    const { stop } = startAgent([m1])
+    await until(() => m1.state('old') === 'running', 'the old task')
+    const next = { ...makeTask({ id: 'new', spec }), ...change }
+    m1.assign([assigned(makeTask({ id: 'old', spec, desiredState })), assigned(next)])
+    await clock.advance(4_000)
+    const running = engine.containers().filter(({ state }) => state === 'running').length
+    m1.assign([], [{ kind: 'task', id: 'old' }])
+    await until(() => m1.state('new') === 'running', 'the new task')
+    await stop()
+    return running === 2
+  }
+  t.equal(await overlaps({}, 'remove'), false, 'scaled to 0 and back')
+  t.equal(await overlaps({ serviceId: 'renamed' }, 'remove'), false, 'renamed')
+  t.equal(await overlaps({ slot: 2 }, 'shutdown'), true, 'another replica')
+  t.equal(await overlaps({}, 'running'), true, 'start-first')
+  t.equal(await overlaps({ soleWriterOf: ['data'] }, 'running'), false, 'start-first with one writer')
+})

@@ -2,6 +2,7 @@
 // the simulator has its own. api/volumes/orders.ts says what each order does.
 
 import type { Duplex } from 'node:stream'
+import type { Task } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import {
   ALIVE_EVERY_MS,
@@ -34,6 +35,8 @@ export interface NodeVolumes {
   /** Why the node cannot send or receive volumes; empty if it can. */
   problem(): Promise<string>
   has(volume: RequiredVolume): Promise<boolean>
+  /** Notes beside the task's volumes that it is about to write to them. */
+  beginWriting?(task: Task): Promise<void>
   list(order: Order<'list'>): Promise<Inventory>
   hook(order: Order<'hook'>, signal: AbortSignal): Promise<void>
   hold(order: Order<'hold'>, whileHeld: () => Promise<unknown>, signal: AbortSignal): Promise<number>
