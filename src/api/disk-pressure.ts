@@ -26,7 +26,12 @@ export function bytesText(bytes: number): string {
 }
 
 /** `disk pressure: 1.2 GiB (3 %) left on /var/lib/docker` */
-export function pressureText({ Path, FreeBytes, SizeBytes }: DiskPressure): string {
+export function pressureText(disk: DiskPressure): string {
+  return `disk pressure: ${spaceLeftText(disk)}`
+}
+
+/** `1.2 GiB (3 %) left on /var/lib/docker` */
+export function spaceLeftText({ Path, FreeBytes, SizeBytes }: DiskPressure): string {
   const percent = SizeBytes > 0 ? Math.floor((FreeBytes / SizeBytes) * 100) : 0
-  return `disk pressure: ${bytesText(FreeBytes)} (${percent} %) left on ${Path}`
+  return `${bytesText(FreeBytes)} (${percent} %) left on ${Path}`
 }

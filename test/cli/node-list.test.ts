@@ -1,4 +1,4 @@
-// `swarmctl node ls` in a cluster with different versions of swarmd.
+// `swarmctl node ls` in a cluster with different versions of swarmd, and with a disk that is nearly full.
 
 import t from 'tap'
 import { ask } from '../support/api-client.ts'
@@ -23,4 +23,19 @@ t.test('node ls shows the version of swarmd if a node reports one', async (t) =>
   t.notMatch(await list('--format', 'json'), 'SwarmdVersion', 'as docker prints it')
   t.match(await list('-q'), /^\S+\nw1\nw2\n$/)
   t.equal(await list('--format', '{{.Hostname}} {{.SwarmdVersion}}'), 'manager-1 \nw1 0.2.0\nw2 \n')
+})
+
+t.test('node ls shows disk pressure in a last column, and keeps the status', async (t) => {
+  const { folder, socket, cluster } = await serveApi(t)
+  const run = (...args: readonly string[]) => swarmctl(args, { HOME: folder, DOCKER_HOST: `unix://${socket}` })
+  const list = async (...flags: readonly string[]) => (await run('node', 'ls', ...flags)).stdout
+  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const DiskPressure = [{ Path: '/data', FreeBytes: 2 ** 30, SizeBytes: 50 * 2 ** 30 }]
+  const gone = aNode('w2', { description: { Hostname: 'w2', DiskPressure } })
+  cluster.apply([{ kind: 'create', object: { ...gone, status: { ...gone.status, state: 'down' } } }])
+  t.notMatch(await list(), 'DISK PRESSURE', 'the last report of a node that is down does not count')
+  cluster.apply([{ kind: 'create', object: aNode('w1', { description: { Hostname: 'w1', DiskPressure } }) }])
+  t.match(await list(), /ENGINE VERSION +DISK PRESSURE\n.*\nw1 .* Ready .* 1 GiB \(2 %\) left on \/data\n/)
+  t.equal(await list('--format', '{{.Status}}|{{.DiskPressure}}'), 'Ready|\nReady|1 GiB (2 %) left on /data\nDown|\n')
+  t.notMatch(await list('--format', 'json'), 'DiskPressure', 'as docker prints it')
 })

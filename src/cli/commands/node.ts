@@ -1,5 +1,6 @@
 // The commands of `swarmctl node`.
 
+import { spaceLeftText } from '../../api/disk-pressure.ts'
 import type { NodeSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
@@ -41,12 +42,13 @@ async function list(context: Context, flags: Flags): Promise<void> {
   const info = nodes.length > 0 && !quiet ? await client.json<InfoJson>('GET', '/info') : {}
   // Only swarmd reports this version. Without it, the table has the same columns as docker's.
   const haveVersions = nodes.some((node) => node.Description?.SwarmdVersion)
+  const havePressure = nodes.some((node) => pressureOf(node) !== '')
   nodes.sort((a, b) => compareNatural(a.Description?.Hostname ?? '', b.Description?.Hostname ?? ''))
   context.stdout.write(
     renderListing({
       format: flags.text('format') || (quiet ? '' : (context.config.nodesFormat ?? '')),
       quiet,
-      table: `{{.ID}} {{if .Self}}*{{else}} {{ end }}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}${haveVersions ? '\t{{.SwarmdVersion}}' : ''}`,
+      table: `{{.ID}} {{if .Self}}*{{else}} {{ end }}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}${haveVersions ? '\t{{.SwarmdVersion}}' : ''}${havePressure ? '\t{{.DiskPressure}}' : ''}`,
       raw: 'node_id: {{.ID}}\\nhostname: {{.Hostname}}\\nstatus: {{.Status}}\\navailability: {{.Availability}}\\nmanager_status: {{.ManagerStatus}}\\n',
       quietRaw: 'node_id: {{.ID}}',
       headers: {
@@ -58,6 +60,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
         ManagerStatus: 'MANAGER STATUS',
         EngineVersion: 'ENGINE VERSION',
         SwarmdVersion: 'SWARMD VERSION',
+        DiskPressure: 'DISK PRESSURE',
         TLSStatus: 'TLS STATUS',
       },
       rows: nodes.map((node) => nodeRow(node, info)),
@@ -77,8 +80,14 @@ function nodeRow(node: NodeJson, info: InfoJson) {
     TLSStatus: tlsStatus(node, info),
     EngineVersion: node.Description?.Engine?.EngineVersion ?? '',
   }
-  // `SwarmdVersion` is not among `fields`, so that --format json prints the same fields as docker.
-  return row('*node.nodeContext', fields, { SwarmdVersion: node.Description?.SwarmdVersion ?? '' })
+  // These are not among `fields`, so that --format json prints the same fields as docker.
+  const own = { SwarmdVersion: node.Description?.SwarmdVersion ?? '', DiskPressure: pressureOf(node) }
+  return row('*node.nodeContext', fields, own)
+}
+
+/** Empty for a node that is not ready, because its last report may be old. */
+function pressureOf({ Status, Description }: NodeJson): string {
+  return Status?.State === 'ready' ? (Description?.DiskPressure ?? []).map(spaceLeftText).join(', ') : ''
 }
 
 function tlsStatus(node: NodeJson, info: InfoJson): string {
