@@ -137,7 +137,7 @@ export class SimMachine {
     this.raftDisk.erase()
     this.workerDisk.erase()
     for (const { taskId } of this.engine.containers()) this.engine.destroy(taskId)
-    this.volumes.volumes.clear()
+    this.volumes.erase()
   }
 
   /** Call this when the store has the node's record, so that it has a certificate. */

@@ -1,5 +1,5 @@
-// The volumes of a simulated machine. The data of a volume is the list of all writes to it. A container writes to all its volumes when it
-// starts, when it ends, and whenever one of them has been read without a pause, so that such a read is always outdated.
+// The volumes of a simulated machine. The data of a volume is the list of all writes to it. A container writes to all its writable volumes
+// when it starts, while it runs, when it ends, and whenever one of them has been read without a pause, so that such a read is always outdated.
 
 import type { Task } from '../../src/api/objects.ts'
 import type { Labels } from '../../src/api/spec.ts'
@@ -14,8 +14,19 @@ import { engineDown, type SimulatedEngine } from '../../src/worker/simulated-eng
 import { type NodeVolumes, type Receiver, type Sender, volumeGone } from '../../src/worker/volumes/node-volumes.ts'
 
 export interface Write {
+  /** the same in all volumes that the container wrote to at that moment */
   readonly id: string
+  /** the name under which the container had the volume */
+  readonly name: string
   readonly wallMs: number
+}
+
+/** A volume, a kept volume or a whole copy. Checkers recognise it by its list of writes, which stays the same object when it is renamed. */
+export interface Disk {
+  readonly kind: 'volume' | 'kept' | 'copy'
+  /** for a copy: the id under which the node has it */
+  readonly name: string
+  readonly writes: readonly Write[]
 }
 
 interface Stored {
@@ -30,7 +41,11 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly volumes = new Map<string, Stored>()
   readonly running = new Map<string, Task>()
   isDiskFull = false
-  /** called before a container's first write */
+  /** The machine's swarmd has not been upgraded: it has feature level 5. */
+  isOld = false
+  /** names of the volumes whose last changes take longer to send than any pause */
+  readonly tooLarge = new Set<string>()
+  /** called when a container with volumes starts, before its first write */
   onStart: (task: Task) => void = () => {}
   readonly #copies = new Map<string, Map<number | 'incoming', Write[]>>()
   readonly #holds = new Set<readonly string[]>()
@@ -43,7 +58,7 @@ export class SimulatedVolumes implements NodeVolumes {
     this.#clock = clock
     this.#random = random
     engine.onState = (task, state) => {
-      for (const { name, labels } of dataMounts(task)) {
+      for (const { name, labels } of state === 'exited' ? [] : dataMounts(task)) {
         if (!this.volumes.has(name)) this.volumes.set(name, { stamp: random.id(), labels, writes: [] })
       }
       if (state === 'created' || dataMounts(task).length === 0) return
@@ -56,7 +71,29 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   writersOf(name: string): readonly Task[] {
-    return [...this.running.values()].filter((task) => dataMounts(task).some((mount) => mount.name === name))
+    return [...this.running.values()].filter((task) => writtenBy(task).includes(name))
+  }
+
+  disks(): readonly Disk[] {
+    const found: Disk[] = []
+    for (const [name, { labels, writes }] of this.volumes)
+      found.push({ kind: labels[KEPT_LABEL] === undefined ? 'volume' : 'kept', name, writes })
+    for (const [name, all] of this.#copies)
+      for (const [key, writes] of all) if (key !== 'incoming') found.push({ kind: 'copy', name, writes })
+    return found
+  }
+
+  /** Each running container that is not paused writes once. */
+  work(): void {
+    const held = [...this.#holds].flat()
+    for (const task of this.running.values())
+      if (!writtenBy(task).some((name) => held.includes(name))) this.#write(task)
+  }
+
+  /** The machine gets a new disk. */
+  erase(): void {
+    this.volumes.clear()
+    this.#copies.clear()
   }
 
   async problem(): Promise<string> {
@@ -88,6 +125,10 @@ export class SimulatedVolumes implements NodeVolumes {
   async hold({ volumes, maxPauseMs }: Order<'hold'>, whileHeld: () => Promise<unknown>): Promise<number> {
     const names = volumes.map(({ name }) => name)
     if (maxPauseMs === 0) for (const name of names) this.#requireUnwritten(name)
+    if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0)) {
+      await sleep(this.#clock, maxPauseMs)
+      throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')
+    }
     const lengths = (): string => names.map((name) => this.volumes.get(name)?.writes.length).join()
     const before = lengths()
     this.#holds.add(names)
@@ -109,7 +150,7 @@ export class SimulatedVolumes implements NodeVolumes {
   async receive({ volume, keep }: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
     const copies = this.#copies.get(volume.id) ?? new Map<number | 'incoming', Write[]>()
     for (const key of copies.keys()) if (key !== 'incoming' && key < keep) copies.delete(key)
-    this.#copies.set(volume.id, copies.set('incoming', [{ id: 'torn', wallMs: 0 }]))
+    this.#copies.set(volume.id, copies.set('incoming', [{ id: 'torn', name: volume.name, wallMs: 0 }]))
     await sender.changesSince(0)
     let text = ''
     for await (const chunk of sender.bytes.iterator({ destroyOnReturn: false })) text += String(chunk)
@@ -137,6 +178,8 @@ export class SimulatedVolumes implements NodeVolumes {
 
   async remove({ name }: Order<'remove'>): Promise<void> {
     this.#requireUnwritten(name)
+    if ([...this.running.values()].flatMap(dataMounts).some((mount) => mount.name === name))
+      throw new CodedError('CONFLICT', `a container reads ${name}`)
     this.volumes.delete(name)
   }
 
@@ -165,6 +208,10 @@ export class SimulatedVolumes implements NodeVolumes {
 
   #write(task: Task): void {
     const write = { id: this.#random.id(), wallMs: this.#clock.wallMs() }
-    for (const { name } of dataMounts(task)) this.volumes.get(name)?.writes.push(write)
+    for (const name of writtenBy(task)) this.volumes.get(name)?.writes.push({ ...write, name })
   }
+}
+
+function writtenBy(task: Task): readonly string[] {
+  return dataMounts(task).flatMap(({ name, writes }) => (writes ? [name] : []))
 }
