@@ -7,8 +7,10 @@ import { formatCidr, overlaps, parseCidr } from '../lib/cidr.ts'
 import { durationMs } from '../lib/go-text/units.ts'
 import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX, NODE_SUBNETS } from './defaults.ts'
 import { HTTP_SETTINGS } from './http/http-settings.ts'
+import { ACCESS_LABEL_PREFIX } from './remote-access.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
 import { BINDS_LABEL, PLACE_RULE, VOLUMES_LABEL, WAIT_LABEL, WAIT_RULE } from './volumes/labels.ts'
+import { VOLUME_FEATURE_LEVEL } from './volumes/record.ts'
 
 export const CLUSTER_SETTING_PREFIX = 'io.swarmctl.'
 
@@ -50,6 +52,8 @@ export const BACKUP_RECIPIENT_LABEL = 'io.swarmctl.backup.recipient'
 
 export interface ClusterSetting {
   readonly label: string
+  /** Managers below this feature level do not know the label, and refuse every change of the cluster's spec while it is set. */
+  readonly featureLevel: number
   readonly summary: string
   /** the accepted values, as text for users */
   readonly accepted: string
@@ -65,6 +69,11 @@ function oneOf(...values: readonly string[]): Pick<ClusterSetting, 'accepted' | 
   return { accepted: values.join(' or '), examples: values, accepts: (value) => values.includes(value) }
 }
 
+const EVERY_LEVEL = 1
+const BACKUP_FEATURE_LEVEL = 5
+/** From this level on, managers read durations such as `.5h` and `+1h`. */
+const LOOSE_DURATION_FEATURE_LEVEL = 5
+
 const MIN_CLEAN_UP_MS = 60_000
 const MIN_BACKUP_MS = 60_000
 const MAX_BACKUPS_KEPT = 10_000
@@ -76,12 +85,14 @@ const REBALANCE_AFTER_MS = 30_000
 export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   {
     label: REBALANCE_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'whether tasks move to a node that joins or returns',
     byDefault: 'off',
     ...oneOf('off', 'on-join'),
   },
   {
     label: REBALANCE_AFTER_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'how long such a node has to be ready before tasks move',
     byDefault: '30s',
     accepted: 'a duration such as 10s or 5m',
@@ -90,6 +101,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: REBALANCE_AT_ONCE_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'how many tasks rebalancing moves at the same time',
     byDefault: '1',
     accepted: `a number from 1 to ${MAX_REBALANCE_AT_ONCE}`,
@@ -98,6 +110,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: VOLUMES_LABEL,
+    featureLevel: VOLUME_FEATURE_LEVEL,
     summary: 'whether a slot returns to the node that has its volumes',
     byDefault: 'stay; anywhere in a cluster that version 0.1 has created',
     examples: ['stay', 'anywhere'],
@@ -105,6 +118,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BINDS_LABEL,
+    featureLevel: VOLUME_FEATURE_LEVEL,
     summary: 'whether a slot returns to the node that has its bind mounts',
     byDefault: 'anywhere',
     examples: ['stay', 'anywhere'],
@@ -112,6 +126,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: WAIT_LABEL,
+    featureLevel: VOLUME_FEATURE_LEVEL,
     summary: 'how long a node is down before copies replace its volumes',
     byDefault: '5m',
     examples: ['1m', '5m', 'never'],
@@ -119,18 +134,21 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: TASK_SOCKET_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'which Docker API a service gets when it binds /var/run/docker.sock',
     byDefault: 'swarmd',
     ...oneOf('swarmd', 'engine'),
   },
   {
     label: HOST_ACCESS_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'whether services may be privileged, use devices of the node, or share its namespaces',
     byDefault: 'refuse',
     ...oneOf('refuse', 'allow'),
   },
   {
     label: CLEAN_UP_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'when nodes remove unused images, and stopped containers that are not the swarm’s',
     byDefault: 'off',
     accepted: 'off, or the time since their last use, at least 1m (for example 24h)',
@@ -139,12 +157,14 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: CLEAN_UP_ON_PRESSURE_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'whether a node with low disk space removes them after 10 minutes',
     byDefault: 'false',
     ...oneOf('true', 'false'),
   },
   {
     label: BACKUP_EVERY_LABEL,
+    featureLevel: BACKUP_FEATURE_LEVEL,
     summary: 'how often each manager writes a backup of the cluster',
     byDefault: 'off',
     accepted: 'off, or a duration of at least 1m (as 6h)',
@@ -153,6 +173,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BACKUP_TO_LABEL,
+    featureLevel: BACKUP_FEATURE_LEVEL,
     summary: 'the folder on each manager that backups are written to',
     byDefault: 'none',
     accepted: 'an absolute path',
@@ -161,6 +182,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BACKUP_KEEP_LABEL,
+    featureLevel: BACKUP_FEATURE_LEVEL,
     summary: 'how many backups each manager keeps',
     byDefault: String(BACKUPS_KEPT),
     accepted: `a number from 1 to ${MAX_BACKUPS_KEPT}`,
@@ -169,6 +191,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BACKUP_RECIPIENT_LABEL,
+    featureLevel: BACKUP_FEATURE_LEVEL,
     summary: 'the age key that backups are sealed for',
     byDefault: 'none',
     accepted: 'the public half of an age key ("age1…", 62 characters)',
@@ -177,6 +200,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: INGRESS_SUBNET_LABEL,
+    featureLevel: EVERY_LEVEL,
     summary: 'the subnet of the ingress network, in which each node has a block',
     byDefault: `${DEFAULT_INGRESS_SUBNET}, or another one that the first node has no route into`,
     accepted: `an IPv4 subnet of /8 to /${INGRESS_PREFIX_MAX} of private or shared addresses (10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, 198.18.0.0/15) outside of ${NODE_SUBNETS}, as ${DEFAULT_INGRESS_SUBNET}`,
@@ -201,10 +225,13 @@ function isIngressSubnet(value: string): boolean {
 /**
  * The error in the first invalid setting among the cluster's labels; undefined if all settings are valid. An unknown
  * label that begins with CLUSTER_SETTING_PREFIX is an error too.
+ * @param stored the labels of an existing cluster. Those that stay as they are pass: another version may have written them, and they
+ *   must not block an unrelated command.
  */
-export function clusterSettingProblem(labels: Labels | undefined): string | undefined {
+export function clusterSettingProblem(labels: Labels | undefined, stored?: Labels): string | undefined {
+  const changes = (label: string): boolean => labels?.[label] !== stored?.[label]
   for (const [label, value] of Object.entries(labels ?? {})) {
-    if (!label.startsWith(CLUSTER_SETTING_PREFIX)) continue
+    if (!label.startsWith(CLUSTER_SETTING_PREFIX) || !changes(label)) continue
     const setting = CLUSTER_SETTINGS.find((known) => known.label === label)
     if (setting === undefined) {
       const known = CLUSTER_SETTINGS.map((one) => one.label).join(', ')
@@ -214,16 +241,28 @@ export function clusterSettingProblem(labels: Labels | undefined): string | unde
       return `label ${label}: invalid value ${JSON.stringify(value)}: must be ${setting.accepted}`
     }
   }
+  const fixed = stored && CLUSTER_SETTINGS.find(({ label, later }) => later !== undefined && changes(label))
+  if (fixed) return `label ${fixed.label}: only swarm init accepts it: ${fixed.later}`
   const missing = [BACKUP_TO_LABEL, BACKUP_RECIPIENT_LABEL].find((label) => !labels?.[label])
-  if (missing && (labels?.[BACKUP_EVERY_LABEL] ?? 'off') !== 'off')
+  const isScheduled = (labels?.[BACKUP_EVERY_LABEL] ?? 'off') !== 'off'
+  if (missing && isScheduled && (changes(missing) || changes(BACKUP_EVERY_LABEL)))
     return `label ${BACKUP_EVERY_LABEL}: ${missing} is necessary as well`
   return undefined
 }
 
-/** The error if labels have changed that only `swarm init` accepts; undefined if the change is allowed. */
-export function clusterSettingChangeProblem(before: Labels | undefined, after: Labels | undefined): string | undefined {
-  const changed = CLUSTER_SETTINGS.find(({ label, later }) => later !== undefined && before?.[label] !== after?.[label])
-  return changed && `label ${changed.label}: only swarm init accepts it: ${changed.later}`
+/** The feature level from which every manager accepts this label of the cluster. */
+export function clusterLabelLevel(label: string, value: string): number {
+  const setting = CLUSTER_SETTINGS.find((known) => known.label === label)
+  if (!setting) return EVERY_LEVEL
+  const isLoose = durationMs(value) !== undefined && !/^(?:0|(?:\d+(?:\.\d+)?[^\d.]+)+)$/.test(value)
+  return Math.max(setting.featureLevel, isLoose ? LOOSE_DURATION_FEATURE_LEVEL : EVERY_LEVEL)
+}
+
+/** The settings and the accesses among the cluster's labels, without the user's own labels. */
+export function settingsAndAccesses(labels: Labels | undefined): Labels {
+  const isOurs = (label: string): boolean =>
+    label.startsWith(CLUSTER_SETTING_PREFIX) || label.startsWith(ACCESS_LABEL_PREFIX)
+  return Object.fromEntries(Object.entries(labels ?? {}).filter(([label]) => isOurs(label)))
 }
 
 export type TaskSocketKind = 'swarmd' | 'engine'

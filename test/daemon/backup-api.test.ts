@@ -121,6 +121,7 @@ t.test('a backup is sent to a machine that is in no swarm, with what the flags s
   const { identity, recipient } = await newAgeKey()
   const key = join(folder, 'restore-key.txt')
   writeFileSync(key, identity)
+  t.equal((await swarmctl('swarm', 'update', '--label-add', 'site=a')).code, 0)
   t.equal((await swarmctl('swarm', 'backup', '-o', file, '--recipient', recipient)).code, 0)
   const init = (...words: readonly string[]) => swarmctl('swarm', 'init', '--from-backup', file, '-i', key, ...words)
   t.match(await init(), { code: 1, stderr: /already part of a swarm/ })
@@ -131,12 +132,15 @@ t.test('a backup is sent to a machine that is in no swarm, with what the flags s
   })
   const { current } = cluster
   cluster.current = { kind: 'inactive' }
-  const restored = init('--await-nodes', '90s', '--advertise-addr', '10.0.0.9')
+  t.match(await init('--backup-every', '1h'), { code: 1, stderr: /backup\.to is necessary as well/ })
+  t.notOk(cluster.restored, 'labels are checked before the restore')
+  const restored = init('--await-nodes', '90s', '--advertise-addr', '10.0.0.9', '--backup-to', '/new')
   while (!cluster.restored) await new Promise((resolve) => setImmediate(resolve))
   cluster.current = current
   t.match(await restored, { code: 0, text: /swarm rejoin 127\.0\.0\.1:2377/ })
   t.match(cluster.restored, { awaitNodesMs: 90_000, advertiseAddress: '10.0.0.9', availability: 'active' })
   t.equal(cluster.restored?.backup.objects.length, 3)
+  t.same(cluster.store.cluster()?.spec.Labels, { site: 'a', 'io.swarmctl.backup.to': '/new' }, 'merged by key')
   t.match(await swarmctl('swarm', 'rejoin', 'manager-2'), { code: 0, text: 'This node has found its swarm again.\n' })
   t.same(cluster.rejoined, ['manager-2:2377'])
 })

@@ -131,7 +131,11 @@ t.test(
     const clock = new VirtualClock()
     const disk = new SimulatedDisk({ clock, random: new SeededRandom(2) })
     const anew = (manager: Manager) =>
-      manager.beginAnew(7, { Orchestration: { TaskHistoryRetentionLimit: 2 }, Dispatcher: { HeartbeatPeriod: 0 } })
+      manager.beginAnew(7, {
+        Labels: { b: 'new', c: 'new' },
+        Orchestration: { TaskHistoryRetentionLimit: 2 },
+        Dispatcher: { HeartbeatPeriod: 0 },
+      })
     const meta = { version: 1, createdAt: '', updatedAt: '' }
     const managers = ['n1', 'n2', 'n3'].map((id, index) =>
       aNode(id, {
@@ -144,7 +148,11 @@ t.test(
     )
     const store = new Store()
     const worker = aNode('w1', { meta, number: 9 })
-    const cluster = aCluster({ meta, featureLevel: 3, spec: { Name: 'default', Dispatcher: { HeartbeatPeriod: 9e9 } } })
+    const cluster = aCluster({
+      meta,
+      featureLevel: 3,
+      spec: { Name: 'default', Labels: { a: 'old', b: 'old' }, Dispatcher: { HeartbeatPeriod: 9e9 } },
+    })
     store.restore(0, [cluster, ...managers, worker])
     const storage = storageOn(clock, disk)
     await clock.wait(storage.open(), 1_000, 'the disk')
@@ -186,7 +194,11 @@ t.test(
       t.same(manager.store.get('node', 'w1'), worker)
       t.match(manager.store.cluster(), {
         featureLevel: 7,
-        spec: { Orchestration: { TaskHistoryRetentionLimit: 2 }, Dispatcher: { HeartbeatPeriod: 9e9 } },
+        spec: {
+          Labels: { a: 'old', b: 'new', c: 'new' },
+          Orchestration: { TaskHistoryRetentionLimit: 2 },
+          Dispatcher: { HeartbeatPeriod: 9e9 },
+        },
       })
     }
     check(alone.manager)

@@ -4,6 +4,7 @@ import type { ClusterSetting } from '../cluster-settings.ts'
 import type { SwarmSpec } from '../spec.ts'
 import { parseConstraint } from '../validation/constraint.ts'
 import { isImageReference } from '../validation/image-reference.ts'
+import { HTTP_FEATURE_LEVEL } from './route.ts'
 
 const PROXY_LABEL = 'io.swarmctl.http'
 const IMAGE_LABEL = 'io.swarmctl.http.image'
@@ -23,6 +24,7 @@ const DIRECTORIES: ReadonlyMap<string, string> = new Map([
 export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   {
     label: PROXY_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'whether the cluster runs its HTTP proxy while services have routes',
     byDefault: 'auto',
     accepted: 'auto or off',
@@ -31,6 +33,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: IMAGE_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'the image of the HTTP proxy',
     byDefault: DEFAULT_IMAGE,
     accepted: 'an image of Caddy 2.6 or later',
@@ -39,6 +42,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: PLACEMENT_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'which nodes run the HTTP proxy',
     byDefault: 'all',
     accepted: 'constraints, separated by commas',
@@ -47,6 +51,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: TRAEFIK_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'whether the Traefik labels of services become routes',
     byDefault: 'off',
     accepted: 'on or off',
@@ -55,6 +60,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: ACME_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'the ACME server that issues web certificates; setting it accepts its terms',
     byDefault: 'off',
     accepted: 'off, letsencrypt, letsencrypt-staging, or the https URL of a directory',
@@ -64,6 +70,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: EMAIL_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'the contact of the ACME account',
     byDefault: 'none',
     accepted: 'an email address',
@@ -72,6 +79,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: TRUST_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'the config with the root certificate of a private ACME server',
     byDefault: 'none',
     accepted: 'the name of a config',
@@ -80,6 +88,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: DNS_HOOK_LABEL,
+    featureLevel: HTTP_FEATURE_LEVEL,
     summary: 'the program on each manager that sets DNS records for ACME challenges',
     byDefault: 'none',
     accepted: 'an absolute path',

@@ -63,7 +63,8 @@ export const nodeSpecDecoder: Decoder<NodeSpec> = object<NodeSpec>({
  */
 export const swarmSpecDecoder: Decoder<SwarmSpec> = object<SwarmSpec>({
   Name: text,
-  Labels: labels,
+  // An empty object removes all labels, but a request without labels keeps the cluster's settings.
+  Labels: (value, path) => labels(value, path) ?? (value ? {} : undefined),
   Orchestration: object({ TaskHistoryRetentionLimit: pointer(integer, 0) }),
   Raft: object({
     SnapshotInterval: count,

@@ -117,7 +117,7 @@ function validateOverlayOptions(options: Readonly<Record<string, string>>): void
 }
 
 /** @param spec the cluster's settings, with defaults for absent values */
-export function validateSwarmSpec(spec: SwarmSpec): void {
+export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {
   if (spec.Name !== 'default') throw refusal('swarm spec must be named "default"')
   if ((spec.CAConfig?.NodeCertExpiry ?? 0) < MINIMUM_CERTIFICATE_EXPIRY_NS) {
     throw invalidArgument('minimum certificate expiry time is: 1h0m0s')
@@ -125,7 +125,7 @@ export function validateSwarmSpec(spec: SwarmSpec): void {
   if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
     throw invalidArgument('heartbeat time period cannot be a negative duration')
   }
-  const setting = clusterSettingProblem(spec.Labels)
+  const setting = clusterSettingProblem(spec.Labels, stored && (stored.Labels ?? {}))
   if (setting !== undefined) throw invalidArgument(setting)
 }
 

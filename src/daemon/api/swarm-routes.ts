@@ -120,7 +120,9 @@ async function init(server: ServerContext, call: Call): Promise<void> {
     throw refusal(`this manager has no snapshot at index ${from}; available: ${there.join(', ') || 'none'}`)
   const given = body.AutoLockManagers ? { ...body.Spec, EncryptionConfig: { AutoLockManagers: true } } : body.Spec
   const spec = swarmSpecWithDefaults(given)
-  validateSwarmSpec(spec)
+  const view = state.kind === 'manager' ? state.view : undefined
+  const stored = (fromSnapshot === undefined ? view : await server.cluster.snapshotState(fromSnapshot))?.cluster()?.spec
+  validateSwarmSpec({ ...spec, Labels: { ...stored?.Labels, ...spec.Labels } }, stored)
   const { ListenAddr } = body
   const pools = call.version >= 39 ? body.DefaultAddrPool : undefined
   const SubnetSize = call.version >= 39 ? body.SubnetSize : 0

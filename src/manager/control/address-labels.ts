@@ -11,10 +11,11 @@ import {
 } from '../../api/publish-addresses.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
-import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
+import { invalidArgument } from '../../api/validation/refusal.ts'
 import { addressHolder, rival, unsuitableAddress } from '../allocator/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
 import { findOptional } from './lookup.ts'
+import { requireLevel } from './required-level.ts'
 
 /**
  * @param current the service before the update
@@ -24,13 +25,8 @@ export function checkAddressLabels(view: StoreView, spec: ServiceSpec, current?:
   const given = newLabels(spec, current)
   const isOurs = (label: string) => label.startsWith(PUBLISH_LABEL_PREFIX)
   const some = Object.keys(given).find(isOurs) ?? staticAddresses(given)[0]?.label
-  const level = view.cluster()?.featureLevel ?? PUBLISH_ADDRESS_FEATURE_LEVEL
-  if (some !== undefined && level < PUBLISH_ADDRESS_FEATURE_LEVEL) {
-    throw managerRefusal(
-      'FAILED_PRECONDITION',
-      `label ${some} needs feature level ${PUBLISH_ADDRESS_FEATURE_LEVEL} and the cluster is at ${level}: upgrade swarmd on every manager first`,
-    )
-  }
+  const cluster = view.cluster()
+  if (cluster && some !== undefined) requireLevel(cluster, PUBLISH_ADDRESS_FEATURE_LEVEL, `label ${some}`)
   const problem = addressLabelsProblem(view, spec, current)
   if (problem !== undefined) throw invalidArgument(problem)
 }

@@ -1,11 +1,10 @@
 // The cluster's settings and join tokens, and the checks before a manager leaves.
 
-import { clusterSettingChangeProblem } from '../../api/cluster-settings.ts'
+import { settingsAndAccesses } from '../../api/cluster-settings.ts'
 import { swarmSpecWithDefaults } from '../../api/defaults.ts'
 import type { Cluster, RootCa } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { validateSwarmSpec } from '../../api/validation/payload.ts'
-import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { changedRootCa } from '../ca/ca-config.ts'
 import type { ExternalSigner } from '../ca/external-ca.ts'
@@ -15,6 +14,7 @@ import type { StoreView } from '../store/types.ts'
 import { type ControlContext, outOfSequence, proposeCurrent } from './context.ts'
 import { quorumWithout } from './nodes.ts'
 import type { ManagerSight } from './render.ts'
+import { requireClusterLabelLevels, requireLevel } from './required-level.ts'
 
 export interface Rotations {
   readonly workerToken: boolean
@@ -36,14 +36,15 @@ export async function updateCluster(
   newJoinToken: (rootDigest: string) => string,
   external: ExternalSigner,
 ): Promise<void> {
-  const wanted = swarmSpecWithDefaults(spec)
-  validateSwarmSpec(wanted)
+  const cluster = requireCluster(context.view)
+  // Docker's SDKs send a spec without labels unless the caller names some, for example to rotate a token.
+  const wanted = swarmSpecWithDefaults({ ...spec, Labels: spec.Labels ?? settingsAndAccesses(cluster.spec.Labels) })
+  validateSwarmSpec(wanted, cluster.spec)
   const rootCa = await rootCaAfter(context, external, version, wanted)
   await proposeCurrent(context, (view) => {
     const current = requireCluster(view)
-    const settings = clusterSettingChangeProblem(current.spec.Labels, wanted.Labels)
-    if (settings !== undefined) throw invalidArgument(settings)
-    if (version !== current.meta.version) throw outOfSequence()
+    if (version !== current.meta.version || version !== cluster.meta.version) throw outOfSequence()
+    requireClusterLabelLevels(current, wanted.Labels)
     const object: Cluster = {
       ...current,
       spec: withoutSigner(wanted),
@@ -73,7 +74,8 @@ async function rootCaAfter(
   const cluster = requireCluster(view)
   if (version !== cluster.meta.version) return cluster.rootCa // `updateCluster` then refuses the outdated version
   const rootCa = await changedRootCa({ cluster, wanted, external, wallMs: clock.wallMs(), random })
-  if (rootCa.rotation !== cluster.rootCa.rotation) requireLevel(cluster, 'rotation of the root CA')
+  if (rootCa.rotation !== cluster.rootCa.rotation)
+    requireLevel(cluster, SECURITY_FEATURE_LEVEL, 'rotation of the root CA')
   return rootCa
 }
 
@@ -90,17 +92,8 @@ function withoutSigner(spec: SwarmSpec): SwarmSpec {
 function unlockKeyAfter({ random }: ControlContext, current: Cluster, wanted: SwarmSpec, rotate: boolean): string {
   if (!wanted.EncryptionConfig?.AutoLockManagers) return ''
   if (current.unlockKey !== '' && !rotate) return current.unlockKey
-  requireLevel(current, 'autolock')
+  requireLevel(current, SECURITY_FEATURE_LEVEL, 'autolock')
   return newUnlockKey(random)
-}
-
-/** Refuses a setting that managers of an older version would ignore. */
-function requireLevel(cluster: Cluster, what: string): void {
-  if (cluster.featureLevel >= SECURITY_FEATURE_LEVEL) return
-  throw managerRefusal(
-    'FAILED_PRECONDITION',
-    `${what} needs feature level ${SECURITY_FEATURE_LEVEL} and the cluster is at ${cluster.featureLevel}: upgrade swarmd on every manager first`,
-  )
 }
 
 /**

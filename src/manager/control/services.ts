@@ -14,6 +14,7 @@ import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } fr
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
 import { randomName } from './random-name.ts'
+import { requireServiceLabelLevels } from './required-level.ts'
 import { routeWarnings, withRoutesChecked } from './route-checks.ts'
 import { checkIngress, checkPorts, checkSize, referenceChecks, withNetworkIds } from './service-checks.ts'
 import { serviceWarnings } from './service-warnings.ts'
@@ -29,6 +30,7 @@ function accepted(view: StoreView, spec: ServiceSpec, name: string, current?: Se
   validateServiceSpec(stored)
   checkContainerOptions(view, stored)
   checkAddressLabels(view, stored, current)
+  requireServiceLabelLevels(view, stored, current?.spec)
   checkSize(stored)
   return stored
 }

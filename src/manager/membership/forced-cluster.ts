@@ -42,13 +42,16 @@ export function forcedChanges(
   return changes
 }
 
-/** As in Docker, only the settings that are not empty in the request replace the stored settings. */
+/**
+ * As in Docker, only the settings that are not empty in the request replace the stored settings. Labels are merged by key, because each
+ * of them may be a setting or an access.
+ */
 function mergedSpec(current: SwarmSpec, given: SwarmSpec): SwarmSpec {
   const { Orchestration, Raft, Dispatcher, CAConfig, TaskDefaults, EncryptionConfig, Labels } = given
   const { SigningCACert: _cert, SigningCAKey: _key, ForceRotate: _rotate, ...ca } = CAConfig ?? {}
   return swarmSpecWithDefaults({
     ...current,
-    ...(Labels && Object.keys(Labels).length > 0 && { Labels }),
+    Labels: { ...current.Labels, ...Labels },
     Orchestration: { ...current.Orchestration, ...notEmpty(Orchestration) },
     Raft: { ...current.Raft, ...notEmpty(Raft) },
     Dispatcher: { ...current.Dispatcher, ...notEmpty(Dispatcher) },

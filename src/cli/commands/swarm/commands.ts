@@ -1,5 +1,6 @@
 // The commands of `swarmctl swarm`.
 
+import { clusterSettingProblem } from '../../../api/cluster-settings.ts'
 import type { InfoJson, NodeJson, SwarmJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -24,6 +25,7 @@ import {
   addressPoolType,
   changedSwarmSpec,
   EMPTY_SPEC,
+  LABEL_FLAG_NAMES,
   listenAddressType,
   parseListenAddress,
   specFlags,
@@ -118,12 +120,16 @@ const NOT_WITH_BACKUP = [
   'default-addr-pool-mask-length',
 ]
   .map((flag) => (typeof flag === 'string' ? flag : flag.name))
+  .filter((name) => !LABEL_FLAG_NAMES.includes(name))
   .concat('force-new-cluster', 'from-snapshot')
 
 async function restore(context: Context, flags: Flags): Promise<void> {
   const other = NOT_WITH_BACKUP.find((name) => flags.changed(name))
   if (other) throw new CliError(`--${other} does not go with --from-backup: the backup says it`)
-  const { archive, manifest } = await openBackup(context, flags, flags.text('from-backup'))
+  const { archive, manifest, objects } = await openBackup(context, flags, flags.text('from-backup'))
+  const stored = objects.find((object) => object.kind === 'cluster')?.spec ?? {}
+  const problem = clusterSettingProblem(changedSwarmSpec(stored, flags, undefined).Labels, stored.Labels ?? {})
+  if (problem !== undefined) throw new CliError(problem)
   const awaitNodesMs = Math.floor((flags.duration('await-nodes') ?? DEFAULT_AWAIT_NS) / 1e6)
   const client = await context.client()
   const nodeId = await client.json<string>('POST', '/swarmd/restore', {
@@ -136,6 +142,14 @@ async function restore(context: Context, flags: Flags): Promise<void> {
     },
     body: archive,
   })
+  if (LABEL_FLAG_NAMES.some((name) => flags.changed(name))) {
+    await updateSwarm(client, ({ Spec }) => changedSwarmSpec(Spec, flags, undefined)).catch((error: unknown) => {
+      if (!(error instanceof CliError)) throw error
+      throw new CliError(
+        `the swarm is restored with the labels of the backup; change them with "${PROGRAM} swarm update": ${error.message}`,
+      )
+    })
+  }
   const node = await client.json<NodeJson>('GET', `/nodes/${nodeId}`)
   context.stdout.write(
     `Swarm restored as of ${manifest.createdAt}: current node (${nodeId}) is its manager now.

@@ -149,6 +149,9 @@ const backupFlags: readonly (Flag & { readonly label: string })[] = [
   },
 ]
 
+/** The flags that set labels of the swarm. */
+export const LABEL_FLAG_NAMES: readonly string[] = ['label-add', ...backupFlags.map(({ name }) => name)]
+
 export const specFlags: readonly Flag[] = [
   ...backupFlags,
   ...caFlags,

@@ -1,0 +1,48 @@
+// Refuses a setting while a manager is too old for it: as the leader, that manager would ignore the setting, or refuse other commands
+// because of it. Only new and changed labels count, so that a stored label never blocks a command.
+
+import { clusterLabelLevel } from '../../api/cluster-settings.ts'
+import type { Cluster } from '../../api/objects.ts'
+import type { Labels, ServiceSpec } from '../../api/spec.ts'
+import { managerRefusal } from '../../api/validation/refusal.ts'
+import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
+import type { StoreView } from '../store/types.ts'
+
+/** The labels of services and their mounts that need a feature level. The first match counts. */
+const SERVICE_LABEL_LEVELS: readonly (readonly [RegExp, number])[] = [
+  [/^io\.swarmctl\.(volumes|binds|volumes\.wait|copies|copy-every|copy-hook|copy-max-pause)$/, VOLUME_FEATURE_LEVEL],
+  [/^io\.swarmctl\.(volumes\.|copy-)/, 6],
+]
+
+/** @throws {CodedError} FAILED_PRECONDITION */
+export function requireLevel({ featureLevel }: Cluster, level: number, what: string): void {
+  if (featureLevel >= level) return
+  throw managerRefusal(
+    'FAILED_PRECONDITION',
+    `${what} needs feature level ${level} and the cluster is at ${featureLevel}: upgrade swarmd on every manager first`,
+  )
+}
+
+/** @throws {CodedError} FAILED_PRECONDITION */
+export function requireClusterLabelLevels(cluster: Cluster, wanted: Labels | undefined): void {
+  for (const [label, value] of Object.entries(wanted ?? {})) {
+    if (cluster.spec.Labels?.[label] !== value) requireLevel(cluster, clusterLabelLevel(label, value), `label ${label}`)
+  }
+}
+
+/** @throws {CodedError} FAILED_PRECONDITION */
+export function requireServiceLabelLevels(view: StoreView, wanted: ServiceSpec, stored?: ServiceSpec): void {
+  const cluster = view.cluster()
+  if (!cluster) return
+  const known = stored ? labelsOf(stored) : []
+  for (const [label, value] of labelsOf(wanted)) {
+    const level = SERVICE_LABEL_LEVELS.find(([pattern]) => pattern.test(label))?.[1]
+    if (level === undefined || known.some((one) => one[0] === label && one[1] === value)) continue
+    requireLevel(cluster, level, `label ${label}`)
+  }
+}
+
+function labelsOf({ Labels, TaskTemplate }: ServiceSpec): readonly (readonly [string, string])[] {
+  const ofMounts = (TaskTemplate?.ContainerSpec?.Mounts ?? []).map(({ VolumeOptions }) => VolumeOptions?.Labels)
+  return [Labels, ...ofMounts].flatMap((labels) => Object.entries(labels ?? {}))
+}
