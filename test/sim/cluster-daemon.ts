@@ -1,8 +1,8 @@
 // One run of a simulated swarmd: always a worker, and a manager while its certificate says so. It follows src/daemon/cluster-node.ts,
 // with simplified certificates.
 
+import type { BackupState } from '../../src/api/backup/backup-archive.ts'
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
-import type { Cluster, Node } from '../../src/api/objects.ts'
 import { type Clock, sleep } from '../../src/lib/clock.ts'
 import type { Connection, Dialer, DialOptions } from '../../src/lib/connection.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
@@ -10,7 +10,6 @@ import type { Log } from '../../src/lib/log.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { Scope } from '../../src/lib/scope.ts'
 import type { ManagerDisk } from '../../src/manager/disk-guard.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import type { RaftConfig } from '../../src/raft/raft-node-types.ts'
 import { Agent, type ClusterMessage } from '../../src/worker/agent.ts'
 import type { SimulatedDataPlane } from '../../src/worker/simulated-data-plane.ts'
@@ -36,6 +35,7 @@ export interface NodeFiles {
 export interface DaemonOptions {
   readonly host: string
   readonly files: NodeFiles
+  readonly featureLevel: number
   readonly network: SimulatedNetwork
   readonly engine: SimulatedEngine
   readonly dataPlane: SimulatedDataPlane
@@ -84,7 +84,7 @@ export class Daemon {
       managers,
       address: host,
       dataPathAddress: host,
-      featureLevel: OWN_FEATURE_LEVEL,
+      featureLevel: options.featureLevel,
       describe: (description) => ({
         ...description,
         TLSInfo: tlsInfoOf(files.certificate),
@@ -106,9 +106,9 @@ export class Daemon {
     return first ? [first, ...known.filter(({ address }) => address !== first.address)] : known
   }
 
-  async bootstrap(cluster: Cluster, node: Node): Promise<void> {
+  async bootstrap(state: BackupState): Promise<void> {
     this.#part = this.#createPart()
-    await this.#part.bootstrap(cluster, node)
+    await this.#part.bootstrap(state)
   }
 
   /** Like `swarm init --force-new-cluster`; call it before `run`. */
@@ -137,6 +137,15 @@ export class Daemon {
   diskChanged(): void {
     this.#part?.manager.setDisk(this.#options.isShortOfDisk() ? LOW : { kind: 'room' })
     this.#agent.refreshDescription()
+  }
+
+  /** Like `swarm rejoin`, for one attempt. */
+  tryManager(address: string): void {
+    if (!this.#agent.connectedTo) this.#agent.tryManager(address)
+  }
+
+  announceLeave(): void {
+    this.#agent.announceLeave()
   }
 
   async removeContainers(signal: AbortSignal): Promise<void> {
@@ -202,6 +211,7 @@ export class Daemon {
       clusterId: files.clusterId,
       raftId: files.raftId,
       joined: files.joined,
+      featureLevel: this.#options.featureLevel,
       address: `${host}:2377`,
       identity: this.#identity(),
       network,

@@ -1,13 +1,14 @@
 // A simulated machine. Its disks, its engine and its files outlive the swarmd that runs on it, which may be stopped or killed, or lose
 // power together with the machine.
 
+import type { BackupState } from '../../src/api/backup/backup-archive.ts'
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
-import type { Cluster, Node } from '../../src/api/objects.ts'
 import type { Clock } from '../../src/lib/clock.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import type { Log } from '../../src/lib/log.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import type { Manager } from '../../src/manager/manager.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import type { RaftConfig } from '../../src/raft/raft-node-types.ts'
 import { SimulatedDataPlane } from '../../src/worker/simulated-data-plane.ts'
 import { SimulatedEngine } from '../../src/worker/simulated-engine.ts'
@@ -16,6 +17,10 @@ import { behaviourOf, type Registry } from './cluster-programs.ts'
 import { type DiskFaults, SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
 import { SimulatedVolumes } from './simulated-volumes.ts'
+import { StallingClock } from './stalling-clock.ts'
+
+/** the feature level of a machine that has not been upgraded */
+const OLD_FEATURE_LEVEL = 5
 
 export interface MachineOptions {
   readonly host: string
@@ -47,6 +52,7 @@ export class SimMachine {
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
   readonly #options: MachineOptions
+  readonly #clock: StallingClock
   files: NodeFiles | undefined
   #managers: readonly ManagerAddress[] = []
   #running: Running | undefined
@@ -58,9 +64,11 @@ export class SimMachine {
   isLost = false
 
   constructor(options: MachineOptions) {
-    const { host, clock, random } = options
+    const { host, random } = options
+    const clock = new StallingClock(options.clock)
     this.host = host
-    this.#options = options
+    this.#clock = clock
+    this.#options = { ...options, clock }
     this.raftDisk = new SimulatedDisk({ clock, random: random.fork() })
     this.workerDisk = new SimulatedDisk({ clock, random: random.fork() })
     const programs = random.fork()
@@ -89,6 +97,14 @@ export class SimMachine {
     return this.#running?.alive === true
   }
 
+  get isStalled(): boolean {
+    return this.#clock.isStalled
+  }
+
+  get featureLevel(): number {
+    return this.volumes.isOld ? OLD_FEATURE_LEVEL : OWN_FEATURE_LEVEL
+  }
+
   /** Whether this swarmd knows that a manager is or was at the address. */
   knows(address: string): boolean {
     return this.#running?.daemon.managers.some((manager) => manager.address === address) === true
@@ -109,12 +125,12 @@ export class SimMachine {
     this.workerDisk.faults = faults
   }
 
-  /** Starts a new cluster with this machine as its first manager. */
-  async bootstrap(cluster: Cluster, node: Node, files: NodeFiles): Promise<void> {
+  /** Starts a new or restored cluster with this machine as its only manager. */
+  async bootstrap(state: BackupState, files: NodeFiles): Promise<void> {
     this.files = files
     this.#managers = [{ nodeId: files.nodeId, address: this.address }]
     const daemon = this.#make()
-    await daemon.bootstrap(cluster, node)
+    await daemon.bootstrap(state)
     this.#run(daemon)
   }
 
@@ -133,11 +149,34 @@ export class SimMachine {
 
   /** Replaces this machine, which stays off, by a new one. */
   replace(): void {
+    this.loseState()
+    this.volumes.erase()
+  }
+
+  /** The machine is in no cluster any more, and keeps nothing but its volumes and copies. No swarmd may run. */
+  loseState(): void {
     this.files = undefined
     this.raftDisk.erase()
     this.workerDisk.erase()
     for (const { taskId } of this.engine.containers()) this.engine.destroy(taskId)
-    this.volumes.erase()
+  }
+
+  /** `swarm rejoin`. A machine that is off tries the manager after its next start. */
+  rejoin(manager: ManagerAddress): void {
+    this.#managers = [manager]
+    this.#running?.daemon.tryManager(manager.address)
+  }
+
+  /** `swarm leave` on a worker, after its checks. */
+  async leave(): Promise<void> {
+    const { files } = this
+    const daemon = this.#running?.daemon
+    if (!daemon) return
+    daemon.announceLeave()
+    await this.stop()
+    if (this.files !== files || this.#running) return
+    this.files = undefined
+    await daemon.removeContainers(new AbortController().signal)
   }
 
   /** Call this when the store has the node's record, so that it has a certificate. */
@@ -175,6 +214,25 @@ export class SimMachine {
     this.#options.network.killProcess(this.host)
   }
 
+  /** `poweroff`: swarmd ends, then the engine ends its containers. */
+  async shutDown(): Promise<void> {
+    await this.stop()
+    for (const { taskId } of this.engine.containers()) this.engine.crash(taskId, 0)
+    this.powerOff()
+  }
+
+  /** The machine stands still until `resume`: its timers and messages wait. */
+  stall(): void {
+    this.#clock.stall()
+    this.#options.network.stall(this.host)
+  }
+
+  /** As in Node.js, the timers that are due fire before the messages are read. */
+  resume(): void {
+    this.#clock.resume()
+    this.#options.network.resume(this.host)
+  }
+
   powerOff(): void {
     this.on = false
     this.#options.network.powerOff(this.host)
@@ -182,6 +240,7 @@ export class SimMachine {
     this.workerDisk.losePower()
     this.#bury()
     this.engine.goDown()
+    this.resume()
   }
 
   powerOn(): void {
@@ -197,6 +256,7 @@ export class SimMachine {
     return new Daemon({
       host,
       files: this.files!,
+      featureLevel: this.featureLevel,
       network,
       engine: this.engine,
       dataPlane: this.dataPlane,

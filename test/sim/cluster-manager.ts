@@ -1,19 +1,17 @@
 // The manager part of a simulated swarmd: a production Manager with the simulated network and disk. Simulated connections and given
 // identities replace the sockets, HTTPS and certificates of src/daemon, with the same rules.
 
+import type { BackupState } from '../../src/api/backup/backup-archive.ts'
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
-import type { Cluster, Node } from '../../src/api/objects.ts'
 import type { Clock } from '../../src/lib/clock.ts'
 import type { Connection, Dialer, PeerIdentity } from '../../src/lib/connection.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { Log } from '../../src/lib/log.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { Scope } from '../../src/lib/scope.ts'
-import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import type { Access, authorizeNode } from '../../src/manager/ca/authorize.ts'
 import { ConsensusMember, type MemberCall, type MemberCallRequest } from '../../src/manager/consensus-member.ts'
 import { Manager, nodeOfRaftId } from '../../src/manager/manager.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import { ConnectionRaftTransport, RAFT_PATH, RAFT_SNAPSHOT_PATH } from '../../src/raft/connection-raft-transport.ts'
 import type { RaftConfig } from '../../src/raft/raft-node-types.ts'
 import { RaftStorage } from '../../src/raft/raft-storage.ts'
@@ -42,6 +40,7 @@ export interface ManagerPartOptions {
   readonly clusterId: string
   readonly raftId: string
   readonly joined: boolean
+  readonly featureLevel: number
   /** `host:port` */
   readonly address: string
   readonly identity: CertifiedPeer
@@ -84,15 +83,15 @@ export class ManagerPart {
     this.#member = new ConsensusMember({ ...options, manager, ask: (...asked) => this.#ask(...asked) })
   }
 
-  async bootstrap(cluster: Cluster, node: Node): Promise<void> {
+  async bootstrap({ index, objects }: BackupState): Promise<void> {
     const { raftId, address } = this.#options
-    this.manager.store.restore(0, [cluster, node, ingressNetwork({ cluster, id: 'ingress', wallMs: 0 })])
-    await this.manager.raft.bootstrap({ id: raftId, address })
+    this.manager.store.restore(index, objects)
+    await this.manager.raft.bootstrap({ id: raftId, address }, index)
   }
 
   /** Continues alone with the state on this disk. */
   beginAnew(): Promise<void> {
-    return this.manager.beginAnew(OWN_FEATURE_LEVEL, {})
+    return this.manager.beginAnew(this.#options.featureLevel, {})
   }
 
   /** Runs until `signal` aborts; a leader hands over first. */
@@ -133,9 +132,9 @@ export class ManagerPart {
 
   /** A refused connection stands for a refusal over HTTPS, with the same reason. */
   async #ask(target: ManagerAddress, what: MemberCall, request: MemberCallRequest, signal: AbortSignal): Promise<void> {
-    const { dialer, clock } = this.#options
+    const { dialer, clock, featureLevel } = this.#options
     try {
-      await call({ dialer, clock }, { target, path: MEMBER_PATH }, { what, ...request }, signal)
+      await call({ dialer, clock }, { target, path: MEMBER_PATH }, { what, ...request, featureLevel }, signal)
     } catch (error) {
       if (!(error instanceof CodedError) || error.code !== 'CONNECTION_FORBIDDEN') throw error
       const { retryable, details, message } = error

@@ -6,6 +6,7 @@ import type { ManagerAddress } from '../../src/api/dispatcher.ts'
 import type { Node, Task } from '../../src/api/objects.ts'
 import { CodedError, errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import { nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
 import { createCluster, newNode } from '../../src/manager/ca/create-cluster.ts'
 import type { Manager } from '../../src/manager/manager.ts'
@@ -276,7 +277,10 @@ class ClusterSimulation {
       joined: true,
     }
     const made = { ...node, number: 1, manager, meta: { ...node.meta, version: 1 } }
-    const booted = first!.bootstrap(cluster, made, files)
+    const booted = first!.bootstrap(
+      { index: 0, objects: [cluster, made, ingressNetwork({ cluster, id: 'ingress', wallMs: 0 })] },
+      files,
+    )
     let up = false
     void booted.then(() => {
       up = true

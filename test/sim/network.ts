@@ -47,6 +47,8 @@ export class SimulatedNetwork {
   /** cut paths, as `from>to` */
   readonly #cut = new Set<string>()
   readonly #dark = new Set<string>()
+  /** by host: what has arrived while the host stands still */
+  readonly #unread = new Map<string, (() => void)[]>()
   faults: NetworkFaults
 
   constructor(options: {
@@ -90,6 +92,22 @@ export class SimulatedNetwork {
     this.#dark.delete(host)
   }
 
+  /** The host stands still: it answers no dial, and reads what arrives on its connections only after `resume`. */
+  stall(host: string): void {
+    if (!this.#unread.has(host)) this.#unread.set(host, [])
+  }
+
+  resume(host: string): void {
+    const unread = this.#unread.get(host) ?? []
+    this.#unread.delete(host)
+    for (const read of unread) this.#clock.setTimer(0, read)
+  }
+
+  /** Returns false if the host runs. Otherwise `read` is called when it continues. */
+  postpones(host: string, read: () => void): boolean {
+    return this.#unread.get(host)?.push(read) !== undefined
+  }
+
   /** Cuts the path from `from` to `to`; the other direction stays. */
   cutOneWay(from: string, to: string): void {
     this.#cut.add(`${from}>${to}`)
@@ -128,7 +146,7 @@ export class SimulatedNetwork {
   async #dial(host: string, identity: PeerIdentity | undefined, options: DialOptions): Promise<Connection> {
     const { address, path, timeoutMs, signal } = options
     const target = hostOf(address)
-    const unreachable = !this.passes(host, target) || !this.passes(target, host)
+    const unreachable = !this.passes(host, target) || !this.passes(target, host) || this.#unread.has(target)
     if (unreachable || this.#random.float() < this.faults.dialTimeoutRate) {
       await this.#pause(timeoutMs, signal)
       throw new CodedError('CONNECTION_TIMEOUT', `${address} does not answer`, { retryable: true })
@@ -347,7 +365,7 @@ class End implements Connection {
 
   /** Ends this side and calls its `onClose` once. */
   finish(info: CloseInfo): void {
-    if (this.#closed) return
+    if (this.#closed || this.#network.postpones(this.host, () => this.finish(info))) return
     this.#closed = true
     this.#closing = true
     // An end without a listener, or with waiting messages, gets those first.
@@ -407,7 +425,7 @@ class End implements Connection {
   receive(item: Item): void {
     // The kernel of a killed process, or of a restarted machine, answers with a reset.
     if (this.#vanished) this.#pipe.other(this).endAfterLatency()
-    if (this.#closed) return
+    if (this.#closed || this.#network.postpones(this.host, () => this.receive(item))) return
     if (this.#handlers && this.#waiting.length === 0) this.#handle(item)
     else this.#waiting.push(item)
   }
