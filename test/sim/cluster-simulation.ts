@@ -278,7 +278,7 @@ class ClusterSimulation {
     }
     const made = { ...node, number: 1, manager, meta: { ...node.meta, version: 1 } }
     const booted = first!.bootstrap(
-      { index: 0, objects: [cluster, made, ingressNetwork({ cluster, id: 'ingress', wallMs: 0 })] },
+      { index: 1, objects: [cluster, made, ingressNetwork({ cluster, id: 'ingress', wallMs: 0 })] },
       files,
     )
     let up = false
