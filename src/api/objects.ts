@@ -115,7 +115,8 @@ export interface Node extends Base {
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */
   readonly downSince: string
   /**
-   * Since when the leader has seen the node without a gap (RFC 3339, the leader's wall clock): the start of its session.
+   * Since when the leader has seen the node without a gap (RFC 3339, the leader's wall clock): the start of its session,
+   * or the end of a stall of the leader.
    * undefined if only older managers have seen it.
    */
   readonly readySince?: string

@@ -3,7 +3,8 @@
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { NodeDescription } from '../api/spec.ts'
-import { SystemClock, sleep } from '../lib/clock.ts'
+import { AwakeClock } from '../lib/awake-clock.ts'
+import { type Clock, SystemClock, sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { createLog, type Log } from '../lib/log.ts'
 import { SystemRandom } from '../lib/random.ts'
@@ -118,7 +119,7 @@ async function run(options: DaemonOptions, log: Log): Promise<void> {
 const ENGINE_ANSWER_MS = 500
 
 async function serve(options: DaemonOptions, log: Log): Promise<void> {
-  const clock = new SystemClock()
+  const clock = AwakeClock.of(new SystemClock())
   const random = new SystemRandom()
   const engineAddress = parseEngineAddress(options.engine)
   const taskSocket = new TaskSocket({
@@ -236,7 +237,7 @@ async function serveMetrics(
   return server
 }
 
-function newDataPlane(options: DaemonOptions, clock: SystemClock, log: Log): NetClient {
+function newDataPlane(options: DaemonOptions, clock: Clock, log: Log): NetClient {
   const runDirectory = join(options.execRoot, 'net')
   const netProcess = { stateDirectory: join(options.dataRoot, 'net'), runDirectory, log }
   const program = netProgram()

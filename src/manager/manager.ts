@@ -5,6 +5,7 @@ import type { LogOptions, ManagerAddress, StreamRequest } from '../api/dispatche
 import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
+import { AwakeClock } from '../lib/awake-clock.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import type { Connection, PeerIdentity } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
@@ -133,7 +134,8 @@ export class Manager {
   readonly #schedulingDelay = new SchedulingDelay()
   #recovered = false
 
-  constructor(options: ManagerOptions) {
+  constructor(given: ManagerOptions) {
+    const options = { ...given, clock: AwakeClock.of(given.clock) }
     this.#options = options
     this.nodeId = options.nodeId
     this.#raftId = options.raftId

@@ -14,6 +14,7 @@ import {
 } from '../api/dispatcher.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { compareTaskStates, type NodeDescription } from '../api/spec.ts'
+import { AwakeClock } from '../lib/awake-clock.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../lib/clock.ts'
 import type { Connection, Dialer } from '../lib/connection.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
@@ -108,7 +109,8 @@ export class Agent {
   /** Time from sending a heartbeat to its answer. It shows delays of the manager, the network and this node. */
   readonly heartbeats = new Histogram(HEARTBEAT_BUCKETS_MS)
 
-  constructor(options: AgentOptions) {
+  constructor(given: AgentOptions) {
+    const options = { ...given, clock: AwakeClock.of(given.clock) }
     this.#options = options
     this.#log = options.log
     this.#picker = new ManagerPicker({ random: options.random, managers: options.managers })

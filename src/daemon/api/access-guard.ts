@@ -7,6 +7,7 @@ import { hostname } from 'node:os'
 import type { TLSSocket, TlsOptions } from 'node:tls'
 import type { Cluster } from '../../api/objects.ts'
 import { accessesOf } from '../../api/remote-access.ts'
+import { realClock } from '../../lib/awake-clock.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -172,7 +173,7 @@ export class AccessGuard implements ConnectionGuard {
   #atExpiry(certificate: X509Certificate): Timer {
     const { clock } = this.#options
     const leftMs = Math.max(validityOf(certificate).untilMs - clock.wallMs(), 0)
-    return clock.setTimer(Math.min(leftMs + 1, MAX_TIMER_MS), () => {
+    return realClock(clock).setTimer(Math.min(leftMs + 1, MAX_TIMER_MS), () => {
       for (const live of this.#live.values()) {
         if (live.certificate === certificate) live.timer = this.#atExpiry(certificate)
       }

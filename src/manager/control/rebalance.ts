@@ -146,7 +146,7 @@ export function rebalanceStatus(
   return services.flatMap((service) => {
     const { rebalance: run } = service
     if (!run) return []
-    const { underWay } = accountOf(view, service, run, nowMs)
+    const { underWay } = accountOf(view, service, run, { nowMs })
     const volume = run.state === 'running' ? movingVolume(view, service) : undefined
     const shown = run.state === 'running' ? underWay : []
     return [

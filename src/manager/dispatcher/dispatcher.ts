@@ -13,6 +13,7 @@ import {
 import type { Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
+import { AwakeClock, type Stall } from '../../lib/awake-clock.ts'
 import { type Clock, formatTime, parseTime, type Timer } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
@@ -58,7 +59,7 @@ export function managerAddresses(view: StoreView): readonly ManagerAddress[] {
 export class Dispatcher {
   readonly #view: StoreView
   readonly #options: DispatcherOptions
-  readonly #clock: Clock
+  readonly #clock: AwakeClock
   readonly #log: Log
   readonly #liveness: Liveness
   readonly #sessions = new Map<string, Session>()
@@ -72,8 +73,11 @@ export class Dispatcher {
   /** connections that have not sent `hello` yet */
   readonly #nameless = new Set<Connection>()
   #scope: Scope | undefined
+  /** the last stall of this manager that the dispatcher has made up for */
+  #stall: Stall | undefined
 
-  constructor(options: DispatcherOptions) {
+  constructor(given: DispatcherOptions) {
+    const options = { ...given, clock: AwakeClock.of(given.clock) }
     this.#options = options
     this.#view = options.view
     this.#clock = options.clock
@@ -109,6 +113,7 @@ export class Dispatcher {
     let sweep: Timer | undefined
     const schedule = (): void => {
       sweep = this.#clock.setTimer(SWEEP_INTERVAL_MS, () => {
+        this.#makeUpForStall(scope)
         this.#sweep(scope)
         this.#dataPlane.expire()
         schedule()
@@ -117,6 +122,7 @@ export class Dispatcher {
     this.#secrets.begin(scope.signal)
     try {
       this.#liveness.clear()
+      this.#stall = this.#clock.stalls.at(-1)
       this.#doubtEverybody(scope)
       this.#dataPlane.lead()
       schedule()
@@ -269,12 +275,14 @@ export class Dispatcher {
     this.#sites.begins(session, hello.featureLevel)
     session.sendComplete()
     const address = hello.address || hostOf(connection.remoteAddress)
+    const readySince = formatTime(clock.wallMs())
     this.#write(scope, nodeId, (current) => ({
       ...withDataPath(this.#view, current, hello.dataPath),
       description: hello.description,
       status: { state: 'ready', message: '', address },
       dataPathAddress: hello.dataPathAddress,
       downSince: '',
+      readySince,
     }))
     this.#log.info({ nodeId, sessionId: session.id, address }, 'node registered')
     return session
@@ -357,6 +365,19 @@ export class Dispatcher {
           : undefined,
       )
     }
+  }
+
+  /** The clock leaves out the stall itself. But after a long one, workers also need time to connect again. */
+  #makeUpForStall(scope: Scope): void {
+    const { stalls } = this.#clock
+    const news = stalls.slice(this.#stall ? stalls.indexOf(this.#stall) + 1 : 0)
+    this.#stall = stalls.at(-1)
+    const stalledMs = Math.round(news.reduce((sum, { durationMs }) => sum + durationMs, 0))
+    if (stalledMs < this.heartbeatMs / 2) return
+    this.#log.warn({ stalledMs }, 'this manager stood still, or its clock jumped: waiting for the nodes')
+    this.#liveness.stalled(this.#clock.nowMs())
+    const readySince = formatTime(this.#clock.wallMs())
+    for (const nodeId of this.#sessions.keys()) this.#write(scope, nodeId, (node) => ({ ...node, readySince }))
   }
 
   #sweep(scope: Scope): void {

@@ -7,6 +7,7 @@
 // - The node has announced a planned stop: the announced time, at most 60 s.
 // - A new leader was elected: as long as after a crash, and longer while other nodes still arrive. The leader of a large
 //   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
+// - The leader stood still for so long that workers may have given up their sessions: as after an election.
 
 export const RETURN_GRACE_MS = 10_000
 export const MAX_ANNOUNCED_GRACE_MS = 60_000
@@ -46,6 +47,15 @@ export class Liveness {
   expected(nodeId: string, nowMs: number, graceMs = 0): void {
     this.#expected.add(nodeId)
     this.#deadlines.set(nodeId, nowMs + Math.max(this.#returnMs(), graceMs))
+  }
+
+  /**
+   * Call this after a long stall of the leader. A node gets the time only once until it is heard, so that a leader that
+   * stalls again and again still finds dead nodes.
+   */
+  stalled(nowMs: number): void {
+    for (const [nodeId, deadline] of this.#deadlines)
+      if (!this.#expected.has(nodeId)) this.expected(nodeId, nowMs, deadline - nowMs)
   }
 
   #returnMs(): number {

@@ -2,6 +2,7 @@
 // says which keys an event concerns, and which transactions to propose for a key. All functions are synchronous and use only the view and
 // the context, so that tests can repeat each decision.
 
+import type { Stall } from '../../lib/awake-clock.ts'
 import type { Random } from '../../lib/random.ts'
 import type { StoreEvent, StoreView, Transaction } from '../store/types.ts'
 
@@ -9,6 +10,8 @@ export interface ReconcileContext {
   /** wall time in milliseconds, not monotonic time, because controllers store times that the next leader must understand */
   readonly nowMs: number
   readonly random: Random
+  /** when this manager did not run; see `endOfWatch` */
+  readonly stalls?: readonly Stall[]
 }
 
 export interface Decision {

@@ -2,6 +2,7 @@
 // key with unanswered proposals waits, so that its transactions never conflict with each other; other keys continue. Failed transactions
 // are retried or shown to the user.
 
+import { AwakeClock, realClock } from '../../lib/awake-clock.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -166,7 +167,8 @@ export class KeyedLoop {
   }
 
   #context(): ReconcileContext {
-    return { nowMs: this.#options.clock.wallMs(), random: this.#options.random }
+    const { clock, random } = this.#options
+    return { nowMs: clock.wallMs(), random, stalls: clock instanceof AwakeClock ? clock.stalls : [] }
   }
 
   #reconcile(key: string): void {
@@ -265,7 +267,7 @@ export class KeyedLoop {
       this.#timers.delete(key)
       this.#enqueue(key)
     }
-    this.#timers.set(key, clock.setTimer(Math.max(0, Math.ceil(atMs - clock.wallMs())), fire))
+    this.#timers.set(key, realClock(clock).setTimer(Math.max(0, Math.ceil(atMs - clock.wallMs())), fire))
   }
 
   #cancelTimer(key: string): void {

@@ -6,6 +6,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
+import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { mayRun } from './slots.ts'
 
@@ -33,10 +34,14 @@ export class OrphanController implements Controller {
     }
   }
 
-  reconcile(view: StoreView, nodeId: string, { nowMs }: ReconcileContext): Decision {
+  reconcile(view: StoreView, nodeId: string, context: ReconcileContext): Decision {
+    const { nowMs } = context
     const node = view.get('node', nodeId)
     if (!node) return orphan(view.tasksOfNode(nodeId), 'Task belonged to a node that has been deleted', nowMs)
-    const dueMs = downSinceMs(node) + ORPHANED_AFTER_MS
+    const sinceMs = downSinceMs(node)
+    const dueMs = isFromTheFuture(sinceMs, nowMs)
+      ? sinceMs + ORPHANED_AFTER_MS
+      : endOfWatch(sinceMs, ORPHANED_AFTER_MS, context)
     if (node.status.state !== 'down' || Number.isNaN(dueMs)) return NOTHING
     if (dueMs > nowMs) return { transactions: [], requeueAtMs: dueMs }
     return orphan(view.tasksOfNode(nodeId), 'Task belonged to a node that has been down for 24 hours', nowMs)

@@ -39,7 +39,7 @@ export function* planMoves(
   { services, onto, volumes, nowMs }: PlanRequest,
 ): Generator<ServiceMoves | undefined, void> {
   const running = view.list('service').filter(isRebalancing)
-  const underWay = running.flatMap((service) => accountOf(view, service, service.rebalance, nowMs).underWay)
+  const underWay = running.flatMap((service) => accountOf(view, service, service.rebalance, { nowMs }).underWay)
   const balance = new Balance(map, underWay)
   for (const service of services) {
     const excluded = isRebalancing(service)

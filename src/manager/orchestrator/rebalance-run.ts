@@ -4,7 +4,8 @@
 import type { Rebalance, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { endOfWait } from '../loop/waits.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import { endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { updateSettings } from './service-settings.ts'
 import { isDown, isLive, isRunning, mayRun } from './slots.ts'
@@ -32,7 +33,12 @@ export function isRebalancing(service: Service): service is Service & { readonly
  * A move counts as in progress until the old task has stopped and the new task has run for the monitor period in the service's update
  * settings.
  */
-export function accountOf(view: StoreView, service: Service, run: Rebalance, nowMs: number): RunAccount {
+export function accountOf(
+  view: StoreView,
+  service: Service,
+  run: Rebalance,
+  time: Pick<ReconcileContext, 'nowMs' | 'stalls'>,
+): RunAccount {
   const { monitorMs } = updateSettings(service.spec.UpdateConfig)
   const underWay: MoveUnderWay[] = []
   let failure: string | undefined
@@ -50,8 +56,8 @@ export function accountOf(view: StoreView, service: Service, run: Rebalance, now
     if (!isRunning(task)) add('starting')
     else if (predecessor && mayRun(predecessor) && !isDown(view.get('node', predecessor.nodeId))) add('stopping')
     else {
-      const endMs = endOfWait(parseTime(task.meta.updatedAt), monitorMs, nowMs)
-      if (endMs <= nowMs) continue
+      const endMs = endOfWatch(parseTime(task.meta.updatedAt), monitorMs, time)
+      if (endMs <= time.nowMs) continue
       add('watching')
       lookAgainAtMs = Math.min(lookAgainAtMs, endMs)
     }

@@ -9,7 +9,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { endOfWait } from '../loop/waits.ts'
+import { endOfWatch } from '../loop/waits.ts'
 import { ClusterMap } from '../scheduler/cluster-map.ts'
 import { isEncrypted } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
@@ -102,9 +102,8 @@ class Pass {
   }
 
   look(service: Rebalanced): void {
-    const { nowMs } = this.#context
     const run = service.rebalance
-    const account = accountOf(this.#view, service, run, nowMs)
+    const account = accountOf(this.#view, service, run, this.#context)
     const { underWay, failure, lookAgainAtMs } = account
     const message = failure ?? volumeFailure(this.#view, service, run) ?? this.#stuck(run, account)
     if (message !== undefined) {
@@ -154,7 +153,7 @@ class Pass {
   #stuck(run: Rebalance, { underWay }: RunAccount): string | undefined {
     const slow = underWay.find(({ stage }) => stage !== 'watching')
     if (!slow) return undefined
-    const endMs = endOfWait(parseTime(run.steppedAt), NO_PROGRESS_MS, this.#context.nowMs)
+    const endMs = endOfWatch(parseTime(run.steppedAt), NO_PROGRESS_MS, this.#context)
     if (endMs > this.#context.nowMs) {
       this.#lookAgainAt(endMs)
       return undefined
@@ -172,7 +171,7 @@ class Pass {
       this.#lookAgainAt(nowMs + NO_PROGRESS_MS)
       return
     }
-    const endMs = endOfWait(parseTime(waitsSince), NO_PROGRESS_MS, nowMs)
+    const endMs = endOfWatch(parseTime(waitsSince), NO_PROGRESS_MS, this.#context)
     if (endMs <= nowMs) this.#end(service, 'stopped', `${reason}, for ${NO_PROGRESS_MS / 60_000} minutes`)
     else this.#lookAgainAt(endMs)
   }

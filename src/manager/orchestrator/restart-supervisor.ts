@@ -4,7 +4,7 @@
 import type { Task } from '../../api/objects.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
-import { endOfWait, isFromTheFuture } from '../loop/waits.ts'
+import { endOfWait, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from './restart-backoff.ts'
 import { shouldRestart } from './restart-policy.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -185,7 +185,8 @@ function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
     return false
   }
   const stopping = slot.tasks.filter((one) => !isLive(one) && isStopping(plan, one))
-  const latestMs = isFromTheFuture(parseTime(task.meta.createdAt), nowMs) ? nowMs : startsAtLatestMs(task, stopping)
+  const createdMs = parseTime(task.meta.createdAt)
+  const latestMs = endOfWatch(createdMs, startsAtLatestMs(task, stopping) - createdMs, plan)
   if (stopping.length > 0 && latestMs > nowMs) {
     plan.lookAgainAt(latestMs)
     return false

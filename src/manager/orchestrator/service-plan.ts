@@ -3,6 +3,7 @@
 
 import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates, type TaskState } from '../../api/spec.ts'
+import type { Stall } from '../../lib/awake-clock.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
@@ -26,6 +27,7 @@ const STARTING_PAUSE_MS = 500
 export class ServicePlan {
   readonly service: Service
   readonly nowMs: number
+  readonly stalls: readonly Stall[]
   readonly #view: StoreView
   readonly #cluster: Cluster | undefined
   readonly #random: Random
@@ -35,9 +37,10 @@ export class ServicePlan {
   #requeueAtMs: number | undefined
   #serviceWritten = false
 
-  constructor(view: StoreView, service: Service, { nowMs, random }: ReconcileContext) {
+  constructor(view: StoreView, service: Service, { nowMs, random, stalls = [] }: ReconcileContext) {
     this.service = service
     this.nowMs = nowMs
+    this.stalls = stalls
     this.#view = view
     this.#cluster = view.cluster()
     this.#random = random

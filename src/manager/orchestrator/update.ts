@@ -8,7 +8,7 @@ import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates, type TaskState } from '../../api/spec.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { endOfWait } from '../loop/waits.ts'
+import { endOfWait, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { currentUpdateSettings, isRollingBack, type UpdateSettings } from './service-settings.ts'
@@ -95,7 +95,10 @@ function lateTask(
  */
 function isLate(plan: ServicePlan, task: Task, withinMs: number | undefined): boolean {
   if (withinMs === undefined || !isLive(task) || compareTaskStates(task.status.state, 'running') >= 0) return false
-  const deadlineMs = parseTime(task.meta.createdAt) + withinMs
+  const createdMs = parseTime(task.meta.createdAt)
+  const deadlineMs = isFromTheFuture(createdMs, plan.nowMs)
+    ? createdMs + withinMs
+    : endOfWatch(createdMs, withinMs, plan)
   if (deadlineMs <= plan.nowMs) return true
   plan.lookAgainAt(deadlineMs)
   return false
@@ -397,7 +400,7 @@ function finish(
       plan.lookAgainAt(nowMs + watchMs)
       return
     }
-    const endMs = endOfWait(parseTime(progress.lastSlotDoneAt), watchMs, nowMs)
+    const endMs = endOfWatch(parseTime(progress.lastSlotDoneAt), watchMs, plan)
     if (endMs > nowMs) {
       plan.lookAgainAt(endMs)
       return

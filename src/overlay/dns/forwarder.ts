@@ -1,6 +1,7 @@
 // Forwards DNS queries to name servers. Equal queries at the same time are sent only once, and answers are
 // cached for their time to live.
 
+import { realClock } from '../../lib/awake-clock.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import { lookUp, type NameServer, type Transport } from './lookup.ts'
@@ -53,7 +54,7 @@ export class Forwarder {
   }
 
   known(query: Query, servers: readonly NameServer[]): Cached | undefined {
-    const known = this.#cache.get(cacheKey(query, servers), this.#clock.nowMs())
+    const known = this.#cache.get(cacheKey(query, servers), realClock(this.#clock).nowMs())
     if (known) this.#cached++
     return known
   }
@@ -91,7 +92,7 @@ export class Forwarder {
       },
     }).then((response) => {
       this.#pending.delete(key)
-      if (response) this.#cache.set(key, response, this.#clock.nowMs())
+      if (response) this.#cache.set(key, response, realClock(this.#clock).nowMs())
       else this.#failed++
       return response
     })

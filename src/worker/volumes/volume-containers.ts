@@ -2,6 +2,7 @@
 
 import { rm, writeFile } from 'node:fs/promises'
 import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
+import { realClock } from '../../lib/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { TASK_ID_LABEL } from '../docker/container-body.ts'
@@ -96,9 +97,10 @@ export class VolumeContainers {
     const running = (await this.#writers(names)).filter(({ State }) => State === 'running').map(({ Id }) => Id)
     await writeFile(pausedFile, running.join(' '))
     const over = new AbortController()
-    const startMs = this.#clock.nowMs()
+    const clock = realClock(this.#clock)
+    const startMs = clock.nowMs()
     const limit = async (): Promise<never> => {
-      await sleep(this.#clock, maxPauseMs, over.signal)
+      await sleep(clock, maxPauseMs, over.signal)
       throw new CodedError(
         'PAUSE_TOO_LONG',
         `the last changes needed a pause of more than ${maxPauseMs / 1000}s: raise the volume's label ${COPY_MAX_PAUSE_LABEL}`,
@@ -114,7 +116,7 @@ export class VolumeContainers {
       over.abort()
       await this.resume(pausedFile)
     }
-    return running.length > 0 ? Math.ceil(this.#clock.nowMs() - startMs) : 0
+    return running.length > 0 ? Math.ceil(clock.nowMs() - startMs) : 0
   }
 
   async resume(pausedFile: string): Promise<void> {

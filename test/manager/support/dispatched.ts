@@ -18,6 +18,7 @@ import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manage
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, Transaction } from '../../../src/manager/store/types.ts'
 import { SimulatedNetwork } from '../../sim/network.ts'
+import { StallingClock } from '../../sim/stalling-clock.ts'
 import { VirtualClock } from '../../sim/virtual-clock.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
 
@@ -88,6 +89,8 @@ export class FakeWorker {
 
 export class Dispatched implements Proposer {
   readonly clock = new VirtualClock()
+  /** the leader's clock */
+  readonly machine = new StallingClock(this.clock)
   readonly store = new Store()
   readonly network: SimulatedNetwork
   readonly dispatcher: Dispatcher
@@ -107,7 +110,7 @@ export class Dispatched implements Proposer {
       subscribe: (listener) => this.store.subscribe(listener),
       proposer: this,
       secretDrivers: { get: (...asked) => this.driver(...asked) },
-      clock: this.clock,
+      clock: this.machine,
       random,
       log: silentLog,
     })

@@ -4,6 +4,7 @@
 import { setMaxListeners } from 'node:events'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
 import { compareTaskStates, isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'
+import { AwakeClock } from '../../../src/lib/awake-clock.ts'
 import { formatTime } from '../../../src/lib/clock.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
@@ -13,6 +14,7 @@ import type { KeyedLoop } from '../../../src/manager/loop/keyed-loop.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
+import { StallingClock } from '../../sim/stalling-clock.ts'
 import { VirtualClock } from '../../sim/virtual-clock.ts'
 import { aCluster, aNode, aService } from '../../support/objects.ts'
 
@@ -72,6 +74,10 @@ function behaviourOf(image: string): Readonly<Record<string, number>> {
 
 export class SmallCluster {
   readonly clock = new VirtualClock()
+  /** the leader's clock */
+  readonly machine = new StallingClock(this.clock)
+  /** Noticing stalls takes four timers a second, which tests that pass days cannot afford. */
+  #awake: AwakeClock | undefined
   readonly store = new Store()
   readonly log: Log
   readonly events: StoreEvent[] = []
@@ -97,9 +103,16 @@ export class SmallCluster {
   }
 
   static async start(
-    options: { readonly nodes?: number; readonly seed?: number; readonly cluster?: Partial<Cluster> } = {},
+    options: {
+      readonly nodes?: number
+      readonly seed?: number
+      readonly cluster?: Partial<Cluster>
+      readonly stalls?: boolean
+    } = {},
   ) {
     const made = new SmallCluster(options.seed)
+    if (options.stalls) made.#awake = AwakeClock.of(made.machine)
+    made.#awake?.setTimer(3_600_000, () => {}) // in a manager, Raft always has a timer pending
     await made.write([{ kind: 'create', object: aCluster(options.cluster) }])
     for (let n = 1; n <= (options.nodes ?? 3); n++) await made.addNode(`n${n}`)
     made.elect()
@@ -120,7 +133,7 @@ export class SmallCluster {
       view: this.store,
       subscribe: (listener) => this.store.subscribe(listener),
       proposer: this.log,
-      clock: this.clock,
+      clock: this.#awake ?? this.clock,
       random: this.#random.fork(),
       log: silentLog,
     })
