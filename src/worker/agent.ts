@@ -27,6 +27,7 @@ import { AssignmentSet, type AssignmentsMessage } from './assignment-set.ts'
 import { type Attached, Attachments, isAttachment } from './attachments.ts'
 import { DataPlaneLink } from './data-plane-link.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
+import { LeaderContact } from './leader-contact.ts'
 import { type Attempt, ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
 import { serveStream, serveTunnel, spliced } from './node-stream.ts'
@@ -94,6 +95,9 @@ export class Agent {
   readonly #describer: NodeDescriber
   readonly #picker: ManagerPicker
   readonly #writer: StorageWriter
+  readonly #contact: LeaderContact
+  /** The answer to `hello` counts only with the complete assignments, which may say that a waiting task must not start. */
+  #helloAnswered: () => void = () => {}
   #session: Session | undefined
   #connectedTo: ManagerAddress | undefined
   #previousSessionId = ''
@@ -114,6 +118,7 @@ export class Agent {
     this.#options = options
     this.#log = options.log
     this.#picker = new ManagerPicker({ random: options.random, managers: options.managers })
+    this.#contact = new LeaderContact(options.clock)
     this.#writer = new StorageWriter(options.storage)
     this.#attachments = new Attachments(options)
     this.#statuses = new StatusSender(options.clock)
@@ -195,6 +200,7 @@ export class Agent {
       log,
       dataPlane,
       volumes: this.#options.volumes,
+      contact: this.#contact,
       order: (task) => this.#order(task),
       onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
       onEnded: () => this.#link?.released(),
@@ -354,8 +360,10 @@ export class Agent {
     this.#assignments.beginSession()
     this.#link?.beginSession()
     this.#toldReport = this.#report
+    this.#helloAnswered = this.#contact.sent()
     const session = new Session({
       connection,
+      contact: this.#contact,
       clock: this.#options.clock,
       hello: {
         kind: 'hello',
@@ -522,6 +530,7 @@ export class Agent {
     if (this.#managerLevel >= DATA_PLANE_FEATURE_LEVEL)
       this.#link?.accept({ complete: change.complete, ...change.records }, message.sequence)
     if (!change.complete) return
+    this.#helloAnswered()
     this.#reportAll(tasks)
     tasks.confirm()
     scope.spawn('sweep', () => this.#sweep((taskId) => tasks.taskIds().has(taskId)))

@@ -4,6 +4,7 @@
 import type { TaskStatus } from '../api/objects.ts'
 import { compareTaskStates, isTerminal, type TaskState } from '../api/spec.ts'
 import type { ObservedContainer } from './executor.ts'
+import type { Contact } from './leader-contact.ts'
 
 export interface TaskView {
   /** False if the managers do not list the task any more. The task is then stopped like any other, and its container is removed. */
@@ -18,6 +19,8 @@ export interface TaskView {
   readonly unhealthy: boolean
   /** `due`: clients may still be connected to the task; their connections should end before the container gets its stop signal */
   readonly drain: 'none' | 'due'
+  /** undefined: the task may run without a leader */
+  readonly contact?: Contact['kind'] | undefined
 }
 
 export type Step =
@@ -37,6 +40,7 @@ export type Step =
 const REST: Step = { kind: 'rest' }
 const DRAINING = 'draining'
 export const UNHEALTHY = 'dockerexec: unhealthy container'
+const ALONE = 'the node stopped the task, because it had no contact with the managers for too long'
 const DESTROYED = 'dockerexec: container destroyed'
 
 export function nextStep(view: TaskView): Step {
@@ -46,10 +50,17 @@ export function nextStep(view: TaskView): Step {
     if (container === 'absent') return { kind: 'forget' }
     if (container.state !== 'running') return { kind: 'remove', container }
     const serves = view.drain === 'due' && status.state === 'running' && container.health !== 'unhealthy'
-    return serves ? { kind: 'drain' } : stop(container)
+    return serves && view.contact !== 'lost' ? { kind: 'drain' } : stop(container)
   }
   const running = typeof container === 'object' && container.state === 'running'
   if (isTerminal(status.state)) return running ? stop(container) : REST
+  // The reason is stored before the stop, so that neither a restart of the worker nor a new session makes it a normal exit.
+  if (status.error === ALONE) {
+    if (container === 'unknown') return REST
+    return running ? stop(container) : failure(status, ALONE)
+  }
+  if (running && view.contact === 'lost')
+    return { kind: 'report', state: status.state, message: status.message, error: ALONE }
   if (compareTaskStates(desired, 'complete') > 0) {
     if (container === 'unknown') return REST
     if (!running) return report('shutdown', 'shutdown')
@@ -98,7 +109,7 @@ function whileStarting(view: TaskView): Step {
   if (container === 'absent') return failure(view.status, DESTROYED)
   switch (container.state) {
     case 'created':
-      return { kind: 'start', container }
+      return start(view, container)
     case 'running':
       if (container.health === 'starting') return REST
       if (container.health === 'unhealthy') return { kind: 'stop', container, why: 'unhealthy' }
@@ -116,7 +127,7 @@ function whileRunning(view: TaskView): Step {
   if (container === 'absent') return failure(view.status, DESTROYED)
   switch (container.state) {
     case 'created':
-      return { kind: 'start', container }
+      return start(view, container)
     case 'running':
       return container.health === 'unhealthy' ? { kind: 'stop', container, why: 'unhealthy' } : REST
     case 'exited': {
@@ -130,6 +141,10 @@ function exitError(container: ObservedContainer, unhealthy: boolean): string {
   const cause = unhealthy ? UNHEALTHY : container.error
   if (container.exitCode === 0) return cause
   return `task: non-zero exit (${container.exitCode})${cause === '' ? '' : `: ${cause}`}`
+}
+
+function start({ contact = 'recent' }: TaskView, container: ObservedContainer): Step {
+  return contact === 'recent' ? { kind: 'start', container } : REST
 }
 
 function stop(container: ObservedContainer): Step {

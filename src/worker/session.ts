@@ -13,6 +13,7 @@ import type { Clock, Timer } from '../lib/clock.ts'
 import { decode, encode } from '../lib/codec.ts'
 import type { CloseInfo, Connection } from '../lib/connection.ts'
 import { errorMessage } from '../lib/errors.ts'
+import type { LeaderContact } from './leader-contact.ts'
 
 export type Welcome = Extract<ManagerMessage, { kind: 'welcome' }>
 /** The messages that the agent handles. */
@@ -35,6 +36,7 @@ export interface SessionOptions {
   readonly connection: Connection
   readonly clock: Clock
   readonly hello: Extract<WorkerMessage, { kind: 'hello' }>
+  readonly contact: Pick<LeaderContact, 'sent'>
   readonly onWelcome: (welcome: Welcome) => void
   readonly onMessage: (message: AgentMessage) => void
   /** Called when the manager has answered a heartbeat. */
@@ -50,6 +52,7 @@ const WELCOME_TIMEOUT_MS = 3_000
  */
 const HEARTBEATS_PER_PERIOD = 5
 const HEARTBEAT_MS_MAX = 1_000
+const MAX_UNANSWERED = 100
 
 const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
   'welcome',
@@ -73,8 +76,8 @@ export class Session {
   #heartbeat: Timer | undefined
   #silence: Timer | undefined
   #sequence = 0
-  /** The oldest heartbeat without an answer. Timing only the newest would hide all delays longer than the pause between two. */
-  #timed: { readonly sequence: number; readonly sentMs: number } | undefined
+  /** heartbeats without an answer, oldest first */
+  #unanswered: readonly { readonly sequence: number; readonly sentMs: number; readonly answered: () => void }[] = []
 
   constructor(options: SessionOptions) {
     this.#options = options
@@ -136,10 +139,7 @@ export class Session {
         return
       case 'heartbeat-ack':
         this.#heard()
-        if (this.#timed && message.sequence >= this.#timed.sequence) {
-          this.#options.onHeartbeat?.(this.#options.clock.nowMs() - this.#timed.sentMs)
-          this.#timed = undefined
-        }
+        this.#acknowledged(message.sequence)
         return
       case 'status-ack':
       case 'assignments':
@@ -152,6 +152,13 @@ export class Session {
         this.#options.onMessage(message)
         return
     }
+  }
+
+  #acknowledged(sequence: number): void {
+    const known = this.#unanswered.filter((one) => one.sequence <= sequence)
+    this.#unanswered = this.#unanswered.slice(known.length)
+    if (known[0]) this.#options.onHeartbeat?.(this.#options.clock.nowMs() - known[0].sentMs)
+    known.at(-1)?.answered()
   }
 
   #heard(): void {
@@ -169,7 +176,8 @@ export class Session {
     const pauseMs = Math.min(HEARTBEAT_MS_MAX, periodMs / HEARTBEATS_PER_PERIOD)
     this.#heartbeat = this.#options.clock.setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
-      this.#timed ??= { sequence, sentMs: this.#options.clock.nowMs() }
+      const sent = { sequence, sentMs: this.#options.clock.nowMs(), answered: this.#options.contact.sent() }
+      if (this.#unanswered.length < MAX_UNANSWERED) this.#unanswered = [...this.#unanswered, sent]
       this.send({ kind: 'heartbeat', sequence })
       if (!this.signal.aborted) this.#beat()
     })

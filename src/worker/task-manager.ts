@@ -5,6 +5,7 @@ import type { OverlayEndpoint } from '../api/data-plane.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { drainTimeMs } from '../api/service-labels.ts'
 import { compareTaskStates, isTerminal } from '../api/spec.ts'
+import { realClock } from '../lib/awake-clock.ts'
 import { type Clock, formatTime, type Timer } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
 import { AssertionError, errorCode, errorMessage } from '../lib/errors.ts'
@@ -13,6 +14,7 @@ import type { Random } from '../lib/random.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import { type ContainerWatcher, type Executor, type ObservedContainer, type TaskOrder, taskFailed } from './executor.ts'
+import type { Contact, LeaderContact } from './leader-contact.ts'
 import { failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
 import { type NodeVolumes, volumeGone } from './volumes/node-volumes.ts'
 import { hasRivalWriter, type RunningTask } from './volumes/rival-writer.ts'
@@ -29,6 +31,8 @@ export interface TaskManagerOptions {
   /** undefined: the node has no data plane, and tasks stop without draining */
   readonly dataPlane?: Pick<DataPlane, 'drained'> | undefined
   readonly volumes?: Pick<NodeVolumes, 'has' | 'beginWriting'> | undefined
+  /** undefined: all tasks may run without a leader */
+  readonly contact?: Pick<LeaderContact, 'within'>
   /** Called when a container has ended or a task was removed. */
   readonly onEnded?: () => void
   /** Resolves when the started container of an HTTP proxy can take requests. Throws as an executor does. */
@@ -51,6 +55,8 @@ interface Entry {
   performing: { readonly kind: Effect['kind']; readonly abort: AbortController } | undefined
   failuresInRow: number
   retry: Timer | undefined
+  /** the next check of the contact with a leader, for a task that needs it */
+  watch: Timer | undefined
 }
 
 const RETRY_MS = { first: 200, max: 15_000 }
@@ -62,6 +68,8 @@ const WITHDRAWAL_MAX_MS = 90_000
 const OLDER_WITHDRAWAL_MAX_MS = 1_000
 /** A task's connections count as idle after this time without a packet. */
 const QUIET_MS = 500
+/** No timer shows that the machine was suspended, so the contact with a leader is checked at least this often. */
+const CONTACT_LOOK_MS = 1_000
 
 /** Key in `#waiting` for callers that wait until this node has no task left. */
 const ANY = ''
@@ -102,6 +110,7 @@ export class TaskManager implements ContainerWatcher {
   async close(): Promise<void> {
     for (const entry of this.#entries.values()) {
       entry.retry?.cancel()
+      entry.watch?.cancel()
       entry.performing?.abort.abort()
     }
     await this.#scope.close()
@@ -164,7 +173,6 @@ export class TaskManager implements ContainerWatcher {
 
   /** Call this when the complete assignments have arrived. From then on, containers without a task are removed. */
   confirm(): void {
-    if (this.#confirmed) return
     this.#confirmed = true
     this.pokeAll()
   }
@@ -246,6 +254,7 @@ export class TaskManager implements ContainerWatcher {
       performing: undefined,
       failuresInRow: 0,
       retry: undefined,
+      watch: undefined,
     }
     this.#entries.set(taskId, entry)
     return entry
@@ -275,9 +284,28 @@ export class TaskManager implements ContainerWatcher {
     if (performing?.kind === 'prepare' && (!entry.assigned || compareTaskStates(desiredOf(entry), 'complete') > 0))
       performing.abort.abort()
     if (performing?.kind === 'drain' && !runs && container !== 'unknown') performing.abort.abort()
+    this.#watchContact(entry)
     if (!runs) this.#options.onEnded?.()
     this.#poke(entry)
     this.#wake(entry.taskId)
+  }
+
+  #contact({ task }: Entry): Contact | undefined {
+    return task?.stopAloneAfterMs === undefined ? undefined : this.#options.contact?.within(task.stopAloneAfterMs)
+  }
+
+  #watchContact(entry: Entry): void {
+    entry.watch?.cancel()
+    const contact = this.#contact(entry)
+    const isOver = isTerminal(entry.status.state) || this.#entries.get(entry.taskId) !== entry
+    if (!contact || isOver || this.#scope.signal.aborted) return
+    const { performing } = entry
+    if (contact.kind === 'lost' && performing?.kind === 'drain') performing.abort.abort()
+    const delayMs = Math.min(Math.ceil(contact.leftMs) || CONTACT_LOOK_MS, CONTACT_LOOK_MS)
+    entry.watch = realClock(this.#options.clock).setTimer(delayMs, () => {
+      this.#watchContact(entry)
+      if (this.#entries.get(entry.taskId) === entry) this.#poke(entry)
+    })
   }
 
   #poke(entry: Entry): void {
@@ -336,6 +364,7 @@ export class TaskManager implements ContainerWatcher {
       dependencies: waits && this.#options.order(entry.task!) === undefined ? 'missing' : 'present',
       unhealthy: entry.unhealthy,
       drain: this.#options.dataPlane && hasEndpoint(entry) && !entry.drained ? 'due' : 'none',
+      contact: this.#contact(entry)?.kind,
     })
   }
 
