@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import type { TaskSocketKind } from '../api/cluster-settings.ts'
 import type { ManagerAddress } from '../api/dispatcher.ts'
+import type { Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { sleep } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
@@ -184,6 +185,11 @@ export class ClusterNode {
     const known = this.#agent.managers
     const all = known.length > 0 ? known : this.#options.membership.managers
     return first ? [first, ...all.filter((manager) => manager.address !== first.address)] : all
+  }
+
+  /** This node's tasks, including ended ones. */
+  tasks(): readonly Task[] {
+    return this.#agent.tasks()
   }
 
   /** Data for metrics. */

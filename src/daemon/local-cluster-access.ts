@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import type { LogOptions, ManagerAddress } from '../api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
+import type { HoldJson } from '../api/retirement.ts'
 import { Histogram } from '../lib/histogram.ts'
 import type { ExternalSigner } from '../manager/ca/external-ca.ts'
 import { makeJoinToken } from '../manager/ca/join-token.ts'
@@ -26,6 +27,7 @@ import type { ClusterNode } from './cluster-node.ts'
 import type { Machine } from './machine.ts'
 import type { NodeFacts } from './metrics/node-facts.ts'
 import { openTunnel, requestTunnel } from './node-tunnel.ts'
+import { askRetirement } from './retirement-question.ts'
 import type { Swarmd } from './swarmd.ts'
 
 export class LocalClusterAccess implements ClusterAccess {
@@ -66,6 +68,15 @@ export class LocalClusterAccess implements ClusterAccess {
 
   leave(force: boolean): Promise<void> {
     return this.#swarmd.leave(force)
+  }
+
+  async ownHolds(): Promise<readonly HoldJson[]> {
+    const { client, managers } = this.#node()
+    return await askRetirement(client, managers)
+  }
+
+  ownTasks(): readonly Task[] {
+    return this.#node().tasks()
   }
 
   unlock(key: string): Promise<void> {

@@ -39,6 +39,7 @@ import type { Membership } from './identity/membership-file.ts'
 import { RecordKeyFile } from './identity/record-key-file.ts'
 import { serveCaOn } from './identity/serve-ca.ts'
 import { askMember, serveMembers } from './raft-membership.ts'
+import { serveRetirement } from './retirement-question.ts'
 
 const FORWARD_TIMEOUT_MS = 10_000
 
@@ -253,7 +254,7 @@ export class LocalManager {
   }
 
   #serve(): void {
-    const { forwarded, log } = this.#options
+    const { forwarded, clock, log } = this.#options
     const { manager } = this
     const port = this.#port
     const transport = this.#transport
@@ -264,6 +265,7 @@ export class LocalManager {
     port.onConnection('/bulk', 'node', (connection) => manager.dispatcher.acceptStream(connection))
     port.onRequest(FORWARD_PREFIX, 'manager', forwarded)
     serveMembers(port, manager)
+    serveRetirement(port, () => manager.raft.readIndex().then(() => manager.store), clock)
     serveCaOn(port, this.#authority, log)
   }
 

@@ -167,6 +167,11 @@ export class Agent {
     return this.#attachments.detach(attachmentId)
   }
 
+  /** This node's tasks, including ended ones. */
+  tasks(): readonly Task[] {
+    return this.#assignments.tasks()
+  }
+
   /** Images of this node's tasks, including ended ones. */
   taskImages(): readonly string[] {
     return this.#assignments.tasks().flatMap((task) => task.spec.ContainerSpec?.Image ?? [])

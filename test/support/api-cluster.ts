@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import type { LogOptions, ManagerAddress } from '../../src/api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../src/api/network-check.ts'
 import type { Task } from '../../src/api/objects.ts'
+import type { HoldJson } from '../../src/api/retirement.ts'
 import type {
   AttachmentAccess,
   ClusterAccess,
@@ -47,6 +48,9 @@ export class ApiCluster implements ClusterAccess {
   /** runs before each proposal is applied, to simulate another client */
   beforeApply: () => void = () => {}
   probes: (nodeId: string, request: ProbeRequest) => Promise<ProbeAnswer> = async () => ({ results: [] })
+  /** the managers' answer, if this node is a worker */
+  ownHolds: () => Promise<readonly HoldJson[]> = async () => []
+  ownTasks: () => readonly Task[] = () => []
   rotations = 0
   dialed: (nodeId: string) => Promise<Duplex> = () => Promise.reject(new Error('there is no other node'))
   logs: (task: Task, options: LogOptions) => AsyncIterable<Uint8Array> = async function* () {}

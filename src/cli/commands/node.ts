@@ -28,6 +28,7 @@ import { renderListing, row } from '../output/listing.ts'
 import { goTimeText, sortedPairs } from '../output/pretty.ts'
 import { nodeShape } from '../output/shapes/swarm.ts'
 import { capitalize } from '../output/table.ts'
+import { followDrain } from './node-drain.ts'
 import { nodeRebalanceCommand } from './rebalance.ts'
 import { refuseFormatAfterPretty, removeAll } from './shared.ts'
 import { printTasks } from './task-list.ts'
@@ -221,6 +222,17 @@ async function updateNodes(
   }
 }
 
+async function update(context: Context, flags: Flags, [ref = '']: readonly string[]): Promise<void> {
+  let drainedId: string | undefined
+  const change = (node: NodeJson): NodeSpec => {
+    const spec = changedNodeSpec(node.Spec, flags)
+    if (spec.Availability === 'drain') drainedId = node.ID
+    return spec
+  }
+  await updateNodes(context, [ref], change, () => ref)
+  if (drainedId && flags.changed('detach') && !flags.on('detach')) await followDrain(context, drainedId, ref)
+}
+
 /** Applies the flags to a node's spec. @throws {CliError} if --label-rm names a missing label */
 export function changedNodeSpec(spec: NodeSpec, flags: Flags): NodeSpec {
   const labels: Record<string, string> = { ...spec.Labels, ...keyValues(flags.list('label-add')) }
@@ -335,7 +347,7 @@ export const nodeCommands: readonly Command[] = [
     usage: '[OPTIONS] NODE',
     summary: 'Update a node',
     examples:
-      '  swarmctl node update --availability drain worker1\n  swarmctl node update --label-add disk=ssd worker1',
+      '  swarmctl node update --availability drain --detach=false worker1\n  swarmctl node update --label-add disk=ssd worker1',
     flags: [
       {
         name: 'availability',
@@ -343,18 +355,19 @@ export const nodeCommands: readonly Command[] = [
         help: 'Availability of the node ("active", "pause", "drain")',
         complete: AVAILABILITIES,
       },
+      {
+        name: 'detach',
+        short: 'd',
+        type: switchType,
+        shownDefault: 'true',
+        help: "Exit immediately; with --detach=false, wait until a drained node's tasks and volumes have left",
+      },
       { name: 'label-add', type: listType, help: 'Add or update a node label ("key=value")' },
       { name: 'label-rm', type: listType, help: 'Remove a node label if exists' },
       { name: 'role', type: textType, help: 'Role of the node ("worker", "manager")', complete: ROLES },
     ],
     operands: { min: 1, max: 1 },
     completeOperand: 'node',
-    run: (context, flags, operands) =>
-      updateNodes(
-        context,
-        operands,
-        (node) => changedNodeSpec(node.Spec, flags),
-        (ref) => ref,
-      ),
+    run: update,
   },
 ]

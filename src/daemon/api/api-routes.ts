@@ -12,6 +12,7 @@ import { configRoutes, nodeRoutes, secretRoutes } from './object-routes.ts'
 import { plainContainerRoutes } from './plain-containers.ts'
 import { rebalanceRoutes } from './rebalance-routes.ts'
 import { restoreRoutes } from './restore-routes.ts'
+import { retirementRoutes } from './retirement-routes.ts'
 import type { Route } from './router.ts'
 import type { ServerContext } from './server-context.ts'
 import { serviceRoutes } from './service-routes.ts'
@@ -32,6 +33,7 @@ export function apiRoutes(server: ServerContext, supportBundle?: () => Promise<B
     ...swarmRoutes(server),
     ...serviceRoutes(server),
     ...nodeRoutes(server),
+    ...retirementRoutes(server),
     ...secretRoutes(server),
     ...configRoutes(server),
     ...networkRoutes(server),

@@ -7,6 +7,7 @@ import type { BackupState } from '../../api/backup/backup-archive.ts'
 import type { AttachmentRequest, LogOptions, ManagerAddress } from '../../api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
 import type { Task } from '../../api/objects.ts'
+import type { HoldJson } from '../../api/retirement.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { ExternalSigner } from '../../manager/ca/external-ca.ts'
 import type { VolumeLoops } from '../../manager/control/volume-upkeep.ts'
@@ -145,6 +146,10 @@ export interface ClusterAccess {
    */
   rejoin(address: string): Promise<void>
   leave(force: boolean): Promise<void>
+  /** Asks the managers which volumes need this node. @throws {CodedError} NO_MANAGER (retryable), NOT_IN_SWARM */
+  ownHolds(): Promise<readonly HoldJson[]>
+  /** This node's tasks, including ended ones, as a manager has last sent them. @throws {CodedError} NOT_IN_SWARM */
+  ownTasks(): readonly Task[]
   /** @throws {CodedError} INVALID_UNLOCK_KEY, INVALID_PARAMETER (empty key), NOT_LOCKED */
   unlock(key: string): Promise<void>
   /** undefined if this machine is in no cluster */

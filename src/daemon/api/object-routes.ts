@@ -1,4 +1,4 @@
-// /nodes, /secrets and /configs.
+// /nodes, /secrets and /configs. retirement-routes.ts removes nodes.
 
 import type { ConfigSpec, SecretSpec } from '../../api/spec.ts'
 import type { Decoder } from '../../api/validation/decode.ts'
@@ -6,7 +6,7 @@ import { configSpecDecoder, nodeSpecDecoder, secretSpecDecoder } from '../../api
 import { refusal } from '../../api/validation/refusal.ts'
 import { parseFilters } from '../../manager/control/filters.ts'
 import { find } from '../../manager/control/lookup.ts'
-import { listNodes, NODE_FILTERS, removeNode, updateNode } from '../../manager/control/nodes.ts'
+import { listNodes, NODE_FILTERS, updateNode } from '../../manager/control/nodes.ts'
 import { encodeConfig, encodeNode, encodeSecret } from '../../manager/control/render.ts'
 import {
   CONFIG_FILTERS,
@@ -21,7 +21,6 @@ import { versionText } from './api-version.ts'
 import {
   type Call,
   decodeJson,
-  flagParameter,
   parameter,
   sendEmpty,
   sendJson,
@@ -68,15 +67,6 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
         const version = versionParameter(call, 'node')
         const spec = decodeJson(call, nodeSpecDecoder)
         await updateNode(controlOf(server, state, call), sightOf(state), call.id, version, spec)
-        sendEmpty(call, 200)
-      },
-    },
-    {
-      place: 'leader',
-      method: 'DELETE',
-      path: '/nodes/{id}',
-      handle: async (call, state) => {
-        await removeNode(controlOf(server, state, call), call.id, flagParameter(call, 'force'))
         sendEmpty(call, 200)
       },
     },

@@ -1,4 +1,4 @@
-// /swarm: this node's membership, and the cluster's settings.
+// /swarm: this node's membership, and the cluster's settings. retirement-routes.ts has /swarm/leave.
 
 import { DEFAULT_ADDRESS_POOL, swarmSpecWithDefaults } from '../../api/defaults.ts'
 import { initDecoder, joinDecoder, swarmSpecDecoder, unlockDecoder } from '../../api/validation/object-decoders.ts'
@@ -6,22 +6,13 @@ import { validateInit, validateJoin, validateSwarmSpec } from '../../api/validat
 import { refusal } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { showUnlockKey } from '../../manager/ca/unlock-key.ts'
-import { leaveRefusal, requireCluster, updateCluster } from '../../manager/control/cluster.ts'
+import { requireCluster, updateCluster } from '../../manager/control/cluster.ts'
 import { encodeSwarm } from '../../manager/control/render.ts'
 import { remoteAddress } from '../addresses.ts'
-import {
-  booleanParameter,
-  type Call,
-  decodeJson,
-  flagParameter,
-  sendEmpty,
-  sendJson,
-  sendJsonText,
-  versionParameter,
-} from './call.ts'
+import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson, sendJsonText, versionParameter } from './call.ts'
 import type { Engine } from './engine.ts'
 import { asObject, asText, parseJson } from './engine-json.ts'
-import { notInSwarm, requireManager, sightOf, swarmExists } from './node-state.ts'
+import { requireManager, swarmExists } from './node-state.ts'
 import type { Route } from './router.ts'
 import { controlOf, type ServerContext } from './server-context.ts'
 
@@ -36,7 +27,6 @@ export function swarmRoutes(server: ServerContext): readonly Route[] {
     },
     { place: 'node', method: 'POST', path: '/swarm/init', handle: (call) => init(server, call) },
     { place: 'node', method: 'POST', path: '/swarm/join', handle: (call) => join(server, call) },
-    { place: 'node', method: 'POST', path: '/swarm/leave', handle: (call) => leave(server, call) },
     {
       place: 'leader',
       method: 'POST',
@@ -159,22 +149,6 @@ async function join(server: ServerContext, call: Call): Promise<void> {
     joinToken: body.JoinToken,
     availability: body.Availability,
   })
-  server.events.refresh()
-  sendEmpty(call, 200)
-}
-
-async function leave(server: ServerContext, call: Call): Promise<void> {
-  const force = flagParameter(call, 'force')
-  const state = server.cluster.state()
-  if (state.kind === 'inactive') throw notInSwarm()
-  if (state.kind === 'locked' && !force) {
-    throw new CodedError(
-      'SWARM_LOCKED',
-      'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
-    )
-  }
-  if (state.kind === 'manager' && !force) throw leaveRefusal(state.view, state.nodeId, sightOf(state))
-  await server.cluster.leave(force)
   server.events.refresh()
   sendEmpty(call, 200)
 }

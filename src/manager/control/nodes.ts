@@ -1,10 +1,14 @@
 // Changes, removes and lists nodes. Checks that a demotion leaves a quorum of managers.
 
 import type { Node, Task } from '../../api/objects.ts'
+import { type HoldJson, retirementRefusal } from '../../api/retirement.ts'
 import { compareTaskStates, type NodeSpec } from '../../api/spec.ts'
 import { managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { formatTime } from '../../lib/clock.ts'
+import type { CodedError } from '../../lib/errors.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
+import { volumeHolds } from '../volumes/retirement.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
@@ -57,19 +61,22 @@ function checkDemotion(view: StoreView, sight: ManagerSight, node: Node): void {
   }
 }
 
-/** Removes a node. Its tasks become ORPHANED, because no worker will report on them any more. */
+/**
+ * Removes a node. Its tasks become ORPHANED, because no worker will report on them any more. Without `force`, it refuses while a volume
+ * needs the node, even one that is on its way.
+ */
 export async function removeNode(context: ControlContext, input: string, force: boolean): Promise<void> {
   // If the node has more tasks than fit into one transaction, the first ones become ORPHANED before the removal.
   const { removal, view: current } = context
   const isGone = () => removal?.id !== undefined && current.get('node', removal.id) === undefined
   while (!isGone()) {
-    const { id } = requireRemovable(find(current, 'node', removal?.id ?? input), force)
+    const { id } = requireRemovable(context, find(current, 'node', removal?.id ?? input), force)
     const orphans = orphanings(context, current, id)
     if (orphans.length < MAX_CHANGES_PER_ENTRY) break
     await context.proposer.propose(orphans.slice(0, MAX_CHANGES_PER_ENTRY))
   }
   await proposeRemoval(context, 'node', input, (node, view) => {
-    requireRemovable(node, force)
+    requireRemovable(context, node, force)
     return [
       ...orphanings(context, view, node.id).slice(0, MAX_CHANGES_PER_ENTRY - 1),
       { kind: 'remove', objectKind: 'node', id: node.id, expectedVersion: node.meta.version },
@@ -77,17 +84,28 @@ export async function removeNode(context: ControlContext, input: string, force: 
   })
 }
 
-function requireRemovable(node: Node, force: boolean): Node {
+function requireRemovable({ view, clock }: ControlContext, node: Node, force: boolean): Node {
+  const refused = removalRefusal(node, force)
+  if (refused) throw refused
+  const holds = force ? [] : volumeHolds(view, node.id, clock.wallMs())
+  if (holds.length > 0) throw dataRefusal(view, node.id, holds)
+  return node
+}
+
+/** Docker's reason not to remove the node; undefined if it has none. */
+export function removalRefusal(node: Node, force: boolean): CodedError | undefined {
   if (node.manager !== undefined) {
-    throw managerRefusal(
+    return managerRefusal(
       'FAILED_PRECONDITION',
       `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
     )
   }
-  if (!force && node.status.state === 'ready') {
-    throw managerRefusal('FAILED_PRECONDITION', `node ${node.id} is not down and can't be removed`)
-  }
-  return node
+  if (force || node.status.state !== 'ready') return undefined
+  return managerRefusal('FAILED_PRECONDITION', `node ${node.id} is not down and can't be removed`)
+}
+
+export function dataRefusal(view: StoreView, nodeId: string, holds: readonly HoldJson[]): CodedError {
+  return managerRefusal('FAILED_PRECONDITION', retirementRefusal(`node ${nodeName(view, nodeId)}`, holds))
 }
 
 function orphanings(context: ControlContext, view: StoreView, nodeId: string): readonly Change[] {

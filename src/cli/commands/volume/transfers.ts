@@ -89,7 +89,7 @@ async function follow(
   return volume
 }
 
-function transferText({ Bytes, Percent, ElapsedMs }: TransferJson): string {
+export function transferText({ Bytes, Percent, ElapsedMs }: TransferJson): string {
   const rate = `${bytesSize(Math.round((1000 * Bytes) / Math.max(1, ElapsedMs)))}/s`
   if (Percent === 0 || Percent === 100) return `${bytesSize(Bytes)}, ${rate}`
   const left = humanDuration((ElapsedMs * (100 - Percent)) / Percent).toLowerCase()

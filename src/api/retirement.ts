@@ -1,0 +1,55 @@
+// What keeps a node from leaving its cluster, as managers tell it to the commands that wait: `swarm leave`, `node rm` and a drain.
+
+import type { TransferJson } from './volumes/json.ts'
+
+/** A volume or task that still needs the node. */
+export interface HoldJson {
+  readonly ID: string
+  /** such as `volume shop_data` */
+  readonly Subject: string
+  /** whether the managers end the hold by themselves */
+  readonly Passes: boolean
+  /** what happens now, or why nothing does */
+  readonly State: string
+  /** what is lost if the node goes now */
+  readonly Loss?: string
+  /** commands that end the hold, each with its effect */
+  readonly Advice?: readonly string[]
+  /** when the last attempt to end the hold has failed (RFC 3339) */
+  readonly FailedAt?: string
+  readonly Transfer?: TransferJson
+}
+
+/** The answer of `/swarmd/nodes/{id}/drain`. A drain has ended when nothing holds the node. */
+export interface DrainJson {
+  readonly Availability: string
+  readonly Holds: readonly HoldJson[]
+}
+
+const MAX_LISTED = 10
+
+/**
+ * The holds for which a command must not wait any longer. Managers repeat a failed move for ever, so a command waits for one attempt: a
+ * failure counts unless it is older than the command.
+ * @param first the holds when the command began
+ */
+export function lastingHolds(holds: readonly HoldJson[], first: readonly HoldJson[]): readonly HoldJson[] {
+  const earlier = new Map(first.map(({ ID, FailedAt }) => [ID, FailedAt]))
+  return holds.filter(({ ID, Passes, FailedAt }) => !Passes || (FailedAt !== undefined && FailedAt !== earlier.get(ID)))
+}
+
+/** Lists the holds with their losses, then the commands that help. */
+export function holdsText(holds: readonly HoldJson[]): string {
+  const listed = holds.slice(0, MAX_LISTED)
+  const advice = [...new Set(listed.flatMap(({ Advice = [] }) => Advice))]
+  return [
+    ...listed.map(({ Subject, State, Loss }) => `  ${Subject}: ${State}${Loss ? `. Without this node, ${Loss}` : ''}`),
+    ...(holds.length > listed.length ? [`  and ${holds.length - listed.length} more`] : []),
+    ...advice.map((line) => `${line}.`),
+  ].join('\n')
+}
+
+/** The refusal of `swarm leave` and `node rm`. @param node such as `this node` or `node n2` */
+export function retirementRefusal(node: string, holds: readonly HoldJson[]): string {
+  return `${node} has data that would stay behind:\n${holdsText(holds)}\nUse \`--force\` to accept the loss.`
+}

@@ -1,0 +1,47 @@
+// `swarmctl node update --detach=false` waits until a drained node's tasks have left and its volumes have moved, and shows the progress.
+
+import { type DrainJson, type HoldJson, holdsText, lastingHolds } from '../../api/retirement.ts'
+import { sleep } from '../../lib/clock.ts'
+import { DaemonError } from '../docker/client.ts'
+import { PatientReader } from '../docker/patient-reader.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Context } from '../line/command.ts'
+import { PROGRAM } from '../line/program.ts'
+import { ProgressDisplay } from '../output/progress-display.ts'
+import { transferText } from './volume/transfers.ts'
+
+const POLL_MS = 200
+
+/** @param name the node as the user has named it @throws {CliError} with the cause if the drain cannot end */
+export async function followDrain(context: Context, nodeId: string, name: string): Promise<void> {
+  const client = await context.client()
+  const reader = new PatientReader(context.clock)
+  const display = new ProgressDisplay(context.stdout)
+  const interrupted = context.interrupted()
+  const read = (): Promise<DrainJson> =>
+    client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch((error: unknown) => {
+      if (!(error instanceof DaemonError && error.message.endsWith('page not found'))) throw error
+      throw new CliError(
+        `the drain has begun, but the managers cannot report its progress: upgrade swarmd there, or watch \`${PROGRAM} node ps ${name}\` and \`${PROGRAM} volume ls\``,
+      )
+    })
+  let first: readonly HoldJson[] | undefined
+  let shown: readonly HoldJson[] = []
+  for (; !interrupted.aborted; await sleep(context.clock, POLL_MS, interrupted)) {
+    const drain = await reader.read(read)
+    if (!drain) continue
+    const { Availability, Holds } = drain
+    if (Availability !== 'drain')
+      throw new CliError(`the drain has ended early: node ${name} is set to ${Availability}`)
+    first ??= Holds
+    const lasting = lastingHolds(Holds, first)
+    if (lasting.length > 0) throw new CliError(`node ${name} is drained, but not empty:\n${holdsText(lasting)}`)
+    const staying = new Set(Holds.map(({ Subject }) => Subject))
+    for (const { Subject } of shown) if (!staying.has(Subject)) display.update({ id: Subject, action: 'has left' })
+    for (const { Subject, State, Transfer } of Holds)
+      display.update({ id: Subject, action: `${State}${Transfer ? `: ${transferText(Transfer)}` : ''}` })
+    shown = Holds
+    if (Holds.length === 0) return display.message(`Node ${name} is drained: no task or volume needs it any more.`)
+  }
+  display.message('Operation continuing in background.')
+}

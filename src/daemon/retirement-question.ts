@@ -1,0 +1,61 @@
+// `/retirement` on the control port: before a worker leaves, it asks whether volumes need it. Every manager answers from its own store once
+// that is current, so the worker need not know the leader, and one upgraded manager is enough.
+
+import type { ManagerAddress } from '../api/dispatcher.ts'
+import type { HoldJson } from '../api/retirement.ts'
+import type { Clock } from '../lib/clock.ts'
+import { CodedError, errorMessage } from '../lib/errors.ts'
+import { type PeerClient, readBody } from '../lib/tls-request.ts'
+import type { StoreView } from '../manager/store/types.ts'
+import { volumeHolds } from '../manager/volumes/retirement.ts'
+import type { ControlPort } from './control-port.ts'
+
+const PATH = '/retirement'
+/** long enough for an election */
+const ANSWER_MS = 5_000
+/** a kilobyte for each of the most volumes that a node can have, and as much for copies */
+const MAX_ANSWER_BYTES = 40 * 1024 * 1024
+
+/** A node learns only what holds itself. @param currentView resolves when the store has every acknowledged write */
+export function serveRetirement(port: ControlPort, currentView: () => Promise<StoreView>, clock: Clock): void {
+  port.onRequest(PATH, 'node', {
+    request: async (message, response, client) => {
+      message.resume()
+      const [status, reply] = await currentView().then(
+        (view) => [200, { holds: volumeHolds(view, client?.nodeId ?? '', clock.wallMs()) }] as const,
+        (error: unknown) => [503, { message: errorMessage(error) }] as const,
+      )
+      response.writeHead(status, { 'content-type': 'application/json' })
+      response.end(JSON.stringify(reply))
+    },
+  })
+}
+
+/**
+ * Asks all managers at once, because one that is switched off costs the whole time limit.
+ * @throws {CodedError} NO_MANAGER (retryable) if none has answered; the message says why
+ */
+export async function askRetirement(
+  client: PeerClient,
+  managers: readonly ManagerAddress[],
+): Promise<readonly HoldJson[]> {
+  let isOld = false
+  const ask = async ({ address, nodeId }: ManagerAddress): Promise<readonly HoldJson[]> => {
+    const target = { address, ...(nodeId ? { nodeId } : {}) }
+    const { status, message } = await client.request(target, { method: 'GET', path: PATH, timeoutMs: ANSWER_MS })
+    const { holds, reason } = JSON.parse((await readBody(message, MAX_ANSWER_BYTES)).toString('utf8')) as {
+      readonly holds?: readonly HoldJson[]
+      readonly reason?: string
+    }
+    if (status === 200 && Array.isArray(holds)) return holds
+    if (status === 403 && reason === 'removed') return []
+    isOld ||= status === 404
+    throw new CodedError('NO_MANAGER', `${address} answered with status ${status}`)
+  }
+  try {
+    return await Promise.any(managers.map(ask))
+  } catch (cause) {
+    const why = isOld ? 'the swarmd of the managers is too old to say' : 'no manager that has a leader answers'
+    throw new CodedError('NO_MANAGER', `it may still be needed here: ${why}`, { retryable: true, cause })
+  }
+}

@@ -1,0 +1,217 @@
+// Decides whether a node can leave the cluster without taking data along that a service's slot returns to. Pure.
+
+import type { Node, Volume } from '../../api/objects.ts'
+import type { HoldJson } from '../../api/retirement.ts'
+import type { VolumeCopy, VolumeMove } from '../../api/volumes/record.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { isDown, isLive, newest } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { isFromCopy } from './moves.ts'
+import { wholeCopies } from './next-step.ts'
+import { sourceObstacle, targetsOf } from './targets.ts'
+import { nodeName, volumeReference } from './volume-texts.ts'
+import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup } from './volume-users.ts'
+
+/** How long after a change of a node the managers may need to act on it, for example to hear from it after an election. */
+const SETTLE_MS = 30_000
+
+const PHASES: Readonly<Record<VolumeMove['phase'], string>> = {
+  copying: 'copying while its tasks run',
+  stopping: 'stopping its tasks and copying the rest',
+  installing: 'switching over',
+}
+
+type Finding = Omit<HoldJson, 'ID' | 'Subject'>
+
+/**
+ * Lists the volumes that need the node; empty if it can leave. `swarm leave` and `node rm` wait while all holds pass, and refuse otherwise.
+ * The id of a hold is that of its group's first volume.
+ */
+export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): readonly HoldJson[] {
+  const node = view.get('node', nodeId)
+  if (!node) return []
+  const concerns = (volume: Volume): boolean =>
+    [volume, ...volume.copies, ...volume.leftBehind].some((place) => place.nodeId === nodeId) ||
+    volume.move?.toNodeId === nodeId
+  const seen = new Set<Volume>()
+  const holds: HoldJson[] = []
+  for (const volume of view.list('volume').filter(concerns)) {
+    if (seen.has(volume)) continue
+    const group = groupOf(view, volume)
+    for (const member of group) seen.add(member)
+    const finding =
+      volume.nodeId === nodeId
+        ? asHolder(view, group, node, nowMs)
+        : (asTarget(view, group, node) ?? asCopyHolder(view, group, node, nowMs) ?? asFormerHolder(view, group, node))
+    if (finding) holds.push({ ID: group[0].id, Subject: subjectOf(group), ...finding })
+  }
+  return holds
+}
+
+function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number): Finding | undefined {
+  const [first] = group
+  const { move } = first
+  if (group.every(({ presence }) => presence === 'missing')) return undefined
+  if (!move && !isUsed(view, group)) return undefined
+  const Loss = lossOf(view, group, node.id)
+  if (move && isFromCopy(move)) return recovering(view, group, move, Loss)
+  // From the phase `installing` on, a move does not need its source.
+  if (isAway(node, nowMs) && move?.phase !== 'installing') {
+    const [copy] = copiesWithout(view, group, node.id)
+    const State = `its node ${isDown(node) ? 'is down' : 'does not answer'}`
+    const back = `Start node ${nodeName(view, node.id)}, or let its machine join again, and drain it to keep all data`
+    const Advice = [back, ...(copy ? [recoverAdvice(view, group, copy)] : []), ...giveUpAdvice(view, group)]
+    return { Passes: false, State, Loss, Advice }
+  }
+  if (move) return { Passes: true, State: moveText(view, move), Loss }
+  const obstacle = sourceObstacle(view, group)
+  if (node.spec.Availability === 'drain') return whileDrained(view, group, node, obstacle, nowMs)
+  if (obstacle) return stuck(view, group, obstacle)
+  const drain = `swarmctl node update --availability drain --detach=false ${nodeName(view, node.id)}`
+  return { Passes: false, State: 'its node is not drained', Loss, Advice: [`\`${drain}\` moves the node's volumes`] }
+}
+
+function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle: string, nowMs: number): Finding {
+  const Loss = lossOf(view, group, node.id)
+  if (obstacle || targetsOf(view, group).next().done) {
+    // A replica may go on with the volume of another replica, which only the scheduler knows.
+    const isOpen = isRecent(node, nowMs) && awaitsScheduler(view, group)
+    return isOpen ? { Passes: true, State: 'waiting for its tasks to be placed', Loss } : stuck(view, group, obstacle)
+  }
+  const [{ problem }] = group
+  if (problem?.action !== 'move' || problem.nodeId === '') return { Passes: true, State: 'about to move', Loss }
+  const Advice = ['The managers repeat a failed move; `swarmctl volume check` shows the problems of nodes and volumes']
+  return { Passes: true, State: problem.message, FailedAt: problem.at, Loss, Advice }
+}
+
+function awaitsScheduler(view: StoreView, group: VolumeGroup): boolean {
+  return group
+    .flatMap((volume) => usersOf(view, volume))
+    .map(({ service, slot }) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)))
+    .some((task) => task && (task.nodeId === group[0].nodeId || (task.nodeId === '' && task.status.error === '')))
+}
+
+/** @param obstacle empty if only a target is lacking */
+function stuck(view: StoreView, group: VolumeGroup, obstacle: string): Finding {
+  const [first] = group
+  const fixed = group.find(({ storage }) => storage !== 'plain')
+  const label = fixed?.spec.Name.startsWith('/') ? 'binds' : 'volumes'
+  const remedy = fixed
+    ? `Carry the data over by hand; the service's label io.swarmctl.${label}=anywhere then lets its tasks start elsewhere`
+    : obstacle
+      ? '`swarmctl volume check` shows the problems of nodes and volumes'
+      : `\`swarmctl volume move ${volumeReference(view, first)} NODE\` says why a node cannot take it`
+  return {
+    Passes: false,
+    State: `it cannot move: ${obstacle || 'no other node can take it with its tasks'}`,
+    Loss: lossOf(view, group, first.nodeId),
+    Advice: [remedy, ...giveUpAdvice(view, group)],
+  }
+}
+
+function asTarget(view: StoreView, group: VolumeGroup, node: Node): Finding | undefined {
+  const [first] = group
+  const { move } = first
+  if (move?.toNodeId !== node.id) return undefined
+  if (isFromCopy(move)) return recovering(view, group, move, lossOf(view, group, node.id))
+  // The managers give up such a move, or move the volume on afterwards.
+  if (isDown(node) || node.spec.Availability === 'drain') return { Passes: true, State: moveText(view, move) }
+  const Advice = [`\`swarmctl volume move --stop ${volumeReference(view, first)}\` ends the move`]
+  return { Passes: false, State: moveText(view, move), Loss: 'the move fails', Advice }
+}
+
+/** Until a recovery has ended, nobody knows whether the copy can be used. */
+function recovering(view: StoreView, group: VolumeGroup, move: VolumeMove, Loss: string): Finding {
+  const [first] = group
+  const problem = first.problem ? ` (${first.problem.message})` : ''
+  const State = `its recovery from the copy on node ${nodeName(view, move.toNodeId)} has not ended${problem}`
+  const Advice = [`\`swarmctl volume inspect ${first.id}\` shows the recovery; try again when it has ended`]
+  return { Passes: false, State, Loss, Advice }
+}
+
+function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number): Finding | undefined {
+  const own = wholeCopies(group).find(({ nodeId }) => nodeId === node.id)
+  if (!own || !isUsed(view, group)) return undefined
+  const isAsGood = ({ generation, nodeId }: VolumeCopy): boolean =>
+    generation >= own.generation && (isDown(node) || !isAway(view.get('node', nodeId), nowMs))
+  if (copiesWithout(view, group, node.id).some(isAsGood)) return undefined
+  const holder = view.get('node', group[0].nodeId)
+  const holderName = nodeName(view, group[0].nodeId)
+  if (!isAway(holder, nowMs) && group.every(({ presence }) => presence !== 'missing')) {
+    if (holder?.status.state === 'ready') return undefined
+    return { Passes: true, State: `waiting to hear from node ${holderName}, which has the volume` }
+  }
+  const name = nodeName(view, node.id)
+  const isActive = node.spec.Availability !== 'drain' && node.spec.Availability !== 'pause'
+  return {
+    Passes: false,
+    State: `it is out of reach on node ${holderName}, and node ${name} has its best copy`,
+    Loss: lossOf(view, group, node.id),
+    Advice: [
+      ...(isActive ? [] : [`\`swarmctl node update --availability active ${name}\` lets the node use its copy`]),
+      recoverAdvice(view, group, own),
+      ...giveUpAdvice(view, group),
+    ],
+  }
+}
+
+/** Old data that keeps the volume's name would pass for the volume if the machine ever ran the service again. */
+function asFormerHolder(view: StoreView, group: VolumeGroup, node: Node): Finding | undefined {
+  const isRenamed = ({ leftBehind, problem, move, spec }: Volume): boolean =>
+    leftBehind.some(({ nodeId }) => nodeId === node.id) &&
+    !move &&
+    problem?.action !== 'rename' &&
+    tasksMounting(view, node.id, [spec.Name], 'writing').length === 0
+  if (node.status.state !== 'ready' || !group.some(isRenamed)) return undefined
+  return { Passes: true, State: `it is on node ${nodeName(view, group[0].nodeId)}; renaming the old data` }
+}
+
+function isUsed(view: StoreView, group: VolumeGroup): boolean {
+  return group.some((volume) => usersOf(view, volume).length > 0)
+}
+
+function isRecent({ meta }: Node, nowMs: number): boolean {
+  return Math.abs(nowMs - parseTime(meta.updatedAt)) < SETTLE_MS
+}
+
+/** After an election, a node is unknown for moments; after a restore, a lost one is unknown for long. */
+function isAway(node: Node | undefined, nowMs: number): boolean {
+  return !node || isDown(node) || (node.status.state !== 'ready' && !isRecent(node, nowMs))
+}
+
+/** The whole copies that remain without the node, the newest first. */
+function copiesWithout(view: StoreView, group: VolumeGroup, nodeId: string): readonly VolumeCopy[] {
+  return wholeCopies(group).filter((copy) => copy.nodeId !== nodeId && view.get('node', copy.nodeId))
+}
+
+function subjectOf(group: VolumeGroup): string {
+  const names = namesOf(group).toSorted()
+  return `${names.length > 1 ? 'volumes' : names[0]!.startsWith('/') ? 'directory' : 'volume'} ${names.join(', ')}`
+}
+
+function moveText(view: StoreView, { toNodeId, phase }: VolumeMove): string {
+  return `moving to node ${nodeName(view, toNodeId)}, ${PHASES[phase]}`
+}
+
+function lossOf(view: StoreView, group: VolumeGroup, nodeId: string): string {
+  const services = new Set(group.flatMap((volume) => usersOf(view, volume)).map(({ service }) => service.spec.Name))
+  const loses = services.size === 0 ? 'the cluster loses' : `${[...services].join(' and ')} would lose`
+  const [copy] = copiesWithout(view, group, nodeId)
+  return copy
+    ? `${loses} the writes after ${copyTime(copy)}, the time of the copy on node ${nodeName(view, copy.nodeId)}`
+    : `${loses} all of this data`
+}
+
+function copyTime({ takenAt }: VolumeCopy): string {
+  return `${takenAt.slice(0, 19)}Z`
+}
+
+function recoverAdvice(view: StoreView, [first]: VolumeGroup, copy: VolumeCopy): string {
+  const command = `swarmctl volume move --from-copy ${volumeReference(view, first)} ${nodeName(view, copy.nodeId)}`
+  return `\`${command}\` starts from the copy of ${copyTime(copy)}`
+}
+
+function giveUpAdvice(view: StoreView, group: VolumeGroup): readonly string[] {
+  const references = group.map((volume) => volumeReference(view, volume)).sort()
+  return [`\`swarmctl volume rm --force ${references.join(' ')}\` gives the data up`]
+}

@@ -1,0 +1,31 @@
+// What a worker knows by itself about the data that slots return to: the mounts of its tasks. It knows neither the cluster's labels nor the
+// services without a task here, so this stands in only when no manager can be asked. Pure.
+
+import type { Task } from '../api/objects.ts'
+import { BINDS_LABEL, VOLUMES_LABEL } from '../api/volumes/labels.ts'
+import { dataMounts } from '../api/volumes/mounts.ts'
+import { compareText } from '../lib/compare-text.ts'
+
+export interface OwnData {
+  /** the name of a volume, or the source of a bind mount */
+  readonly name: string
+  readonly serviceName: string
+}
+
+/** Ended tasks count too, because a task stops before the last part of its volume is sent. Each name appears once. */
+export function ownData(tasks: readonly Task[]): readonly OwnData[] {
+  const lastOfSlot = new Map<string, Task>()
+  for (const task of tasks.toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
+    const isReplica = task.slot > 0 && task.jobIteration === undefined
+    if (isReplica) lastOfSlot.set(`${task.serviceId}.${task.slot}`, task)
+  }
+  const found = new Map<string, OwnData>()
+  for (const task of lastOfSlot.values()) {
+    const { serviceName, serviceLabels } = task
+    for (const { name, writes, isBind } of dataMounts(task)) {
+      const stays = isBind ? serviceLabels[BINDS_LABEL] === 'stay' : serviceLabels[VOLUMES_LABEL] !== 'anywhere'
+      if (writes && stays) found.set(name, { name, serviceName })
+    }
+  }
+  return [...found.values()].sort((a, b) => compareText(a.name, b.name))
+}
