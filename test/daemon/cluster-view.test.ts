@@ -57,6 +57,30 @@ t.test('a task’s container is found by its id, its task, its slot or its servi
   t.equal(taskContainer(cluster.store, 'other'), undefined)
 })
 
+t.test('a slot or a service means its live task, not one on a lost node or one that stops', async (t) => {
+  const { cluster, socket } = await serveApi(t)
+  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const lost = aNode('lost')
+  cluster.apply([
+    { kind: 'create', object: aService('web', { spec: { Name: 'web' } }) },
+    { kind: 'create', object: { ...lost, status: { ...lost.status, state: 'down' } } },
+  ])
+  const add = (id: string, nodeId: string, desiredState: 'running' | 'shutdown'): void => {
+    const status = statusOf('running', { container: { ContainerID: id } })
+    cluster.apply([
+      { kind: 'create', object: aTask(id, 'web', { serviceName: 'web', slot: 1, nodeId, desiredState, status }) },
+    ])
+  }
+  const found = () => ['web.1', 'web'].map((name) => taskContainer(cluster.store, name)?.containerId)
+  add('gone', 'lost', 'shutdown')
+  t.throws(found, { message: 'no task of web.1 is running' })
+  add('first', NODE_ID, 'running')
+  add('stopping', NODE_ID, 'shutdown')
+  t.same(found(), ['first', 'first'])
+  add('second', NODE_ID, 'running')
+  t.same(found(), ['second', 'second'], 'the newer task of a start-first update')
+})
+
 const OTHER = 'node0000000000000000other'
 const CLUSTER = { 'X-Swarmd-View': 'cluster' }
 

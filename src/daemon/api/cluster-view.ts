@@ -10,6 +10,7 @@ import { type Task, taskName } from '../../api/objects.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import { isDown, isLive, newest, slotsOf } from '../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 import { acceptedMinor, NEWEST_MINOR, parseTarget, type Target } from './api-version.ts'
 import { readBody } from './call.ts'
@@ -306,13 +307,18 @@ function findTask(view: StoreView, reference: string): Task | undefined {
   const service =
     view.byName('service', serviceName) ?? view.byName('service', reference) ?? view.get('service', reference)
   if (!service) return undefined
+  // A task on a lost node counts as running until that node returns.
   const running = view
     .tasksOfService(service.id)
     .filter((task) => task.status.state === 'running' && (slot === undefined || task.slot === Number(slot)))
+    .filter((task) => !isDown(view.get('node', task.nodeId)))
   if (running.length === 0) {
     throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running`)
   }
-  return only(running, reference)
+  // Tasks overlap while one stops, and in a slot during a start-first update.
+  const live = running.some(isLive) ? running.filter(isLive) : running
+  const latest = slotsOf(live, live[0]?.slot === 0).flatMap(({ tasks }) => newest(tasks) ?? [])
+  return only(latest, reference)
 }
 
 function only(tasks: readonly Task[], reference: string): Task {

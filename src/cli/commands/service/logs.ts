@@ -89,7 +89,10 @@ async function taskOfSlot(client: ApiClient, target: string): Promise<TaskJson |
 /** The slot's running task, or else its newest task. Only tasks whose id begins with `id` are considered. */
 export function latestOfSlot(tasks: readonly TaskJson[], slot: number, id = ''): TaskJson | undefined {
   const own = tasks.filter(({ Slot = 0, ID }) => Slot === slot && ID.startsWith(id)).toSorted(newestFirst)
-  return own.find(({ Status }) => Status.State === 'running') ?? own[0]
+  // A task on a lost node keeps the state `running`, but is no longer wanted.
+  const running = own.filter(({ Status }) => Status.State === 'running')
+  const isWanted = ({ DesiredState }: TaskJson): boolean => DesiredState === 'running' || DesiredState === 'complete'
+  return running.find(isWanted) ?? own.find(isWanted) ?? running[0] ?? own[0]
 }
 
 /** Converts a time or an age ("42m") to Unix time: "1700000000.123". Unix time stays unchanged. @throws {CliError} */
