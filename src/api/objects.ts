@@ -223,6 +223,8 @@ export interface UpdateProgress {
    * slots left.
    */
   readonly lastSlotDoneAt: string
+  /** Since when the update only waits for a node that fits a successor (RFC 3339). */
+  readonly waitsSince?: string
 }
 
 export interface ContainerStatus {

@@ -83,7 +83,7 @@ function noBackup(reason: string): string {
 
 function diskPressure({ description: { DiskPressure = [] } }: Node): readonly string[] {
   return DiskPressure.flatMap((disk) => [
-    `${pressureText(disk)}: it keeps its tasks and gets no new ones`,
+    `${pressureText(disk)}: it keeps its tasks, may restart and update them, and gets no others`,
     ...(disk.RefusesWrites
       ? ['as a manager it refuses requests that make the store grow, and leads only if no other manager can']
       : []),

@@ -12,7 +12,9 @@ import { statusAfter } from '../loop/task-status.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import { FreeGenericResources } from '../scheduler/generic-resources.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { hasEnded, isLive, isOlder } from './slots.ts'
+import { serviceKind } from './service-settings.ts'
+import { hasEnded, isLive, isOlder, isRunning } from './slots.ts'
+import { SuccessorRoom } from './successor-room.ts'
 
 export class ConstraintEnforcer implements Controller {
   readonly name = 'constraint enforcer';
@@ -50,6 +52,16 @@ function isPlaced(task: Task): boolean {
   return isLive(task) && compareTaskStates(task.status.state, 'assigned') >= 0 && !hasEnded(task)
 }
 
+/** Whether only an update has made the node unfit, and that update waits because the task's successor has no place. */
+function awaitsRoom(view: StoreView, task: Task, node: Node): boolean {
+  const service = view.get('service', task.serviceId)
+  if (!service || serviceKind(service.spec) !== 'replicated' || !isRunning(task)) return false
+  const state = service.updateStatus?.State
+  if (state === 'completed' || state === 'rollback_completed') return false
+  if (!nodeMeetsExpressions(node, task.spec.Placement?.Constraints)) return false
+  return new SuccessorRoom(view, service).claim(task) !== undefined
+}
+
 /** Returns the tasks that must leave the node. If the node's resources are not enough for all tasks, the oldest tasks stay. */
 function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonly Task[] {
   const total = node.description.Resources
@@ -62,7 +74,7 @@ function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonl
       // If an update changes only the placement, tasks whose nodes meet the new constraints are kept. The specs of
       // these tasks still contain the old constraints, so the service's constraints count here.
       const placement = (view.get('service', task.serviceId)?.spec.TaskTemplate ?? task.spec).Placement
-      if (!nodeMeetsExpressions(node, placement?.Constraints)) return true
+      if (!nodeMeetsExpressions(node, placement?.Constraints) && !awaitsRoom(view, task, node)) return true
       const { NanoCPUs = 0, MemoryBytes = 0 } = task.spec.Resources?.Reservations ?? {}
       if ((NanoCPUs > 0 && NanoCPUs > nanoCpus) || (MemoryBytes > 0 && MemoryBytes > memoryBytes))
         return total !== undefined

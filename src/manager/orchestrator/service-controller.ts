@@ -6,6 +6,7 @@ import { compareTaskStates } from '../../api/spec.ts'
 import type { Controller, Decision, Problem, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
+import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { reconcileGlobal } from './global.ts'
 import { reconcileGlobalJob, reconcileReplicatedJob } from './jobs.ts'
@@ -82,9 +83,18 @@ export class ServiceController implements Controller {
 
   *#nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView): Iterable<string> {
     yield* this.#globals
-    if (!isInvalidNode(node)) return
-    for (const task of view.tasksOfNode(nodeId)) if (isLive(task)) yield task.serviceId
+    for (const task of view.tasksOfNode(nodeId)) {
+      if (isLive(task) && (!node || isInvalidNode(node) || breaksNewConstraints(task, node, view))) yield task.serviceId
+    }
   }
+}
+
+/** Such a task is outdated, although it was kept when the constraints changed. */
+function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean {
+  const service = view.get('service', task.serviceId)
+  if (!service || service.specVersion === task.specVersion) return false
+  const meets = (spec: Task['spec'] | undefined): boolean => nodeMeetsExpressions(node, spec?.Placement?.Constraints)
+  return !meets(service.spec.TaskTemplate) && meets(task.spec)
 }
 
 /**

@@ -13,6 +13,7 @@ import { leavesWithVolumes } from '../volumes/targets.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import { isJob } from './service-settings.ts'
 import { isInvalidNode } from './slots.ts'
+import { SuccessorRoom } from './successor-room.ts'
 import { DirtyTasks } from './task-dirty.ts'
 
 /** Maximum number of changes in one pass, so that a pass stays short. The remaining changes follow in the next pass. */
@@ -28,6 +29,7 @@ export class ServicePlan {
   readonly service: Service
   readonly nowMs: number
   readonly stalls: readonly Stall[]
+  readonly room: SuccessorRoom
   readonly #view: StoreView
   readonly #cluster: Cluster | undefined
   readonly #random: Random
@@ -41,6 +43,7 @@ export class ServicePlan {
     this.service = service
     this.nowMs = nowMs
     this.stalls = stalls
+    this.room = new SuccessorRoom(view, service)
     this.#view = view
     this.#cluster = view.cluster()
     this.#random = random

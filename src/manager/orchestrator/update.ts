@@ -6,6 +6,7 @@
 import type { Service, Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates, type TaskState } from '../../api/spec.ts'
+import { updateWaitText } from '../../api/update-wait.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { endOfWait, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
@@ -24,6 +25,8 @@ export interface StandingSlot extends Slot {
 
 /** After this many failures in a row in a slot, the update no longer waits for the slot. */
 const FAILURES_TO_GIVE_UP = 3
+/** Nearly every change in the cluster can make room for a successor, so an update that waits for room looks again after this time. */
+const ROOM_RETRY_MS = 2_000
 
 /**
  * States that count as a failure of the update. `complete` is among them, because a service's tasks should run until
@@ -166,7 +169,32 @@ export function stepUpdate(plan: ServicePlan, slots: readonly StandingSlot[], wa
     return
   }
   step.advance()
+  if (!plan.writesService) showWait(plan, progress, step.obstacle)
   if (step.isOver && !plan.writesService) finish(plan, progress, step.failing, slots.length, wanted)
+}
+
+/** Says in the update's status whether it waits for room, and ends that wait at the progress deadline. */
+function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: string | undefined): void {
+  const { service, nowMs } = plan
+  const what = isRollingBack(service) ? 'rollback' : 'update'
+  const { waitsSince, ...going } = progress
+  const show = (Message: string, updateProgress: UpdateProgress): void =>
+    plan.updateService({ updateStatus: { ...service.updateStatus, Message }, updateProgress })
+  if (obstacle === undefined) {
+    if (waitsSince !== undefined) show(`${what} in progress`, going)
+    return
+  }
+  const withinMs = progressDeadlineMs(service.spec.Labels)
+  const message = updateWaitText(what, obstacle)
+  if (
+    waitsSince !== undefined &&
+    withinMs !== undefined &&
+    endOfWait(parseTime(waitsSince), withinMs, nowMs) <= nowMs
+  ) {
+    actOnFailure(plan, currentUpdateSettings(service), `after ${withinMs / 1000}s with ${obstacle}`, going)
+  } else if (waitsSince === undefined || service.updateStatus?.Message !== message) {
+    show(message, { ...going, waitsSince: waitsSince ?? formatTime(nowMs) })
+  }
 }
 
 function newProgress(plan: ServicePlan, totalSlots: number): UpdateProgress {
@@ -196,6 +224,8 @@ class UpdateStep {
   /** number of slots that are being updated; limited by `parallelism` */
   #places = 0
   #unsettled = 0
+  /** why the first slot that keeps its old task has no place for a new one */
+  #obstacle: string | undefined
 
   constructor(plan: ServicePlan) {
     const { service } = plan
@@ -208,6 +238,11 @@ class UpdateStep {
   /** Whether all slots are updated and their new tasks have run or failed. */
   get isOver(): boolean {
     return this.#startable.length === 0 && this.#unsettled === 0
+  }
+
+  /** Why the update waits for room; undefined if it does not, or if other slots still make progress. */
+  get obstacle(): string | undefined {
+    return this.#places > 0 ? undefined : this.#obstacle
   }
 
   look(slot: StandingSlot): void {
@@ -262,6 +297,7 @@ class UpdateStep {
     this.tidy()
     for (const slot of [...this.#startable]) {
       if (this.#places >= this.#settings.parallelism || this.#plan.isFull) return
+      if (this.#mustStay(slot.standing)) continue
       this.#places++
       this.#unsettled++
       this.#start(slot)
@@ -328,7 +364,18 @@ class UpdateStep {
       this.#startable.push(slot)
       return []
     }
-    return this.#settings.order === 'stop-first' ? this.#stop(dirty) : []
+    if (this.#settings.order !== 'stop-first') return []
+    return !clean.some(mayRun) && this.#mustStay(dirty) ? [] : this.#stop(dirty)
+  }
+
+  /** Whether a stop-first update has to leave a running task alone, because its successor would get no node. */
+  #mustStay(tasks: readonly Task[]): boolean {
+    const old = this.#settings.order === 'stop-first' ? newest(tasks.filter(isRunning)) : undefined
+    const obstacle = old && this.#plan.room.claim(old)
+    if (obstacle === undefined) return false
+    this.#obstacle ??= obstacle
+    this.#plan.lookAgainAt(this.#plan.nowMs + ROOM_RETRY_MS)
+    return true
   }
 
   /**

@@ -1,18 +1,34 @@
-// Refuses nodes with disk pressure: they get no new tasks, but keep their current tasks.
+// Refuses nodes with disk pressure: they get no new slots, but keep the slots that they have.
 
-import { pressureText } from '../../api/disk-pressure.ts'
-import type { Node } from '../../api/objects.ts'
+import { spaceLeftText } from '../../api/disk-pressure.ts'
+import type { Node, Task } from '../../api/objects.ts'
+import { hasEnded, mayRun, newest } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
 
 const WHAT = 'disk pressure'
 
-function pressureOf(node: Node): string {
-  return (node.description.DiskPressure ?? []).map((each) => pressureText(each).slice(`${WHAT}: `.length)).join(', ')
+/** @param isHome whether the node with this id has the task's slot already */
+export function diskPressureFilter(isHome: (nodeId: string) => boolean) {
+  return {
+    check: ({ node }: { readonly node: Node }) => !node.description.DiskPressure?.length || isHome(node.id),
+    explain: (nodes: number) => (nodes === 1 ? `${WHAT} on 1 node` : `${WHAT} on ${nodes} nodes`),
+    what: WHAT,
+    detail: ({ node }: { readonly node: Node }) => (node.description.DiskPressure ?? []).map(spaceLeftText).join(', '),
+    dependsOnTasks: false,
+  } as const
 }
 
-export const diskPressureFilter = {
-  check: ({ node }: { readonly node: Node }) => !node.description.DiskPressure?.length,
-  explain: (nodes: number) => (nodes === 1 ? `${WHAT} on 1 node` : `${WHAT} on ${nodes} nodes`),
-  what: WHAT,
-  detail: ({ node }: { readonly node: Node }) => pressureOf(node),
-  dependsOnTasks: false,
-} as const
+/** Whether the node has a volume of the task's slot, or had the slot's last task. */
+export function isHomeOf(view: StoreView, task: Task, nodeId: string): boolean {
+  if (view.volumesOfSlot(task.serviceName, task.slot).some((volume) => volume.nodeId === nodeId)) return true
+  const slot = task.slot > 0 ? view.tasksOfSlot(task.serviceId, task.slot) : view.tasksOfNode(nodeId)
+  return newest(slot.filter((one) => one.serviceId === task.serviceId && wasAssigned(one)))?.nodeId === nodeId
+}
+
+/** A task of a global service or a rebalancing names a node before that node has accepted it. */
+function wasAssigned(task: Task): boolean {
+  const { state, container } = task.status
+  return (
+    mayRun(task) || task.placement !== undefined || container !== undefined || (hasEnded(task) && state !== 'shutdown')
+  )
+}

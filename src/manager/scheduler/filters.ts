@@ -2,9 +2,11 @@
 
 import type { Task } from '../../api/objects.ts'
 import type { MountSpec, NodeDescription } from '../../api/spec.ts'
+import { isEncrypted } from '../store/indexes.ts'
+import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from './architecture.ts'
 import { constraintsOf, nodeMeets, unmetConstraint } from './constraint.ts'
-import { diskPressureFilter } from './disk-pressure-filter.ts'
+import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import { hostPortsOf, type NodeInfo } from './node-info.ts'
 
 export interface Filter {
@@ -187,7 +189,20 @@ function encryption(task: Task, isEncrypted: (networkId: string) => boolean): Fi
   }
 }
 
-export function filtersFor(task: Task, isEncrypted: (networkId: string) => boolean = () => false): readonly Filter[] {
+/** The filters for a task of a slot that may have a home, where disk pressure does not refuse it. */
+export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
+  return filtersFor(
+    task,
+    (networkId) => isEncrypted(view.get('network', networkId)),
+    (nodeId) => isHomeOf(view, task, nodeId),
+  )
+}
+
+export function filtersFor(
+  task: Task,
+  isEncrypted: (networkId: string) => boolean = () => false,
+  isHome: (nodeId: string) => boolean = () => false,
+): readonly Filter[] {
   const optional = [
     resources(task),
     plugins(task),
@@ -198,7 +213,7 @@ export function filtersFor(task: Task, isEncrypted: (networkId: string) => boole
     networks(task),
     encryption(task, isEncrypted),
   ]
-  return [ready, diskPressureFilter, ...optional.filter((filter) => filter !== undefined)]
+  return [ready, diskPressureFilter(isHome), ...optional.filter((filter) => filter !== undefined)]
 }
 
 export function passes(filters: readonly Filter[], info: NodeInfo): boolean {

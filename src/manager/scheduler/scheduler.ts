@@ -19,7 +19,7 @@ import { trackedMounts } from '../volumes/volume-users.ts'
 import { ClusterMap } from './cluster-map.ts'
 import { labelOf } from './constraint.ts'
 import { waitsFor } from './dependencies.ts'
-import { explain, type Filter, filtersFor, passes, refusalOf, Tally } from './filters.ts'
+import { explain, type Filter, filtersFor, filtersOfSlot, passes, refusalOf, Tally } from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
 import { placeTasks } from './placement.ts'
 import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
@@ -156,8 +156,18 @@ class Pass {
     const first = group[0]!
     const filters = filtersFor(first, this.#isEncrypted)
     if (trackedMounts(this.#view, first).length === 0)
-      this.#leaveAll(this.#spread(group, filters, this.#map.nodes()), filters)
-    else for (const task of group) if (this.againAtMs !== this.#nowMs) this.#placeWithVolumes(task, filters)
+      this.#leaveAll(this.#placeAtHome(this.#spread(group, filters, this.#map.nodes())), filters)
+    else
+      for (const task of group)
+        if (this.againAtMs !== this.#nowMs) this.#placeWithVolumes(task, filtersOfSlot(this.#view, task))
+  }
+
+  /** A slot that fits nowhere else stays on its node despite disk pressure. @returns the tasks that are left */
+  #placeAtHome(tasks: readonly Task[]): readonly Task[] {
+    const short =
+      tasks.length > 0 ? [...this.#map.nodes()].filter(({ node }) => node.description.DiskPressure?.length) : []
+    if (short.length === 0) return tasks
+    return tasks.flatMap((task) => this.#spread([task], filtersOfSlot(this.#view, task), short))
   }
 
   /** Each slot has its own data, so such tasks are placed one by one. */

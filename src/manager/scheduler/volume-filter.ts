@@ -3,12 +3,11 @@
 
 import type { Task, Volume } from '../../api/objects.ts'
 import type { DataMount } from '../../api/volumes/mounts.ts'
-import { isEncrypted } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import { hasLastingSlot, isFilled, settingsOf, stays, trackedMounts, volumeOfSlot } from '../volumes/volume-users.ts'
 import { nodeInfoOf } from './cluster-map.ts'
-import { type Filter, filtersFor, passes } from './filters.ts'
+import { type Filter, filtersOfSlot, passes } from './filters.ts'
 
 export interface VolumeFilter extends Filter {
   /** the volumes that tie the task to nodes */
@@ -54,7 +53,7 @@ export function volumeFilter(view: StoreView, task: Task, others: readonly Filte
 
 /** All filters of the task. */
 export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter[] {
-  const others = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)))
+  const others = filtersOfSlot(view, task)
   const own = volumeFilter(view, task, others)
   return own ? [...others, own] : others
 }

@@ -4,6 +4,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { updateWaitReason } from '../../../api/update-wait.ts'
 import { isVolumeWait } from '../../../api/volumes/json.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
@@ -171,7 +172,8 @@ export class ServiceWatch {
     }
     const waits = tasks.filter(({ Status, DesiredState }) => Status.State === 'pending' && DesiredState !== 'remove')
     const isStarting = slots.filter(({ kind }) => kind === 'coming').length > waits.length
-    const unplaced = isStarting ? undefined : this.#unplaced(service, waits, nodes, slots.length, nowMs)
+    const held = isUpdating ? updateWaitReason(service.UpdateStatus?.Message) : undefined
+    const unplaced = held ?? (isStarting ? undefined : this.#unplaced(service, waits, nodes, slots.length, nowMs))
     if (unplaced === undefined) {
       this.#unplacedSinceMs = undefined
       return { kind: 'coming', why: problemOf(tasks) }
@@ -181,7 +183,10 @@ export class ServiceWatch {
     if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_PATIENCE_MS + graceMs) {
       return { kind: 'coming', why: unplaced }
     }
-    return { kind: 'failed', reason: unplaced, next: 'The tasks start as soon as a node fits' }
+    const next = held
+      ? `The update goes on as soon as a node fits; \`${PROGRAM} service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
+      : 'The tasks start as soon as a node fits'
+    return { kind: 'failed', reason: unplaced, next }
   }
 
   /** Explains why the missing tasks have no node. undefined: the tasks wait for something else. */

@@ -1,0 +1,146 @@
+// Predicts whether the successor of a running task would get a node, so that nobody stops a task in vain. The scheduler's own filters
+// decide. In doubt the answer is yes: room counts as free if a task is about to give it up.
+
+import type { Node, Service, Task } from '../../api/objects.ts'
+import { networksOfTask } from '../allocator/wanted-networks.ts'
+import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
+import { explain, passes, refusalOf } from '../scheduler/filters.ts'
+import { hostPortsOf, NodeInfo } from '../scheduler/node-info.ts'
+import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
+import type { StoreView } from '../store/types.ts'
+import { newTask } from './new-task.ts'
+import { isLive, isStarting, mayRun } from './slots.ts'
+import { isPaused } from './update-run.ts'
+
+/** The room for one service during one pass. A successor that fits takes its room, so that two never count on the same. */
+export class SuccessorRoom {
+  readonly #view: StoreView
+  readonly #service: Service
+  readonly #infos = new Map<string, NodeInfo>()
+  /** by slot: the successor that has taken room */
+  readonly #booked = new Map<string, { readonly task: Task; readonly info: NodeInfo }>()
+  #hasBookedWaiting = false
+
+  constructor(view: StoreView, service: Service) {
+    this.#view = view
+    this.#service = service
+  }
+
+  /** Takes room for a task with the current spec in place of `old`. @returns why there is none; undefined if there is */
+  claim(old: Task): string | undefined {
+    this.#bookWaiting()
+    const earlier = this.#booked.get(slotKey(old))
+    earlier?.info.remove(earlier.task.id)
+    const node = this.#view.get('node', old.nodeId)
+    const home = node && this.#infoOf(node)
+    home?.remove(old.id)
+    const successor = this.#successorOf(old)
+    if (this.#book(successor, node)) return undefined
+    const filters = filtersWithVolumes(this.#view, successor)
+    const { text } = explain(filters, this.#candidates(successor, node))
+    const there = home && refusalOf(filters, home)
+    home?.put(old)
+    const hostname = node?.description.Hostname || old.nodeId
+    // What is free changes with every task, and each new text is a write to the store.
+    const detail =
+      there?.detail && !filters.find(({ what }) => what === there.reason)?.dependsOnTasks ? ` (${there.detail})` : ''
+    const name = `${old.serviceName}.${old.slot > 0 ? old.slot : hostname}`
+    return `no suitable node (${text}) for the successor of ${name}, which keeps running${there ? `; on its node ${hostname}: ${there.reason}${detail}` : ''}`
+  }
+
+  /** Successors from earlier passes may still wait for the room of their predecessors. */
+  #bookWaiting(): void {
+    if (this.#hasBookedWaiting) return
+    this.#hasBookedWaiting = true
+    for (const task of this.#view.tasksOfService(this.#service.id)) {
+      if (!isStarting(task) || mayRun(task) || task.origin?.kind !== 'update') continue
+      if (task.specVersion !== this.#service.specVersion) continue
+      const predecessor = this.#view.get('task', task.origin.predecessorId ?? '')
+      this.#book(this.#successorOf(task), this.#view.get('node', predecessor?.nodeId ?? task.nodeId))
+    }
+  }
+
+  #book(task: Task, home: Node | undefined): boolean {
+    const filters = filtersWithVolumes(this.#view, task)
+    for (const info of this.#candidates(task, home)) {
+      if (!passes(filters, info)) continue
+      const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
+      info.put({ ...task, genericResources: info.freeGenericResources().choose(wanted) ?? [] })
+      this.#booked.set(slotKey(task), { task, info })
+      return true
+    }
+    return false
+  }
+
+  /** The slot's own node comes first, so that most updates read no other node. */
+  *#candidates(task: Task, home: Node | undefined): Iterable<NodeInfo> {
+    if (home) yield this.#infoOf(home)
+    if (task.slot === 0) return
+    for (const node of this.#view.list('node')) if (node.id !== home?.id) yield this.#infoOf(node)
+  }
+
+  /** The next task of the slot, with the ports and networks that the allocator would give it. */
+  #successorOf(old: Task): Task {
+    const service = this.#service
+    const nodeId = old.slot > 0 ? '' : old.nodeId
+    const request = {
+      id: `after-${old.id}`,
+      slot: old.slot,
+      nodeId,
+      desiredState: 'running',
+      origin: { kind: 'update' },
+    } as const
+    const task = newTask(service, undefined, request, 0)
+    const attachments = networksOfTask(this.#view, service, task).map(({ networkId }) => ({
+      networkId,
+      addresses: [],
+      aliases: [],
+    }))
+    const spec = service.spec.EndpointSpec ?? {}
+    return { ...task, attachments, endpoint: { spec, ports: spec.Ports ?? [], virtualIps: [] } }
+  }
+
+  #infoOf(node: Node): NodeInfo {
+    const known = this.#infos.get(node.id)
+    if (known) return known
+    const info = new NodeInfo(node)
+    for (const task of this.#view.tasksOfNode(node.id)) {
+      const lasting = isLive(task) && mayRun(task) ? this.#lastingPart(task, node) : undefined
+      if (lasting) info.put(lasting)
+    }
+    this.#infos.set(node.id, info)
+    return info
+  }
+
+  /**
+   * What the task's slot still holds on the node after the update of another service. Without this, two services that exchange their nodes
+   * or ports would wait for each other.
+   */
+  #lastingPart(task: Task, node: Node): Task | undefined {
+    const owner = this.#view.get('service', task.serviceId)
+    if (!owner || owner.id === this.#service.id || owner.specVersion === task.specVersion) return task
+    if (isPaused(owner.updateStatus?.State)) return task
+    const { TaskTemplate: next, EndpointSpec } = owner.spec
+    if (!nodeMeetsExpressions(node, next?.Placement?.Constraints)) return undefined
+    const [before = {}, after = {}] = [task.spec.Resources?.Reservations, next?.Resources?.Reservations]
+    const Reservations = {
+      NanoCPUs: Math.min(before.NanoCPUs ?? 0, after.NanoCPUs ?? 0),
+      MemoryBytes: Math.min(before.MemoryBytes ?? 0, after.MemoryBytes ?? 0),
+    }
+    const held = hostPortsOf(task)
+    const endpoint = { spec: {}, ports: EndpointSpec?.Ports ?? [], virtualIps: [] }
+    const ports = endpoint.ports.filter((port) =>
+      hostPortsOf({ endpoint: { ...endpoint, ports: [port] } }).some((one) => held.includes(one)),
+    )
+    return {
+      ...task,
+      spec: { Resources: { Reservations } },
+      endpoint: { ...endpoint, ports },
+      genericResources: after.GenericResources?.length ? task.genericResources : [],
+    }
+  }
+}
+
+function slotKey({ slot, nodeId }: Task): string {
+  return slot > 0 ? String(slot) : nodeId
+}
