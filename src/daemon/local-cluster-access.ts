@@ -2,6 +2,7 @@
 
 import type { ClientRequest, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
+import type { DiskPressure } from '../api/disk-pressure.ts'
 import type { LogOptions, ManagerAddress } from '../api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
@@ -32,10 +33,10 @@ import type { Swarmd } from './swarmd.ts'
 
 export class LocalClusterAccess implements ClusterAccess {
   readonly #swarmd: Swarmd
-  readonly #options: Pick<Machine, 'dataPlane' | 'localApi' | 'clock' | 'random'>
+  readonly #options: Pick<Machine, 'dataPlane' | 'disk' | 'localApi' | 'clock' | 'random'>
   readonly #reads = new Histogram()
 
-  constructor(swarmd: Swarmd, options: Pick<Machine, 'dataPlane' | 'localApi' | 'clock' | 'random'>) {
+  constructor(swarmd: Swarmd, options: Pick<Machine, 'dataPlane' | 'disk' | 'localApi' | 'clock' | 'random'>) {
     this.#swarmd = swarmd
     this.#options = options
   }
@@ -139,6 +140,10 @@ export class LocalClusterAccess implements ClusterAccess {
 
   volumeLoops(): VolumeLoops {
     return this.#manager().volumeLoops()
+  }
+
+  diskPressure(): readonly DiskPressure[] {
+    return this.#options.disk.state.pressure
   }
 
   snapshots(): readonly StoredSnapshot[] {

@@ -25,7 +25,7 @@ t.test('node ls shows the version of swarmd if a node reports one', async (t) =>
   t.equal(await list('--format', '{{.Hostname}} {{.SwarmdVersion}}'), 'manager-1 \nw1 0.2.0\nw2 \n')
 })
 
-t.test('node ls shows disk pressure in a last column, and keeps the status', async (t) => {
+t.test('node ls shows disk pressure in a last column, and keeps the status; info warns', async (t) => {
   const { folder, socket, cluster } = await serveApi(t)
   const run = (...args: readonly string[]) => swarmctl(args, { HOME: folder, DOCKER_HOST: `unix://${socket}` })
   const list = async (...flags: readonly string[]) => (await run('node', 'ls', ...flags)).stdout
@@ -38,4 +38,10 @@ t.test('node ls shows disk pressure in a last column, and keeps the status', asy
   t.match(await list(), /ENGINE VERSION +DISK PRESSURE\n.*\nw1 .* Ready .* 1 GiB \(2 %\) left on \/data\n/)
   t.equal(await list('--format', '{{.Status}}|{{.DiskPressure}}'), 'Ready|\nReady|1 GiB (2 %) left on /data\nDown|\n')
   t.notMatch(await list('--format', 'json'), 'DiskPressure', 'as docker prints it')
+  const warning = (who: string) =>
+    `WARNING: ${who} takes no new replicas because of disk pressure: 1 GiB (2 %) left on /data\n`
+  t.match((await run('info')).stderr, warning('node w1'))
+  cluster.pressure = DiskPressure
+  cluster.current = { kind: 'worker', nodeId: 'w1', nodeAddress: '127.0.0.1', managers: [] }
+  t.match((await run('info')).stderr, warning('this node'))
 })

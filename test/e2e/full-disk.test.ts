@@ -229,6 +229,14 @@ t.test('a cluster with small disks', beside(), async (t) => {
     })
     t.match(await cluster.swarmctl(n1, 'why', 'n3', '--type', 'node'), /disk pressure: .* it keeps its tasks/)
     t.match(await tasksOf(cluster, n1, 'disk-old'), [{ ID: old?.ID, Status: { State: 'running' } }])
+    t.match(await cluster.swarmctl(n1, 'node', 'ls'), /DISK PRESSURE\n(.*\n)*.* n3 .* left on /)
+    t.match(await cluster.swarmctl(n3, 'info', '--format', '{{.Warnings}}'), /this node .* disk pressure/)
+    await cluster.docker(n1, 'service', 'update', '-d', '--force', 'disk-old')
+    await cluster.waitFor(
+      'the slot is updated on its node',
+      async () => (await running('disk-old', 1))[0]?.ID !== old?.ID,
+      WAIT_MS,
+    )
     t.equal((await config(n3, 'disk-taken', 10)).status, 201, 'pressure alone stops no write')
 
     await free(n3)

@@ -2,6 +2,7 @@
 
 import { type ClientRequest, type RequestOptions, request } from 'node:http'
 import type { Duplex } from 'node:stream'
+import type { DiskPressure } from '../../src/api/disk-pressure.ts'
 import type { LogOptions, ManagerAddress } from '../../src/api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../src/api/network-check.ts'
 import type { Task } from '../../src/api/objects.ts'
@@ -35,6 +36,7 @@ import { aCluster, aNode } from './objects.ts'
 export const NODE_ID = 'node00000000000000000000a'
 
 export class ApiCluster implements ClusterAccess {
+  pressure: readonly DiskPressure[] = []
   store = new Store()
   readonly inits: InitRequest[] = []
   readonly joins: JoinRequest[] = []
@@ -218,6 +220,10 @@ export class ApiCluster implements ClusterAccess {
 
   dialNode(nodeId: string): Promise<Duplex> {
     return this.dialed(nodeId)
+  }
+
+  diskPressure(): readonly DiskPressure[] {
+    return this.pressure
   }
 
   snapshots(): readonly StoredSnapshot[] {

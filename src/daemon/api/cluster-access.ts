@@ -4,6 +4,7 @@
 import type { ClientRequest, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { BackupState } from '../../api/backup/backup-archive.ts'
+import type { DiskPressure } from '../../api/disk-pressure.ts'
 import type { AttachmentRequest, LogOptions, ManagerAddress } from '../../api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
 import type { Task } from '../../api/objects.ts'
@@ -184,6 +185,8 @@ export interface ClusterAccess {
   volumeLoops(): VolumeLoops
   /** This node's own volumes. @throws {CodedError} NOT_IN_SWARM */
   nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore'>
+  /** The file systems of this machine that are nearly full. */
+  diskPressure(): readonly DiskPressure[]
   /** The snapshots of the cluster's state on this manager's disk, newest first. */
   snapshots(): readonly StoredSnapshot[]
   /** The cluster's state in the snapshot with this index. @throws {CodedError} RAFT_SNAPSHOT_UNKNOWN, NOT_MANAGER */

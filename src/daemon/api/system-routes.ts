@@ -1,6 +1,7 @@
 // /_ping, /version, /info and /events: the engine's answers, with information about the cluster added.
 
 import { TASK_SOCKET_LABEL, taskSocketOf } from '../../api/cluster-settings.ts'
+import { type DiskPressure, pressureText } from '../../api/disk-pressure.ts'
 import { encodeClusterInfo } from '../../manager/control/render.ts'
 import { unlessAbsent } from './absent-engine.ts'
 import { NEWEST_MINOR, OLDEST_MINOR, versionText } from './api-version.ts'
@@ -81,7 +82,7 @@ async function info(server: ServerContext, call: Call): Promise<void> {
   if (own === undefined) return
   const state = server.cluster.state()
   const { swarm, labels, ...told } = swarmInfo(state)
-  const warnings = [...told.warnings]
+  const warnings = [...told.warnings, ...pressureWarnings(state, server.cluster.diskPressure())]
   const { Swarm: _engines, ...rest } = own
   const beside = state.kind === 'inactive' ? undefined : enginesSwarmProblem(server.engine, own)
   if (beside !== undefined) warnings.push(`WARNING: ${beside}`)
@@ -97,6 +98,24 @@ async function info(server: ServerContext, call: Call): Promise<void> {
     Warnings: warnings.length === 0 ? (own.Warnings ?? null) : [...asList(own.Warnings), ...warnings],
   })
   sendJsonText(call, 200, `${merged.slice(0, -1)},"Swarm":${swarm}}`)
+}
+
+const MAX_PRESSURE_WARNINGS = 10
+
+/** Names this node's disk pressure and, on a manager, that of the other nodes. */
+function pressureWarnings(state: ClusterState, own: readonly DiskPressure[]): readonly string[] {
+  if (state.kind !== 'worker' && state.kind !== 'manager') return []
+  const warning = (who: string, disks: readonly DiskPressure[] = []): readonly string[] =>
+    disks.map((disk) => `WARNING: ${who} takes no new replicas because of ${pressureText(disk)}`)
+  const others = (state.kind === 'manager' ? state.view.list('node') : [])
+    .filter(({ id, status }) => id !== state.nodeId && status.state === 'ready')
+    .flatMap(({ id, description }) => warning(`node ${description.Hostname || id}`, description.DiskPressure))
+  const more = others.length - MAX_PRESSURE_WARNINGS
+  return [
+    ...warning('this node', own),
+    ...others.slice(0, MAX_PRESSURE_WARNINGS),
+    ...(more > 0 ? [`WARNING: ${more} more disks are nearly full: \`swarmctl node ls\` lists them`] : []),
+  ]
 }
 
 function hostnameOf({ view, nodeId }: ManagerState): string {

@@ -11,7 +11,7 @@ import type { StoreView } from '../store/types.ts'
 /** The labels of services and their mounts that need a feature level. The first match counts. */
 const SERVICE_LABEL_LEVELS: readonly (readonly [RegExp, number])[] = [
   [/^io\.swarmctl\.(volumes|binds|volumes\.wait|copies|copy-every|copy-hook|copy-max-pause)$/, VOLUME_FEATURE_LEVEL],
-  [/^io\.swarmctl\.(volumes\.|copy-)/, 6],
+  [/^io\.swarmctl\.(volumes\.|copy-|writers$|fence$)/, 6],
 ]
 
 /** @throws {CodedError} FAILED_PRECONDITION */

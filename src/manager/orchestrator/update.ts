@@ -189,7 +189,7 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: string 
   if (
     waitsSince !== undefined &&
     withinMs !== undefined &&
-    endOfWait(parseTime(waitsSince), withinMs, nowMs) <= nowMs
+    endOfWatch(parseTime(waitsSince), withinMs, plan) <= nowMs
   ) {
     actOnFailure(plan, currentUpdateSettings(service), `after ${withinMs / 1000}s with ${obstacle}`, going)
   } else if (waitsSince === undefined || service.updateStatus?.Message !== message) {
