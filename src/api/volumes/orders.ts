@@ -60,6 +60,8 @@ export type VolumeNote =
 export interface Changes {
   /** relative paths, each followed by a zero byte; undefined: all files */
   readonly paths: Uint8Array | undefined
+  /** absent from an older sender, whose `paths` lack the files below renamed folders */
+  readonly seesRenames?: boolean
   /** the `sinceMs` of the next transfer */
   readonly untilMs: number
 }

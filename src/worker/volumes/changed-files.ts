@@ -1,14 +1,13 @@
 // rsync skips a file whose size and modification time are equal on both sides. That misses writes within one clock tick, writes through
-// mmap, and files whose time was set back. So the sender lists the files whose inode has changed since the last transfer, and the receiver
-// gives its copies of them another time.
+// mmap, files whose time was set back, and files that came to their path with a renamed folder. So the sender lists the files that may
+// have changed since the last transfer, and the receiver gives its copies of them another time.
 
 import { lstat, lutimes, realpath } from 'node:fs/promises'
 import type { Clock } from '../../lib/clock.ts'
 import { orIfAbsent, syncDisk } from './directories.ts'
-import { startProgram } from './program.ts'
+import { type KnownFolder, MAX_FOLDERS, scanTree } from './scan-tree.ts'
 
-/** With a longer list, all files are compared. */
-const MAX_LIST_BYTES = 8 * 1024 * 1024
+const MAX_VOLUMES = 1_024
 /** The kernel's file times lag behind the clock by up to one tick. */
 const TICK_MS = 20
 /** A time in 1970 that no build tool uses. */
@@ -24,27 +23,77 @@ export async function markTime(directory: string, clock: Clock): Promise<number>
   return atMs
 }
 
-/** See `Changes.paths`. */
-export async function changedFiles(
-  directory: string,
-  sinceMs: number,
-  signal: AbortSignal,
-): Promise<Uint8Array | undefined> {
-  if (!(sinceMs > 0)) return undefined
-  const tests = ['-ignore_readdir_race', '-type', 'f', '-newerct', `@${(sinceMs / 1000).toFixed(3)}`]
-  // find ends with 1 if a directory disappears while it is read.
-  const { child, ended } = startProgram('find', [`${directory}/`, ...tests, '-printf', '%P\\0'], {
-    signal,
-    tolerated: [1],
-  })
-  const chunks: Buffer[] = []
-  let sizeBytes = 0
-  child.stdout.on('data', (chunk: Buffer) => {
-    sizeBytes += chunk.length
-    if (sizeBytes <= MAX_LIST_BYTES) chunks.push(chunk)
-  })
-  await ended
-  return sizeBytes <= MAX_LIST_BYTES ? Buffer.concat(chunks) : undefined
+export interface Pass {
+  readonly directory: string
+  /** the `untilMs` of the receiver's last whole transfer; 0 if there was none */
+  readonly sinceMs: number
+  readonly untilMs: number
+  /** What rsync reads: the directory while tasks write to it, the directory while nothing does, or a clone of it. */
+  readonly reads: 'live' | 'still' | 'clone'
+}
+
+interface Memory {
+  /** by path */
+  folders: ReadonlyMap<string, KnownFolder>
+  /** the latest `untilMs` of any pass */
+  latestMs: number
+}
+
+/** Finds the changed files of a node's volumes. It remembers their folders only to keep the lists short: it may forget them at any time. */
+export class ChangedFiles {
+  /** by the volume's directory, the least recently used first */
+  readonly #memories = new Map<string, Memory>()
+
+  /** Calls `send` with the files that the receiver has to compare: see `Changes.paths`. */
+  async during(pass: Pass, signal: AbortSignal, send: (paths: Uint8Array | undefined) => Promise<void>): Promise<void> {
+    const { directory, untilMs, reads } = pass
+    // After the clock was set back, the times of inodes say nothing.
+    const sinceMs = pass.sinceMs > 0 && pass.sinceMs <= untilMs ? pass.sinceMs : 0
+    const memory = this.#memoryOf(directory)
+    const earlierMs = memory.latestMs
+    memory.latestMs = Math.max(earlierMs, untilMs)
+    const look = async (isReadNext: boolean): Promise<Uint8Array | undefined> => {
+      const scan = await scanTree(directory, isReadNext || reads === 'clone' ? sinceMs : 0, memory.folders, signal)
+      // Another pass may have sent what was at a folder's path before, and so has this one unless rsync reads after the scan.
+      const isFirst = isReadNext && earlierMs < untilMs && memory.latestMs === untilMs
+      memory.folders = remembered(scan.inodes, memory.folders, isFirst ? untilMs : memory.latestMs + 1)
+      return scan.paths
+    }
+    try {
+      await send(await look(reads !== 'clone'))
+      // A folder that moves during the transfer may be back before the next one.
+      if (reads === 'live') await look(false)
+    } catch (error) {
+      if (reads === 'live') memory.folders = new Map()
+      throw error
+    }
+  }
+
+  #memoryOf(directory: string): Memory {
+    const memory = this.#memories.get(directory) ?? { folders: new Map(), latestMs: 0 }
+    this.#memories.delete(directory)
+    let folders = [...this.#memories.values()].reduce((sum, one) => sum + one.folders.size, 0)
+    for (const [oldest, one] of this.#memories) {
+      if (folders <= MAX_FOLDERS && this.#memories.size < MAX_VOLUMES) break
+      folders -= one.folders.size
+      this.#memories.delete(oldest)
+    }
+    this.#memories.set(directory, memory)
+    return memory
+  }
+}
+
+function remembered(
+  inodes: ReadonlyMap<string, string>,
+  before: ReadonlyMap<string, KnownFolder>,
+  fromMs: number,
+): ReadonlyMap<string, KnownFolder> {
+  const folders = new Map<string, KnownFolder>()
+  for (const [path, inode] of inodes) {
+    const known = before.get(path)
+    folders.set(path, known?.inode === inode ? known : { inode, fromMs })
+  }
+  return folders
 }
 
 export async function markOutdated(directory: string, paths: Uint8Array): Promise<void> {

@@ -37,24 +37,27 @@ export class CopyStore {
     const incoming = await this.#prepare(volume.id, keep)
     const files = this.filesOf(volume.id, 'incoming')
     const sinceFile = join(incoming, 'since')
-    const [stamp, since] = (await textIn(sinceFile)).split(' ')
-    let sinceMs = stamp === volume.stamp ? Number(since) || 0 : 0
+    const [stamp, since, mark] = (await textIn(sinceFile)).split(' ')
+    // An older swarmd may have missed a renamed folder. All files are then compared, but not while tasks are paused.
+    let isExact = mark === 'exact'
+    let sinceMs = stamp === volume.stamp && (isExact || !isLive) ? Number(since) || 0 : 0
     // After a power cut, a file may have its final size and time but not its content. So nothing is known until the disk is synced again.
     await writeFileDurably(sinceFile, '', 0o600)
     try {
-      const { paths, untilMs } = await sender.changesSince(sinceMs)
+      const { paths, seesRenames, untilMs } = await sender.changesSince(sinceMs)
       if (paths) await markOutdated(files, paths)
       const options = { comparesAll: !paths, isLive, onProgress: sender.onProgress }
       await sparingDisk(this.#root, this.#clock, signal, (sparing) =>
         receiveTree(files, sender.bytes, { ...options, signal: sparing }),
       )
+      isExact = seesRenames === true && (isExact || !paths)
       sinceMs = untilMs
     } catch (error) {
       if (errorCode(error) === 'VOLUME_DISK_FULL') await removeTree(files)
       throw error
     } finally {
       await syncDisk(incoming)
-      await writeFileDurably(sinceFile, `${volume.stamp} ${sinceMs}`, 0o600)
+      await writeFileDurably(sinceFile, `${volume.stamp} ${sinceMs}${isExact ? ' exact' : ''}`, 0o600)
     }
   }
 

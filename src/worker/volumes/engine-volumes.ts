@@ -16,7 +16,7 @@ import type { Random } from '../../lib/random.ts'
 import { Scope, untilAborted } from '../../lib/scope.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { readArchive, writeArchive } from './archive.ts'
-import { changedFiles, markTime } from './changed-files.ts'
+import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore } from './copy-store.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
 import type { NodeVolumes, Receiver, Sender } from './node-volumes.ts'
@@ -59,6 +59,7 @@ export class EngineVolumes implements NodeVolumes {
   readonly #turns = new Map<string, Promise<unknown>>()
   #opened: Promise<Disk> | undefined
   #rsync = ''
+  readonly #changedFiles = new ChangedFiles()
 
   constructor(options: EngineVolumesOptions) {
     this.#options = options
@@ -157,9 +158,11 @@ export class EngineVolumes implements NodeVolumes {
       files: directory,
       untilMs: await markTime(directory, clock),
     }
-    // After the clock was set back, the times of inodes say nothing.
-    receiver.onChanges({ paths: await changedFiles(directory, sinceMs > untilMs ? 0 : sinceMs, signal), untilMs })
-    await sendTree(files, await this.#runFile('rsync-'), receiver.bytes, signal)
+    const reads = files !== directory ? 'clone' : this.#held.has(volume.id) ? 'still' : 'live'
+    await this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, async (paths) => {
+      receiver.onChanges({ paths, seesRenames: true, untilMs })
+      await sendTree(files, await this.#runFile('rsync-'), receiver.bytes, signal)
+    })
   }
 
   receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {

@@ -1,0 +1,119 @@
+// Lists the files of a volume whose content may differ from what was at their path at an earlier time: files whose inode has changed, and
+// all files below a folder that may have been renamed. A rename changes the inodes of the folder and of its new parent, but not those of the
+// files. New files change their folder's inode too, so a folder that is known to have stayed at its path does not count.
+
+import { startProgram } from './program.ts'
+
+/** With a longer list, all files are compared. */
+const MAX_LIST_BYTES = 8 * 1024 * 1024
+/** Further folders are not remembered. */
+export const MAX_FOLDERS = 100_000
+
+export interface KnownFolder {
+  readonly inode: string
+  /** Every transfer with this `untilMs` or a later one has found the inode at the folder's path. */
+  readonly fromMs: number
+}
+
+export interface Scan {
+  /** see `Changes.paths` */
+  readonly paths: Uint8Array | undefined
+  /** of the folders, by path */
+  readonly inodes: ReadonlyMap<string, string>
+}
+
+/** @param sinceMs 0: only the folders are of interest */
+export async function scanTree(
+  directory: string,
+  sinceMs: number,
+  known: ReadonlyMap<string, KnownFolder>,
+  signal: AbortSignal,
+): Promise<Scan> {
+  const newer = ['-newerct', `@${(sinceMs / 1000).toFixed(3)}`]
+  // A record begins with its type, in upper case if the inode has changed.
+  const print = (type: string, fields: string): readonly string[] => [
+    '-type',
+    type,
+    '(',
+    ...newer,
+    '-printf',
+    `${type.toUpperCase()}${fields}\\0`,
+    '-o',
+    '-printf',
+    `${type}${fields}\\0`,
+    ')',
+  ]
+  const tests = [...print('d', '%d %i %C@ %T@ %P'), ...(sinceMs > 0 ? ['-o', ...print('f', '%P')] : [])]
+  // find ends with 1 if a directory disappears while it is read.
+  const { child, ended } = startProgram('find', [`${directory}/`, '-ignore_readdir_race', ...tests], {
+    signal,
+    tolerated: [1],
+  })
+  const walk = new Walk(sinceMs, known)
+  let rest = ''
+  child.stdout.on('data', (chunk: Buffer) => {
+    // latin1 keeps every byte of a name that is not UTF-8.
+    const records = (rest + chunk.toString('latin1')).split('\0')
+    rest = records.pop() ?? ''
+    for (const record of records) walk.take(record)
+  })
+  await ended
+  return walk.result()
+}
+
+/** Takes find's records, in which a folder comes just before all that it contains. */
+class Walk {
+  readonly #sinceMs: number
+  readonly #known: ReadonlyMap<string, KnownFolder>
+  readonly #inodes = new Map<string, string>()
+  /** by depth: whether the inodes of the current folder and of those above it have changed */
+  readonly #changed: boolean[] = []
+  /** undefined: all files */
+  #paths: string[] | undefined
+  #sizeBytes = 0
+  /** what the paths below the last renamed folder begin with */
+  #renamed: string | undefined
+
+  constructor(sinceMs: number, known: ReadonlyMap<string, KnownFolder>) {
+    this.#sinceMs = sinceMs
+    this.#known = known
+    this.#paths = sinceMs > 0 ? [] : undefined
+  }
+
+  take(record: string): void {
+    const type = record[0]
+    if (type === 'd' || type === 'D') this.#takeFolder(record.slice(1), type === 'D')
+    else if (type === 'F' || this.#isInRenamed(record.slice(1))) {
+      this.#sizeBytes += record.length
+      if (this.#sizeBytes > MAX_LIST_BYTES) this.#paths = undefined
+      this.#paths?.push(`${record.slice(1)}\0`)
+    }
+  }
+
+  result(): Scan {
+    return { paths: this.#paths && Buffer.from(this.#paths.join(''), 'latin1'), inodes: this.#inodes }
+  }
+
+  #takeFolder(fields: string, hasChanged: boolean): void {
+    const [level = '', inode = '', changedAt, modifiedAt, ...words] = fields.split(' ')
+    const [depth, path] = [Number(level), words.join(' ')]
+    // A part of a string keeps the whole chunk of output in memory, so the map gets copies.
+    if (this.#inodes.size < MAX_FOLDERS) this.#inodes.set(copyOf(path), copyOf(inode))
+    this.#changed[depth] = hasChanged
+    if (!hasChanged || this.#changed[depth - 1] === false || this.#isInRenamed(path)) return
+    const known = this.#known.get(path)
+    const hasStayed = known?.inode === inode && known.fromMs <= this.#sinceMs
+    // A new entry sets both times of a folder, a rename only one. That shows a folder that has left and returned between two scans.
+    if (hasStayed && (depth === 0 || changedAt === modifiedAt)) return
+    if (depth === 0) this.#paths = undefined
+    else this.#renamed = `${path}/`
+  }
+
+  #isInRenamed(path: string): boolean {
+    return this.#renamed !== undefined && path.startsWith(this.#renamed)
+  }
+}
+
+function copyOf(text: string): string {
+  return Buffer.from(text, 'latin1').toString('latin1')
+}

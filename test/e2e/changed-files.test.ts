@@ -1,0 +1,192 @@
+// A copy has the contents of its volume although all files have one size and one time: with real rsync, whose sender needs root, and the
+// two alternating generations of a copy. SEED and ROUNDS choose the random changes, DIRECTORY the file system.
+
+import * as fs from 'node:fs'
+import { dirname, join } from 'node:path'
+import t from 'tap'
+import type { Changes } from '../../src/api/volumes/orders.ts'
+import { SystemClock, sleep } from '../../src/lib/clock.ts'
+import { duplexPair } from '../../src/lib/duplex-pair.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { ChangedFiles, markTime } from '../../src/worker/volumes/changed-files.ts'
+import { CopyStore } from '../../src/worker/volumes/copy-store.ts'
+import { sendTree } from '../../src/worker/volumes/rsync.ts'
+
+const { SEED = '1', ROUNDS = '12', DIRECTORY = '/dev/shm' } = process.env
+const NAMES = ['a', 'b', 'c d\n']
+const SAME_TIME = 499_162_500
+/** A change counts as new for one tick of the kernel's clock, which would hide what a later transfer misses. */
+const PAST_TICK_MS = 30
+const clock = new SystemClock()
+const { signal } = new AbortController()
+
+/** A volume and its copy. */
+class Pair {
+  finder = new ChangedFiles()
+  isSenderOld = false
+  /** the files that the last pass has named; undefined: all */
+  listed: readonly string[] | undefined
+  readonly #root = fs.mkdtempSync(join(DIRECTORY, 'swarmctl-e2e-changed-'))
+  readonly #copies = new CopyStore(join(this.#root, 'copies'), clock)
+  #generation = 0
+  #writes = 0
+
+  constructor(test: Pick<typeof t, 'teardown'>, files: readonly string[]) {
+    test.teardown(() => fs.rmSync(this.#root, { recursive: true }))
+    for (const file of files) this.write(file)
+  }
+
+  path(relative = ''): string {
+    return join(this.#root, 'volume', relative)
+  }
+
+  write(file: string): void {
+    fs.mkdirSync(dirname(this.path(file)), { recursive: true })
+    fs.writeFileSync(this.path(file), String(++this.#writes).padStart(8))
+    fs.utimesSync(this.path(file), SAME_TIME, SAME_TIME)
+  }
+
+  swap(one: string, other: string): void {
+    fs.renameSync(this.path(one), this.path('between'))
+    fs.renameSync(this.path(other), this.path(one))
+    fs.renameSync(this.path('between'), this.path(other))
+  }
+
+  /** @param meanwhile runs between the sender's list and rsync */
+  async pass(isLive: boolean, meanwhile: () => void = () => {}): Promise<void> {
+    await sleep(clock, PAST_TICK_MS)
+    const [near, far] = duplexPair()
+    const directory = this.path()
+    const untilMs = await markTime(directory, clock)
+    let sent: Promise<void> | undefined
+    const changesSince = (sinceMs: number): Promise<Changes> =>
+      new Promise((resolve) => {
+        sent = this.finder.during(
+          { directory, sinceMs, untilMs, reads: isLive ? 'live' : 'still' },
+          signal,
+          async (paths) => {
+            this.listed = paths && Buffer.from(paths).toString().split('\0').slice(0, -1).sort()
+            meanwhile()
+            // No file changes in the test with an old sender, so its list is empty.
+            resolve(
+              this.isSenderOld
+                ? { paths: sinceMs > 0 ? Buffer.alloc(0) : undefined, untilMs }
+                : { paths, untilMs, seesRenames: true },
+            )
+            await sendTree(directory, join(this.#root, 'rsync.conf'), far, signal)
+            far.end()
+          },
+        )
+      })
+    const order = {
+      kind: 'receive',
+      volume: { id: 'v', name: 'v', stamp: 's' },
+      keep: this.#generation,
+      isLive,
+    } as const
+    await this.#copies.receive(order, { bytes: near, changesSince, onProgress: () => {} }, signal)
+    await sent
+  }
+
+  /** The pass during the pause. @returns the contents of the copy and of the volume */
+  async finish(): Promise<readonly [object, object]> {
+    await this.pass(false)
+    await this.#copies.seal({ kind: 'seal', id: 'v', generation: ++this.#generation })
+    return [contentsOf(this.#copies.filesOf('v', this.#generation)), contentsOf(this.path())]
+  }
+
+  async copy(): Promise<readonly [object, object]> {
+    await this.pass(true)
+    return this.finish()
+  }
+}
+
+function contentsOf(folder: string): object {
+  const contentOf = (entry: fs.Dirent): object | string => {
+    const path = join(folder, entry.name)
+    if (entry.isDirectory()) return contentsOf(path)
+    return entry.isSymbolicLink() ? `-> ${fs.readlinkSync(path)}` : fs.readFileSync(path, 'utf8')
+  }
+  return Object.fromEntries(
+    fs.readdirSync(folder, { withFileTypes: true }).map((entry) => [entry.name, contentOf(entry)]),
+  )
+}
+
+t.test('both generations of a copy follow a folder that takes the place of another', async (t) => {
+  for (const isSenderOld of [false, true]) {
+    const pair = new Pair(t, ['current/VERSION', 'next/VERSION'])
+    pair.isSenderOld = isSenderOld
+    await pair.copy()
+    await pair.copy()
+    pair.swap('current', 'next')
+    t.strictSame(...(await pair.copy()))
+    pair.isSenderOld = false
+    t.strictSame(...(await pair.copy()))
+  }
+})
+
+t.test('a folder that leaves during a transfer and returns leaves no foreign contents', async (t) => {
+  const pair = new Pair(t, ['a/file', 'b/file'])
+  await pair.pass(true)
+  pair.write('a/file')
+  await pair.pass(true, () => pair.swap('a', 'b'))
+  pair.swap('a', 'b')
+  pair.write('a/new')
+  t.strictSame(...(await pair.finish()))
+})
+
+t.test('busy folders do not make their other files be read during the pause, even after a restart', async (t) => {
+  const pair = new Pair(t, ['table', 'base/table', 'base/1/table'])
+  for (const round of ['first', 'second', 'restarted']) {
+    if (round === 'restarted') pair.finder = new ChangedFiles()
+    await pair.pass(true)
+    const files = [`base/1/${round}`, `base/${round}`, round]
+    for (const file of files) pair.write(file)
+    t.strictSame(...(await pair.finish()))
+    t.strictSame(pair.listed, files)
+  }
+})
+
+t.test(`random renames, swaps, links and writes, seed ${SEED}`, async (t) => {
+  const random = new SeededRandom(Number(SEED))
+  const pick = <T>(list: readonly T[]): T => list[random.below(list.length)]!
+  const pair = new Pair(
+    t,
+    NAMES.flatMap((top) => [
+      `${top}/file`,
+      ...NAMES.flatMap((name) => [`${top}/${name}/file`, `${top}/${name}/a/file`]),
+    ]),
+  )
+  const foldersIn = (folder: string): readonly string[] =>
+    fs
+      .readdirSync(pair.path(folder), { withFileTypes: true })
+      .filter((entry) => entry.isDirectory())
+      .flatMap(({ name }) => [join(folder, name), ...foldersIn(join(folder, name))])
+      .sort()
+  const change = (): void => {
+    for (let left = random.below(4); left > 0; left--) {
+      const folders = foldersIn('')
+      const one = pick(folders)
+      const apart = folders.filter((other) => !`${other}/`.startsWith(`${one}/`) && !one.startsWith(`${other}/`))
+      const other = apart.length > 0 ? pick(apart) : undefined
+      const free = join(other ?? '', pick(NAMES))
+      const taken = fs.lstatSync(pair.path(free), { throwIfNoEntry: false })
+      const kind = random.below(8)
+      if (kind < 3 && other) pair.swap(one, other)
+      else if (kind === 3 && other) pair.swap(`${one}/file`, `${other}/file`)
+      else if (kind === 4 && other && !taken?.isDirectory()) {
+        if (taken) fs.unlinkSync(pair.path(free))
+        fs.renameSync(pair.path(one), pair.path(free))
+        if (random.below(2) === 0) fs.symlinkSync(pair.path(free), pair.path(one))
+        else pair.write(`${one}/file`)
+      } else pair.write(join(one, pick(['file', 'second', 'third'])))
+    }
+  }
+  for (let round = 1; round <= Number(ROUNDS); round++) {
+    change()
+    if (random.below(6) === 0) pair.finder = new ChangedFiles()
+    await pair.pass(true, change)
+    change()
+    t.strictSame(...(await pair.finish()), `round ${round}`)
+  }
+})
