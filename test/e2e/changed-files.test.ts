@@ -135,6 +135,19 @@ t.test('a folder that leaves during a transfer and returns leaves no foreign con
   t.strictSame(...(await pair.finish()))
 })
 
+t.test('a link of the copy is not followed where the volume has a folder now', async (t) => {
+  const pair = new Pair(t, ['kept/file'])
+  fs.symlinkSync('circle', pair.path('circle'))
+  fs.symlinkSync(pair.path('kept'), pair.path('outside'))
+  await pair.pass(true)
+  for (const name of ['circle', 'outside']) {
+    fs.unlinkSync(pair.path(name))
+    pair.write(`${name}/file`)
+  }
+  t.strictSame(...(await pair.finish()))
+  t.equal(fs.statSync(pair.path('kept/file')).mtimeMs, SAME_TIME * 1000)
+})
+
 t.test('busy folders do not make their other files be read during the pause, even after a restart', async (t) => {
   const pair = new Pair(t, ['table', 'base/table', 'base/1/table'])
   for (const round of ['first', 'second', 'restarted']) {

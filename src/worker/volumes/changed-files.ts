@@ -2,7 +2,8 @@
 // mmap, files whose time was set back, and files that came to their path with a renamed folder. So the sender lists the files that may
 // have changed since the last transfer, and the receiver gives its copies of them another time.
 
-import { lstat, lutimes, realpath } from 'node:fs/promises'
+import type { Stats } from 'node:fs'
+import { lstat, lutimes } from 'node:fs/promises'
 import type { Clock } from '../../lib/clock.ts'
 import { orIfAbsent, syncDisk } from './directories.ts'
 import { type KnownFolder, MAX_FOLDERS, scanTree } from './scan-tree.ts'
@@ -97,12 +98,23 @@ function remembered(
 }
 
 export async function markOutdated(directory: string, paths: Uint8Array): Promise<void> {
-  const root = await realpath(directory, 'latin1')
   // latin1 keeps every byte of a name that is not UTF-8.
+  const pathOf = (names: readonly string[]): Buffer =>
+    Buffer.concat([Buffer.from(directory), Buffer.from(`/${names.join('/')}`, 'latin1')])
+  const folders = new Map<string, boolean>([['', true]])
+  // The copy may have a link where the volume has a folder now. No link is followed, because it may lead out of the copy, or in a circle.
+  const isFolder = async (names: readonly string[]): Promise<boolean> => {
+    const key = names.join('/')
+    const is = folders.get(key) ?? (await statsOf(names))?.isDirectory() === true
+    folders.set(key, is)
+    return is
+  }
+  const statsOf = async (names: readonly string[]): Promise<Stats | undefined> =>
+    (await isFolder(names.slice(0, -1))) ? orIfAbsent(lstat(pathOf(names)), undefined) : undefined
   for (const relative of Buffer.from(paths).toString('latin1').split('\0').slice(0, -1)) {
-    const path = Buffer.from(`${root}/${relative}`, 'latin1')
-    if (!(await orIfAbsent(lstat(path), undefined))?.isFile()) continue
-    // The path comes from another node, and must not lead out of the copy.
-    if (path.equals(await realpath(path, 'buffer'))) await lutimes(path, OUTDATED_SECONDS, OUTDATED_SECONDS)
+    const names = relative.split('/')
+    // The path comes from another node.
+    if (names.includes('..') || !(await statsOf(names))?.isFile()) continue
+    await lutimes(pathOf(names), OUTDATED_SECONDS, OUTDATED_SECONDS)
   }
 }
