@@ -8,12 +8,14 @@ import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
 import type { HoldJson } from '../api/retirement.ts'
 import { Histogram } from '../lib/histogram.ts'
+import { unlessAborted } from '../lib/scope.ts'
 import type { ExternalSigner } from '../manager/ca/external-ca.ts'
 import { makeJoinToken } from '../manager/ca/join-token.ts'
 import type { VolumeLoops } from '../manager/control/volume-upkeep.ts'
 import type { Manager } from '../manager/manager.ts'
 import type { StoreView } from '../manager/store/types.ts'
 import type { StoredSnapshot } from '../raft/raft-storage.ts'
+import { type OwnData, ownData } from '../worker/own-data.ts'
 import type { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import type {
   AttachmentAccess,
@@ -30,6 +32,8 @@ import type { NodeFacts } from './metrics/node-facts.ts'
 import { openTunnel, requestTunnel } from './node-tunnel.ts'
 import { askRetirement } from './retirement-question.ts'
 import type { Swarmd } from './swarmd.ts'
+
+const INVENTORY_MS = 10_000
 
 export class LocalClusterAccess implements ClusterAccess {
   readonly #swarmd: Swarmd
@@ -76,8 +80,16 @@ export class LocalClusterAccess implements ClusterAccess {
     return await askRetirement(client, managers)
   }
 
-  ownTasks(): readonly Task[] {
-    return this.#node().tasks()
+  async ownData(): Promise<readonly OwnData[]> {
+    const node = this.#node()
+    const tasks = node.tasks()
+    if (ownData(tasks, undefined).length === 0) return []
+    const late = new AbortController()
+    const timer = this.#options.clock.setTimer(INVENTORY_MS, () => late.abort())
+    const listed = node.volumes.list({ kind: 'list', maxSizeAgeMs: Number.MAX_SAFE_INTEGER })
+    const inventory = await unlessAborted(listed, late.signal).catch(() => undefined)
+    timer.cancel()
+    return ownData(tasks, inventory?.volumes)
   }
 
   unlock(key: string): Promise<void> {

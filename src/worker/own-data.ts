@@ -4,6 +4,7 @@
 import type { Task } from '../api/objects.ts'
 import { BINDS_LABEL, VOLUMES_LABEL } from '../api/volumes/labels.ts'
 import { dataMounts } from '../api/volumes/mounts.ts'
+import type { FoundVolume } from '../api/volumes/orders.ts'
 import { compareText } from '../lib/compare-text.ts'
 
 export interface OwnData {
@@ -12,8 +13,19 @@ export interface OwnData {
   readonly serviceName: string
 }
 
-/** Ended tasks count too, because a task stops before the last part of its volume is sent. Each name appears once. */
-export function ownData(tasks: readonly Task[]): readonly OwnData[] {
+/**
+ * Ended tasks count too, because a task stops before the last part of its volume is sent. A move leaves the volume empty or removes it.
+ * Each name appears once.
+ * @param volumes the engine's; undefined if it does not answer, and so may have any
+ */
+export function ownData(
+  tasks: readonly Task[],
+  volumes: readonly Pick<FoundVolume, 'name' | 'storage' | 'isEmpty'>[] | undefined,
+): readonly OwnData[] {
+  const filled = new Set(
+    volumes?.filter(({ storage, isEmpty }) => storage !== 'shared' && !isEmpty).map(({ name }) => name),
+  )
+  const isHere = (name: string): boolean => !volumes || name.startsWith('/') || filled.has(name)
   const lastOfSlot = new Map<string, Task>()
   for (const task of tasks.toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
     const isReplica = task.slot > 0 && task.jobIteration === undefined
@@ -24,7 +36,7 @@ export function ownData(tasks: readonly Task[]): readonly OwnData[] {
     const { serviceName, serviceLabels } = task
     for (const { name, writes, isBind } of dataMounts(task)) {
       const stays = isBind ? serviceLabels[BINDS_LABEL] === 'stay' : serviceLabels[VOLUMES_LABEL] !== 'anywhere'
-      if (writes && stays) found.set(name, { name, serviceName })
+      if (writes && stays && isHere(name)) found.set(name, { name, serviceName })
     }
   }
   return [...found.values()].sort((a, b) => compareText(a.name, b.name))

@@ -17,6 +17,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { PeerClient } from '../../src/lib/tls-request.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
+import { ownData } from '../../src/worker/own-data.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
@@ -149,17 +150,24 @@ t.test('without an answer, a worker judges by its tasks and its engine', async (
     task('loose', 1, { 'io.swarmctl.volumes': 'anywhere' }),
     { ...task('job', 1), jobIteration: 0 },
     task('moved', 1),
+    task('removed', 1),
     task('plugin', 1),
   ]
-  for (const name of ['global', 'loose', 'job', 'data']) api.engine.answers.set(`/volumes/${name}`, { Scope: 'local' })
-  api.engine.answers.set('/volumes/plugin', { Scope: 'global' })
+  const volumes = ['global', 'loose', 'job', 'moved', 'plugin', 'data'].map(
+    (name) => ({ name, storage: name === 'plugin' ? 'shared' : 'plain', isEmpty: name === 'moved' }) as const,
+  )
+  t.same(
+    ownData(harmless, undefined).map(({ name }) => name),
+    ['moved', 'plugin', 'removed'],
+    'an engine that does not answer may have any volume',
+  )
   api.cluster.ownHolds = () => Promise.reject(silence())
-  api.cluster.ownTasks = () => [...harmless, task('data', 1)]
+  api.cluster.ownData = async () => ownData([...harmless, task('data', 1)], volumes)
   t.match(
     await swarmctl(api, 'swarm leave'),
     /^1 .*behind:\n {2}volume data: no manager answers. Without this node, data-service may lose this data\nDrain/,
   )
-  api.cluster.ownTasks = () => harmless
+  api.cluster.ownData = async () => ownData(harmless, volumes)
   t.equal(await swarmctl(api, 'swarm leave'), '0 Node left the swarm.\n')
 })
 

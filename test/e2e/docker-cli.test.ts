@@ -306,6 +306,8 @@ t.test('nodes can be demoted, leave, be removed, join only with the new token, a
     stderr: /This node is not a swarm manager\. Worker nodes can't be used to view or modify cluster state/,
   })
   t.match(await docker(NEW, leader, 'node', 'rm', third.name), { code: 1, stderr: /is not down and can't be removed/ })
+  t.match(await docker(NEW, third, 'swarm', 'leave'), { code: 1, stderr: /volume cli-data: its node is not drained/ })
+  await succeeds(NEW, leader, 'service', 'update', '-d', '--label-add', 'io.swarmctl.volumes=anywhere', 'cli-web')
   t.equal(await succeeds(NEW, third, 'swarm', 'leave'), 'Node left the swarm.')
   t.equal(
     await succeeds(NEW, leader, 'node', 'ls', '--filter', `name=${third.name}`, '--format', '{{.Status}}'),

@@ -20,7 +20,7 @@ const stateOf = async (host: LabHost): Promise<string> => (await cluster.swarmSt
 const isDown = (host: LabHost): Promise<unknown> =>
   lab.until(
     `${host.name} is down`,
-    async () => (await lab.swarmctl(`node inspect --format {{.Status.State}} ${host.name}`)) === 'down',
+    async () => (await lab.swarmctl(`node inspect --format {{.Status.State}} ${host.name}`)) === 'down\n',
   )
 
 async function rowsOn(host: LabHost): Promise<number> {
@@ -29,7 +29,7 @@ async function rowsOn(host: LabHost): Promise<number> {
 }
 
 async function join(host: LabHost): Promise<void> {
-  const token = await lab.swarmctl('swarm join-token --quiet worker')
+  const token = (await lab.swarmctl('swarm join-token --quiet worker')).trim()
   await cluster.swarmctl(host, 'swarm', 'join', '--token', token, `${n1.address}:2377`)
 }
 
@@ -63,9 +63,9 @@ t.test('docker’s drain, leave and rm in a row lose no row', async (t) => {
   await mayStop(n2)
   t.match(await leaving, { code: 0, stdout: 'Node left the swarm.\n' })
   await isDown(n2)
-  t.equal(await cluster.docker(n1, 'node', 'rm', 'n2'), 'n2')
+  t.equal(await cluster.docker(n1, 'node', 'rm', 'n2'), 'n2\n')
   t.equal(await rowsOn(n3), 300)
-  t.match(await n2.docker(['volume', 'ls', '--quiet']), { stdout: /^db\.moved-\S+\n$/ })
+  t.match(await n2.docker(['volume', 'ls', '--quiet']), { stdout: /^db\.moved-/m })
   await join(n2)
 })
 
@@ -90,8 +90,9 @@ t.test('without a manager, only the node without data leaves', async (t) => {
   const refused = await n2.swarmctl(['swarm', 'leave'])
   t.comment(refused.stderr)
   t.match(refused, { code: 1, stderr: /volume db: .*no manager/ })
-  t.match(await n3.swarmctl(['swarm', 'leave']), { code: 0 })
+  const left = await n3.swarmctl(['swarm', 'leave'])
   await n1.startSwarmd()
+  if (!t.match(left, { code: 0 }, 'its volume has moved away')) return
   await isDown(n3)
   await lab.swarmctl('node rm n3')
   await join(n3)
@@ -133,7 +134,7 @@ t.test('node rm keeps a lost node, and the node with its last copy stays, until 
   t.match(refusal, /its node is down.*lose the writes after[\s\S]*`swarmctl volume move --from-copy n3\/db n2`/)
   t.match(await n2.swarmctl(['swarm', 'leave']), { code: 1, stderr: /node n2 has its best copy/ })
   await lab.swarmctl('volume move --from-copy n3/db n2')
-  t.equal(await lab.swarmctl('node rm n3'), 'n3')
+  t.equal(await lab.swarmctl('node rm n3'), 'n3\n')
   t.equal(await rowsOn(n2), 500)
 })
 
@@ -143,5 +144,5 @@ t.test('with --force, both commands go on', async (t) => {
   await cluster.swarmctl(n2, 'swarm', 'leave', '--force')
   await isDown(n2)
   t.match(await lab.refusal('node rm n2'), 'db would lose all of this data')
-  t.equal(await lab.swarmctl('node rm --force n2'), 'n2')
+  t.equal(await lab.swarmctl('node rm --force n2'), 'n2\n')
 })

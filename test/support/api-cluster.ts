@@ -30,6 +30,7 @@ import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
 import { Surveyor } from '../../src/manager/volumes/surveyor.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import type { StoredSnapshot } from '../../src/raft/raft-storage.ts'
+import type { OwnData } from '../../src/worker/own-data.ts'
 import { noExternalCa } from './no-external-ca.ts'
 import { aCluster, aNode } from './objects.ts'
 
@@ -52,7 +53,7 @@ export class ApiCluster implements ClusterAccess {
   probes: (nodeId: string, request: ProbeRequest) => Promise<ProbeAnswer> = async () => ({ results: [] })
   /** the managers' answer, if this node is a worker */
   ownHolds: () => Promise<readonly HoldJson[]> = async () => []
-  ownTasks: () => readonly Task[] = () => []
+  ownData: () => Promise<readonly OwnData[]> = async () => []
   rotations = 0
   dialed: (nodeId: string) => Promise<Duplex> = () => Promise.reject(new Error('there is no other node'))
   logs: (task: Task, options: LogOptions) => AsyncIterable<Uint8Array> = async function* () {}

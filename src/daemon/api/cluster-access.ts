@@ -16,6 +16,7 @@ import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.
 import type { StoredSnapshot } from '../../raft/raft-storage.ts'
 import type { Attached } from '../../worker/attachments.ts'
 import type { ContainerNetworks, NetworkWishes, ResolverWishes } from '../../worker/docker/task-networks.ts'
+import type { OwnData } from '../../worker/own-data.ts'
 import type { EngineVolumes } from '../../worker/volumes/engine-volumes.ts'
 
 /** This machine's membership of a cluster. It may change at any time, so read it again for each request and after each `await`. */
@@ -149,8 +150,8 @@ export interface ClusterAccess {
   leave(force: boolean): Promise<void>
   /** Asks the managers which volumes need this node. @throws {CodedError} NO_MANAGER (retryable), NOT_IN_SWARM */
   ownHolds(): Promise<readonly HoldJson[]>
-  /** This node's tasks, including ended ones, as a manager has last sent them. @throws {CodedError} NOT_IN_SWARM */
-  ownTasks(): readonly Task[]
+  /** The data that this node takes for needed, without asking a manager. @throws {CodedError} NOT_IN_SWARM */
+  ownData(): Promise<readonly OwnData[]>
   /** @throws {CodedError} INVALID_UNLOCK_KEY, INVALID_PARAMETER (empty key), NOT_LOCKED */
   unlock(key: string): Promise<void>
   /** undefined if this machine is in no cluster */

@@ -8,15 +8,11 @@ import { drainOf } from '../../manager/control/drain.ts'
 import { find, findOptional } from '../../manager/control/lookup.ts'
 import { dataRefusal, removalRefusal, removeNode } from '../../manager/control/nodes.ts'
 import { volumeHolds } from '../../manager/volumes/retirement.ts'
-import { ownData } from '../../worker/own-data.ts'
 import { awaitRetirement } from './await-retirement.ts'
 import { type Call, flagParameter, sendEmpty, sendJson } from './call.ts'
-import { asObject, parseJson } from './engine-json.ts'
 import { type ManagerState, noLeader, notInSwarm, requireManager, sightOf } from './node-state.ts'
 import type { Route } from './router.ts'
 import { controlOf, type ServerContext } from './server-context.ts'
-
-const ENGINE_ANSWER_MS = 5_000
 
 export function retirementRoutes(server: ServerContext): readonly Route[] {
   return [
@@ -87,33 +83,20 @@ async function awaitOwnVolumes(server: ServerContext, call: Call, nodeId: string
   } catch (error) {
     if (errorCode(error) !== 'NO_MANAGER') throw error
     const Advice = ['Drain the node, and try again when `swarmctl volume ls` on a manager shows the data elsewhere']
-    const suspects = known ?? (await suspectedData(server, call))
+    const suspects = known ?? (await suspectedData(server))
     lasting = suspects.map((hold) => ({ ...hold, Passes: false, State: errorMessage(error), Advice }))
   }
   if (lasting.length > 0) throw new CodedError('CONFLICT', retirementRefusal('This node', lasting))
 }
 
-/** The data of this node's tasks that is still here. A move ends by renaming the old volume. */
-async function suspectedData(
-  { cluster, engine, clock }: ServerContext,
-  call: Call,
-): Promise<readonly Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[]> {
-  const late = new AbortController()
-  const timer = clock.setTimer(ENGINE_ANSWER_MS, () => late.abort())
-  const signal = AbortSignal.any([call.signal, late.signal])
-  const suspects: Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[] = []
-  for (const { name, serviceName } of ownData(cluster.ownTasks())) {
-    const isDirectory = name.startsWith('/')
-    // An engine that does not answer may well have the volume.
-    const answer = isDirectory
-      ? undefined
-      : await engine.get(`/volumes/${encodeURIComponent(name)}`, 'GET', signal).catch(() => undefined)
-    if (answer && (answer.status === 404 || asObject(parseJson(answer.body)).Scope === 'global')) continue
-    const Subject = `${isDirectory ? 'directory' : 'volume'} ${name}`
-    suspects.push({ ID: name, Subject, Loss: `${serviceName} may lose this data` })
-  }
-  timer.cancel()
-  return suspects
+async function suspectedData({
+  cluster,
+}: ServerContext): Promise<readonly Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[]> {
+  return (await cluster.ownData()).map(({ name, serviceName }) => ({
+    ID: name,
+    Subject: `${name.startsWith('/') ? 'directory' : 'volume'} ${name}`,
+    Loss: `${serviceName} may lose this data`,
+  }))
 }
 
 async function remove(server: ServerContext, call: Call): Promise<void> {

@@ -359,8 +359,8 @@ export const swarmCommands: readonly Command[] = [
     name: 'leave',
     usage: '[OPTIONS]',
     summary: 'Leave the swarm',
-    examples: `  swarmctl swarm leave
-  swarmctl swarm leave --force    # on a manager`,
+    examples: `  swarmctl swarm leave            # waits while the node's volumes move
+  swarmctl swarm leave --force    # on a manager, or without the node's data`,
     flags: [
       { name: 'force', short: 'f', type: switchType, help: 'Force this node to leave the swarm, ignoring warnings' },
     ],
