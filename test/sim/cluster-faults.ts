@@ -8,6 +8,7 @@ import { CALM_DISK } from './disk.ts'
 import { CALM, type SimulatedNetwork } from './network.ts'
 
 const DISK_FULL_MS = 12_000
+const STALL_MS = 15_000
 
 interface FaultsOptions {
   readonly clock: Clock
@@ -46,6 +47,10 @@ export class ClusterFaults {
     this.#every(profile.containerEveryMs, () => this.#harmContainer())
     this.#every(profile.transferEveryMs, () => this.#transfer())
     this.#every(profile.diskFullEveryMs, () => this.#fillDisk())
+    this.#every(profile.blackoutEveryMs, () => this.#blackout())
+    this.#every(profile.shutdownEveryMs, () => this.#shutDown())
+    this.#every(profile.stallEveryMs, () => this.#stall())
+    this.#every(profile.growthEveryMs, () => this.#growVolume())
   }
 
   /** Ends all faults. */
@@ -55,6 +60,8 @@ export class ClusterFaults {
     this.#calmDown()
     network.healAll()
     for (const machine of machines) {
+      machine.resume()
+      machine.volumes.tooLarge.clear()
       if (machine.isLost) continue
       if (!machine.on) machine.powerOn()
       if (!machine.engine.up) machine.engine.goUp()
@@ -86,7 +93,7 @@ export class ClusterFaults {
 
   /** Prefers the leader. */
   #victim(): SimMachine | undefined {
-    const up = this.#options.machines.filter((machine) => machine.up && !machine.busy)
+    const up = this.#options.machines.filter((machine) => machine.up && !machine.busy && !machine.isStalled)
     const leader = up.find((machine) => machine.manager?.isLeader)
     return leader && this.#random.float() < 0.3 ? leader : up[this.#random.below(up.length)]
   }
@@ -104,9 +111,51 @@ export class ClusterFaults {
     if (!machine) return
     this.#options.trace(machine.host, 'loses its power')
     machine.powerOff()
-    this.#later(this.#options.profile.downMs, () => {
+    this.#powerOnLater(machine)
+  }
+
+  #powerOnLater(machine: SimMachine): void {
+    this.#later(this.#active ? this.#options.profile.downMs : 0, () => {
       if (!machine.on) machine.powerOn()
     })
+  }
+
+  /** The machines return in any order. */
+  #blackout(): void {
+    const { machines, trace } = this.#options
+    trace('', 'all machines lose their power')
+    for (const machine of machines.filter(({ on, busy }) => on && !busy)) {
+      machine.powerOff()
+      this.#powerOnLater(machine)
+    }
+  }
+
+  #shutDown(): void {
+    const machine = this.#victim()
+    if (!machine) return
+    this.#options.trace(machine.host, 'shuts down')
+    machine.busy = true
+    void machine.shutDown().then(() => {
+      machine.busy = false
+      this.#powerOnLater(machine)
+    })
+  }
+
+  #stall(): void {
+    const machine = this.#victim()
+    if (!machine) return
+    this.#options.trace(machine.host, 'stands still')
+    machine.stall()
+    this.#later(STALL_MS, () => machine.resume())
+  }
+
+  #growVolume(): void {
+    const { machines, trace } = this.#options
+    const names = machines.flatMap(({ volumes }) => [...volumes.volumes.keys()])
+    const name = names[this.#random.below(names.length)]
+    if (name === undefined) return
+    trace('', `${name} is too large for its pause`)
+    for (const { volumes } of machines) volumes.tooLarge.add(name)
   }
 
   #restart(): void {

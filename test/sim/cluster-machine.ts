@@ -57,11 +57,15 @@ export class SimMachine {
   #managers: readonly ManagerAddress[] = []
   #running: Running | undefined
   #isShortOfDisk = false
+  /** a swarmd writes the first state of a new cluster, and does not run yet */
+  #isPreparing = false
   /** the machine has power, although a fault may be active */
   on = true
   busy = false
   /** stays off after the faults */
   isLost = false
+  /** called before the machine loses its volumes */
+  onErase: () => void = () => {}
 
   constructor(options: MachineOptions) {
     const { host, random } = options
@@ -129,28 +133,27 @@ export class SimMachine {
   async bootstrap(state: BackupState, files: NodeFiles): Promise<void> {
     this.files = files
     this.#managers = [{ nodeId: files.nodeId, address: this.address }]
-    const daemon = this.#make()
-    await daemon.bootstrap(state)
-    this.#run(daemon)
+    await this.#prepare((daemon) => daemon.bootstrap(state))
   }
 
   /** Continues as the only manager, as a new consensus member, from the state on this machine's disk. */
   async beginAnew(raftId: string): Promise<void> {
     const { files } = this
     if (!files) throw new Error(`${this.host} is not in a cluster`)
+    this.#isPreparing = true
     await this.stop()
     files.raftId = raftId
     files.joined = true
     this.#managers = [{ nodeId: files.nodeId, address: this.address }]
-    const daemon = this.#make()
-    await daemon.beginAnew()
-    this.#run(daemon)
+    await this.#prepare((daemon) => daemon.beginAnew())
   }
 
   /** Replaces this machine, which stays off, by a new one. */
   replace(): void {
     this.loseState()
+    this.onErase()
     this.volumes.erase()
+    this.volumes.isOld = false
   }
 
   /** The machine is in no cluster any more, and keeps nothing but its volumes and copies. No swarmd may run. */
@@ -175,8 +178,10 @@ export class SimMachine {
     daemon.announceLeave()
     await this.stop()
     if (this.files !== files || this.#running) return
-    this.files = undefined
+    this.#isPreparing = true
     await daemon.removeContainers(new AbortController().signal)
+    this.#isPreparing = false
+    this.files = undefined
   }
 
   /** Call this when the store has the node's record, so that it has a certificate. */
@@ -189,7 +194,7 @@ export class SimMachine {
   }
 
   start(): void {
-    if (this.#running || !this.files || !this.on) return
+    if (this.#running || this.#isPreparing || !this.files || !this.on) return
     this.#run(this.#make())
   }
 
@@ -249,6 +254,14 @@ export class SimMachine {
     this.#options.network.powerOn(this.host)
     this.engine.goUp()
     this.start()
+  }
+
+  async #prepare(write: (daemon: Daemon) => Promise<void>): Promise<void> {
+    this.#isPreparing = true
+    const daemon = this.#make()
+    await write(daemon)
+    this.#isPreparing = false
+    this.#run(daemon)
   }
 
   #make(): Daemon {

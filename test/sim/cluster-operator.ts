@@ -12,12 +12,12 @@ import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { makeJoinToken } from '../../src/manager/ca/join-token.ts'
 import { requireCluster, updateCluster } from '../../src/manager/control/cluster.ts'
-import type { ControlContext } from '../../src/manager/control/context.ts'
 import { createNetwork, removeNetwork } from '../../src/manager/control/networks.ts'
 import { removeNode, updateNode } from '../../src/manager/control/nodes.ts'
 import { beginRebalance, planRebalance, rebalanceOrder, stopRebalance } from '../../src/manager/control/rebalance.ts'
 import { createSecret, removeUnused } from '../../src/manager/control/secrets-configs.ts'
 import { createService, removeService, updateService } from '../../src/manager/control/services.ts'
+import type { UpkeepContext } from '../../src/manager/control/volume-upkeep.ts'
 import { ClusterMap } from '../../src/manager/scheduler/cluster-map.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
@@ -25,7 +25,7 @@ import { PROGRAMS, type Registry } from './cluster-programs.ts'
 
 const NANOS_PER_MS = 1e6
 
-export interface OperatorContext extends ControlContext {
+export interface OperatorContext extends UpkeepContext {
   readonly sight: {
     readonly leaderId: string | undefined
     readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'

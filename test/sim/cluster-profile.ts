@@ -22,6 +22,20 @@ export interface ClusterProfile {
   readonly dataPlaneEveryMs: number
   /** nearly full disks for a while, sometimes of all managers */
   readonly diskFullEveryMs: number
+  /** one power cut for all machines */
+  readonly blackoutEveryMs: number
+  readonly shutdownEveryMs: number
+  readonly stallEveryMs: number
+  /** a volume outgrows its pause */
+  readonly growthEveryMs: number
+  /** the leader stands still once before the faults begin */
+  readonly stallsLeader: boolean
+  /** all machines begin at feature level 5, and are upgraded one by one */
+  readonly startsOld: boolean
+  /** how often the cluster is restored from a backup or forced anew while faults last */
+  readonly rewinds: number
+  /** the operator and the judge of data take the place of the simple ones in cluster-volumes.ts */
+  readonly judgesData: boolean
   /** at the end all managers except one are lost, and that one starts a new cluster */
   readonly losesMajority: boolean
   /** workers that join later */
@@ -100,5 +114,52 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     diskFullEveryMs: every(0.4, 4_000, 30_000),
     losesMajority: random.float() < 0.25,
     volumeOperationShare: sometimes(0.5, () => between(0.1, 0.6), 0),
+    blackoutEveryMs: Infinity,
+    shutdownEveryMs: Infinity,
+    stallEveryMs: Infinity,
+    growthEveryMs: Infinity,
+    stallsLeader: false,
+    startsOld: false,
+    rewinds: 0,
+    judgesData: false,
+  }
+}
+
+/** A small cluster in which all commands concern data. Its faults are fewer and longer, so that nodes count as down and copies take over. */
+export function drawDataProfile(random: SeededRandom): ClusterProfile {
+  const between = (low: number, high: number) => low + random.float() * (high - low)
+  const every = (share: number, low: number, high: number) => (random.float() < share ? between(low, high) : Infinity)
+  const managers = random.float() < 0.2 ? 3 : 1
+  return {
+    ...drawClusterProfile(random),
+    managers,
+    workers: managers === 3 ? 1 : 2 + random.below(2),
+    lateWorkers: 0,
+    calmMs: between(8_000, 16_000),
+    stormMs: between(40_000, 100_000),
+    operationEveryMs: between(1_500, 6_000),
+    volumeOperationShare: 1,
+    nodeOperationShare: random.float() < 0.6 ? between(0.1, 0.4) : 0,
+    maxServices: 1 + random.below(2),
+    crashEveryMs: every(0.3, 20_000, 60_000),
+    powerEveryMs: every(0.7, 15_000, 60_000),
+    restartEveryMs: every(0.2, 20_000, 60_000),
+    partitionEveryMs: every(0.4, 20_000, 60_000),
+    disconnectEveryMs: every(0.3, 2_000, 15_000),
+    engineEveryMs: every(0.2, 20_000, 60_000),
+    containerEveryMs: every(0.3, 5_000, 20_000),
+    diskFullEveryMs: every(0.15, 20_000, 60_000),
+    dataPlaneEveryMs: Infinity,
+    blackoutEveryMs: every(0.3, 40_000, 100_000),
+    shutdownEveryMs: every(0.3, 20_000, 60_000),
+    stallEveryMs: every(0.3, 20_000, 60_000),
+    growthEveryMs: every(0.2, 20_000, 60_000),
+    downMs: between(10_000, 60_000),
+    partitionMs: between(10_000, 60_000),
+    stallsLeader: random.float() < 0.15,
+    startsOld: random.float() < 0.15,
+    rewinds: random.float() < 0.5 ? 1 + random.below(3) : 0,
+    losesMajority: false,
+    judgesData: true,
   }
 }

@@ -14,6 +14,13 @@ export type ClusterProperty =
   | 'availability during an update'
   | 'rebalancing'
   | 'volumes'
+  | 'a task starts on the newest data'
+  | 'a slot keeps its claim'
+  | 'diverged data waits for a choice'
+  | 'one writer at a time'
+  | 'the last data is never deleted'
+  | 'a recovery keeps its promises'
+  | 'a stall counts against nobody'
   | 'nothing fails unseen'
   | 'nothing stops that is served'
   | 'an address is free when nobody has it'
@@ -27,4 +34,8 @@ export class ClusterViolation extends Error {
     this.name = 'ClusterViolation'
     this.property = property
   }
+}
+
+export function stackOf(error: unknown): string {
+  return error instanceof Error ? (error.stack ?? error.message) : String(error)
 }

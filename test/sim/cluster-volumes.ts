@@ -64,7 +64,7 @@ function statefulSpec(random: SeededRandom): ServiceSpec {
 }
 
 export class VolumeWatch {
-  readonly counts = { moves: 0, recoveries: 0 }
+  readonly #mark: (branch: string) => void
   readonly #machines: readonly SimMachine[]
   /** by name: the data that the next task has to find. The list is the one on the disk, so it grows with each write. */
   readonly #valid = new Map<string, readonly Write[]>()
@@ -74,7 +74,8 @@ export class VolumeWatch {
   /** by the id of a recovery: its last write, which is the same in all volumes of a slot */
   readonly #lastWrites = new Map<string, string | undefined>()
 
-  constructor(machines: readonly SimMachine[]) {
+  constructor(machines: readonly SimMachine[], mark: (branch: string) => void) {
+    this.#mark = mark
     this.#machines = machines
   }
 
@@ -97,7 +98,7 @@ export class VolumeWatch {
     if (next?.kind === 'task' && next.nodeId && !this.#assignedAt.has(next.id)) this.#assignedAt.set(next.id, index)
     if (old?.kind !== 'volume' || next?.kind !== 'volume' || old.nodeId === next.nodeId || !old.move) return
     if (old.move.cause === 'failover' || old.move.cause === 'recovery') this.#recovered(next, index)
-    else this.counts.moves++
+    else this.#mark('move')
   }
 
   #recovered({ spec: { Name }, stamp, recovery }: Volume, index: number): void {
@@ -116,7 +117,7 @@ export class VolumeWatch {
     this.#lastWrites.set(stamp, last)
     this.#valid.set(Name, copy)
     this.#replacedAt.set(Name, index)
-    this.counts.recoveries++
+    this.#mark('recovery')
   }
 
   #isLeftOver(task: Task, name: string): boolean {

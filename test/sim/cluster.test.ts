@@ -49,8 +49,8 @@ t.test('volumes keep their data through moves, recoveries and faults', async (t)
   for (const seed of [1, 2, 3]) {
     const result = await simulateCluster({ seed, profile })
     t.equal(report(result), 'converged', `seed ${seed}`)
-    seen.moves += result.volumes.moves
-    seen.recoveries += result.volumes.recoveries
+    seen.moves += result.marks.move ?? 0
+    seen.recoveries += result.marks.recovery ?? 0
   }
   t.ok(seen.moves > 0 && seen.recoveries > 0, `${seen.moves} moves and ${seen.recoveries} recoveries were checked`)
 })

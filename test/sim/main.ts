@@ -1,15 +1,19 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
-// RaftNodes) or `cluster` (managers and workers); without it, all simulators run the seed. Failing seeds are printed.
+// RaftNodes), `cluster` (managers and workers) or `data` (a small cluster with an operator of volumes); without it, all simulators run the
+// seed. A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
+import { drawDataProfile } from './cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 import { simulate } from './raft-simulation.ts'
+import type { Marks } from './simulated-cluster.ts'
 
 interface Outcome {
   readonly digest: string
   readonly failure: Error | undefined
   readonly virtualMs: number
   readonly lastEvents?: readonly string[]
+  readonly marks?: Marks
 }
 
 interface Options {
@@ -21,6 +25,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   raft: simulate,
   nodes: simulateNodes,
   cluster: simulateCluster,
+  data: (options) => simulateCluster({ ...options, drawProfile: drawDataProfile }),
 }
 
 /** How many characters of a failed run's end are printed. */
@@ -29,15 +34,25 @@ const MESSAGE_MAX = 4_000
 async function repeat(kind: string, first: number, count: number, trace: boolean): Promise<number> {
   let failures = 0
   let virtualMs = 0
+  const reached = new Map<string, { readonly times: number; readonly seeds: number; readonly first: number }>()
   for (let seed = first; seed < first + count; seed++) {
     const options = { seed, ...(trace ? { onTrace: (line: string) => console.log(line) } : {}) }
-    const { digest, failure, lastEvents = [], ...figures } = await SIMULATORS[kind]!(options)
+    const { digest, failure, lastEvents = [], marks = {}, ...figures } = await SIMULATORS[kind]!(options)
     virtualMs += figures.virtualMs
+    for (const [branch, times] of Object.entries(marks)) {
+      const before = reached.get(branch) ?? { times: 0, seeds: 0, first: seed }
+      reached.set(branch, { ...before, times: before.times + times, seeds: before.seeds + 1 })
+    }
     if (failure) failures++
     if (!failure && count > 1) continue
-    if (!trace) for (const line of lastEvents) console.log(line)
+    if (!trace && count === 1) for (const line of lastEvents) console.log(line)
     const outcome = failure ? `FAILED: ${failure.message.slice(0, MESSAGE_MAX)}` : 'passed'
     console.log(`${kind}:${seed} ${outcome} ${JSON.stringify(figures)} digest ${digest}`)
+  }
+  if (reached.size > 0) console.log('  times  seeds  first seed  branch')
+  for (const branch of [...reached.keys()].sort()) {
+    const { times, seeds, first: seed } = reached.get(branch)!
+    console.log(`${`${times}`.padStart(7)}${`${seeds}`.padStart(7)}${`${seed}`.padStart(12)}  ${branch}`)
   }
   const hours = (virtualMs / 3_600_000).toFixed(2)
   if (count > 1) console.log(`${kind}: ${count} seeds from ${first}, ${hours} virtual hours: ${failures} failed`)

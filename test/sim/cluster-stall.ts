@@ -1,0 +1,29 @@
+// Lets the leader of a cluster without faults stand still. No node was away, so none may count as down and lose its tasks.
+
+import type { SeededRandom } from '../../src/lib/random.ts'
+import { ClusterViolation } from './cluster-violation.ts'
+import type { Observer, SimulatedCluster } from './simulated-cluster.ts'
+
+const AFTERMATH_MS = 12_000
+
+export async function stallLeader(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
+  const leader = cluster.leader()
+  if (!leader) return
+  const stallMs = 3_000 + random.below(12_000)
+  const observer: Observer = ({ old, new: next }) => {
+    if (old?.kind !== 'node' || next?.kind !== 'node' || old.status.state === 'down') return
+    // For another leader, the stalled machine was away.
+    const wasAway = next.id === leader.files?.nodeId && cluster.profile.managers > 1
+    if (next.status.state !== 'down' || wasAway) return
+    const detail = `${next.description.Hostname} is down, because ${leader.host} stood still for ${stallMs} ms`
+    throw new ClusterViolation('a stall counts against nobody', detail)
+  }
+  cluster.trace(leader.host, `the leader stands still for ${stallMs} ms`)
+  cluster.mark('the leader stalls without other faults')
+  cluster.observers.add(observer)
+  leader.stall()
+  await cluster.advance(stallMs)
+  leader.resume()
+  await cluster.advance(AFTERMATH_MS)
+  cluster.observers.delete(observer)
+}

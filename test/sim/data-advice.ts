@@ -1,0 +1,105 @@
+// The operator after the faults. They bring every machine back into the cluster, remove the nodes that are gone, and then do what
+// `volume check` and the errors of waiting tasks tell them, one command at a time. That has to be enough for all services to run.
+
+import type { Task } from '../../src/api/objects.ts'
+import { matchingVolumes } from '../../src/manager/control/volumes.ts'
+import type { StoreView } from '../../src/manager/store/types.ts'
+import { admit, type Formation } from './cluster-formation.ts'
+import type { SimMachine } from './cluster-machine.ts'
+import type { Operation } from './cluster-operator.ts'
+import type { DataCommands } from './data-commands.ts'
+import { choicesIn } from './data-divergences.ts'
+
+/** How long the operator lets the cluster act on the last command before they believe its advice. */
+const PATIENCE_MS = 8_000
+/** Giving data up cannot be undone, so it comes last. */
+const GIVE_UP_AFTER_MS = 40_000
+
+export class DataAdvice {
+  readonly #formation: Formation
+  readonly #commands: DataCommands
+  #isBusy: () => boolean = () => false
+  #actedMs: number | undefined
+  #checkedMs = 0
+
+  constructor(options: Formation & { readonly commands: DataCommands }) {
+    this.#formation = options
+    this.#commands = options.commands
+  }
+
+  /** Gives the next command, if one is due. Returns what the operator still waits for. */
+  follow(): readonly string[] {
+    const { cluster } = this.#formation
+    const nowMs = cluster.clock.nowMs()
+    const leader = cluster.leader()
+    const view = leader?.manager?.store
+    this.#actedMs ??= nowMs
+    if (!leader || !view) return ['there is no leader to ask']
+    const waiting = view
+      .list('task')
+      .filter(({ desiredState, status }) => desiredState !== 'shutdown' && status.state === 'pending')
+    const chore = this.#chore(leader, view)
+    const isChecked = this.#checkedMs > this.#actedMs
+    const open = [
+      ...(chore ? [`the operator has yet to ${chore.text}`] : []),
+      ...(isChecked ? [] : ['the operator has yet to check the volumes']),
+      ...this.#commands.problems.filter((problem) => choicesIn(problem).length > 0),
+      ...waiting.map(({ serviceName, slot, status }) => `${serviceName}.${slot} waits: ${status.error}`),
+    ]
+    if (this.#isBusy()) return open
+    const calmMs = nowMs - this.#actedMs
+    const operation = chore ?? (isChecked ? this.#advised(view, waiting, calmMs) : undefined)
+    if (operation) {
+      this.#actedMs = nowMs
+      this.#give(leader, operation)
+    } else if (calmMs >= PATIENCE_MS && nowMs - this.#checkedMs >= PATIENCE_MS) {
+      this.#checkedMs = nowMs
+      this.#give(leader, this.#commands.check())
+    }
+    return open
+  }
+
+  #give(leader: SimMachine, { text, perform }: Operation): void {
+    const { requests } = this.#formation
+    const { manager } = leader
+    let isOver = false
+    this.#isBusy = () => !isOver && leader.manager === manager
+    void requests
+      .track(leader, text, () => perform(requests.contextOf(leader)))
+      .then(() => {
+        isOver = true
+      })
+  }
+
+  #chore(leader: SimMachine, view: StoreView): Operation | undefined {
+    const { cluster } = this.#formation
+    const commands = this.#commands
+    const old = cluster.machines.find(({ volumes }) => volumes.isOld)
+    if (old) return commands.upgrade(old)
+    const idle = cluster.machines.find(({ files }) => !files)
+    if (idle) return commands.command('swarm join', idle.host, () => admit(this.#formation, leader, idle, 'worker'))
+    const nodes = view.list('node')
+    const gone = nodes.find(({ id }) => !cluster.machineOf(id))
+    if (gone) return commands.removeNode(gone, true)
+    const closed = nodes.find(({ spec }) => (spec.Availability ?? 'active') !== 'active')
+    return closed && commands.setAvailability(closed, 'active')
+  }
+
+  #advised(view: StoreView, waiting: readonly Task[], calmMs: number): Operation | undefined {
+    const { random } = this.#formation
+    const commands = this.#commands
+    const pick = <T>(items: readonly T[]): T | undefined => items[random.below(items.length)]
+    const volumeAt = (reference = '') => pick(matchingVolumes(view, reference))
+    const text = pick(waiting)?.status.error ?? ''
+    const [, lost, node] = /volume move --from-copy (\S+) ([\w.-]+)/.exec(text) ?? []
+    const recovered = volumeAt(lost)
+    const hasLostHope = calmMs >= GIVE_UP_AFTER_MS
+    if (recovered && node) return commands.recover(recovered, node)
+    const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
+    if (moved) return commands.move(moved, pick(view.list('node'))!.id)
+    const hopeless = hasLostHope ? volumeAt(/volume rm --force ([\w./-]+)/.exec(text)?.[1]) : undefined
+    if (!hopeless) return undefined
+    commands.judge.advisedToGiveUp(hopeless)
+    return commands.remove(hopeless, true)
+  }
+}

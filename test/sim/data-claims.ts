@@ -1,0 +1,208 @@
+// Rules 1 and 2: a task starts on the newest data of its slot, or says that it does not. A slot's claim is the disk on which its last task
+// started. Claims belong to the volume's name and the slot's number, so they outlast the name of the service.
+
+import type { Task, Volume } from '../../src/api/objects.ts'
+import type { DataMount } from '../../src/api/volumes/mounts.ts'
+import type { StoreView } from '../../src/manager/store/types.ts'
+import type { SimMachine } from './cluster-machine.ts'
+import { ClusterViolation } from './cluster-violation.ts'
+import { allDisks, type Contents, commonLength, contains, contentsAt, isSameLine } from './data-contents.ts'
+import type { Assignment } from './data-task-times.ts'
+import type { SimulatedCluster } from './simulated-cluster.ts'
+
+export interface Claim {
+  readonly name: string
+  readonly slot: number
+  /** the list on the disk, so it grows with each write; undefined: the operator has given the data up */
+  readonly writes: Contents | undefined
+  readonly machine: SimMachine | undefined
+  readonly nodeId: string
+  /** A task that was assigned before this is left over on a node that was out of reach, and its writes do not count. */
+  readonly since: Assignment
+  /** other data on which the slot has started with a notice */
+  readonly standIn?: Contents
+}
+
+export interface Start {
+  readonly machine: SimMachine
+  readonly task: Task
+  readonly mount: DataMount
+  readonly assignment: Assignment
+  readonly view: StoreView
+}
+
+/** `recovery` and `unknown` leave writes of `from` behind: the first with a notice, the second because nobody could tell the cluster. */
+export type Verdict =
+  | { readonly kind: 'left over' | 'fine' }
+  | { readonly kind: 'recovery' | 'unknown'; readonly from: Claim }
+
+export class Claims {
+  readonly #cluster: SimulatedCluster
+  readonly #claims = new Map<string, Claim>()
+  /** by name: when the user was last told that a task does not get the newest data, or has asked for that */
+  readonly #toldMs = new Map<string, number>()
+  /** by name: when the cluster last announced a recovery */
+  readonly #recoveredMs = new Map<string, number>()
+  /** the nodes that the cluster knew at its last rewind, and therefore has to wait for */
+  #awaited: ReadonlySet<string> = new Set()
+
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster
+  }
+
+  all(): readonly Claim[] {
+    return [...this.#claims.values()]
+  }
+
+  named(name: string): readonly Claim[] {
+    return this.all().filter((claim) => claim.name === name)
+  }
+
+  told(name: string): void {
+    this.#toldMs.set(name, this.#cluster.clock.nowMs())
+  }
+
+  recovered(name: string): void {
+    this.#recoveredMs.set(name, this.#cluster.clock.nowMs())
+  }
+
+  /** Whether the cluster has announced a recovery after the claim's task was assigned. */
+  isRecovered({ name, since }: Claim): boolean {
+    return (this.#recoveredMs.get(name) ?? 0) > since.atMs
+  }
+
+  rewound(view: StoreView): void {
+    this.#awaited = new Set(view.list('node').map(({ id }) => id))
+  }
+
+  /** The claims that a command about this line of `volume ls` concerns. */
+  meantBy({ spec: { Name: name }, slots, nodeId }: Volume): readonly Claim[] {
+    const there = contentsAt(this.#cluster.machineOf(nodeId), name)
+    const isKeptThere = (claim: Claim): boolean => claim.writes === there && !this.#isOn('volume', claim)
+    const isListed = (claim: Claim): boolean => slots.some(({ slot }) => slot === claim.slot)
+    return this.all().filter((claim) =>
+      claim.name === name
+        ? isListed(claim) || claim.nodeId === nodeId || isSameLine(claim.writes ?? [], there)
+        : isKeptThere(claim),
+    )
+  }
+
+  /** The slots of the volume may start on any data. Returns a function that takes this back. */
+  giveUp(volume: Volume): () => void {
+    const { spec, slots, nodeId } = volume
+    const since = { atMs: this.#cluster.clock.nowMs(), rewinds: this.#cluster.rewinds }
+    const places = [...this.meantBy(volume), ...slots.map(({ slot }) => ({ name: spec.Name, slot }))]
+    const before = new Map(places.map((place) => [keyOf(place), this.#claims.get(keyOf(place))]))
+    for (const { name, slot } of places) this.#set({ name, slot, writes: undefined, machine: undefined, nodeId, since })
+    return () => {
+      for (const [key, claim] of before) {
+        if (this.#claims.get(key)?.since !== since) continue
+        if (claim) this.#set(claim)
+        else this.#claims.delete(key)
+      }
+    }
+  }
+
+  /** The operator has chosen the volume for these claims, after `giveUp`. */
+  choose(claims: readonly Claim[], { nodeId, spec }: Volume): void {
+    const machine = this.#cluster.machineOf(nodeId)
+    const writes = contentsAt(machine, spec.Name)
+    for (const claim of claims) {
+      const open = this.#claims.get(keyOf(claim))
+      if (open && !open.writes && isSameLine(claim.writes ?? [], writes))
+        this.#set({ ...open, writes, machine, nodeId })
+    }
+  }
+
+  /** @throws {ClusterViolation} */
+  writerStarts(start: Start): Verdict {
+    const { machine, task, mount, assignment } = start
+    const found = contentsAt(machine, mount.name)
+    const claim = this.#claims.get(keyOf({ name: mount.name, slot: task.slot }))
+    if (claim && assignment.atMs < claim.since.atMs) return { kind: 'left over' }
+    if (!claim?.writes || contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
+    const isTold = task.volumeNotice !== undefined || this.#isTold(claim)
+    const isEmptyCopy = found.length === 0 && task.volumeNotice?.startsWith('runs on a copy') === true
+    if (isTold && (isSameLine(found, claim.writes) || isEmptyCopy))
+      return this.#adopt(start, claim, { kind: 'recovery', from: claim })
+    if (contains(found, this.#knowable(claim, start.view)))
+      return this.#adopt(start, claim, { kind: 'unknown', from: claim })
+    const isReplaced = this.#isOn('kept', claim) && !this.#isOn('volume', claim)
+    if (isReplaced && (isTold || (claim.standIn && contains(found, claim.standIn)))) {
+      this.#cluster.mark('start after the data of a slot was replaced')
+      return this.#adopt(start, undefined, { kind: 'fine' })
+    }
+    if (task.volumeNotice === undefined || mount.isPerSlot) throw violation(start, claim)
+    this.#cluster.mark('start on the volume of another replica')
+    this.#set({ ...claim, standIn: found, since: { ...claim.since, atMs: assignment.atMs } })
+    return { kind: 'fine' }
+  }
+
+  /** A reader may follow any replica that writes under the name. @throws {ClusterViolation} */
+  readerStarts(start: Start): void {
+    const { machine, task, mount, assignment, view } = start
+    const found = contentsAt(machine, mount.name)
+    const claims = this.named(mount.name)
+    const hasNotice = task.volumeNotice !== undefined
+    if (hasNotice && task.spec.Placement?.Constraints?.length) {
+      this.#cluster.mark('reader kept from its data')
+      return
+    }
+    const allows = (claim: Claim): boolean =>
+      assignment.atMs < claim.since.atMs ||
+      contains(found, this.#knowable(claim, view)) ||
+      (hasNotice && this.#isOn('kept', claim)) ||
+      (isSameLine(found, claim.writes ?? []) && (hasNotice || this.#isTold(claim) || this.isRecovered(claim)))
+    if (claims.length > 0 && !claims.some(allows)) throw violation(start, claims[0]!)
+    if (found.length > 0) this.#cluster.mark('reader starts on data')
+  }
+
+  /** Slots that have shared a disk share its successor too. */
+  #adopt({ machine, task, mount, assignment }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
+    const { name } = mount
+    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId }
+    const sharers = this.named(name).filter(
+      ({ writes }) => writes && writes === former?.writes && writes !== place.writes,
+    )
+    for (const { slot } of [...sharers, task]) this.#set({ name, slot, ...place, since: assignment })
+    return verdict
+  }
+
+  /** The part of the claim that the cluster can know of: after a rewind, only what lies on the nodes that it has to wait for. */
+  #knowable({ writes = [], since, nodeId }: Claim, view: StoreView): Contents {
+    const { machines, rewinds } = this.#cluster
+    const disks = allDisks(machines).filter(({ kind }) => kind !== 'kept')
+    if (since.rewinds === rewinds)
+      return view.get('node', nodeId) || disks.some((disk) => isSameLine(disk.writes, writes)) ? writes : []
+    const lengths = disks
+      .filter(({ machine: { files } }) => files && this.#awaited.has(files.nodeId) && view.get('node', files.nodeId))
+      .map((disk) => commonLength(disk.writes, writes))
+    return writes.slice(0, Math.max(0, ...lengths))
+  }
+
+  #isTold({ name, since }: Claim): boolean {
+    return (this.#toldMs.get(name) ?? 0) > since.atMs
+  }
+
+  #isOn(kind: 'volume' | 'kept', { writes = [] }: Claim): boolean {
+    return allDisks(this.#cluster.machines).some((disk) => disk.kind === kind && contains(disk.writes, writes))
+  }
+
+  #set(claim: Claim): void {
+    this.#claims.set(keyOf(claim), claim)
+  }
+}
+
+function keyOf({ name, slot }: Pick<Claim, 'name' | 'slot'>): string {
+  return `${name} ${slot}`
+}
+
+function violation({ machine, task, mount }: Start, { writes = [], machine: holder }: Claim): ClusterViolation {
+  const found = contentsAt(machine, mount.name)
+  const data = found.length === 0 ? 'an empty' : isSameLine(found, writes) ? 'an older' : 'another'
+  const who = `${mount.writes ? 'writer' : 'reader'} ${task.serviceName}.${task.slot} (${task.id})`
+  return new ClusterViolation(
+    'a task starts on the newest data',
+    `${who} starts on ${data} ${mount.name} on ${machine.host}; its data was last written on ${holder?.host}`,
+  )
+}
