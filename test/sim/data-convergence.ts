@@ -6,12 +6,14 @@ import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { nodeMeetsExpressions } from '../../src/manager/scheduler/constraint.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'
-import type { Claims } from './data-claims.ts'
+import type { Claim, Claims } from './data-claims.ts'
 import { allDisks, contentsAt, isSameLine } from './data-contents.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
 /** how long a copy may take after it is due */
 const COPY_TAKES_MS = 30_000
+/** Replicas that began within this time are of the same age. */
+const START_TAKES_MS = 5_000
 
 interface Running {
   readonly cluster: SimulatedCluster
@@ -43,11 +45,10 @@ function strayReader({ cluster, machine, task }: Running): string | undefined {
 /** Scaling up and down again must not leave the newcomer's data in place of the first slot's. */
 function wrongSurvivor({ view, machine, task }: Running, claims: Claims): string | undefined {
   if (task.slot === 1 || view.get('service', task.serviceId)?.spec.Mode?.Replicated?.Replicas !== 1) return undefined
-  const lost = dataMounts({ ...task, slot: 1 }).find(({ name }) =>
-    claims
-      .named(name)
-      .some(({ slot, writes }) => slot === 1 && writes && !isSameLine(writes, contentsAt(machine, name))),
-  )
+  const ownSinceMs = contentsAt(machine, dataMounts(task)[0]?.name ?? '')[0]?.wallMs ?? 0
+  const isOlder = ({ slot, writes: [first] = [] }: Claim): boolean =>
+    slot === 1 && first !== undefined && first.wallMs + START_TAKES_MS < ownSinceMs
+  const lost = dataMounts({ ...task, slot: 1 }).find(({ name }) => claims.named(name).some(isOlder))
   return lost && `is the only replica, and does not have the first one's ${lost.name}`
 }
 
