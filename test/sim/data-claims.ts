@@ -10,9 +10,14 @@ import { allDisks, type Contents, commonLength, contains, contentsAt, isSameLine
 import type { Assignment } from './data-task-times.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
-export interface Claim {
+export interface Place {
   readonly name: string
   readonly slot: number
+}
+
+export interface Claim extends Place {
+  /** the name that the service had when the slot's last task started */
+  readonly service: string
   /** the list on the disk, so it grows with each write; undefined: the operator has given the data up */
   readonly writes: Contents | undefined
   readonly machine: SimMachine | undefined
@@ -35,6 +40,9 @@ export interface Start {
 export type Verdict =
   | { readonly kind: 'left over' | 'fine' }
   | { readonly kind: 'recovery' | 'unknown'; readonly from: Claim }
+
+/** Replicas that began within this time are of the same age. */
+export const START_TAKES_MS = 5_000
 
 export class Claims {
   readonly #cluster: SimulatedCluster
@@ -87,13 +95,12 @@ export class Claims {
     )
   }
 
-  /** The slots of the volume may start on any data. Returns a function that takes this back. */
-  giveUp(volume: Volume): () => void {
-    const { spec, slots, nodeId } = volume
+  /** These slots may start on any data. Returns a function that takes this back. */
+  giveUp(places: readonly Place[]): () => void {
     const since = { atMs: this.#cluster.clock.nowMs(), rewinds: this.#cluster.rewinds }
-    const places = [...this.meantBy(volume), ...slots.map(({ slot }) => ({ name: spec.Name, slot }))]
     const before = new Map(places.map((place) => [keyOf(place), this.#claims.get(keyOf(place))]))
-    for (const { name, slot } of places) this.#set({ name, slot, writes: undefined, machine: undefined, nodeId, since })
+    const nothing = { writes: undefined, machine: undefined, nodeId: '', service: '' }
+    for (const { name, slot } of places) this.#set({ name, slot, ...nothing, since })
     return () => {
       for (const [key, claim] of before) {
         if (this.#claims.get(key)?.since !== since) continue
@@ -103,14 +110,11 @@ export class Claims {
     }
   }
 
-  /** The operator has chosen the volume for these claims, after `giveUp`. */
-  choose(claims: readonly Claim[], { nodeId, spec }: Volume): void {
-    const machine = this.#cluster.machineOf(nodeId)
-    const writes = contentsAt(machine, spec.Name)
-    for (const claim of claims) {
-      const open = this.#claims.get(keyOf(claim))
-      if (open && !open.writes && isSameLine(claim.writes ?? [], writes))
-        this.#set({ ...open, writes, machine, nodeId })
+  /** The operator has chosen this data for the slots, after `giveUp`. */
+  choose(places: readonly Place[], data: Pick<Claim, 'writes' | 'machine' | 'nodeId'>): void {
+    for (const place of places) {
+      const open = this.#claims.get(keyOf(place))
+      if (open && !open.writes) this.#set({ ...open, ...data })
     }
   }
 
@@ -121,6 +125,11 @@ export class Claims {
     const claim = this.#claims.get(keyOf({ name: mount.name, slot: task.slot }))
     if (claim && assignment.atMs < claim.since.atMs) return { kind: 'left over' }
     if (!claim?.writes || contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
+    const inherited = this.#inherited(start, claim)
+    if (inherited) {
+      this.#set({ ...claim, slot: inherited.slot })
+      return this.#adopt(start, undefined, { kind: 'fine' })
+    }
     const isTold = task.volumeNotice !== undefined || this.#isTold(claim)
     const isEmptyCopy = found.length === 0 && task.volumeNotice?.startsWith('runs on a copy') === true
     if (isTold && (isSameLine(found, claim.writes) || isEmptyCopy))
@@ -157,6 +166,17 @@ export class Claims {
     if (found.length > 0) this.#cluster.mark('reader starts on data')
   }
 
+  /** A renamed service may number the volumes of one name anew, as long as its first slot gets no younger data than before. */
+  #inherited({ machine, task, mount }: Start, own: Claim): Claim | undefined {
+    const found = contentsAt(machine, mount.name)
+    const beganMs = ({ writes }: Claim): number => writes?.[0]?.wallMs ?? 0
+    const isLeft = (claim: Claim): boolean => claim.service !== task.serviceName
+    if (!isLeft(own)) return undefined
+    return this.named(mount.name)
+      .filter((other) => isLeft(other) && other.writes && contains(found, other.writes))
+      .find((other) => task.slot > 1 || beganMs(other) < beganMs(own) + START_TAKES_MS)
+  }
+
   /** Slots that have shared a disk share its successor too. */
   #adopt({ machine, task, mount, assignment }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
     const { name } = mount
@@ -164,7 +184,8 @@ export class Claims {
     const sharers = this.named(name).filter(
       ({ writes }) => writes && writes === former?.writes && writes !== place.writes,
     )
-    for (const { slot } of [...sharers, task]) this.#set({ name, slot, ...place, since: assignment })
+    for (const { slot } of [...sharers, task])
+      this.#set({ name, slot, ...place, service: task.serviceName, since: assignment })
     return verdict
   }
 
@@ -193,7 +214,7 @@ export class Claims {
   }
 }
 
-function keyOf({ name, slot }: Pick<Claim, 'name' | 'slot'>): string {
+function keyOf({ name, slot }: Place): string {
   return `${name} ${slot}`
 }
 

@@ -6,14 +6,12 @@ import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { nodeMeetsExpressions } from '../../src/manager/scheduler/constraint.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'
-import type { Claim, Claims } from './data-claims.ts'
+import { type Claim, type Claims, START_TAKES_MS } from './data-claims.ts'
 import { allDisks, contentsAt, isSameLine } from './data-contents.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
 /** how long a copy may take after it is due */
 const COPY_TAKES_MS = 30_000
-/** Replicas that began within this time are of the same age. */
-const START_TAKES_MS = 5_000
 
 interface Running {
   readonly cluster: SimulatedCluster

@@ -62,14 +62,14 @@ export class DataJudge {
 
   /** `volume rm`. Without force, it may not cost a running or waiting slot its data. */
   removing(volume: Volume, isForced: boolean): Outcomes {
-    const { id, spec, nodeId } = volume
+    const { id, spec, nodeId, slots } = volume
     const claims = this.#claims.meantBy(volume)
     const there = contentsAt(this.#cluster.machineOf(nodeId), spec.Name)
     if (!isForced && claims.some((claim) => claim.writes === there && this.#isNeeded(claim))) return {}
     const isKept = spec.Labels[KEPT_LABEL] !== undefined
     const contents = [there, ...claims.map(({ writes = [] }) => writes)]
     const forbid = this.#deletions.allow({ contents, copiesOf: isKept ? undefined : id })
-    const reclaim = this.#claims.giveUp(volume)
+    const reclaim = this.#claims.giveUp([...claims, ...slots.map(({ slot }) => ({ name: spec.Name, slot }))])
     this.#divergences.decided(spec.Name)
     return {
       refused: () => {
@@ -81,12 +81,18 @@ export class DataJudge {
     }
   }
 
-  /** `volume use` */
-  choosing(volume: Volume): Outcomes {
-    const claims = this.#claims.meantBy(volume)
-    const refused = this.#claims.giveUp(volume)
-    this.#divergences.decided(volume.spec.Name)
-    return { refused, done: () => this.#claims.choose(claims, volume) }
+  /** `volume use`, also of a kept volume. Slots with other lines of the name may get the chosen data too. */
+  choosing({ spec, nodeId }: Volume): Outcomes {
+    const name = spec.Labels[KEPT_LABEL] ?? spec.Name
+    const machine = this.#cluster.machineOf(nodeId)
+    const writes = contentsAt(machine, spec.Name)
+    const claims = this.#claims.named(name)
+    const ofLine = claims.filter((claim) => isSameLine(claim.writes ?? [], writes))
+    this.#divergences.decided(name)
+    return {
+      refused: this.#claims.giveUp(claims),
+      done: () => this.#claims.choose(ofLine, { writes, machine, nodeId }),
+    }
   }
 
   /** `volume move --from-copy`, which takes the other volumes of the same slots along. */
