@@ -34,6 +34,8 @@ export class DataJudge {
   readonly #divergences: Divergences
   readonly #deletions: Deletions
   readonly #recoveries: Recoveries
+  /** by name: all volumes that its writer mounts */
+  readonly #partners = new Map<string, readonly string[]>()
   /** the newest committed state */
   #view: StoreView = new Store()
 
@@ -81,26 +83,22 @@ export class DataJudge {
     }
   }
 
-  /** `volume use`, also of a kept volume. Slots with other lines of the name may get the chosen data too. */
+  /** `volume use`, also of a kept volume. Its partners, and slots with other lines of the name, may get other data too. */
   choosing({ spec, nodeId }: Volume): Outcomes {
     const name = spec.Labels[KEPT_LABEL] ?? spec.Name
     const machine = this.#cluster.machineOf(nodeId)
     const writes = contentsAt(machine, spec.Name)
-    const claims = this.#claims.named(name)
-    const ofLine = claims.filter((claim) => isSameLine(claim.writes ?? [], writes))
-    this.#divergences.decided(name)
-    return {
-      refused: this.#claims.giveUp(claims),
-      done: () => this.#claims.choose(ofLine, { writes, machine, nodeId }),
-    }
+    const names = this.#partners.get(name) ?? [name]
+    const ofLine = this.#claims.named(name).filter((claim) => isSameLine(claim.writes ?? [], writes))
+    for (const one of names) this.#divergences.decided(one)
+    const refused = this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)))
+    return { refused, done: () => this.#claims.choose(ofLine, { writes, machine, nodeId }) }
   }
 
-  /** `volume move --from-copy`, which takes the other volumes of the same slots along. */
-  recovering({ spec, slots }: Volume): Outcomes {
-    const partners = slots.flatMap(({ service, slot }) => this.#view.volumesOfSlot(service, slot))
-    const names = [spec, ...partners.map((partner) => partner.spec)].map(({ Name }) => Name)
+  /** `volume move --from-copy`, which takes the volume's partners along. */
+  recovering({ spec }: Volume): Outcomes {
     const done = (): void => {
-      for (const name of names) this.#claims.told(name)
+      for (const name of this.#partners.get(spec.Name) ?? [spec.Name]) this.#claims.told(name)
     }
     done()
     return { done }
@@ -156,6 +154,10 @@ export class DataJudge {
         this.#claims.readerStarts(start)
         continue
       }
+      this.#partners.set(
+        mount.name,
+        dataMounts(task).map(({ name }) => name),
+      )
       if (checkWriters(start, this.#times)) cluster.mark('writers overlap on request')
       const verdict = this.#claims.writerStarts(start)
       if (verdict.kind === 'left over') cluster.mark('a left-over task starts')

@@ -26,6 +26,7 @@ type Choices = readonly (readonly [number, () => Operation])[]
 const NEW_LABELS_LEVEL = 6
 const MAX_STACKS = 2
 const TYPING_MS = 500
+const RUNNING_MS = 4_000
 
 export class DataOperator {
   readonly #cluster: SimulatedCluster
@@ -110,6 +111,7 @@ export class DataOperator {
     return [
       [5, () => commands.command('service scale', `${Name}=${replicas}`, scale(replicas))],
       [1, () => commands.command('service scale to 0 and back', Name, inTurn(scale(0), scale(1)))],
+      [2, () => commands.command('service scale up and back', Name, inTurn(scale(2), pause(RUNNING_MS), scale(1)))],
       [2, () => commands.command('service update --force', Name, (context) => update(context, writer, forced))],
       [1.5, () => commands.command('rename', `${Name} ${renamed.Name}`, inTurn(remove, create))],
       [1, () => commands.command('stack rm', stack.name, inTurn(remove, removeReader))],
@@ -141,7 +143,7 @@ export class DataOperator {
     const steps = inTurn(
       commands.setAvailability(node, 'drain').perform,
       commands.leave(machine, false).perform,
-      ({ clock }) => sleep(clock, TYPING_MS),
+      pause(TYPING_MS),
       commands.removeNode(node, false).perform,
     )
     return commands.command('drain, leave and rm', machine.host, steps)
@@ -176,6 +178,10 @@ function inTurn(...steps: readonly Operation['perform'][]): Operation['perform']
   return async (context) => {
     for (const step of steps) await step(context)
   }
+}
+
+function pause(durationMs: number): Operation['perform'] {
+  return ({ clock }) => sleep(clock, durationMs)
 }
 
 async function update(context: OperatorContext, { id }: Service, change: ServiceSpec): Promise<void> {
