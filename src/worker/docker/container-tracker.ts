@@ -7,6 +7,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { type EngineClient, isEngineError } from './engine-client.ts'
+import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
 import { lines } from './lines.ts'
 import { type InspectedContainer, isIncomplete, observed } from './observed.ts'
 
@@ -27,18 +28,26 @@ const INSPECTS_AT_ONCE = 8
 
 export class ContainerTracker {
   readonly #engine: EngineClient
+  readonly #exits: EngineExits
   readonly #nodeId: string
   readonly #clock: Clock
   readonly #known = new Map<string, Known>()
   /** the newest unfinished inspection of each container */
   readonly #looks = new Map<string, Promise<ObservedContainer | undefined>>()
   readonly #starting = new Set<string>()
+  readonly #stopping = new Set<string>()
   /** ids of tasks whose container is being created by this process */
   readonly #making = new Set<string>()
   #count = 0
 
-  constructor(options: { readonly engine: EngineClient; readonly nodeId: string; readonly clock: Clock }) {
+  constructor(options: {
+    readonly engine: EngineClient
+    readonly exits: EngineExits
+    readonly nodeId: string
+    readonly clock: Clock
+  }) {
     this.#engine = options.engine
+    this.#exits = options.exits
     this.#nodeId = options.nodeId
     this.#clock = options.clock
   }
@@ -96,6 +105,12 @@ export class ContainerTracker {
     return () => this.#starting.delete(containerId)
   }
 
+  /** Call this before this process stops a container, and the returned function afterwards. The cause of its exit is then known. */
+  stopping(containerId: string): () => void {
+    this.#stopping.add(containerId)
+    return () => this.#stopping.delete(containerId)
+  }
+
   removed(containerId: string): void {
     this.#known.delete(containerId)
   }
@@ -122,7 +137,7 @@ export class ContainerTracker {
         method: 'GET',
         path: `/containers/${containerId}/json`,
       })
-      const container = observed(inspected)
+      const container = await this.#withCause(observed(inspected), inspected.State.FinishedAt ?? '')
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
         await this.#engine.json({
           method: 'DELETE',
@@ -139,6 +154,15 @@ export class ContainerTracker {
       this.#known.delete(containerId)
       return undefined
     }
+  }
+
+  /** Gives an exit with 0 an error if the engine has caused it, so that the task does not count as complete. */
+  async #withCause(container: ObservedContainer, finishedAt: string): Promise<ObservedContainer> {
+    const { taskId, containerId, state, exitCode, error } = container
+    if (state !== 'exited' || exitCode !== 0 || error !== '' || this.#stopping.has(containerId)) return container
+    const before = this.#known.get(containerId)?.container
+    if (before?.state === 'exited') return { ...container, error: before.error }
+    return (await this.#exits.wasEnded(taskId, finishedAt)) ? { ...container, error: ENDED_BY_ENGINE } : container
   }
 
   async #follow(watcher: ContainerWatcher, signal: AbortSignal, connected: () => void): Promise<void> {
@@ -189,6 +213,7 @@ export class ContainerTracker {
   }
 
   async #list(label: readonly string[], watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
+    const done = await this.#exits.lists(this.#engine, signal)
     const begun = ++this.#count
     const listed = await this.#engine.json<readonly { readonly Id: string }[]>({
       method: 'GET',
@@ -204,6 +229,7 @@ export class ContainerTracker {
       for (let id = ids.shift(); id !== undefined; id = ids.shift()) await this.inspect(id)
     }
     await Promise.all(Array.from({ length: INSPECTS_AT_ONCE }, looker))
+    done()
     watcher.onList([...this.#known.values()].map(({ container }) => container))
   }
 

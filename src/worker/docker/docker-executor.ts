@@ -31,6 +31,7 @@ import { containerLogs } from './container-logs.ts'
 import { ContainerTracker } from './container-tracker.ts'
 import { type EngineInfo, type EnginePlugin, nodeDescription } from './describe-engine.ts'
 import { EngineClient, isEngineError } from './engine-client.ts'
+import { EngineExits } from './engine-exits.ts'
 import { apiRank, checkFeatures } from './engine-features.ts'
 import { type EngineSecurity, engineSecurity } from './engine-security.ts'
 import { expandContainerSpec } from './expand-spec.ts'
@@ -70,6 +71,8 @@ export interface DockerExecutorOptions {
   readonly plugins?: () => Promise<readonly EnginePlugin[]>
   /** Called with the engine's whole answer each time the node is described. */
   readonly onInfo?: ((info: EngineInfo) => void) | undefined
+  /** tasks that are known to have ended by themselves while swarmd was stopped */
+  readonly endedTasks?: () => Promise<readonly string[]>
   /** maximum number of parallel requests that create or start containers (default 16, see bench/worker.ts) */
   readonly concurrency?: number
 }
@@ -113,7 +116,8 @@ export class DockerExecutor implements Executor {
     this.#networkFiles = new NetworkFiles(this.#files, this.#gateway)
     this.#limiter = new Limiter(options.concurrency ?? CONCURRENCY)
     this.#pluginLimiter = new Limiter(options.concurrency ?? CONCURRENCY)
-    this.#tracker = new ContainerTracker({ engine: this.#engine, nodeId: options.nodeId, clock: options.clock })
+    const exits = new EngineExits(options.engine, options.clock, options.endedTasks ?? (async () => []))
+    this.#tracker = new ContainerTracker({ engine: this.#engine, exits, nodeId: options.nodeId, clock: options.clock })
     this.#networks = new LocalNetworks(this.#engine, options)
   }
 
@@ -315,13 +319,17 @@ export class DockerExecutor implements Executor {
   }
 
   async stop({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+    const stopped = this.#tracker.stopping(containerId)
     try {
       // The request needs no grace period, because the container got it when it was created.
       await this.#engine.json({ method: 'POST', path: `/containers/${containerId}/stop`, signal })
+      return await this.#tracker.inspect(containerId)
     } catch (error) {
       if (!isEngineError(error, 404)) throw error
+      return await this.#tracker.inspect(containerId)
+    } finally {
+      stopped()
     }
-    return this.#tracker.inspect(containerId)
   }
 
   async remove({ containerId, taskId }: ObservedContainer, signal: AbortSignal): Promise<void> {

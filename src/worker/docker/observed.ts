@@ -15,6 +15,7 @@ export interface InspectedContainer {
     readonly Pid: number
     readonly ExitCode: number
     readonly Error: string
+    readonly FinishedAt?: string
     readonly Health?: {
       readonly Status: string
       readonly FailingStreak?: number
