@@ -79,6 +79,8 @@ export interface OverlayEndpoint {
    * is up.
    */
   readonly lost?: boolean
+  /** true: swarmd has stopped on the container's node, which may be shutting down; see `balancedOver` */
+  readonly leaving?: boolean
   /**
    * Only true on the ingress network, for a container that is also on an encrypted network. Nodes then encrypt the
    * traffic from published ports to the container too.
@@ -195,4 +197,14 @@ export function endpointMac(addresses: readonly string[]): string {
   const value = words.reduce((sum, word) => sum ^ word, 0n)
   const bytes = [24n, 16n, 8n, 0n].map((shift) => ((value >> shift) & 0xffn).toString(16).padStart(2, '0'))
   return `02:42:${bytes.join(':')}`
+}
+
+/**
+ * The end points of a service that get new connections. Those on a leaving node get them only if no others serve, or if clients would
+ * lose their affinity at each restart of swarmd.
+ */
+export function balancedOver(endpoints: readonly OverlayEndpoint[], affinity: boolean): readonly OverlayEndpoint[] {
+  const serving = endpoints.filter((endpoint) => endpoint.serving)
+  const staying = serving.filter((endpoint) => !endpoint.leaving)
+  return affinity || staying.length === 0 ? serving : staying
 }

@@ -10,6 +10,7 @@ import type { ProbeRequest } from './network-check.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { NodeDescription } from './spec.ts'
 import type { VolumeNote, VolumeOrder } from './volumes/orders.ts'
+import type { Testimony } from './witness.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
@@ -111,9 +112,13 @@ export type WorkerMessage =
   | { readonly kind: 'describe'; readonly description: NodeDescription }
   /**
    * The worker disconnects as planned, for example to restart. For `graceMs` (at most 60 s), the manager treats the
-   * node as up and leaves its tasks there.
+   * node as up and leaves its tasks there. With `hasWitness`, it does so only while the witness reports.
    */
-  | { readonly kind: 'goodbye'; readonly graceMs: number }
+  | { readonly kind: 'goodbye'; readonly graceMs: number; readonly hasWitness?: boolean }
+  /** The worker is about to stop, and its machine may shut down. The manager answers with `bypassed`. */
+  | { readonly kind: 'leaving' }
+  /** the only message on the connection of a witness */
+  | { readonly kind: 'witness'; readonly sequence: number; readonly testimony: Testimony }
   /** The assignments up to this sequence number are on the worker's disk. */
   | { readonly kind: 'applied'; readonly sequence: number }
   /** The kernel has applied all data plane records up to this sequence number. */
@@ -142,6 +147,8 @@ export type ManagerMessage =
        * older managers, which may never send `withdrawn`.
        */
       readonly tellsWithdrawals?: boolean
+      /** Whether the manager knows `leaving` and `witness`. */
+      readonly takesDepartures?: boolean
     }
   /**
    * This manager is not the leader. If `leader` is undefined or has an empty address, the leader is unknown, and the
@@ -175,6 +182,8 @@ export type ManagerMessage =
    * addresses has confirmed the change with `programmed`, or has not answered for a minute.
    */
   | { readonly kind: 'withdrawn'; readonly taskIds: readonly string[] }
+  /** All nodes now send new connections to other tasks than these. */
+  | { readonly kind: 'bypassed'; readonly taskIds: readonly string[] }
   | { readonly kind: 'attachment'; readonly requestId: string; readonly answer: AttachmentAnswer }
   /**
    * Tells the worker to open a `/bulk` connection, and to answer `request` there with StreamFrames. The connection goes

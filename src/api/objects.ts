@@ -120,6 +120,13 @@ export interface Node extends Base {
    * undefined if only older managers have seen it.
    */
   readonly readySince?: string
+  /**
+   * Set from a planned stop of the node's swarmd until its return; meanwhile new connections prefer tasks on other nodes. A node
+   * that only reboots is expected back by this time (RFC 3339), even if it is down earlier.
+   */
+  readonly awayUntil?: string
+  /** On a node that is down because it shuts down: tasks that may still write, so that their successors must wait. */
+  readonly stoppingTaskIds?: readonly string[]
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
   readonly awaitedUntil?: string
   /**

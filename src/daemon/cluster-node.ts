@@ -72,6 +72,7 @@ export class ClusterNode {
   /** The manager that `rejoin` is connecting to; undefined at other times. */
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
+  #hasLiveRestore = true
   #onRegistered: () => void = () => {}
   /** Resolves when a leader has accepted this node's first session. */
   readonly registered: Promise<void>
@@ -112,7 +113,11 @@ export class ClusterNode {
       clock,
       log,
       dataPlane,
-      onInfo: options.onEngineInfo,
+      onInfo: (info) => {
+        this.#hasLiveRestore = info.LiveRestoreEnabled === true
+        options.onEngineInfo?.(info)
+      },
+      endedTasks: () => dataPlane.endedTasks(),
       dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.
       ...(engineAddress.kind === 'unix' && { plugins: () => drivers.list() }),
@@ -129,6 +134,19 @@ export class ClusterNode {
       dialer: this.#withLocalManager(new WsDialer({ credentials, clock })),
       executor: this.#executor,
       dataPlane,
+      witness: {
+        begin: (order) =>
+          dataPlane.beginWitness({
+            order,
+            credentials: credentials(),
+            engine:
+              engineAddress.kind === 'unix'
+                ? { socketPath: engineAddress.path }
+                : { host: engineAddress.host, port: engineAddress.port },
+            hasLiveRestore: this.#hasLiveRestore,
+          }),
+        dismiss: () => dataPlane.dismissWitness(),
+      },
       volumes: this.volumes,
       storage: new LevelWorkerStorage(join(directory, 'worker'), { clock, onFull: () => disk.full() }),
       clock,
@@ -288,6 +306,11 @@ export class ClusterNode {
       await disk.leaveReserve()
       this.client.close()
     }
+  }
+
+  /** Call this before the signal of `run` aborts, if swarmd stops: its machine may be shutting down. */
+  depart(): Promise<void> {
+    return this.#agent.depart()
   }
 
   /** Leaves the consensus group, if the other managers agree before `signal` aborts. Call this before a manager leaves the cluster. */

@@ -5,7 +5,7 @@ import type { NodeDescription } from '../api/spec.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
-import type { DataPlane } from '../overlay/control/client.ts'
+import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
 import type { SocketSource } from '../worker/docker/container-body.ts'
 import type { RequestHandler } from './control-port.ts'
 import type { DiskWatch } from './disk/disk-watch.ts'
@@ -16,7 +16,7 @@ export interface Machine {
   readonly engine: string
   /** swarmd's own socket; a container that mounts the engine's socket gets this one instead */
   readonly dockerSocket: () => Promise<SocketSource>
-  readonly dataPlane: DataPlane
+  readonly dataPlane: DataPlane & WitnessControl
   readonly disk: DiskWatch
   /** Adds this machine's labels and generic resources to the engine's description. */
   readonly describe: (engine: NodeDescription) => NodeDescription

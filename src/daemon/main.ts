@@ -243,6 +243,7 @@ function newDataPlane(options: DaemonOptions, clock: Clock, log: Log): NetClient
   const program = netProgram()
   return new NetClient({
     socketPath: join(runDirectory, CONTROL_FILE),
+    stateDirectory: netProcess.stateDirectory,
     program,
     build: () => buildOf(program),
     start: () => startNetProcess(netProcess),

@@ -78,7 +78,7 @@ export function parseGenericResources(values: readonly string[]): readonly Gener
  * Parses --engine: unix:///path, a bare path, or tcp://host:port.
  * @throws {CodedError} INVALID_FLAG
  */
-export function parseEngineAddress(text: string): EngineAddress {
+export function parseEngineAddress(text: string): Exclude<EngineAddress, { kind: 'dialed' }> {
   try {
     const address = parseListenAddress(text)
     return address.kind === 'unix'

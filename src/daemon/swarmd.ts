@@ -9,7 +9,7 @@ import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { unlessAborted } from '../lib/scope.ts'
 import { Turns } from '../lib/turns.ts'
 import { parseUnlockKey } from '../manager/ca/unlock-key.ts'
-import type { DataPlane } from '../overlay/control/client.ts'
+import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
 import { chooseAddresses, DEFAULT_LISTEN_ADDRESS, machineAddresses, type NodeAddresses } from './addresses.ts'
 import type { ClusterState, InitRequest, JoinRequest, RestoreRequest } from './api/cluster-access.ts'
 import { notInSwarm, notManager, swarmExists } from './api/node-state.ts'
@@ -23,7 +23,7 @@ import type { Machine } from './machine.ts'
 import { newCluster } from './new-cluster.ts'
 import { NodeRunner } from './node-runner.ts'
 
-export interface MachineDataPlane extends DataPlane {
+export interface MachineDataPlane extends DataPlane, WitnessControl {
   /** Removes the data plane, because this machine is in no cluster any more. Never throws. */
   retire(): Promise<void>
 }
@@ -138,6 +138,7 @@ export class Swarmd {
   async close(): Promise<void> {
     const { clock, log } = this.#options
     await this.#turns.idle()
+    await this.node?.depart()
     const late = new AbortController()
     const timer = clock.setTimer(STOP_TIMEOUT_MS, () => late.abort())
     await unlessAborted(this.#runner.stop(), late.signal)

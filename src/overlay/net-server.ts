@@ -25,6 +25,7 @@ import { type NetOptions, optionArguments } from './process/net-options.ts'
 import { serveFrom } from './process/raw-socket.ts'
 import { DNS_ADDRESS, dataPlaneConfig, EGRESS_GATEWAY, EGRESS_SUBNET } from './records/data-plane-config.ts'
 import type { DesiredChange } from './records/desired-state.ts'
+import { WitnessPost } from './witness/witness-post.ts'
 
 export interface NetServerOptions {
   readonly options: NetOptions
@@ -66,8 +67,10 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     egressGateway: EGRESS_GATEWAY,
   }
   const driver = driverMethods(dataPlane)
+  const witness = new WitnessPost({ stateDirectory: options.stateDirectory, clock, log })
   const control = controlMethods({
     dataPlane,
+    witness,
     program,
     namespace: `/run/netns/${dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT }).namespace}`,
     holder,
@@ -79,6 +82,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   ]
   log.info({ pid: process.pid, holder: holder.pid, instance, version: VERSION }, 'swarmd-net is ready')
   await stopped
+  await witness.close()
   holder.close()
   for (const server of servers) {
     server.close()
@@ -118,6 +122,7 @@ interface ControlParts {
   /** Path of the data plane's network namespace. */
   readonly namespace: string
   readonly dataPlane: NodeDataPlane
+  readonly witness: WitnessPost
   readonly holder: HolderLink
   readonly version: () => VersionAnswer
 }
@@ -133,6 +138,7 @@ function controlMethods({
   dataPlane,
   program,
   namespace,
+  witness,
   holder,
   version,
 }: ControlParts): Readonly<Record<string, Method>> {
@@ -169,6 +175,11 @@ function controlMethods({
     },
     RotateKeys: async () => {
       await dataPlane.rotateKeys()
+      return nothing
+    },
+    Witness: async (call) => ({ isHeard: await witness.begin(call) }),
+    DismissWitness: () => {
+      witness.dismiss()
       return nothing
     },
     Stop: () => {

@@ -14,6 +14,7 @@ import {
 } from '../api/dispatcher.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { compareTaskStates, type NodeDescription } from '../api/spec.ts'
+import { PLANNED_STOP_MS } from '../api/witness.ts'
 import { AwakeClock } from '../lib/awake-clock.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../lib/clock.ts'
 import type { Connection, Dialer } from '../lib/connection.ts'
@@ -26,6 +27,7 @@ import type { DataPlane } from '../overlay/control/client.ts'
 import { AssignmentSet, type AssignmentsMessage } from './assignment-set.ts'
 import { type Attached, Attachments, isAttachment } from './attachments.ts'
 import { DataPlaneLink } from './data-plane-link.ts'
+import { Departure, type WitnessHost, watched } from './departure.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
 import { LeaderContact } from './leader-contact.ts'
 import { type Attempt, ManagerPicker } from './manager-picker.ts'
@@ -50,6 +52,8 @@ export interface AgentOptions {
   readonly dataPlane?: DataPlane
   /** undefined if the node takes no orders about volumes */
   readonly volumes?: NodeVolumes
+  /** undefined: managers wait a minute for a node that has stopped as planned */
+  readonly witness?: WitnessHost
   /** opened and closed by `run` */
   readonly storage: WorkerStorage
   readonly clock: Clock
@@ -84,8 +88,6 @@ const REPLACED_PAUSE_MS = 2_000
  */
 const HEARTBEAT_BUCKETS_MS = [1, 2.5, 5, 10, 25, 50, 100, 200, 500, 1000, 2500, 5000]
 const STREAMS_MAX = 128
-/** After a planned stop, managers treat this node as up for this time. It is the longest that they accept. */
-const GOODBYE_GRACE_MS = 60_000
 
 export class Agent {
   readonly #options: AgentOptions
@@ -103,6 +105,12 @@ export class Agent {
   #previousSessionId = ''
   #streams = 0
   #leaving = false
+  /** set while the worker runs */
+  #tasks: TaskManager | undefined
+  #welcome: Welcome | undefined
+  #departure: Departure | undefined
+  #isDeparting = false
+  #hasWitness = false
   readonly #attachments: Attachments
   #proxies: ProxyKeeper | undefined
   #link: DataPlaneLink | undefined
@@ -187,6 +195,26 @@ export class Agent {
     this.#leaving = true
   }
 
+  /** Call this before the worker stops as planned, if its machine may shut down. It takes some seconds at most. */
+  async depart(): Promise<void> {
+    const { nodeId, witness, dataPlane, clock } = this.#options
+    const [manager, session, welcome] = [this.#tasks, this.#session, this.#welcome]
+    if (!manager || !welcome) return
+    this.#isDeparting = true
+    manager.hold()
+    const tasks = this.#assignments.tasks()
+    const others = this.managers.filter((one) => one.nodeId !== nodeId)
+    const first = this.#connectedTo ? [this.#connectedTo] : []
+    const witnessed = witness?.begin({
+      managers: welcome.takesDepartures && others.length > 0 ? [...first, ...others] : [],
+      heartbeatMs: welcome.heartbeatMs,
+      containers: tasks.flatMap((task) => watched(task, manager.container(task.id))),
+    })
+    if (session && welcome.takesDepartures) this.#departure = new Departure({ session, tasks, dataPlane, clock })
+    await this.#departure?.run()
+    this.#hasWitness = (await witnessed) === true
+  }
+
   /**
    * Runs until `signal` aborts, then sends the last statuses and a goodbye. Containers keep running.
    * @throws {CodedError} NODE_REMOVED if the cluster has removed this node; WORKER_STORAGE_LOCKED, WORKER_STORAGE_FAILED,
@@ -233,6 +261,7 @@ export class Agent {
     const written = this.#writer.run(writing.signal)
     try {
       this.#restore(known, tasks)
+      this.#tasks = tasks
       scope.spawn('storage', () => written)
       scope.spawn('tasks', (signal) => tasks.run(signal))
       scope.spawn('proxies', (signal) => proxies.run(signal))
@@ -247,6 +276,7 @@ export class Agent {
       if (dataPlane) scope.spawn('data plane', (signal) => dataPlane.watch((report) => this.#onReport(report), signal))
       await Promise.race([scope.wait(), untilAborted(options.signal)])
     } finally {
+      this.#tasks = undefined
       this.#statuses.close()
       await tasks.close()
       storage.giveUp?.()
@@ -380,7 +410,11 @@ export class Agent {
         ...(this.#report && { dataPath: this.#report }),
         awaitsWithdrawals: true,
       },
-      goodbyeGraceMs: () => (this.#leaving ? 0 : GOODBYE_GRACE_MS),
+      goodbye: () => ({
+        kind: 'goodbye',
+        graceMs: this.#leaving ? 0 : PLANNED_STOP_MS,
+        ...(this.#hasWitness && { hasWitness: true }),
+      }),
       onWelcome: (welcome) => {
         tasks.sessionBegan(welcome.tellsWithdrawals === true)
         this.#onWelcome(welcome, manager, session)
@@ -427,6 +461,10 @@ export class Agent {
   #onWelcome(welcome: Welcome, manager: ManagerAddress, session: Session): void {
     this.#session = session
     this.#connectedTo = manager
+    if (!this.#welcome) void this.#options.witness?.dismiss()
+    this.#welcome = welcome
+    // A new session would otherwise count as the node's return.
+    if (this.#isDeparting && welcome.takesDepartures) session.send({ kind: 'leaving' })
     this.#managerLevel = welcome.featureLevel ?? 1
     if (this.#managerLevel >= DATA_PLANE_FEATURE_LEVEL)
       this.#attachments.sessionBegan((message) => session.send(message))
@@ -458,6 +496,9 @@ export class Agent {
         return
       case 'withdrawn':
         tasks.withdrawn(message.taskIds)
+        return
+      case 'bypassed':
+        this.#departure?.bypassed(message.taskIds)
         return
       case 'cluster':
         this.#link?.setDataPathPort(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT)

@@ -60,6 +60,8 @@ export interface Executor {
   prepare(order: TaskOrder, signal: AbortSignal): Promise<ObservedContainer>
   /** Starts a created container, without waiting until it is healthy. Does nothing if the container was started before. */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
+  /** Waits a moment for the started container to listen on one of these TCP ports. Never throws. */
+  listens?(container: ObservedContainer, ports: readonly number[], signal: AbortSignal): Promise<void>
   /**
    * Sends the stop signal and, after the grace period, SIGKILL. Resolves when the container has ended; undefined if there is no such
    * container.

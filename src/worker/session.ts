@@ -41,8 +41,8 @@ export interface SessionOptions {
   readonly onMessage: (message: AgentMessage) => void
   /** Called when the manager has answered a heartbeat. */
   readonly onHeartbeat?: (latencyMs: number) => void
-  /** returns for how long managers should treat the node as up after a planned stop; called when the stop begins */
-  readonly goodbyeGraceMs: () => number
+  /** called when a planned stop begins */
+  readonly goodbye: () => Extract<WorkerMessage, { kind: 'goodbye' }>
 }
 
 const WELCOME_TIMEOUT_MS = 3_000
@@ -61,6 +61,7 @@ const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
   'status-ack',
   'assignments',
   'withdrawn',
+  'bypassed',
   'sites',
   'attachment',
   'open-stream',
@@ -144,6 +145,7 @@ export class Session {
       case 'status-ack':
       case 'assignments':
       case 'withdrawn':
+      case 'bypassed':
       case 'sites':
       case 'attachment':
       case 'open-stream':
@@ -184,7 +186,7 @@ export class Session {
   }
 
   #leave(): void {
-    this.send({ kind: 'goodbye', graceMs: this.#options.goodbyeGraceMs() })
+    this.send(this.#options.goodbye())
     if (this.signal.aborted) return
     this.#finish({ kind: 'stopped' })
     this.#options.connection.close(1000, 'stopping')

@@ -67,7 +67,7 @@ const RETRY_MS = { first: 200, max: 15_000 }
 const WITHDRAWAL_MAX_MS = 90_000
 const OLDER_WITHDRAWAL_MAX_MS = 1_000
 /** A task's connections count as idle after this time without a packet. */
-const QUIET_MS = 500
+export const QUIET_MS = 500
 /** No timer shows that the machine was suspended, so the contact with a leader is checked at least this often. */
 const CONTACT_LOOK_MS = 1_000
 
@@ -94,6 +94,7 @@ export class TaskManager implements ContainerWatcher {
   /** false until the engine has listed its containers, and again when it has stopped answering */
   #listed = false
   #confirmed = false
+  #isHeld = false
   #withdrawalMaxMs = WITHDRAWAL_MAX_MS
 
   constructor(options: TaskManagerOptions) {
@@ -175,6 +176,14 @@ export class TaskManager implements ContainerWatcher {
   confirm(): void {
     this.#confirmed = true
     this.pokeAll()
+  }
+
+  /**
+   * Call this when the worker is about to stop. It begins no further step and reports no further end: a task that fails because its
+   * machine shuts down would wait for its restart delay, and could return to this node.
+   */
+  hold(): void {
+    this.#isHeld = true
   }
 
   /** Decides the next step of all tasks again. Call this when an object has arrived that some tasks may need. */
@@ -354,7 +363,7 @@ export class TaskManager implements ContainerWatcher {
   }
 
   #decide(entry: Entry): Step {
-    if (!entry.task && !this.#confirmed) return { kind: 'rest' }
+    if (this.#isHeld || (!entry.task && !this.#confirmed)) return { kind: 'rest' }
     const waits = entry.task !== undefined && entry.status.state === 'preparing'
     return nextStep({
       assigned: entry.assigned,
@@ -433,6 +442,8 @@ export class TaskManager implements ContainerWatcher {
       case 'start': {
         if (entry.task) await volumes?.beginWriting?.(entry.task)
         const started = await executor.start(step.container, signal)
+        const ports = awaitedPorts(entry, started)
+        if (ports.length > 0) await executor.listens?.(started, ports, signal)
         if (entry.task?.httpRole !== 'proxy') return started
         this.#observe(started)
         await this.#options.proxyReady?.(entry.taskId, signal)
@@ -522,4 +533,16 @@ function desiredOf(entry: Entry): Task['desiredState'] {
 
 function hasEndpoint({ task }: Entry): boolean {
   return task?.attachments.some(({ addresses }) => addresses.length > 0) === true
+}
+
+/**
+ * A task that replaces a lost one joins a service under load. Without a health check, it would get connections before its program
+ * listens, so it counts as running only when it listens on one of these ports.
+ */
+function awaitedPorts(entry: Entry, { health, exposedPorts = [] }: ObservedContainer): readonly number[] {
+  const { task } = entry
+  if (task?.origin?.kind !== 'restart' || task.httpRole === 'proxy' || health !== 'none' || !hasEndpoint(entry))
+    return []
+  const published = (task.endpoint?.ports ?? []).filter(({ Protocol = 'tcp' }) => Protocol === 'tcp')
+  return published.length > 0 ? published.flatMap(({ TargetPort }) => TargetPort ?? []) : exposedPorts
 }

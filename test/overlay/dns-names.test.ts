@@ -485,3 +485,16 @@ t.test('name servers of resolv.conf', async (t) => {
     '# x\nnameserver 127.0.0.53\n nameserver\t2001:db8::1 \nnameserver nonsense\nnameserver fe80::1%eth0\nsearch a\nnameserver 9.9.9.9'
   t.same(nameServersOf(text), ['127.0.0.53', '2001:db8::1', 'fe80::1%eth0'], 'the first three')
 })
+
+t.test(
+  "a task on a leaving node keeps its own names, and the service's name only if no other task serves",
+  async (t) => {
+    const other = { taskId: 't2', slot: 2, name: 'web.2.t2', addresses: ['10.0.1.12'] }
+    const world = new World(service({}), endpoint({ leaving: true }), endpoint(other))
+    t.same(world.ask('web'), ['10.0.1.12'])
+    t.same(world.ask('1.web'), ['10.0.1.11'])
+    t.equal(world.ask('tasks.web').length, 2)
+    world.set(endpoint({ ...other, serving: false }))
+    t.same(world.ask('web'), ['10.0.1.11'])
+  },
+)

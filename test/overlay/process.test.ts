@@ -238,6 +238,7 @@ t.test('swarmd’s client', async (t) => {
   const clientOf = (net: ReturnType<typeof fake>, start: () => Promise<void>) =>
     new NetClient({
       socketPath: net.path,
+      stateDirectory: '/nowhere',
       program: '/program',
       build: async () => 'own',
       start,
@@ -278,6 +279,7 @@ t.test('swarmd’s client', async (t) => {
     const clock = new VirtualClock()
     const client = new NetClient({
       socketPath: path,
+      stateDirectory: '/nowhere',
       program: '/program',
       build: async () => 'own',
       start: async () => {},

@@ -276,6 +276,18 @@ t.test('a virtual address leads to the serving tasks, and each node starts with 
   t.same(chainOf(node, 'v4_web_front'), ['dnat ip to numgen inc 10.0.1.13 10.0.1.11', 'drop'])
 })
 
+t.test('tasks on a leaving node get connections only if no other task serves, or with affinity', async (t) => {
+  const task = (last: number, more: Partial<OverlayEndpoint>) =>
+    endpoint(`task${last}`, 'front', `10.0.1.${last}`, more)
+  const node = new Node(base)
+  node.change([task(11, { leaving: true }), task(12, { serving: false })])
+  t.same(chainOf(node, 'v4_web_front'), ['dnat ip to 10.0.1.13'])
+  node.change([task(13, { serving: false })])
+  t.same(chainOf(node, 'v4_web_front'), ['dnat ip to 10.0.1.11'])
+  node.change([task(13, {}), service('web', 'front', { virtualIps: ['10.0.1.2'], affinity: true })])
+  t.match(chainOf(node, 'v4_web_front')?.[0], /10\.0\.1\.11 10\.0\.1\.13$/)
+})
+
 t.test('with affinity the order is the same on all nodes', async (t) => {
   const records = [...base, service('web', 'front', { virtualIps: ['10.0.1.2'], affinity: true })]
   const [first, ...others] = [1, 2, 3].map((number) => chainOf(new Node(records, number), 'v4_web_front'))

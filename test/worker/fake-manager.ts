@@ -152,6 +152,8 @@ export class FakeManager {
       case 'programmed':
       case 'describe':
       case 'goodbye':
+      case 'leaving':
+      case 'witness':
       case 'applied':
         return
     }

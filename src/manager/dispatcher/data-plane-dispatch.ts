@@ -46,6 +46,9 @@ export class DataPlaneDispatch {
   readonly #log: Log
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #withdrawals: Withdrawals
+  /** A node's bypass is confirmed like the withdrawal of a task that has the node's id. */
+  readonly #bypasses = new Withdrawals((nodeId) => this.#bypassed(nodeId))
+  readonly #whenBypassed = new Map<string, () => void>()
   /** Nodes without a session that may return, with the time until which withdrawals wait for them. */
   readonly #away = new Map<string, number>()
 
@@ -76,6 +79,8 @@ export class DataPlaneDispatch {
 
   clear(): void {
     this.#withdrawals.clear()
+    this.#bypasses.clear()
+    this.#whenBypassed.clear()
     this.#away.clear()
   }
 
@@ -97,6 +102,22 @@ export class DataPlaneDispatch {
   /** The node has confirmed that its kernel sends these tasks no new connections. */
   knows(nodeId: string, taskIds: readonly string[]): void {
     this.#withdrawals.acknowledged(nodeId, taskIds)
+    this.#bypasses.acknowledged(nodeId, taskIds)
+  }
+
+  /** Calls `then` when all connected nodes know that these tasks are on a leaving node. The store must already say so. */
+  bypass(nodeId: string, tasks: readonly Task[], then: () => void): void {
+    const networkIds = [...new Set(tasks.flatMap(({ attachments }) => attachments.map(({ networkId }) => networkId)))]
+    const sessions = [...this.#sessions.values()].filter(({ dataPlane }) =>
+      networkIds.some((id) => dataPlane?.follows(id)),
+    )
+    this.#whenBypassed.set(nodeId, then)
+    this.#bypasses.begin(
+      { id: nodeId, nodeId },
+      sessions.map((session) => session.nodeId),
+      this.#clock.nowMs(),
+    )
+    for (const session of sessions) session.awaitWithdrawal(nodeId)
   }
 
   /**
@@ -104,6 +125,7 @@ export class DataPlaneDispatch {
    * @param announcedMs duration of a planned stop
    */
   ended(nodeId: string, announcedMs = RETURN_MS): void {
+    this.#bypasses.left(nodeId)
     this.#away.set(nodeId, this.#clock.nowMs() + Math.min(announcedMs, RETURN_MS))
     this.expire()
   }
@@ -112,12 +134,14 @@ export class DataPlaneDispatch {
   gone(nodeId: string): void {
     this.#away.delete(nodeId)
     this.#withdrawals.left(nodeId)
+    this.#bypasses.left(nodeId)
   }
 
   /** Call this regularly: ends withdrawals that have waited too long for a node. */
   expire(): void {
     const nowMs = this.#clock.nowMs()
     for (const [nodeId, untilMs] of this.#away) if (untilMs <= nowMs) this.gone(nodeId)
+    this.#bypasses.expire(nowMs)
     const overdue = this.#withdrawals.expire(nowMs)
     if (overdue) this.#log.warn({ ...overdue }, 'stopping tasks although these nodes may still send them connections')
   }
@@ -163,6 +187,12 @@ export class DataPlaneDispatch {
     return this.#view
       .tasksOfNode(nodeId)
       .some((task) => hasEndpoints(task) && task.attachments.some(({ networkId }) => networkIds.includes(networkId)))
+  }
+
+  #bypassed(nodeId: string): void {
+    this.#bypasses.forget(nodeId)
+    this.#whenBypassed.get(nodeId)?.()
+    this.#whenBypassed.delete(nodeId)
   }
 
   #withdrawn(nodeId: string, taskIds: readonly string[]): void {

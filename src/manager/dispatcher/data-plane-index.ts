@@ -146,8 +146,8 @@ export class DataPlaneIndex {
 }
 
 /** The node's data that its end points contain. */
-function factsOf({ number, status, description: { Hostname, Platform } }: Node): string {
-  return JSON.stringify([number, status.state === 'down', Hostname, Platform])
+function factsOf({ number, status, awayUntil, description: { Hostname, Platform } }: Node): string {
+  return JSON.stringify([number, status.state === 'down', awayUntil !== undefined, Hostname, Platform])
 }
 
 function attachedTo(object: StoreObject): readonly string[] {

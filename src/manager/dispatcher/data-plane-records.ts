@@ -130,6 +130,7 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     aliases: isAttachment(task) ? attachment.aliases : [],
     serving: isServing(task) && !lost,
     encrypted: network.spec.Ingress === true && onEncrypted,
+    ...(node.awayUntil !== undefined && { leaving: true }),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
   }
   return { kind: 'end-point', endpoint: lost ? { ...endpoint, lost } : endpoint }

@@ -27,6 +27,7 @@ import { updateNode } from '../store/node-writer.ts'
 import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import { Attachments } from './attachments.ts'
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
+import { Departures } from './departures.ts'
 import { DriverSecrets } from './driver-secrets.ts'
 import { Liveness } from './liveness.ts'
 import type { SecretDrivers } from './secret-request.ts'
@@ -64,6 +65,7 @@ export class Dispatcher {
   readonly #liveness: Liveness
   readonly #sessions = new Map<string, Session>()
   readonly #dataPlane: DataPlaneDispatch
+  readonly #departures: Departures
   readonly #sites: SiteDispatch
   readonly #attachments: Attachments
   readonly #secrets: DriverSecrets
@@ -84,6 +86,18 @@ export class Dispatcher {
     this.#log = options.log
     this.#liveness = new Liveness(() => this.heartbeatMs)
     this.#dataPlane = new DataPlaneDispatch({ ...options, sessions: this.#sessions })
+    this.#departures = new Departures({
+      ...options,
+      sessions: this.#sessions,
+      liveness: this.#liveness,
+      dataPlane: this.#dataPlane,
+      heartbeatMs: () => this.heartbeatMs,
+      // A failed write needs no retry here: heartbeats and testimonies are repeated.
+      write: async (nodeId, change) => {
+        if (this.#scope) this.#write(this.#scope, nodeId, change, () => {})
+        await this.#writes.get(nodeId)
+      },
+    })
     this.#sites = new SiteDispatch({ ...options, sessions: this.#sessions })
     this.#attachments = new Attachments(options)
     this.#secrets = new DriverSecrets({
@@ -137,6 +151,7 @@ export class Dispatcher {
       for (const connection of this.#nameless) connection.close(SESSION_CLOSE.leadershipLost, reason)
       this.#sessions.clear()
       this.#nameless.clear()
+      this.#departures.clear()
       this.#dataPlane.clear()
       this.#sites.clear()
       await this.#secrets.end()
@@ -153,7 +168,7 @@ export class Dispatcher {
       return
     }
     let session: Session | undefined
-    let goodbyeMs: number | undefined
+    let goodbye: Extract<WorkerMessage, { kind: 'goodbye' }> | undefined
     let ended = false
     const helloTimer = this.#clock.setTimer(HELLO_TIMEOUT_MS, () =>
       connection.close(SESSION_CLOSE.malformed, 'no hello came'),
@@ -165,12 +180,13 @@ export class Dispatcher {
         if (ended || scope !== this.#scope || (session && this.#sessions.get(nodeId) !== session)) return
         try {
           const message = parseWorkerMessage(bytes)
-          if (message.kind === 'hello') {
+          if (message.kind === 'hello' || message.kind === 'witness') {
             helloTimer.cancel()
             this.#nameless.delete(connection)
-            session ??= this.#register(scope, nodeId, connection, message)
+            if (message.kind === 'hello') session ??= this.#register(scope, nodeId, connection, message)
+            else this.#departures.testifies(nodeId, connection, message.sequence, message.testimony)
           } else if (!session) throw new CodedError('MALFORMED', 'a session begins with hello')
-          else if (message.kind === 'goodbye') goodbyeMs = message.graceMs
+          else if (message.kind === 'goodbye') goodbye = message
           else this.#receive(scope, session, message)
         } catch (error) {
           this.#log.warn({ nodeId, error: errorMessage(error) }, 'session refused')
@@ -181,13 +197,15 @@ export class Dispatcher {
         ended = true
         helloTimer.cancel()
         this.#nameless.delete(connection)
+        this.#departures.closed(nodeId, connection)
         if (!session) return
         session.ended()
         if (this.#sessions.get(nodeId) !== session) return
         this.#sessions.delete(nodeId)
         if (!this.#view.get('node', nodeId)) return
-        this.#liveness.closed(nodeId, this.#clock.nowMs(), goodbyeMs)
-        this.#dataPlane.ended(nodeId, goodbyeMs)
+        this.#liveness.closed(nodeId, this.#clock.nowMs(), goodbye?.graceMs)
+        this.#dataPlane.ended(nodeId, goodbye?.graceMs)
+        if (goodbye?.hasWitness) this.#departures.sessionEnded(nodeId)
       },
     })
   }
@@ -269,6 +287,7 @@ export class Dispatcher {
       managers: managerAddresses(this.#view),
       featureLevel: OWN_FEATURE_LEVEL,
       tellsWithdrawals: true,
+      takesDepartures: true,
     })
     this.#sendCluster(session, node)
     this.#dataPlane.begins(session)
@@ -288,12 +307,20 @@ export class Dispatcher {
     return session
   }
 
-  #receive(scope: Scope, session: Session, message: Exclude<WorkerMessage, { kind: 'hello' | 'goodbye' }>): void {
+  #receive(
+    scope: Scope,
+    session: Session,
+    message: Exclude<WorkerMessage, { kind: 'hello' | 'goodbye' | 'witness' }>,
+  ): void {
     const { nodeId } = session
     this.#liveness.heard(nodeId, this.#clock.nowMs())
     switch (message.kind) {
       case 'heartbeat':
         session.send({ kind: 'heartbeat-ack', sequence: message.sequence })
+        this.#departures.beats(session)
+        break
+      case 'leaving':
+        scope.spawn('departure', () => this.#departures.leaves(session))
         break
       case 'applied':
         session.noteApplied(message.sequence)

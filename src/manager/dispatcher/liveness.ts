@@ -4,13 +4,15 @@
 // - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period.
 // - The connection was closed without a goodbye, because swarmd has crashed or restarts. Its containers keep running:
 //   10 s, or one heartbeat period if that is longer.
-// - The node has announced a planned stop: the announced time, at most 60 s.
+// - The node has announced a planned stop: the announced time, at most 60 s. While a witness reports for it, it
+//   is also down when the witness has been silent for a heartbeat period.
 // - A new leader was elected: as long as after a crash, and longer while other nodes still arrive. The leader of a large
 //   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
 // - The leader stood still for so long that workers may have given up their sessions: as after an election.
 
+import { PLANNED_STOP_MS } from '../../api/witness.ts'
+
 export const RETURN_GRACE_MS = 10_000
-export const MAX_ANNOUNCED_GRACE_MS = 60_000
 
 /**
  * After an election, each node that arrives gives the missing ones this much time from now, for each node of the cluster.
@@ -34,12 +36,18 @@ export class Liveness {
     this.#deadlines.set(nodeId, nowMs + this.#heartbeatMs())
   }
 
+  /** The node's witness says that its containers run, and will say so again within `withinMs`. */
+  witnessed(nodeId: string, nowMs: number, withinMs: number): void {
+    this.#expected.delete(nodeId)
+    this.#deadlines.set(nodeId, nowMs + Math.min(withinMs, this.#heartbeatMs()))
+  }
+
   /**
    * Call this when the node's connection has closed.
    * @param announcedMs duration of a planned stop; undefined if the node has announced none
    */
   closed(nodeId: string, nowMs: number, announcedMs: number | undefined): void {
-    const grace = announcedMs === undefined ? this.#returnMs() : Math.min(announcedMs, MAX_ANNOUNCED_GRACE_MS)
+    const grace = announcedMs === undefined ? this.#returnMs() : Math.min(announcedMs, PLANNED_STOP_MS)
     this.#deadlines.set(nodeId, nowMs + Math.max(grace, 0))
   }
 

@@ -4,12 +4,14 @@ import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
 import type { TaskStatus } from '../../api/objects.ts'
 import { TASK_STATES } from '../../api/spec.ts'
+import { MAX_STOPPING_TASKS, type Testimony } from '../../api/witness.ts'
 import { parseCidr } from '../../lib/cidr.ts'
 import { decode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 
 export const MAX_STATUS_UPDATES = 500
 const MAX_TEXT = 4096
+const MAX_ID = 64
 const MAX_KEYS = 8
 const MAX_NAMES = 100
 
@@ -98,6 +100,19 @@ function parseDataPath(value: unknown): DataPlaneReport {
   }
 }
 
+function parseTestimony(value: unknown): Testimony {
+  const { state, graceMs, silenceMs, stoppingTaskIds } = fields(value, 'testimony')
+  if (state === 'running')
+    return { state, graceMs: Math.max(0, number(graceMs, 'graceMs')), silenceMs: number(silenceMs, 'silenceMs') }
+  if (state !== 'shut-down') throw malformed('testimony')
+  return {
+    state,
+    stoppingTaskIds: list(stoppingTaskIds, 'stoppingTaskIds', MAX_STOPPING_TASKS, (id) =>
+      text(id, 'taskId').slice(0, MAX_ID),
+    ),
+  }
+}
+
 /** @throws {CodedError} MALFORMED; PROTOCOL_UNKNOWN for another version of the protocol */
 export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
   const frame = decode(bytes)
@@ -133,7 +148,19 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
     case 'describe':
       return { kind: 'describe', description: description(message.description) }
     case 'goodbye':
-      return { kind: 'goodbye', graceMs: number(message.graceMs, 'graceMs') }
+      return {
+        kind: 'goodbye',
+        graceMs: number(message.graceMs, 'graceMs'),
+        ...(message.hasWitness === true && { hasWitness: true }),
+      }
+    case 'leaving':
+      return { kind: 'leaving' }
+    case 'witness':
+      return {
+        kind: 'witness',
+        sequence: number(message.sequence, 'sequence'),
+        testimony: parseTestimony(message.testimony),
+      }
     case 'applied':
       return { kind: 'applied', sequence: number(message.sequence, 'sequence') }
     case 'attach': {

@@ -162,9 +162,10 @@ function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
   return `task ${task.id} ${task.status.state}${task.status.error ? `: ${task.status.error}` : ''}`
 }
 
-/** Whether the task may still run on a node that can report its end. */
+/** Whether the task may still run on a node that can report its end, or whose witness can. */
 function isStopping(plan: ServicePlan, task: Task): boolean {
-  return mayRun(task) && !isDown(plan.node(task.nodeId))
+  const node = plan.node(task.nodeId)
+  return mayRun(task) && (!isDown(node) || node?.stoppingTaskIds?.includes(task.id) === true)
 }
 
 /**

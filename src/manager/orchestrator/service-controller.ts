@@ -46,6 +46,10 @@ export class ServiceController implements Controller {
     } else if (old?.kind === 'volume') {
       if (isInvalidNode(view.get('node', old.nodeId))) yield* old.slots.map(({ serviceId }) => serviceId)
     } else if (event.objectKind === 'node') {
+      for (const id of (old?.kind === 'node' && old.stoppingTaskIds) || []) {
+        const task = view.get('task', id)
+        if (task) yield task.serviceId
+      }
       yield* this.#nodeConcerns(event.id, next?.kind === 'node' ? next : undefined, view)
     }
   }

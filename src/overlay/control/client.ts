@@ -5,6 +5,7 @@ import type { DataPlaneProblem, DataPlaneReport } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
 import type { KernelCounters } from '../report/statistics.ts'
+import type { WitnessCall } from './control-protocol.ts'
 
 /** Counters can start at 0 again, for example after a restart of swarmd-net. */
 export interface DataPlaneStatistics {
@@ -75,6 +76,15 @@ export interface DataPlane {
    * @throws {CodedError} DATA_PLANE_UNAVAILABLE, DATA_PLANE_DOWN, ENCRYPTION_UNAVAILABLE, ROTATION_UNDER_WAY
    */
   rotateKeys(): Promise<void>
+}
+
+/** How swarmd-net watches the machine while swarmd is stopped (api/witness.ts). No method throws, or starts swarmd-net. */
+export interface WitnessControl {
+  /** @returns whether a leader hears the witness */
+  beginWitness(call: WitnessCall): Promise<boolean>
+  dismissWitness(): Promise<void>
+  /** Tasks that a witness has seen end by themselves. */
+  endedTasks(): Promise<readonly string[]>
 }
 
 /** The report of a node without a working data plane. */

@@ -4,6 +4,8 @@
 
 import type { DataPlaneReport } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
+import type { WitnessOrder } from '../../api/witness.ts'
+import type { TlsCredentials } from '../../lib/tls.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
 import type { DataPlaneFacts, DataPlaneStatistics, DrainOptions } from './client.ts'
 
@@ -24,6 +26,14 @@ export interface ReportAnswer {
   readonly report: DataPlaneReport
 }
 
+export interface WitnessCall {
+  readonly order: WitnessOrder
+  /** The node's certificate and key. swarmd-net keeps them in memory only. */
+  readonly credentials: TlsCredentials
+  readonly engine: { readonly socketPath: string } | { readonly host: string; readonly port: number }
+  readonly hasLiveRestore: boolean
+}
+
 export interface ControlCalls {
   readonly Version: { readonly request: object; readonly answer: VersionAnswer }
   readonly Apply: { readonly request: DesiredChange; readonly answer: object }
@@ -37,8 +47,12 @@ export interface ControlCalls {
   readonly Upgrade: { readonly request: { readonly program: string }; readonly answer: object }
   readonly Probe: { readonly request: ProbeRequest; readonly answer: ProbeAnswer }
   readonly RotateKeys: { readonly request: object; readonly answer: object }
+  /** Starts a witness. Answers when a leader has heard it, or after WITNESS_ANSWER_MS. */
+  readonly Witness: { readonly request: WitnessCall; readonly answer: { readonly isHeard: boolean } }
+  readonly DismissWitness: { readonly request: object; readonly answer: object }
   /** Ends all processes of swarmd-net. Its links and rules stay in the kernel. */
   readonly Stop: { readonly request: object; readonly answer: object }
 }
 
 export const WATCH_MS = 120_000
+export const WITNESS_ANSWER_MS = 1_000

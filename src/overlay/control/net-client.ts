@@ -8,12 +8,21 @@ import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type DesiredChange, DesiredStore } from '../records/desired-state.ts'
-import { type DataPlane, type DataPlaneFacts, type DataPlaneStatistics, type DrainOptions, reportOf } from './client.ts'
+import { readEndedTasks } from '../witness/ended-tasks.ts'
+import {
+  type DataPlane,
+  type DataPlaneFacts,
+  type DataPlaneStatistics,
+  type DrainOptions,
+  reportOf,
+  type WitnessControl,
+} from './client.ts'
 import { ANSWER_TIMEOUT_MS, askVersion, callControl } from './control-client.ts'
-import type { VersionAnswer } from './control-protocol.ts'
+import { type ControlCalls, type VersionAnswer, WITNESS_ANSWER_MS, type WitnessCall } from './control-protocol.ts'
 
 export interface NetClientOptions {
   readonly socketPath: string
+  readonly stateDirectory: string
   /** Path of the swarmd-net program that was installed with this swarmd. */
   readonly program: string
   /** Returns the hash of the file `program`. A running swarmd-net that was started from another build is replaced. */
@@ -53,7 +62,7 @@ const SEND_MAX_MS = 8000
  */
 const UNAVAILABLE_RETRY_MS = 10_000
 
-export class NetClient implements DataPlane {
+export class NetClient implements DataPlane, WitnessControl {
   readonly #options: NetClientOptions
   readonly #wanted = new DesiredStore()
   #pending: DesiredChange[] = []
@@ -153,6 +162,36 @@ export class NetClient implements DataPlane {
   async rotateKeys(): Promise<void> {
     await this.#connect()
     await callControl(this.#options.socketPath, 'RotateKeys', {}, this.#closed.signal)
+  }
+
+  async beginWitness(call: WitnessCall): Promise<boolean> {
+    return (await this.#callBriefly('Witness', call))?.isHeard === true
+  }
+
+  async dismissWitness(): Promise<void> {
+    await this.#callBriefly('DismissWitness', {})
+  }
+
+  endedTasks(): Promise<readonly string[]> {
+    return readEndedTasks(this.#options.stateDirectory)
+  }
+
+  /** undefined if swarmd-net does not run, hangs or is too old */
+  async #callBriefly<Name extends 'Witness' | 'DismissWitness'>(
+    name: Name,
+    request: ControlCalls[Name]['request'],
+  ): Promise<ControlCalls[Name]['answer'] | undefined> {
+    const { socketPath, clock, log } = this.#options
+    const late = new AbortController()
+    const timer = clock.setTimer(2 * WITNESS_ANSWER_MS, () => late.abort())
+    try {
+      return await callControl(socketPath, name, request, late.signal)
+    } catch (error) {
+      log.debug({ call: name, reason: errorMessage(error) }, 'swarmd-net has no witness')
+      return undefined
+    } finally {
+      timer.cancel()
+    }
   }
 
   /** Ends swarmd-net after the node has left its cluster, and removes its files. */

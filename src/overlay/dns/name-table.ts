@@ -1,7 +1,13 @@
 // Maps names to addresses on each network; docs/networks.md lists all forms of names. Only changed records are
 // updated, so that the cost of a change does not depend on the number of records.
 
-import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/data-plane.ts'
+import {
+  balancedOver,
+  type DataPlaneKey,
+  type OverlayEndpoint,
+  type OverlayNetwork,
+  type OverlayService,
+} from '../../api/data-plane.ts'
 import { BACKEND_SUFFIX, backendAddress } from '../../api/http/backend-address.ts'
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import type { DesiredState } from '../records/desired-state.ts'
@@ -150,14 +156,15 @@ export class NameTable {
     if (!parsed || !zone) return undefined
     const services = [...(zone.owners.get(formatAddress(parsed)) ?? [])].filter((owner) => 'tasks' in owner)
     if (services.length === 0) return [address]
-    const tasks = serving(services.flatMap((service) => [...service.tasks.values()])).addresses
+    const tasks = serving(services.flatMap(balanced)).addresses
     return tasks.filter(({ type }) => (type === TYPE.A) === (parsed.family === 4)).map(({ text }) => text)
   }
 
   /** Any container that knows a service's id can ask, but only the proxy can connect to these addresses. */
   #backends(serviceId: string): Found {
     const ingress = [...this.#zones.values()].find(({ network }) => network?.ingress)
-    const tasks = [...(ingress?.serviceNodes.get(serviceId)?.tasks.values() ?? [])]
+    const service = ingress?.serviceNodes.get(serviceId)
+    const tasks = service ? balanced(service) : []
     const { addresses } = serving(tasks.filter(({ record }) => record.httpRole === 'backend'))
     const virtual = addresses.flatMap(({ type, text }) => (type === TYPE.A ? [backendAddress(text)] : []))
     return { kind: 'addresses', addresses: named(virtual, TASK_TTL_SECONDS) }
@@ -239,10 +246,10 @@ function findIn(zone: Zone, name: string): Found {
   const services = zone.services.get(name)
   if (services) {
     const virtual = [...services].flatMap((service) => service.virtual)
-    if (virtual.length === 0) return serving([...services].flatMap(({ tasks }) => [...tasks.values()]))
+    if (virtual.length === 0) return serving([...services].flatMap(balanced))
     // Several services can share an alias. Services without a virtual address contribute the addresses of their tasks.
     const direct = [...services].filter((service) => service.virtual.length === 0)
-    const others = serving(direct.flatMap(({ tasks }) => [...tasks.values()])).addresses
+    const others = serving(direct.flatMap(balanced)).addresses
     return { kind: 'addresses', addresses: [...virtual, ...others] }
   }
   const all = name.startsWith(TASKS) ? zone.services.get(name.slice(TASKS.length)) : undefined
@@ -257,6 +264,12 @@ function findIn(zone: Zone, name: string): Found {
   const hosts = zone.hosts.get(name)
   if (hosts) return serving([...hosts])
   return slotted ? NONEXISTENT : UNKNOWN
+}
+
+/** The tasks that get the service's new connections. */
+function balanced({ record, tasks }: ServiceNode): readonly EndpointNode[] {
+  const endpoints = [...tasks.values()].map((task) => task.record)
+  return balancedOver(endpoints, record?.affinity ?? false).flatMap(({ taskId }) => tasks.get(taskId) ?? [])
 }
 
 function serving(nodes: readonly EndpointNode[]): Extract<Found, { kind: 'addresses' }> {

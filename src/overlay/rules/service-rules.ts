@@ -2,7 +2,13 @@
 // overlay, or to a published port on the gateway network. The end points take turns; with client affinity, the client's address decides.
 // Only the first packet of a connection passes these chains, so that established connections stay with their end point.
 
-import type { OverlayEndpoint, OverlayNetwork, OverlayService, PublishedPort } from '../../api/data-plane.ts'
+import {
+  balancedOver,
+  type OverlayEndpoint,
+  type OverlayNetwork,
+  type OverlayService,
+  type PublishedPort,
+} from '../../api/data-plane.ts'
 import type { IpFamily } from '../../lib/cidr.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { bridgeName, gatewayIpv6 } from '../records/data-plane-config.ts'
@@ -35,7 +41,7 @@ export function serviceFragment(view: ServiceView): Fragment {
   const members = new Map<string, Members>()
   const elements: SetElement[] = []
   const { service, network } = view
-  const serving = view.endpoints.filter((endpoint) => endpoint.serving).sort(byTask)
+  const serving = balancedOver(view.endpoints, service.affinity).toSorted(byTask)
   const local = serving.filter((endpoint) => endpoint.nodeNumber === view.selfNumber)
 
   const target = (chain: string, family: IpFamily, from: readonly OverlayEndpoint[], port?: PublishedPort): string => {

@@ -40,6 +40,7 @@ import { HostGateway } from './host-gateway.ts'
 import { ImagePuller } from './image-puller.ts'
 import { Limiter } from './limiter.ts'
 import { lines } from './lines.ts'
+import { listens } from './listens.ts'
 import { LocalNetworks } from './local-networks.ts'
 import { NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
@@ -316,6 +317,10 @@ export class DockerExecutor implements Executor {
     } finally {
       started()
     }
+  }
+
+  listens(container: ObservedContainer, ports: readonly number[], signal: AbortSignal): Promise<void> {
+    return listens(container, ports, this.#options.clock, signal)
   }
 
   async stop({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {

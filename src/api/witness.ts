@@ -1,0 +1,35 @@
+// When swarmd stops, nobody knows yet whether it only restarts or its machine shuts down. So it leaves a witness: swarmd-net watches the
+// engine and the containers, and reports to the leader on a `/session` connection that has no `hello`.
+
+import type { ManagerAddress } from './dispatcher.ts'
+
+/** After a planned stop of swarmd, its node counts as up for at most this time. */
+export const PLANNED_STOP_MS = 60_000
+export const MAX_STOPPING_TASKS = 1_000
+
+export interface WatchedContainer {
+  readonly taskId: string
+  readonly containerId: string
+  readonly pid: number
+  /** whether it can write to a mount, so that its successor must not start before it has ended */
+  readonly writes: boolean
+}
+
+export interface WitnessOrder {
+  /** the leader first; empty if no other manager can lead meanwhile */
+  readonly managers: readonly ManagerAddress[]
+  readonly heartbeatMs: number
+  readonly containers: readonly WatchedContainer[]
+}
+
+/** Repeated like a heartbeat; the leader answers each with `heartbeat-ack`. */
+export type Testimony =
+  | {
+      readonly state: 'running'
+      /** the rest of PLANNED_STOP_MS */
+      readonly graceMs: number
+      /** The machine is gone if the witness is silent for this time. */
+      readonly silenceMs: number
+    }
+  /** The containers have ended or are about to. */
+  | { readonly state: 'shut-down'; readonly stoppingTaskIds: readonly string[] }

@@ -1,0 +1,156 @@
+// The leader's side of a planned stop of swarmd. The machine may be about to shut down, so new connections bypass the node's tasks where
+// others can take them. The node's witness (api/witness.ts) then says whether the containers go on running.
+
+import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/dispatcher.ts'
+import type { Node, Task } from '../../api/objects.ts'
+import { hasClientAffinity } from '../../api/service-labels.ts'
+import { PLANNED_STOP_MS, type Testimony } from '../../api/witness.ts'
+import { type Clock, formatTime, type Timer } from '../../lib/clock.ts'
+import { encode } from '../../lib/codec.ts'
+import type { Connection } from '../../lib/connection.ts'
+import type { StoreView } from '../store/types.ts'
+import type { DataPlaneDispatch } from './data-plane-dispatch.ts'
+import { isServing } from './data-plane-records.ts'
+import type { Liveness } from './liveness.ts'
+import type { Session } from './session.ts'
+
+export interface DeparturesOptions {
+  readonly view: StoreView
+  readonly sessions: ReadonlyMap<string, Session>
+  readonly liveness: Liveness
+  readonly dataPlane: Pick<DataPlaneDispatch, 'bypass' | 'gone'>
+  readonly heartbeatMs: () => number
+  /** Changes the node's record. Never rejects. */
+  readonly write: (nodeId: string, change: (node: Node) => Node | undefined) => Promise<void>
+  readonly clock: Clock
+}
+
+interface HeardWitness {
+  readonly connection: Connection
+  readonly testimony: Testimony
+  readonly silence: Timer
+  readonly heardMs: number
+  isConnected: boolean
+}
+
+/** A witness reports each second. A connection that ends after a longer silence has broken, and shows nothing of the machine. */
+const CLOSED_BY_PEER_MS = 2_000
+
+export class Departures {
+  readonly #options: DeparturesOptions
+  readonly #leaving = new WeakSet<Session>()
+  readonly #witnesses = new Map<string, HeardWitness>()
+
+  constructor(options: DeparturesOptions) {
+    this.#options = options
+  }
+
+  /** The worker has said that it is about to stop. */
+  async leaves(session: Session): Promise<void> {
+    const { view, dataPlane, write } = this.#options
+    const { nodeId } = session
+    if (this.#leaving.has(session)) return
+    this.#leaving.add(session)
+    await write(nodeId, (node) => this.#away(node, PLANNED_STOP_MS))
+    const tasks = view.tasksOfNode(nodeId).filter((task) => hasStandIn(view, task))
+    dataPlane.bypass(nodeId, tasks, () => session.send({ kind: 'bypassed', taskIds: tasks.map(({ id }) => id) }))
+  }
+
+  /** A node is back with its first heartbeat, not with its `hello`: by then it has reported which of its containers have ended. */
+  beats(session: Session): void {
+    const { view, write } = this.#options
+    if (view.get('node', session.nodeId)?.awayUntil === undefined || this.#leaving.has(session)) return
+    void write(session.nodeId, ({ awayUntil: _until, stoppingTaskIds: _ids, ...node }) => node)
+  }
+
+  testifies(nodeId: string, connection: Connection, sequence: number, testimony: Testimony): void {
+    const { heartbeatMs, clock } = this.#options
+    const before = this.#witnesses.get(nodeId)
+    before?.silence.cancel()
+    const silence = clock.setTimer(heartbeatMs(), () => this.#silent(nodeId, connection))
+    this.#witnesses.set(nodeId, { connection, testimony, silence, heardMs: clock.nowMs(), isConnected: true })
+    if (before && before.connection !== connection) before.connection.destroy()
+    const answer: ManagerMessage = { kind: 'heartbeat-ack', sequence }
+    connection.send(encode([DISPATCHER_PROTOCOL_VERSION, answer]))
+    if (!this.#options.sessions.has(nodeId)) this.#believe(nodeId, testimony)
+  }
+
+  #believe(nodeId: string, testimony: Testimony): void {
+    const { liveness, dataPlane, clock } = this.#options
+    if (testimony.state === 'shut-down') {
+      dataPlane.gone(nodeId)
+      this.#writeAbsent(nodeId, (node) => this.#shutDown(node, testimony.stoppingTaskIds))
+    } else if (this.#isAwaited(nodeId)) {
+      liveness.witnessed(nodeId, clock.nowMs(), Math.min(testimony.graceMs, testimony.silenceMs))
+      this.#writeAbsent(nodeId, (node) => (node.awayUntil ? undefined : this.#away(node, testimony.graceMs)))
+    }
+  }
+
+  /** Call this when a session has ended whose worker leaves a witness. What the witness has said until then takes effect now. */
+  sessionEnded(nodeId: string): void {
+    const witness = this.#witnesses.get(nodeId)
+    if (witness && (witness.isConnected || witness.testimony.state === 'shut-down'))
+      this.#believe(nodeId, witness.testimony)
+  }
+
+  /** A machine that closes a connection still runs, so swarmd has the rest of its time. */
+  closed(nodeId: string, connection: Connection): void {
+    const { liveness, clock } = this.#options
+    const witness = this.#witnesses.get(nodeId)
+    if (witness?.connection !== connection) return
+    witness.isConnected = false
+    const { testimony, heardMs } = witness
+    if (testimony.state === 'running' && clock.nowMs() - heardMs <= CLOSED_BY_PEER_MS && this.#isAwaited(nodeId))
+      liveness.closed(nodeId, heardMs, testimony.graceMs)
+  }
+
+  clear(): void {
+    const witnesses = [...this.#witnesses.values()]
+    this.#witnesses.clear()
+    for (const { connection, silence } of witnesses) {
+      silence.cancel()
+      connection.close(SESSION_CLOSE.leadershipLost, 'this manager is no longer the leader')
+    }
+  }
+
+  #isAwaited(nodeId: string): boolean {
+    const node = this.#options.view.get('node', nodeId)
+    return node !== undefined && node.status.state !== 'down' && !this.#options.sessions.has(nodeId)
+  }
+
+  #silent(nodeId: string, connection: Connection): void {
+    this.#witnesses.delete(nodeId)
+    connection.destroy()
+    this.#writeAbsent(nodeId, ({ stoppingTaskIds: _ids, ...node }) => node)
+  }
+
+  #writeAbsent(nodeId: string, change: (node: Node) => Node | undefined): void {
+    const { sessions, write } = this.#options
+    void write(nodeId, (node) => (sessions.has(nodeId) ? undefined : change(node)))
+  }
+
+  #away(node: Node, graceMs: number): Node {
+    return { ...node, awayUntil: formatTime(this.#options.clock.wallMs() + Math.min(graceMs, PLANNED_STOP_MS)) }
+  }
+
+  #shutDown(node: Node, stoppingTaskIds: readonly string[]): Node | undefined {
+    if (node.status.state === 'down') return node.stoppingTaskIds && { ...node, stoppingTaskIds }
+    return {
+      ...(node.awayUntil ? node : this.#away(node, PLANNED_STOP_MS)),
+      status: { ...node.status, state: 'down', message: 'node has shut down' },
+      downSince: formatTime(this.#options.clock.wallMs()),
+      stoppingTaskIds,
+    }
+  }
+}
+
+/** Whether the task gets connections that a task on another node can take. */
+function hasStandIn(view: StoreView, task: Task): boolean {
+  const service = view.get('service', task.serviceId)
+  if (!service || hasClientAffinity(service.spec.Labels) || !isServing(task) || task.attachments.length === 0)
+    return false
+  return view.tasksOfService(service.id).some((other) => {
+    const node = view.get('node', other.nodeId)
+    return isServing(other) && node?.status.state !== 'down' && node?.awayUntil === undefined
+  })
+}

@@ -1,0 +1,109 @@
+// What a witness sees of the real machine: the engine's socket, the containers' processes, and systemd.
+
+import { execFile } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { type ClientRequest, get } from 'node:http'
+import type { WatchedContainer } from '../../api/witness.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { WitnessCall } from '../control/control-protocol.ts'
+import { writeEndedTasks } from './ended-tasks.ts'
+import type { Sight, WatchedMachine } from './witness.ts'
+
+export interface LocalMachineOptions extends Pick<WitnessCall, 'engine' | 'hasLiveRestore'> {
+  readonly containers: readonly WatchedContainer[]
+  readonly stateDirectory: string
+  readonly clock: Clock
+  readonly log: Log
+}
+
+const ANSWER_MS = 1_000
+const NOBODY_LISTENS: ReadonlySet<string> = new Set(['ENOENT', 'ECONNREFUSED'])
+const QUIET_EVENTS = `/events?filters=${encodeURIComponent('{"type":["daemon"]}')}`
+
+export class LocalMachine implements WatchedMachine {
+  readonly hasLiveRestore: boolean
+  readonly #options: LocalMachineOptions
+  /** Processes of another machine or pid namespace are invisible, so their end is never seen. */
+  readonly #visible: readonly WatchedContainer[]
+  /** A stream that ends with the engine. Under systemd nothing else shows that, because systemd keeps the engine's socket open. */
+  #events: ClientRequest | undefined
+  #hasEnded = false
+
+  constructor(options: LocalMachineOptions) {
+    this.#options = options
+    this.hasLiveRestore = options.hasLiveRestore
+    const running = options.containers.filter(runs)
+    this.#visible = running.length > 0 ? options.containers : []
+  }
+
+  async look(): Promise<Sight> {
+    const ended = this.#visible.filter((container) => !runs(container)).map(({ taskId }) => taskId)
+    const engine = this.#hasEnded ? 'gone' : await this.#ping()
+    if (this.#hasEnded) {
+      this.#hasEnded = false
+      return { engine: 'gone', ended }
+    }
+    if (engine === 'answers') this.#events ??= this.#follow()
+    return { engine, ended }
+  }
+
+  async isShuttingDown(): Promise<boolean> {
+    if (!existsSync('/run/systemd/system')) return false
+    return new Promise((resolve) => {
+      execFile('systemctl', ['is-system-running'], { timeout: ANSWER_MS }, (_, state) =>
+        resolve(state.trim() === 'stopping'),
+      )
+    })
+  }
+
+  async record(taskIds: readonly string[]): Promise<void> {
+    try {
+      await writeEndedTasks(this.#options.stateDirectory, taskIds)
+    } catch (error) {
+      this.#options.log.warn({ reason: errorMessage(error) }, 'could not record which tasks have ended')
+    }
+  }
+
+  close(): void {
+    this.#events?.destroy()
+  }
+
+  /** Uses a new connection, because an engine that shuts down still answers on old ones. */
+  #ping(): Promise<Sight['engine']> {
+    return new Promise((resolve) => {
+      const request = get({ ...this.#options.engine, path: '/_ping', agent: false }, (response) => {
+        response.resume()
+        resolve('answers')
+      })
+      const timer = this.#options.clock.setTimer(ANSWER_MS, () => request.destroy())
+      request.on('error', (error) => resolve(NOBODY_LISTENS.has(errorCode(error) ?? '') ? 'gone' : 'silent'))
+      request.on('close', () => timer.cancel())
+    })
+  }
+
+  #follow(): ClientRequest {
+    let isOpen = false
+    const request = get({ ...this.#options.engine, path: QUIET_EVENTS, agent: false }, (response) => {
+      isOpen = response.statusCode === 200
+      response.on('error', () => {}).resume()
+    })
+    request.on('error', () => {})
+    request.on('close', () => {
+      this.#events = undefined
+      // A proxy before a remote engine may close a quiet stream.
+      this.#hasEnded = isOpen && 'socketPath' in this.#options.engine
+    })
+    return request
+  }
+}
+
+/** The cgroup shows that the process id has not been given to another program. */
+function runs({ pid, containerId }: WatchedContainer): boolean {
+  try {
+    return readFileSync(`/proc/${pid}/cgroup`, 'utf8').includes(containerId)
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,138 @@
+// The witness's connection to the leader: finds the leader, also after an election, and repeats the current testimony.
+
+import {
+  DISPATCHER_PROTOCOL_VERSION,
+  type ManagerAddress,
+  type ManagerMessage,
+  SESSION_CLOSE,
+  type WorkerMessage,
+} from '../../api/dispatcher.ts'
+import type { Testimony } from '../../api/witness.ts'
+import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
+import { decode, encode } from '../../lib/codec.ts'
+import type { Connection, Dialer } from '../../lib/connection.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+
+export interface WitnessLinkOptions {
+  readonly managers: readonly ManagerAddress[]
+  /** `silenceMs`: within this time the leader needs the next one. undefined: there is nothing more to say. */
+  readonly testimony: () => { readonly testimony: Testimony; readonly silenceMs: number } | undefined
+  readonly dialer: Dialer
+  readonly clock: Clock
+  readonly log: Log
+}
+
+const DIAL_TIMEOUT_MS = 2_000
+const ANSWER_TIMEOUT_MS = 3_000
+const PAUSE_MS = { first: 50, max: 1_000, growth: 1.3 }
+const BEATS_PER_SILENCE = 5
+const BEAT_MS_MAX = 1_000
+
+export class WitnessLink {
+  readonly #options: WitnessLinkOptions
+  #beat: (() => void) | undefined
+  #sequence = 0
+  /** the first message that has the current testimony */
+  #newsSequence = 1
+  #heard = new AbortController()
+  #leader: ManagerAddress | undefined
+  #failures = 0
+  /** The leader has an older version, or this node was removed. */
+  #isRefused = false
+
+  constructor(options: WitnessLinkOptions) {
+    this.#options = options
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { managers, testimony, dialer, clock, log } = this.#options
+    for (let turn = 0; !signal.aborted && !this.#isRefused && testimony(); ) {
+      const manager = this.#leader ?? managers[turn++ % managers.length]
+      if (!manager) return
+      this.#leader = undefined
+      const { nodeId, address } = manager
+      try {
+        const dial = { address, path: '/session', ...(nodeId && { nodeId }), timeoutMs: DIAL_TIMEOUT_MS, signal }
+        await this.#report(await dialer.dial(dial), signal)
+      } catch (error) {
+        log.debug({ address, reason: errorMessage(error) }, 'the witness could not reach a manager')
+      }
+      await sleep(clock, Math.min(PAUSE_MS.max, PAUSE_MS.first * PAUSE_MS.growth ** this.#failures++), signal)
+    }
+  }
+
+  /** Sends the testimony at once. */
+  changed(): void {
+    if (this.#heard.signal.aborted) this.#heard = new AbortController()
+    this.#newsSequence = this.#sequence + 1
+    this.#beat?.()
+  }
+
+  /** Whether a leader has the current testimony within this time. */
+  async isHeard(withinMs: number): Promise<boolean> {
+    const { signal } = this.#heard
+    if (this.#options.managers.length > 0 && !this.#isRefused) await sleep(this.#options.clock, withinMs, signal)
+    return signal.aborted
+  }
+
+  /** Resolves when the connection has ended. */
+  #report(connection: Connection, signal: AbortSignal): Promise<void> {
+    const { testimony, clock } = this.#options
+    return new Promise((resolve) => {
+      let next: Timer | undefined
+      let answeredMs = clock.nowMs()
+      const end = (): void => {
+        next?.cancel()
+        signal.removeEventListener('abort', leave)
+        if (this.#beat === beat) this.#beat = undefined
+        resolve()
+      }
+      const leave = (): void => {
+        end()
+        connection.close(1000, 'the witness leaves')
+      }
+      const beat = (): void => {
+        const now = testimony()
+        if (!now || signal.aborted || clock.nowMs() - answeredMs > ANSWER_TIMEOUT_MS) {
+          leave()
+          return
+        }
+        next?.cancel()
+        next = clock.setTimer(Math.min(BEAT_MS_MAX, now.silenceMs / BEATS_PER_SILENCE), beat)
+        const message: WorkerMessage = { kind: 'witness', sequence: ++this.#sequence, testimony: now.testimony }
+        try {
+          connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
+        } catch {
+          leave()
+        }
+      }
+      connection.listen({
+        onMessage: (bytes) => {
+          const message = parse(bytes)
+          if (message?.kind === 'redirect' && message.leader?.address) this.#leader = message.leader
+          if (message?.kind !== 'heartbeat-ack') return
+          answeredMs = clock.nowMs()
+          this.#failures = 0
+          if (message.sequence >= this.#newsSequence) this.#heard.abort()
+        },
+        onClose: ({ code }) => {
+          this.#isRefused ||= code === SESSION_CLOSE.malformed || code === SESSION_CLOSE.removed
+          end()
+        },
+      })
+      signal.addEventListener('abort', leave, { once: true })
+      this.#beat = beat
+      beat()
+    })
+  }
+}
+
+function parse(bytes: Uint8Array): ManagerMessage | undefined {
+  try {
+    const [version, message] = decode(bytes) as [number, ManagerMessage]
+    return version === DISPATCHER_PROTOCOL_VERSION ? message : undefined
+  } catch {
+    return undefined // without an answer that it understands, the witness tries the next manager
+  }
+}

@@ -1,0 +1,52 @@
+// Runs the witness of swarmd-net on the real machine, at most one at a time.
+
+import type { Clock } from '../../lib/clock.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { WITNESS_ANSWER_MS, type WitnessCall } from '../control/control-protocol.ts'
+import { LocalMachine } from './local-machine.ts'
+import { Witness } from './witness.ts'
+
+export interface WitnessPostOptions {
+  readonly stateDirectory: string
+  readonly clock: Clock
+  readonly log: Log
+}
+
+export class WitnessPost {
+  readonly #options: WitnessPostOptions
+  #witness: Witness | undefined
+
+  constructor(options: WitnessPostOptions) {
+    this.#options = options
+  }
+
+  /** @returns whether a leader hears the witness */
+  async begin({ order, credentials, engine, hasLiveRestore }: WitnessCall): Promise<boolean> {
+    const { clock, log } = this.#options
+    const machine = new LocalMachine({ ...this.#options, engine, hasLiveRestore, containers: order.containers })
+    // Loaded only now, because it is rarely needed and would delay every start.
+    const { WsDialer } = await import('../../lib/ws-connection.ts')
+    const dialer = new WsDialer({ credentials: () => credentials, clock })
+    const witness = new Witness({ order, machine, dialer, clock, log })
+    this.dismiss()
+    this.#witness = witness
+    void witness
+      .run()
+      .catch((error: unknown) => log.error({ reason: errorMessage(error) }, 'the witness has failed'))
+      .finally(() => {
+        witness.dismiss()
+        machine.close()
+        if (this.#witness === witness) this.#witness = undefined
+      })
+    return witness.isHeard(WITNESS_ANSWER_MS)
+  }
+
+  dismiss(): void {
+    this.#witness?.dismiss()
+  }
+
+  async close(): Promise<void> {
+    await this.#witness?.close()
+  }
+}
