@@ -12,6 +12,7 @@ import { Scope } from '../../src/lib/scope.ts'
 import type { ManagerDisk } from '../../src/manager/disk-guard.ts'
 import type { RaftConfig } from '../../src/raft/raft-node-types.ts'
 import { Agent, type ClusterMessage } from '../../src/worker/agent.ts'
+import type { WitnessHost } from '../../src/worker/departure.ts'
 import type { SimulatedDataPlane } from '../../src/worker/simulated-data-plane.ts'
 import type { SimulatedEngine } from '../../src/worker/simulated-engine.ts'
 import { SimulatedExecutor } from '../../src/worker/simulated-executor.ts'
@@ -39,6 +40,7 @@ export interface DaemonOptions {
   readonly network: SimulatedNetwork
   readonly engine: SimulatedEngine
   readonly dataPlane: SimulatedDataPlane
+  readonly witness: WitnessHost
   readonly volumes: NodeVolumes
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
@@ -76,6 +78,7 @@ export class Daemon {
       dialer: this.#dialer,
       executor: new SimulatedExecutor({ engine, clock }),
       dataPlane,
+      witness: options.witness,
       volumes: options.volumes,
       storage: new SimulatedWorkerStorage(workerDisk.attach()),
       clock,
@@ -146,6 +149,10 @@ export class Daemon {
 
   announceLeave(): void {
     this.#agent.announceLeave()
+  }
+
+  depart(): Promise<void> {
+    return this.#agent.depart()
   }
 
   async removeContainers(signal: AbortSignal): Promise<void> {

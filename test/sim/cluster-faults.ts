@@ -164,7 +164,7 @@ export class ClusterFaults {
     this.#options.trace(machine.host, 'swarmd is stopped')
     machine.busy = true
     const downMs = this.#random.float() * this.#options.profile.downMs
-    void machine.stop().then(() => {
+    void machine.terminate().then(() => {
       machine.busy = false
       this.#options.clock.setTimer(downMs, () => machine.start())
     })

@@ -4,6 +4,7 @@
 import type { BackupState } from '../../src/api/backup/backup-archive.ts'
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
 import type { Clock } from '../../src/lib/clock.ts'
+import type { Connection, DialOptions } from '../../src/lib/connection.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import type { Log } from '../../src/lib/log.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
@@ -17,6 +18,7 @@ import { behaviourOf, type Registry } from './cluster-programs.ts'
 import { type DiskFaults, SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
 import { SimulatedVolumes } from './simulated-volumes.ts'
+import { SimulatedWitness } from './simulated-witness.ts'
 import { StallingClock } from './stalling-clock.ts'
 
 /** the feature level of a machine that has not been upgraded */
@@ -53,6 +55,7 @@ export class SimMachine {
   readonly workerDisk: SimulatedDisk
   readonly #options: MachineOptions
   readonly #clock: StallingClock
+  readonly #witness: SimulatedWitness
   files: NodeFiles | undefined
   #managers: readonly ManagerAddress[] = []
   #running: Running | undefined
@@ -88,6 +91,7 @@ export class SimMachine {
     })
     this.engine.onStopSignal = (taskId) => options.onStopSignal(this, taskId)
     this.dataPlane = new SimulatedDataPlane({ clock })
+    this.#witness = new SimulatedWitness(this.engine, { dial: (dial) => this.#dialAsNode(dial) }, clock)
     const connections = random.fork()
     this.dataPlane.busyMs = () => (connections.float() < 0.4 ? connections.float() * 3_000 : 0)
     this.volumes = new SimulatedVolumes(this.engine, clock, random.fork())
@@ -208,6 +212,13 @@ export class SimMachine {
   }
 
   /** Sends SIGTERM and resolves when swarmd has ended. */
+  async terminate(): Promise<void> {
+    const running = this.#running
+    if (!this.volumes.isOld) await running?.daemon.depart()
+    if (this.#running === running) await this.stop()
+  }
+
+  /** Stops the node without a departure, as a command does. */
   async stop(): Promise<void> {
     const running = this.#running
     if (!running) return
@@ -219,10 +230,12 @@ export class SimMachine {
     this.#options.network.killProcess(this.host)
   }
 
-  /** `poweroff`: swarmd ends, then the engine ends its containers. */
+  /** `poweroff`: swarmd ends, then the engine ends its containers, then swarmd-net ends. */
   async shutDown(): Promise<void> {
-    await this.stop()
+    await this.terminate()
     for (const { taskId } of this.engine.containers()) this.engine.crash(taskId, 0)
+    this.engine.goDown()
+    await this.#witness.close()
     this.powerOff()
   }
 
@@ -244,6 +257,7 @@ export class SimMachine {
     this.raftDisk.losePower()
     this.workerDisk.losePower()
     this.#bury()
+    void this.#witness.dismiss()
     this.engine.goDown()
     this.resume()
   }
@@ -264,6 +278,10 @@ export class SimMachine {
     this.#run(daemon)
   }
 
+  #dialAsNode(dial: DialOptions): Promise<Connection> {
+    return this.#options.network.dialer(this.host, this.files && { ...this.files }).dial(dial)
+  }
+
   #make(): Daemon {
     const { host, clock, random, network, raftConfig, onManager } = this.#options
     return new Daemon({
@@ -273,6 +291,7 @@ export class SimMachine {
       network,
       engine: this.engine,
       dataPlane: this.dataPlane,
+      witness: this.#witness,
       volumes: this.volumes,
       raftDisk: this.raftDisk,
       workerDisk: this.workerDisk,
