@@ -82,6 +82,11 @@ export interface Cluster extends Base {
   readonly unlockKey: string
   /** Whether slots return to their volumes unless a label says otherwise. Not set in clusters that an older version has created. */
   readonly volumesStay?: boolean
+  /**
+   * A restore or a forced cluster begins a new history, because the disks may know more than the store. `nodeIds`: the nodes that the
+   * store knew then.
+   */
+  readonly history?: { readonly id: string; readonly nodeIds: readonly string[] }
 }
 
 export interface Node extends Base {
@@ -129,6 +134,8 @@ export interface Node extends Base {
   readonly stoppingTaskIds?: readonly string[]
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
   readonly awaitedUntil?: string
+  /** the last history (`Cluster.history`) in which the node has reported its volumes */
+  readonly surveyedIn?: string
   /**
    * Only set if the cluster rebalances onto nodes that join or return. While the node takes no tasks, the value is
    * `absent`. After its return, the value is the time of the return (RFC 3339), until the rebalancing starts.

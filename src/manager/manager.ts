@@ -28,12 +28,13 @@ import type { OrderCertificate } from './http/acme-orders.ts'
 import { Leadership } from './leadership.ts'
 import type { Problem } from './loop/controller.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
+import { newHistory } from './membership/new-history.ts'
 import { SchedulingDelay } from './scheduling-delay.ts'
 import { updateNode } from './store/node-writer.ts'
 import { Store } from './store/store.ts'
 import { StoreMachine } from './store/store-machine.ts'
 import { type ProposerMetrics, StoreProposer } from './store/store-proposer.ts'
-import type { Proposer, StoreView, TransactionResult } from './store/types.ts'
+import type { Proposer, StoreView, Transaction, TransactionResult } from './store/types.ts'
 
 /**
  * How long a new member may take to catch up with the log. After this time its request to join fails, and it asks
@@ -333,8 +334,12 @@ export class Manager {
     const { clock, random } = this.#options
     const change = (index: number) => {
       const changes = forcedChanges(this.store, this.nodeId, { raftId, address, featureLevel }, given, random)
-      const [result] = this.store.apply(index, clock.wallMs(), [changes])
-      if (result?.kind === 'refused') throw new CodedError(result.code, result.message)
+      const apply = (transactions: readonly Transaction[]): void => {
+        for (const result of this.store.apply(index, clock.wallMs(), transactions))
+          if (result.kind === 'refused') throw new CodedError(result.code, result.message)
+      }
+      apply([changes])
+      apply(newHistory(this.store, raftId))
     }
     await this.raft.beginAnew({ id: raftId, address }, change, from)
   }

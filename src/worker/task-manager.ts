@@ -440,7 +440,7 @@ export class TaskManager implements ContainerWatcher {
         return complete ? executor.prepare(complete, signal) : 'absent'
       }
       case 'start': {
-        if (entry.task) await volumes?.beginWriting?.(entry.task)
+        if (entry.task) await volumes?.beginWriting(entry.task)
         const started = await executor.start(step.container, signal)
         const ports = awaitedPorts(entry, started)
         if (ports.length > 0) await executor.listens?.(started, ports, signal)

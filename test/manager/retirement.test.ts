@@ -8,7 +8,7 @@ import type { VolumeMove, VolumeRecord } from '../../src/api/volumes/record.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { drainOf } from '../../src/manager/control/drain.ts'
 import { removeNode } from '../../src/manager/control/nodes.ts'
-import { updated } from '../../src/manager/volumes/binding.ts'
+import { removed, updated } from '../../src/manager/volumes/binding.ts'
 import { abandonMove, completeMove } from '../../src/manager/volumes/moves.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
 import { SmallCluster } from './support/small-cluster.ts'
@@ -61,7 +61,7 @@ t.test('a node is refused until it is drained, waits for the move and the renami
   t.equal(verdicts(c), 'wait go go')
   await change(c, { move: MOVE })
   t.equal(verdicts(c), 'wait refuse go', 'the target stays too')
-  await c.write(completeMove(c.store, [record(c)], MOVE, c.clock.wallMs()))
+  await c.write(completeMove(c.store, [record(c)], MOVE, new Map(), c.clock.wallMs()))
   await c.clock.advance(60_000)
   t.equal(verdicts(c), 'wait refuse go')
   await change(c, { problem: { action: 'rename', nodeId: 'n1', message: 'in use', at: '' } })
@@ -108,13 +108,14 @@ t.test('a drained node is refused with the cause if its data cannot move', async
   }
 })
 
-t.test('a replica that goes on with the volume of another replica is never refused', async (t) => {
+t.test('a replica that borrows the volume of another one holds its node until its own data is given up', async (t) => {
   const c = await start({ ...spec([DATA]), Mode: { Replicated: { Replicas: 3 } } })
-  const seen = new Set<string>()
-  c.store.subscribe(() => seen.add(verdict(holds(c))))
   await c.setAvailability('n1', 'drain')
   await c.clock.advance(10_000)
-  t.same([...seen], ['wait', 'go'])
+  t.equal(c.running('db').length, 3)
+  t.match(holds(c), [{ Passes: false, Advice: [/says why a node cannot/, /volume rm --force n1\/data/] }])
+  await c.write([removed(record(c))])
+  t.equal(verdict(holds(c)), 'go')
 })
 
 t.test('a failed move ends the wait, unless it failed before the wait began', async (t) => {

@@ -10,9 +10,10 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { KeyedLoop, type Subscribe } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
+import { parseInventory } from '../../src/manager/volumes/inventory.ts'
 import { nextVolumeStep, type VolumeStep } from '../../src/manager/volumes/next-step.ts'
 import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
-import { parseInventory, surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
+import { surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import { groupOf } from '../../src/manager/volumes/volume-users.ts'
 import { SmallCluster } from './support/small-cluster.ts'
@@ -68,7 +69,8 @@ function inventory(...found: readonly Partial<FoundVolume>[]): Inventory {
 
 async function report(c: SmallCluster, nodeId: string, ...found: readonly Partial<FoundVolume>[]): Promise<void> {
   await c.write(
-    surveyNode(c.store, nodeId, inventory(...found), c.store.index, { nowMs: c.clock.wallMs(), random }).changes,
+    surveyNode(c.store, nodeId, inventory(...found), { index: c.store.index }, { nowMs: c.clock.wallMs(), random })
+      .changes,
   )
 }
 
@@ -200,8 +202,8 @@ t.test('records follow what the node reports', async (t) => {
   t.match(record(c), { presence: 'present', stamp: 's1', sizeBytes: 9 })
   t.same(step(c), { kind: 'copy', nodeId: 'n2' })
   t.same(
-    surveyNode(c.store, 'n1', inventory(), 1, { nowMs: 0, random }),
-    { changes: [], isOutdated: true },
+    surveyNode(c.store, 'n1', inventory(), { index: 1 }, { nowMs: 0, random }),
+    { changes: [], isOutdated: true, strays: [] },
     'an old list changes nothing',
   )
   await report(c, 'n1', { stamp: 'new', isEmpty: true })

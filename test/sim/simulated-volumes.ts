@@ -4,14 +4,32 @@
 import type { Task } from '../../src/api/objects.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
+import {
+  captured,
+  changed,
+  chosen,
+  confirmed,
+  covers,
+  firstLineage,
+  granted,
+  isSetBack,
+  type Lineage,
+  reusableGenerations,
+} from '../../src/api/volumes/lineage.ts'
 import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import type { Inventory, Order } from '../../src/api/volumes/orders.ts'
 import { type RequiredVolume, stampsMatch } from '../../src/api/volumes/record.ts'
-import { type Clock, sleep } from '../../src/lib/clock.ts'
+import { type Clock, formatTime, sleep } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { Random } from '../../src/lib/random.ts'
 import { engineDown, type SimulatedEngine } from '../../src/worker/simulated-engine.ts'
-import { type NodeVolumes, type Receiver, type Sender, volumeGone } from '../../src/worker/volumes/node-volumes.ts'
+import {
+  lineageAfter,
+  type NodeVolumes,
+  type Receiver,
+  type Sender,
+  volumeGone,
+} from '../../src/worker/volumes/node-volumes.ts'
 
 export interface Write {
   /** the same in all volumes that the container wrote to at that moment */
@@ -33,6 +51,15 @@ interface Stored {
   readonly stamp: string
   readonly labels: Labels
   readonly writes: Write[]
+  lineage?: Lineage | undefined
+  /** the number of writes at the lineage's `stillAt`, which stands for the times of the files */
+  stillWrites?: number
+}
+
+interface Copy {
+  readonly writes: Write[]
+  readonly takenAt: string
+  readonly lineage: Lineage | undefined
 }
 
 const TRANSFER_MS = 1_500
@@ -47,7 +74,9 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly tooLarge = new Set<string>()
   /** called when a container with volumes starts, before its first write */
   onStart: (task: Task) => void = () => {}
-  readonly #copies = new Map<string, Map<number | 'incoming', Write[]>>()
+  readonly #copies = new Map<string, Map<number | 'incoming', Copy>>()
+  /** by name of a held volume: the lineage of its copy */
+  readonly #captured = new Map<string, Lineage | undefined>()
   readonly #holds = new Set<readonly string[]>()
   readonly #engine: SimulatedEngine
   readonly #clock: Clock
@@ -79,7 +108,7 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const [name, { labels, writes }] of this.volumes)
       found.push({ kind: labels[KEPT_LABEL] === undefined ? 'volume' : 'kept', name, writes })
     for (const [name, all] of this.#copies)
-      for (const [key, writes] of all) if (key !== 'incoming') found.push({ kind: 'copy', name, writes })
+      for (const [key, { writes }] of all) if (key !== 'incoming') found.push({ kind: 'copy', name, writes })
     return found
   }
 
@@ -100,20 +129,32 @@ export class SimulatedVolumes implements NodeVolumes {
     return ''
   }
 
-  async has({ name, stamp }: RequiredVolume): Promise<boolean> {
-    const found = this.volumes.get(name)
-    return found !== undefined && stampsMatch(found.stamp, stamp)
+  async has({ name, stamp, reached }: RequiredVolume): Promise<boolean> {
+    const [found, lineage] = [this.volumes.get(name), this.#update(name)]
+    return (
+      found !== undefined && stampsMatch(found.stamp, stamp) && !(lineage && reached && isSetBack(lineage, reached))
+    )
   }
 
-  async list(): Promise<Inventory> {
+  async beginWriting(task: Task): Promise<void> {
+    const writer = { service: task.serviceName, slot: task.slot }
+    for (const name of writtenBy(task)) this.#update(name, (lineage) => granted(lineage, writer, this.#now()))
+  }
+
+  async list({ history = '' }: Order<'list'>): Promise<Inventory> {
     if (!this.#engine.up) throw engineDown()
     const volumes = [...this.volumes].map(([name, { stamp, labels, writes }]) => {
-      return { name, stamp, labels, storage: 'plain' as const, isEmpty: writes.length === 0, sizeBytes: 1 }
+      const lineage = this.#update(name, (own) =>
+        this.writersOf(name).length > 0 ? confirmed(own, history, this.#now()) : own,
+      )
+      const isEmpty = writes.length === 0
+      return { name, stamp, labels, storage: 'plain' as const, isEmpty, sizeBytes: Number(!isEmpty), lineage }
     })
-    const copies = [...this.#copies].map(([id, all]) => ({
-      id,
-      generations: [...all.keys()].filter((key) => key !== 'incoming'),
-    }))
+    const copies = [...this.#copies.keys()].map((id) => {
+      const whole = this.#whole(id)
+      const details = [...whole.values()].map(({ takenAt, lineage }) => ({ takenAt, lineage }))
+      return { id, generations: [...whole.keys()], ...(!this.isOld && { details }) }
+    })
     await sleep(this.#clock, this.#random.float() * 200)
     return { volumes, copies, problem: '', rsync: '3.2.7', hasReflinks: false, freeBytes: 1 }
   }
@@ -122,9 +163,13 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const task of this.writersOf(name)) this.#write(task)
   }
 
-  async hold({ volumes, maxPauseMs }: Order<'hold'>, whileHeld: () => Promise<unknown>): Promise<number> {
+  async hold(
+    { volumes, maxPauseMs, holders = [], history = '' }: Order<'hold'>,
+    whileHeld: () => Promise<unknown>,
+  ): Promise<number> {
     const names = volumes.map(({ name }) => name)
     if (maxPauseMs === 0) for (const name of names) this.#requireUnwritten(name)
+    for (const name of names) this.#capture(name, { name, holders, history, stillAt: this.#now() })
     if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0)) {
       await sleep(this.#clock, maxPauseMs)
       throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')
@@ -138,7 +183,8 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async send({ volume }: Order<'send'>, { bytes, onChanges }: Receiver, signal: AbortSignal): Promise<void> {
-    onChanges({ paths: undefined, untilMs: 0 })
+    const lineage = [...this.#holds].flat().includes(volume.name) ? this.#captured.get(volume.name) : undefined
+    onChanges({ paths: undefined, untilMs: this.#clock.wallMs(), lineage })
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS, signal)
     if (!(await this.has(volume))) throw volumeGone(volume.name)
     signal.throwIfAborted()
@@ -148,28 +194,59 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async receive({ volume, keep }: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
-    const copies = this.#copies.get(volume.id) ?? new Map<number | 'incoming', Write[]>()
-    for (const key of copies.keys()) if (key !== 'incoming' && key < keep) copies.delete(key)
-    this.#copies.set(volume.id, copies.set('incoming', [{ id: 'torn', name: volume.name, wallMs: 0 }]))
-    await sender.changesSince(0)
+    const copies = this.#copies.get(volume.id) ?? new Map<number | 'incoming', Copy>()
+    const lineages = new Map([...this.#whole(volume.id)].map(([generation, { lineage }]) => [generation, lineage]))
+    const reusable = this.isOld ? [...lineages.keys()].filter((key) => key < keep) : reusableGenerations(lineages, keep)
+    for (const generation of reusable) copies.delete(generation)
+    const torn = { writes: [{ id: 'torn', name: volume.name, wallMs: 0 }], takenAt: '', lineage: undefined }
+    this.#copies.set(volume.id, copies.set('incoming', torn))
+    const { untilMs, lineage } = await sender.changesSince(0)
     let text = ''
     for await (const chunk of sender.bytes.iterator({ destroyOnReturn: false })) text += String(chunk)
     signal.throwIfAborted()
     if (this.isDiskFull) throw new CodedError('VOLUME_DISK_FULL', 'not enough disk space')
-    copies.set('incoming', JSON.parse(text) as Write[])
+    copies.set('incoming', {
+      writes: JSON.parse(text) as Write[],
+      takenAt: formatTime(untilMs),
+      lineage: this.isOld ? undefined : lineage,
+    })
   }
 
   async seal({ id, generation }: Order<'seal'>): Promise<void> {
+    if (this.#whole(id).has(generation)) throw new CodedError('VOLUME_FAILED', 'the directory exists')
     this.#copies.get(id)?.set(generation, this.#take(id, 'incoming'))
   }
 
-  async install({ volume: { id, name, stamp }, generation, labels, keepAs }: Order<'install'>): Promise<void> {
+  async install(order: Order<'install'>): Promise<Lineage | undefined> {
+    const {
+      volume: { id, name, stamp },
+      generation,
+      labels,
+      keepAs,
+    } = order
     this.#requireUnwritten(name)
-    if (this.volumes.get(name)?.stamp === stamp) return
-    const writes = this.#take(id, generation)
+    if (this.volumes.get(name)?.stamp === stamp) return this.#update(name)
+    const copy = this.#take(id, generation)
+    const lineage = this.isOld ? undefined : lineageAfter(order, copy.lineage, this.#now())
     this.#vacate(name, keepAs)
-    this.volumes.set(name, { stamp, labels, writes })
+    this.volumes.set(name, { stamp, labels, writes: copy.writes, lineage, stillWrites: copy.writes.length })
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
+    return lineage
+  }
+
+  async choose({ volume, name, keepAs, replaces, history }: Order<'choose'>): Promise<void> {
+    if (this.isOld) throw new CodedError('STREAM_UNKNOWN', 'this node does not know this order')
+    if (!(await this.has(volume))) throw volumeGone(volume.name)
+    const [stored, branch] = [this.volumes.get(volume.name)!, this.#random.id()]
+    const stamp = volume.name === name ? stored.stamp : branch
+    const lineage = {
+      ...chosen(this.#update(volume.name)!, { branch, stamp, replaces, history, stillAt: this.#now() }),
+      name,
+    }
+    const { [KEPT_LABEL]: _, ...labels } = stored.labels
+    if (volume.name !== name) this.#vacate(name, keepAs)
+    this.volumes.delete(volume.name)
+    this.volumes.set(name, { stamp, labels, writes: stored.writes, lineage, stillWrites: stored.writes.length })
   }
 
   async rename({ volume, keepAs }: Order<'rename'>): Promise<void> {
@@ -183,22 +260,53 @@ export class SimulatedVolumes implements NodeVolumes {
     this.volumes.delete(name)
   }
 
-  async drop({ id }: Order<'drop'>): Promise<void> {
-    this.#copies.delete(id)
+  async drop({ id, coveredBy }: Order<'drop'>): Promise<void> {
+    for (const [generation, { lineage }] of this.#whole(id))
+      if (covers(coveredBy, lineage)) this.#copies.get(id)?.delete(generation)
+    if (this.#whole(id).size === 0) this.#copies.delete(id)
   }
 
-  #take(id: string, key: number | 'incoming'): Write[] {
-    const writes = this.#copies.get(id)?.get(key)
-    if (!writes) throw new CodedError('COPY_MISSING', 'the copy is no longer on the disk')
+  #whole(id: string): ReadonlyMap<number, Copy> {
+    return new Map(
+      [...(this.#copies.get(id) ?? [])].flatMap(([key, copy]) => (key === 'incoming' ? [] : [[key, copy] as const])),
+    )
+  }
+
+  #take(id: string, key: number | 'incoming'): Copy {
+    const copy = this.#copies.get(id)?.get(key)
+    if (!copy) throw new CodedError('COPY_MISSING', 'the copy is no longer on the disk')
     this.#copies.get(id)?.delete(key)
-    return writes
+    return copy
+  }
+
+  /** Changes a volume's lineage, and returns it. */
+  #update(name: string, change: (lineage: Lineage) => Lineage = (lineage) => lineage): Lineage | undefined {
+    const stored = this.isOld ? undefined : this.volumes.get(name)
+    if (stored) stored.lineage = change(stored.lineage ?? firstLineage(stored.labels[KEPT_LABEL] ?? name, stored.stamp))
+    return stored?.lineage
+  }
+
+  #capture(name: string, given: Parameters<typeof captured>[1]): void {
+    const [stored, lineage] = [this.volumes.get(name), this.#update(name)]
+    const both = lineage && captured(lineage, given, this.writersOf(name).length > 0)
+    this.#captured.set(name, both?.copy)
+    if (stored && both) Object.assign(stored, { lineage: both.own, stillWrites: stored.writes.length })
   }
 
   #vacate(name: string, keepAs: string): void {
     this.#requireUnwritten(name)
     const old = this.volumes.get(name)
+    if (!old) return
+    const isChanged = old.stillWrites !== undefined && old.stillWrites !== old.writes.length
+    const [settled, stamp] = [this.#update(name, (own) => (isChanged ? changed(own) : own)), this.#random.id()]
     this.volumes.delete(name)
-    if (old) this.volumes.set(keepAs, { ...old, stamp: this.#random.id(), labels: { [KEPT_LABEL]: name } })
+    let free = keepAs
+    for (let number = 2; this.volumes.has(free); number++) free = `${keepAs}-${number}`
+    this.volumes.set(free, { ...old, stamp, labels: { [KEPT_LABEL]: name }, lineage: settled && { ...settled, stamp } })
+  }
+
+  #now(): string {
+    return formatTime(this.#clock.wallMs())
   }
 
   #requireUnwritten(name: string): void {

@@ -27,6 +27,10 @@ export interface VolumeJson {
   readonly Move?: { readonly NodeID: string; readonly Node: string; readonly Phase: string; readonly Cause: string }
   readonly Transfer?: TransferJson
   readonly Recovery?: { readonly From: string; readonly TakenAt: string; readonly LostAt: string; readonly At: string }
+  /** when a writer last had the data, as its node says; absent if unknown */
+  readonly WrittenAt?: string
+  /** `node/name` of the data that has diverged from this volume */
+  readonly DivergedFrom?: readonly string[]
   readonly Problem?: { readonly Action: string; readonly Message: string; readonly At: string }
 }
 
@@ -46,14 +50,34 @@ export interface VolumeCheckJson {
     readonly Problem: string
   }[]
   readonly Problems: readonly string[]
+  /** how long the next copy or backup of each volume in use will pause its containers; absent under an older leader */
+  readonly Pauses?: readonly { readonly Volume: string; readonly ExpectedMs: number; readonly MaxMs: number }[]
+  /** what a user should know, although nothing has failed */
+  readonly Notes?: readonly string[]
 }
 
 export interface VolumePruneJson {
   readonly Deleted: readonly string[]
   readonly Errors: readonly string[]
+  /** the kept volumes that were not deleted, because no volume on a node that answers has all their writes */
+  readonly Spared?: readonly string[]
+}
+
+/** Each entry is `node/name`. */
+export interface VolumeUseJson {
+  readonly Used: readonly string[]
+  readonly Replaced: readonly string[]
+}
+
+/** The body of `POST /swarmd/volume-claims`. */
+export interface VolumeClaimJson {
+  readonly Name?: string
+  /** a host name; the node may join later */
+  readonly Node?: string
+  readonly Slots?: readonly { readonly Service?: string; readonly Slot?: number }[]
 }
 
 /** Whether a task's error says that the task waits for a volume that is out of reach. The wait for a move does not count. */
 export function isVolumeWait(error: string): boolean {
-  return /^waiting for .*?, which (has the|was removed from) /.test(error)
+  return /^waiting for (a choice|.*?, which (has the|has not reported|was removed from|exists only))\b/.test(error)
 }

@@ -15,13 +15,21 @@ export const COPIES_LABEL = 'io.swarmctl.copies'
 export const COPY_EVERY_LABEL = 'io.swarmctl.copy-every'
 export const COPY_HOOK_LABEL = 'io.swarmctl.copy-hook'
 export const COPY_MAX_PAUSE_LABEL = 'io.swarmctl.copy-max-pause'
+/** A copy that lacks the writes of a longer time does not take over by itself. */
+export const COPY_MAX_AGE_LABEL = 'io.swarmctl.copy-max-age'
+/** `1`: no two tasks write to the volume at once, whatever their services ask for. */
+export const WRITERS_LABEL = 'io.swarmctl.writers'
+/** `true`: a node without a leader stops the volume's tasks before a copy can take over. */
+export const FENCE_LABEL = 'io.swarmctl.fence'
 
 /** swarmd sets it on a volume that holds replaced data. The value is the original name. */
 export const KEPT_LABEL = 'io.swarmctl.kept-from'
 
 export const MAX_COPIES = 8
 const MAX_HOOK_LENGTH = 4096
-const DEFAULT_MS = { every: 300_000, maxPause: 10_000, wait: 300_000 }
+const DEFAULT_MS = { every: 300_000, maxPause: 10_000, wait: 300_000, leastMaxAge: 900_000 }
+/** By default, a copy may miss two refreshes and still take over. */
+const PERIODS_OF_MAX_AGE = 3
 
 export interface CopySettings {
   readonly copies: number
@@ -31,6 +39,9 @@ export interface CopySettings {
   readonly maxPauseMs: number
   /** Infinity: never */
   readonly waitMs: number
+  readonly maxAgeMs: number
+  readonly hasOneWriter: boolean
+  readonly isFenced: boolean
 }
 
 interface Rule {
@@ -74,6 +85,9 @@ const VOLUME_RULES: ReadonlyMap<string, Rule> = new Map([
   ],
   [COPY_EVERY_LABEL, durationRule('1s', '8760h')],
   [COPY_MAX_PAUSE_LABEL, durationRule('100ms', '1h')],
+  [COPY_MAX_AGE_LABEL, durationRule('1s', '87600h')],
+  [WRITERS_LABEL, { accepted: '1 or any', accepts: (value) => value === '1' || value === 'any' }],
+  [FENCE_LABEL, { accepted: 'true or false', accepts: (value) => value === 'true' || value === 'false' }],
   [
     COPY_HOOK_LABEL,
     {
@@ -89,9 +103,13 @@ export function copySettings(labels: Labels): CopySettings {
     const value = labels[name] ?? ''
     return VOLUME_RULES.get(name)?.accepts(value) ? value : ''
   }
+  const everyMs = durationMs(valid(COPY_EVERY_LABEL)) ?? DEFAULT_MS.every
   return {
     copies: Number(valid(COPIES_LABEL)),
-    everyMs: durationMs(valid(COPY_EVERY_LABEL)) ?? DEFAULT_MS.every,
+    everyMs,
+    maxAgeMs: durationMs(valid(COPY_MAX_AGE_LABEL)) ?? Math.max(PERIODS_OF_MAX_AGE * everyMs, DEFAULT_MS.leastMaxAge),
+    hasOneWriter: valid(WRITERS_LABEL) === '1',
+    isFenced: valid(FENCE_LABEL) === 'true',
     hook: valid(COPY_HOOK_LABEL),
     maxPauseMs: durationMs(valid(COPY_MAX_PAUSE_LABEL)) ?? DEFAULT_MS.maxPause,
     waitMs: valid(WAIT_LABEL) === 'never' ? Infinity : (durationMs(valid(WAIT_LABEL)) ?? DEFAULT_MS.wait),
@@ -101,7 +119,9 @@ export function copySettings(labels: Labels): CopySettings {
 /** The error in the first invalid label of a volume; undefined if all are valid. */
 export function copyLabelProblem(labels: Labels | undefined): string | undefined {
   // A mistyped name would leave the user without copies, and without a sign of that.
-  const unknown = Object.keys(labels ?? {}).find((name) => /^io\.swarmctl\.cop/i.test(name) && !VOLUME_RULES.has(name))
+  const unknown = Object.keys(labels ?? {}).find(
+    (name) => /^io\.swarmctl\.(cop|writer|fenc)/i.test(name) && !VOLUME_RULES.has(name),
+  )
   if (unknown) return `label ${unknown}: there is no such label; volumes have ${[...VOLUME_RULES.keys()].join(', ')}`
   return brokenRule(VOLUME_RULES, labels)
 }

@@ -17,6 +17,8 @@ export interface SlotSpec {
 export interface DataMount {
   /** the volume's name or the bind mount's source, with templates expanded */
   readonly name: string
+  /** as the spec has it */
+  readonly source: string
   readonly storage: VolumeStorage
   readonly isBind: boolean
   readonly writes: boolean
@@ -67,7 +69,7 @@ function dataMount(
   // A volume with `o: bind` is a directory of the host, which may well lie on a network file system.
   const isBind = Type === 'bind' || /(^|,)r?bind(,|$)/.test(driver?.Options?.o ?? '')
   const isPerSlot = Source.includes('.Task.Slot')
-  return { name, storage, isBind, writes: !ReadOnly, isPerSlot, labels: VolumeOptions?.Labels ?? {} }
+  return { name, source: Source, storage, isBind, writes: !ReadOnly, isPerSlot, labels: VolumeOptions?.Labels ?? {} }
 }
 
 function expandedName(source: string, { serviceId, serviceName, serviceLabels, slot }: SlotSpec): string {

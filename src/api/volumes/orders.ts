@@ -2,6 +2,7 @@
 // is the last; the leader then closes the tunnel. The tunnel's bytes are rsync's, which the leader passes between two nodes.
 
 import type { Labels } from '../spec.ts'
+import type { Lineage } from './lineage.ts'
 import type { RequiredVolume, VolumeStorage } from './record.ts'
 
 /** A node sends a note at least this often, so that the leader can tell a long order from a dead connection. */
@@ -14,34 +15,55 @@ export interface SourceVolume extends RequiredVolume {
 }
 
 export type VolumeOrder =
-  /** Answers with an Inventory. */
-  | { readonly kind: 'list'; readonly maxSizeAgeMs: number }
+  /** Answers with an Inventory. With a `maxSizeAgeMs` of 0, the node also looks for changed files. `history`: see `Cluster.history`. */
+  | { readonly kind: 'list'; readonly maxSizeAgeMs: number; readonly history?: string }
   /** Runs a shell command in one container that writes to the volume. */
   | { readonly kind: 'hook'; readonly name: string; readonly command: string }
   /**
    * Keeps the volumes unchanged from the node's note `held` to the leader's note `release`, and answers with the length of the pause in
-   * milliseconds. With a `maxPauseMs` of 0, no container may write to the volumes.
+   * milliseconds. With a `maxPauseMs` of 0, no container may write to the volumes. `holders` and `history` go into the lineages.
    */
-  | { readonly kind: 'hold'; readonly volumes: readonly SourceVolume[]; readonly maxPauseMs: number }
+  | {
+      readonly kind: 'hold'
+      readonly volumes: readonly SourceVolume[]
+      readonly maxPauseMs: number
+      readonly holders?: readonly string[]
+      readonly history?: string
+    }
   /** Sends the note `changes`, then the files. `sinceMs` comes from the receiver's note `ready`. */
   | { readonly kind: 'send'; readonly volume: SourceVolume; readonly sinceMs: number }
-  /** Updates the node's unfinished copy. Generations before `keep` may be reused for it. `isLive`: the volume is not held. */
+  /** Updates the node's unfinished copy. Generations before `keep` may be reused for it, if a later one covers them. `isLive`: the volume is not held. */
   | { readonly kind: 'receive'; readonly volume: SourceVolume; readonly keep: number; readonly isLive: boolean }
   /** Turns the unfinished copy into a whole one. */
   | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
-  /** Turns a whole copy into the volume. Other data under that name is kept as `keepAs`. Idempotent. */
+  /**
+   * Turns a whole copy into the volume, and answers with its lineage. Other data under that name is kept as `keepAs`. With `isKept`,
+   * the copy becomes a kept volume and begins no branch. Idempotent.
+   */
   | {
       readonly kind: 'install'
       readonly volume: SourceVolume
       readonly generation: number
       readonly labels: Labels
       readonly keepAs: string
+      readonly isKept?: boolean
+      readonly replaces?: readonly Lineage[]
+      readonly history?: string
+    }
+  /** Makes the data of `volume` the one that replaces others, under the name `name`. Other data under that name is kept as `keepAs`. */
+  | {
+      readonly kind: 'choose'
+      readonly volume: RequiredVolume
+      readonly name: string
+      readonly keepAs: string
+      readonly replaces: readonly Lineage[]
+      readonly history: string
     }
   /** Renames the volume if it has this stamp. Idempotent. */
   | { readonly kind: 'rename'; readonly volume: RequiredVolume; readonly keepAs: string }
   | { readonly kind: 'remove'; readonly name: string }
-  /** Deletes all copies of a volume on the node. */
-  | { readonly kind: 'drop'; readonly id: string }
+  /** Deletes the copies of a volume on the node: all, or those that `coveredBy` covers. */
+  | { readonly kind: 'drop'; readonly id: string; readonly coveredBy?: Lineage | undefined }
 
 export type Order<K extends VolumeOrder['kind']> = Extract<VolumeOrder, { kind: K }>
 
@@ -64,6 +86,8 @@ export interface Changes {
   readonly seesRenames?: boolean
   /** the `sinceMs` of the next transfer */
   readonly untilMs: number
+  /** of the copy; only while the volume is held */
+  readonly lineage?: Lineage | undefined
 }
 
 export interface Progress {
@@ -75,7 +99,7 @@ export interface Progress {
 export interface Inventory {
   readonly volumes: readonly FoundVolume[]
   /** the node's copies, by record; an unfinished copy has no generation */
-  readonly copies: readonly { readonly id: string; readonly generations: readonly number[] }[]
+  readonly copies: readonly FoundCopies[]
   /** why the node cannot send or receive volumes; empty if it can */
   readonly problem: string
   /** rsync's version */
@@ -90,6 +114,17 @@ export interface FoundVolume extends RequiredVolume {
   readonly isEmpty: boolean
   /** -1 if unknown */
   readonly sizeBytes: number
+  /** undefined if the node's swarmd is too old, or the volume is no plain directory */
+  readonly lineage?: Lineage | undefined
+  /** the size of the files that have just changed, which a copy reads during its pause; undefined if not measured */
+  readonly busyBytes?: number | undefined
+}
+
+export interface FoundCopies {
+  readonly id: string
+  readonly generations: readonly number[]
+  /** one for each generation; an older swarmd sends none */
+  readonly details?: readonly { readonly takenAt: string; readonly lineage?: Lineage | undefined }[] | undefined
 }
 
 /** The name for replaced data, such as `shop_data.lost-20260301-120000`. */

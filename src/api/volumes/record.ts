@@ -1,7 +1,8 @@
-// What the cluster stores about a volume. A record follows the data: a move changes its node in one transaction, so the data has exactly
-// one valid place at any time. Volumes of the same name on different nodes have different records.
+// What the cluster stores about a volume: an index of what the nodes' disks say (lineage.ts), and the claims of slots. A record follows the
+// data: a move changes its node in one transaction. Volumes of the same name on different nodes have different records.
 
 import type { Labels } from '../spec.ts'
+import type { Lineage } from './lineage.ts'
 
 /** From this feature level on, the store has volume records. */
 export const VOLUME_FEATURE_LEVEL = 5
@@ -15,7 +16,18 @@ export interface VolumeRecord {
   readonly presence: 'expected' | 'present' | 'missing'
   /** A random text that the node keeps beside the data. It tells the volume from a later one of the same name. Empty if unknown. */
   readonly stamp: string
-  /** the slots whose latest task was given this volume */
+  /** While the volume is missing: its node has other or older data under the name. */
+  readonly isReplaced?: boolean | undefined
+  /** as the node has last reported it; undefined if the node's swarmd is too old */
+  readonly lineage?: Lineage | undefined
+  /**
+   * Set while `nodeId` names no node of the cluster. `node`: it is the host name of a node that an import expects. `copies`: only copies of
+   * the volume were found.
+   */
+  readonly awaits?: 'node' | 'copies' | undefined
+  /** `node/name` of the data that has diverged from this volume */
+  readonly rivals?: readonly string[] | undefined
+  /** the slots that have a claim on this volume */
   readonly slots: readonly VolumeSlot[]
   /** RFC 3339; empty if no task is known to have used the volume */
   readonly usedAt: string
@@ -42,10 +54,14 @@ export interface VolumeSlot {
   readonly service: string
   readonly serviceId: string
   readonly slot: number
+  /** When the slot got its claim (RFC 3339). The slots with the oldest claims stay when a service is scaled down. */
+  readonly since?: string
 }
 
 export interface VolumeCopy {
   readonly nodeId: string
+  /** the id under which the node stores the copy, if it is not the record's: a restore has forgotten the earlier record */
+  readonly storedAs?: string
   /** Names the copy on its node. Generations rise, and volumes that were copied together have the same. */
   readonly generation: number
   /** RFC 3339; the copy contains everything that was written before this time */
@@ -85,6 +101,8 @@ export interface VolumeProblem {
   readonly nodeId: string
   /** Another target would have failed too. */
   readonly isOfSource?: boolean
+  /** Set if the copy needed a longer pause than `maxPauseMs`, `count` times in a row. */
+  readonly overrun?: { readonly count: number; readonly maxPauseMs: number }
   readonly message: string
   /** RFC 3339 */
   readonly at: string
@@ -94,6 +112,8 @@ export interface VolumeProblem {
 export interface RequiredVolume {
   readonly name: string
   readonly stamp: string
+  /** the state that the volume is known to have reached */
+  readonly reached?: Pick<Lineage, 'branch' | 'state'>
 }
 
 /** A node cannot always read or write a stamp, so an empty one matches any other. */

@@ -1,9 +1,11 @@
 // A volume as a tar stream, for `volume backup` and `volume restore`. A manager finds the volume's node and passes the request on to
 // `/swarmd/node-volumes` there.
 
+import type { Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { count, type Decoder, decodeBody, labels, object, text } from '../../api/validation/decode.ts'
 import { refusal } from '../../api/validation/refusal.ts'
+import { parseLineage } from '../../api/volumes/lineage.ts'
 import { isVolumeName } from '../../api/volumes/mounts.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { find } from '../../manager/control/lookup.ts'
@@ -11,9 +13,10 @@ import { findVolume, matchingVolumes, requireVolumeRecords } from '../../manager
 import { isDown } from '../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 import { nodeName } from '../../manager/volumes/volume-texts.ts'
-import { isLost, settingsOf } from '../../manager/volumes/volume-users.ts'
+import { isLost, lineageOf, settingsOf } from '../../manager/volumes/volume-users.ts'
 import { type Call, parameter, sendJson } from './call.ts'
 import { Engine } from './engine.ts'
+import { parseJson } from './engine-json.ts'
 import { passThrough } from './pass-through.ts'
 import type { Route } from './router.ts'
 import type { ServerContext } from './server-context.ts'
@@ -22,6 +25,8 @@ import type { ServerContext } from './server-context.ts'
 interface ArchiveOptions {
   readonly Stamp?: string
   readonly Labels?: Labels
+  /** JSON: the lineage of the volume that the archive replaces */
+  readonly Lineage?: string
   readonly Hook?: string
   readonly MaxPauseMs?: number
 }
@@ -29,6 +34,7 @@ interface ArchiveOptions {
 const optionsDecoder: Decoder<ArchiveOptions> = object<ArchiveOptions>({
   Stamp: text,
   Labels: labels,
+  Lineage: text,
   Hook: text,
   MaxPauseMs: count,
 })
@@ -68,9 +74,10 @@ function backupPlace(view: StoreView, input: string): Place {
 function restorePlace(view: StoreView, input: string): Place {
   const [node = '', name] = input.split(/\/(.*)/)
   if (matchingVolumes(view, input).length > 0) {
-    const { nodeId, spec, stamp, move } = findVolume(view, input)
+    const volume = findVolume(view, input)
+    const { nodeId, spec, move } = volume
     if (move) throw new CodedError('CONFLICT', `cannot restore the volume ${spec.Name} while it moves`)
-    return { nodeId, name: spec.Name, options: { Stamp: stamp, Labels: spec.Labels } }
+    return { nodeId, name: spec.Name, options: replacing(volume) }
   }
   if (name === undefined)
     throw new CodedError('NO_SUCH_OBJECT', `no node has a volume ${input}: write NODE/${input} to create it`)
@@ -80,8 +87,13 @@ function restorePlace(view: StoreView, input: string): Place {
   return {
     nodeId: find(view, 'node', node).id,
     name,
-    options: replaces ? { Stamp: only.stamp, Labels: only.spec.Labels } : {},
+    options: replaces ? replacing(only) : {},
   }
+}
+
+function replacing(volume: Volume): ArchiveOptions {
+  const lineage = lineageOf(volume)
+  return { Stamp: volume.stamp, Labels: volume.spec.Labels, ...(lineage && { Lineage: JSON.stringify(lineage) }) }
 }
 
 async function passOn(server: ServerContext, call: Call, view: StoreView, placeOf: typeof backupPlace): Promise<void> {
@@ -117,9 +129,10 @@ async function backUp(server: ServerContext, call: Call): Promise<void> {
 }
 
 async function restore(server: ServerContext, call: Call): Promise<void> {
-  const { Stamp: stamp = '', Labels = {} } = optionsOf(call)
+  const { Stamp: stamp = '', Labels = {}, Lineage } = optionsOf(call)
+  const lost = parseLineage(parseJson(Lineage ?? 'null'))
   const KeptAs = await server.cluster
     .nodeVolumes()
-    .restore({ name: checkedName(call.id), stamp }, Labels, call.request, call.signal)
+    .restore({ name: checkedName(call.id), stamp }, { labels: Labels, lost }, call.request, call.signal)
   sendJson(call, 200, { KeptAs })
 }

@@ -1,14 +1,13 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. Docker's own `/volumes` stays the engine's.
 
+import { list as listOf, object, taskCount, text } from '../../api/validation/decode.ts'
 import { refusal } from '../../api/validation/refusal.ts'
+import type { VolumeClaimJson } from '../../api/volumes/json.ts'
 import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../manager/control/filters.ts'
-import {
-  checkVolumes,
-  pruneVolumes,
-  removeVolume,
-  surveyAll,
-  type UpkeepContext,
-} from '../../manager/control/volume-upkeep.ts'
+import { checkVolumes } from '../../manager/control/volume-check.ts'
+import { useVolume } from '../../manager/control/volume-choice.ts'
+import { claimVolume } from '../../manager/control/volume-claims.ts'
+import { pruneVolumes, removeVolume, surveyAll, type UpkeepContext } from '../../manager/control/volume-upkeep.ts'
 import {
   copyVolume,
   findVolume,
@@ -18,13 +17,19 @@ import {
   stopMove,
   volumeRenderer,
 } from '../../manager/control/volumes.ts'
-import { type Call, flagParameter, parameter, sendEmpty, sendJson, sendList } from './call.ts'
+import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from './call.ts'
 import type { ManagerState } from './node-state.ts'
 import type { Route } from './router.ts'
 import { controlOf, type ServerContext } from './server-context.ts'
 
 /** Measuring reads every directory, so repeated listings share their sizes. */
 const SIZE_AGE_MS = 5_000
+
+const claimDecoder = object<VolumeClaimJson>({
+  Name: text,
+  Node: text,
+  Slots: listOf(object<NonNullable<VolumeClaimJson['Slots']>[number]>({ Service: text, Slot: taskCount })),
+})
 
 export function volumeRoutes(server: ServerContext): readonly Route[] {
   const route = (
@@ -53,6 +58,13 @@ export function volumeRoutes(server: ServerContext): readonly Route[] {
     route('POST', '/swarmd/volumes/{id}/copy', async (call, context) => {
       await copyVolume(context, call.id, parameter(call, 'node'))
       show(call, context, call.id)
+    }),
+    route('POST', '/swarmd/volumes/{id}/use', async (call, context) =>
+      sendJson(call, 200, await useVolume(context, call.id)),
+    ),
+    route('POST', '/swarmd/volume-claims', async (call, context) => {
+      await claimVolume(context, decodeJson(call, claimDecoder))
+      sendEmpty(call, 204)
     }),
     route('DELETE', '/swarmd/volumes/{id}', async (call, context) => {
       await removeVolume(context, call.id, flagParameter(call, 'force'))

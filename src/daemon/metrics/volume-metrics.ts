@@ -2,13 +2,15 @@
 
 import type { Volume } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
+import type { StoreView } from '../../manager/store/types.ts'
+import { hasOutdatedCopy } from '../../manager/volumes/problems.ts'
 import { lostSeconds, nodeName } from '../../manager/volumes/volume-texts.ts'
 import type { Metric } from './metric.ts'
 
 function perVolume(
   name: string,
   help: string,
-  valueFor: (volume: Volume, wallMs: number) => number | undefined,
+  valueFor: (volume: Volume, wallMs: number, view: StoreView) => number | undefined,
 ): Metric {
   return {
     kind: 'gauge',
@@ -18,7 +20,7 @@ function perVolume(
     read: ({ state, wallMs }) => {
       if (state.kind !== 'manager') return []
       return state.view.list('volume').flatMap((volume) => {
-        const value = valueFor(volume, wallMs)
+        const value = valueFor(volume, wallMs, state.view)
         return value === undefined
           ? []
           : [{ value, labels: { volume: volume.spec.Name, node: nodeName(state.view, volume.nodeId) } }]
@@ -45,7 +47,15 @@ export const VOLUME_METRICS: readonly Metric[] = [
   ),
   perVolume(
     'swarmctl_volume_problem',
-    '1 if a volume is missing, or could not be copied or moved',
-    ({ problem, presence }) => (problem || presence === 'missing' ? 1 : undefined),
+    '1 if a volume is missing or has diverged, could not be copied or moved, or has only an outdated copy',
+    (volume, wallMs, view) =>
+      volume.problem || volume.rivals || volume.presence === 'missing' || hasOutdatedCopy(view, volume, wallMs)
+        ? 1
+        : undefined,
+  ),
+  perVolume(
+    'swarmctl_volume_diverged',
+    '1 for each of the volumes between which `swarmctl volume use` has to choose',
+    ({ rivals }) => rivals && 1,
   ),
 ]

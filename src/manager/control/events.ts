@@ -9,7 +9,7 @@ import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
   readonly type: 'service' | 'node' | 'secret' | 'config' | 'network' | 'certificate' | 'volume'
-  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover'
+  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover' | 'diverge' | 'problem'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
   readonly wallMs: number
@@ -31,9 +31,9 @@ export function clusterEvent(event: StoreEvent, nowMs: number): ClusterEvent | u
   }
 }
 
-/** Engines report the creation and removal of volumes themselves, so only a change of node is an event of the cluster. */
+/** Engines report the creation and removal of volumes themselves, so only a change of node and new trouble are events of the cluster. */
 function volumeEvent(old: Volume, next: Volume): ClusterEvent | undefined {
-  if (old.nodeId === next.nodeId) return undefined
+  if (old.nodeId === next.nodeId) return troubleEvent(old, next)
   const recovery = next.recovery?.at === old.recovery?.at ? undefined : next.recovery
   const copy = recovery && { 'copy.age': `${lostSeconds(recovery)}s`, 'copy.time': recovery.takenAt }
   return {
@@ -43,6 +43,21 @@ function volumeEvent(old: Volume, next: Volume): ClusterEvent | undefined {
     attributes: { ...copy, name: next.spec.Name, ...pair('node', old.nodeId, next.nodeId) },
     wallMs: parseTime(next.meta.updatedAt),
   }
+}
+
+function troubleEvent(old: Volume, { spec, nodeId, rivals, problem, meta }: Volume): ClusterEvent | undefined {
+  const event = (action: ClusterEvent['action'], more: ClusterEvent['attributes']): ClusterEvent => ({
+    type: 'volume',
+    action,
+    id: spec.Name,
+    attributes: { ...more, name: spec.Name, node: nodeId },
+    wallMs: parseTime(meta.updatedAt),
+  })
+  if (rivals && rivals.join() !== old.rivals?.join()) {
+    const commands = [`${nodeId}/${spec.Name}`, ...rivals].map((one) => `swarmctl volume use ${one}`)
+    return event('diverge', { from: rivals.join(' '), choices: commands.join('; ') })
+  }
+  return problem && problem.message !== old.problem?.message ? event('problem', { error: problem.message }) : undefined
 }
 
 /**

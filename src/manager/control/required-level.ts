@@ -5,13 +5,14 @@ import { clusterLabelLevel } from '../../api/cluster-settings.ts'
 import type { Cluster } from '../../api/objects.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { managerRefusal } from '../../api/validation/refusal.ts'
+import { LINEAGE_FEATURE_LEVEL } from '../../api/volumes/lineage.ts'
 import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** The labels of services and their mounts that need a feature level. The first match counts. */
 const SERVICE_LABEL_LEVELS: readonly (readonly [RegExp, number])[] = [
   [/^io\.swarmctl\.(volumes|binds|volumes\.wait|copies|copy-every|copy-hook|copy-max-pause)$/, VOLUME_FEATURE_LEVEL],
-  [/^io\.swarmctl\.(volumes\.|copy-|writers$|fence$)/, 6],
+  [/^io\.swarmctl\.(volumes\.|copy-|writers$|fence$)/, LINEAGE_FEATURE_LEVEL],
 ]
 
 /** @throws {CodedError} FAILED_PRECONDITION */

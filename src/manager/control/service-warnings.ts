@@ -4,6 +4,8 @@ import { CONTAINER_LABEL_PREFIX } from '../../api/container-labels.ts'
 import { addressesOfPort, isLoopback6 } from '../../api/publish-addresses.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { copySettings, WRITERS_LABEL } from '../../api/volumes/labels.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
 import { updateSettings } from '../orchestrator/service-settings.ts'
 
 /** Docker's default, if neither the spec nor the image sets an interval. */
@@ -34,11 +36,29 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
 function allWarnings(spec: ServiceSpec): readonly string[] {
   const { TaskTemplate, UpdateConfig, RollbackConfig } = spec
   const horizonMs = healthHorizonMs(TaskTemplate?.ContainerSpec?.Healthcheck)
-  if (horizonMs === undefined) return loopbackWarnings(spec)
+  const always = [...loopbackWarnings(spec), ...overlapWarning(spec)]
+  if (horizonMs === undefined) return always
   return [
-    ...loopbackWarnings(spec),
+    ...always,
     ...monitorWarning('update', UpdateConfig, horizonMs),
     ...monitorWarning('rollback', RollbackConfig, horizonMs),
+  ]
+}
+
+function overlapWarning({
+  Name = '',
+  Labels = {},
+  TaskTemplate = {},
+  UpdateConfig,
+  RollbackConfig,
+}: ServiceSpec): readonly string[] {
+  if (UpdateConfig?.Order !== 'start-first' && RollbackConfig?.Order !== 'start-first') return []
+  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
+  const written = dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)
+  const [unguarded] = written.filter(({ labels }) => labels[WRITERS_LABEL] === undefined)
+  if (!unguarded || written.some(({ labels }) => copySettings(labels).hasOneWriter)) return []
+  return [
+    `with start-first, the old and the new task of ${Name} write to the volume ${unguarded.source} at the same time, which damages most databases. The volume's label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`,
   ]
 }
 

@@ -1,19 +1,30 @@
-// Requests about volumes that the leader answers with the help of nodes: refreshing the records, `volume check`, `rm` and `prune`.
+// Requests about volumes that the leader answers with the help of nodes: refreshing the records, `volume rm` and `prune`. Data is deleted
+// only if a node has just shown that it has every write of it, or if the user has named it.
 
 import type { Volume } from '../../api/objects.ts'
-import type { VolumeCheckJson, VolumePruneJson } from '../../api/volumes/json.ts'
-import type { Inventory } from '../../api/volumes/orders.ts'
+import type { VolumePruneJson } from '../../api/volumes/json.ts'
+import { contains, covers, type Lineage } from '../../api/volumes/lineage.ts'
+import type { FoundCopies, FoundVolume, Inventory } from '../../api/volumes/orders.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { removed, updated } from '../volumes/binding.ts'
-import { wholeCopies } from '../volumes/next-step.ts'
+import { isContested, relativesOf } from '../volumes/lines.ts'
 import type { NodeOrders } from '../volumes/node-orders.ts'
+import { eachCopy, type FoundCopy } from '../volumes/survey-copies.ts'
 import type { Surveyor } from '../volumes/surveyor.ts'
 import { nodeObstacle } from '../volumes/targets.ts'
 import type { VolumeKeeper } from '../volumes/volume-keeper.ts'
 import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
-import { groupOf, settingsOf, tasksMounting } from '../volumes/volume-users.ts'
+import {
+  groupOf,
+  isKept,
+  lineageOf,
+  settingsOf,
+  storedAs,
+  tasksMounting,
+  wholeCopies,
+} from '../volumes/volume-users.ts'
 import { type ControlContext, proposeCurrent } from './context.ts'
 import { findVolume, stateOf } from './volumes.ts'
 
@@ -28,12 +39,15 @@ export type UpkeepContext = ControlContext & VolumeLoops & { readonly signal: Ab
 
 const NODES_AT_ONCE = 8
 const ANSWER_WITHIN_MS = 15_000
+const ONLY_HERE = 'it may have writes that no volume on a node that answers has'
 
-/** Returns each node's inventory, or why there is none, by the node's id. */
+/** Each node's inventory, or why there is none, by the node's id. */
+export type Answers = ReadonlyMap<string, Inventory | string>
+
 export async function surveyAll(
   { view, surveyor, clock, signal }: UpkeepContext,
   maxSizeAgeMs: number,
-): Promise<ReadonlyMap<string, Inventory | string>> {
+): Promise<Answers> {
   const answers = new Map<string, Inventory | string>()
   const nodes = view.list('node').values()
   const ask = async (): Promise<void> => {
@@ -54,31 +68,18 @@ export async function surveyAll(
   return answers
 }
 
-export async function checkVolumes(context: UpkeepContext): Promise<VolumeCheckJson> {
-  const { view } = context
-  const Nodes = [...(await surveyAll(context, 0))].map(([nodeId, answer]) => {
-    const {
-      rsync = '',
-      hasReflinks = false,
-      freeBytes = 0,
-      problem,
-    }: Partial<Inventory> = typeof answer === 'string' ? { problem: answer } : answer
-    return {
-      Node: nodeName(view, nodeId),
-      Rsync: rsync,
-      Reflinks: hasReflinks,
-      FreeBytes: freeBytes,
-      Problem: problem ?? '',
-    }
-  })
-  const ofNodes = Nodes.filter(({ Problem }) => Problem).map(
-    ({ Node, Problem }) => `node ${Node} cannot copy volumes: ${Problem}`,
+/** Whether another volume, on a node that has just answered, has every write of this one. */
+export function isRedundant(volume: Volume, answers: Answers): boolean {
+  const answer = answers.get(volume.nodeId)
+  const own = typeof answer === 'object' ? answer.volumes.find(({ name }) => name === volume.spec.Name) : undefined
+  if (!own || own.isEmpty) return own !== undefined
+  const { lineage } = own
+  const isDescendant = (other: FoundVolume): boolean =>
+    other !== own && !other.isEmpty && other.lineage !== undefined && contains(other.lineage, lineage!)
+  return (
+    lineage !== undefined &&
+    [...answers.values()].some((one) => typeof one === 'object' && one.volumes.some(isDescendant))
   )
-  const ofVolumes = view.list('volume').flatMap((volume) => {
-    const message = volume.presence === 'missing' ? 'it was removed from its node' : volume.problem?.message
-    return message ? [`volume ${volumeReference(view, volume)}: ${message}`] : []
-  })
-  return { Nodes, Problems: [...ofNodes, ...ofVolumes] }
 }
 
 function currentState(view: StoreView, volume: Volume): ReturnType<typeof stateOf> {
@@ -87,80 +88,147 @@ function currentState(view: StoreView, volume: Volume): ReturnType<typeof stateO
 
 /**
  * Deletes a volume and its copies. Data on nodes that are down stays there, and so does the directory of a bind mount.
- * @param force also if a service returns to the volume, or if its node is down
+ * @param force also if a service returns to the volume, if its node is down, or if it is kept or diverged data with writes of its own
  */
 export async function removeVolume(context: UpkeepContext, id: string, force: boolean): Promise<void> {
-  const { view, orders, signal } = context
+  const { view } = context
+  const answers = !force && isKept(findVolume(view, id)) ? await surveyAll(context, 0) : undefined
   const volume = findVolume(view, id)
-  const { Name: name } = volume.spec
   const state = currentState(view, volume)
+  const copies = volume.copies.map(
+    ({ nodeId, takenAt }) => `on node ${nodeName(view, nodeId)} (of ${takenAt.slice(0, 19)}Z)`,
+  )
+  const giveUp = `use --force to give ${state === 'missing' ? 'it' : 'the volume'} up${copies.length > 0 ? `, and to delete its copies ${copies.join(' and ')}` : ''}`
   const refusals: Partial<Record<typeof state, string>> = {
     'in use': 'volume is in use',
     moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
     ...(!force && {
       idle: 'a service keeps its data there: use --force to delete the data',
-      missing: 'the volume is gone from its node: use --force to give it up, with its copies',
-      unreachable: 'its node is down: use --force to give the volume up, with its copies',
+      missing: `the volume is gone from its node: ${giveUp}`,
+      unreachable: `its node is down: ${giveUp}`,
+      ...(answers && !isRedundant(volume, answers) && { kept: `${ONLY_HERE}: use --force to delete them` }),
+      ...(relativesOf(view, volume).length > 0 && {
+        unused: 'it may have newer data than the volume that its service uses: use --force to delete the data',
+      }),
     }),
   }
-  if (refusals[state]) throw new CodedError('CONFLICT', `remove ${name}: ${refusals[state]}`)
-  if (state !== 'unreachable' && state !== 'missing' && !name.startsWith('/'))
-    await orders.call(volume.nodeId, { kind: 'remove', name }, signal)
-  await forgetVolume(context, volume)
+  if (refusals[state]) throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: ${refusals[state]}`)
+  await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
 }
 
-/** Deletes the record and the copies of a volume. */
-export async function forgetVolume(context: UpkeepContext, volume: Volume): Promise<void> {
-  const { orders, signal } = context
-  await proposeCurrent(context, (view) => {
-    const current = view.get('volume', volume.id)
-    if (current && (current.move || current.nodeId !== volume.nodeId))
-      throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
-    return current && [removed(current)]
+async function deleteVolume(context: UpkeepContext, volume: Volume, isOnNode: boolean): Promise<void> {
+  const { Name: name } = volume.spec
+  await context.surveyor.dropping(async () => {
+    if (isOnNode && !name.startsWith('/'))
+      await context.orders.call(volume.nodeId, { kind: 'remove', name }, context.signal)
+    await forgetVolume(context, volume)
   })
-  // `volume prune` deletes the copies that cannot be reached now.
-  await Promise.allSettled(
-    volume.copies.map(({ nodeId }) => orders.call(nodeId, { kind: 'drop', id: volume.id }, signal)),
-  )
 }
 
-/** Deletes the volumes that moves and recoveries have kept, and the copies that nobody needs. */
+/** Deletes the record and the copies of a volume. A copy that cannot be reached now gets a record of its own when its node returns. */
+export function forgetVolume(context: UpkeepContext, volume: Volume): Promise<void> {
+  const { orders, surveyor, signal } = context
+  return surveyor.dropping(async () => {
+    await proposeCurrent(context, (view) => {
+      const current = view.get('volume', volume.id)
+      if (current && (current.move || current.nodeId !== volume.nodeId))
+        throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
+      return current && [removed(current)]
+    })
+    // Other data of the line may have copies under the same id.
+    const known = lineageOf(volume)
+    const coveredBy = known && { ...known, state: Number.MAX_SAFE_INTEGER }
+    await Promise.allSettled(
+      volume.copies.map((copy) =>
+        orders.call(copy.nodeId, { kind: 'drop', id: storedAs(volume, copy), coveredBy }, signal),
+      ),
+    )
+  })
+}
+
+/** Deletes the kept volumes whose writes another volume has, and the copies that nobody needs. */
 export async function pruneVolumes(context: UpkeepContext): Promise<VolumePruneJson> {
-  const { view, orders, keeper, signal } = context
-  const Deleted: string[] = []
-  const Errors: string[] = []
+  const { view } = context
+  const [Deleted, Errors, Spared]: [string[], string[], string[]] = [[], [], []]
   const attempt = (what: string, deletion: Promise<unknown>): Promise<unknown> =>
     deletion.then(
       () => Deleted.push(what),
       (error: unknown) => Errors.push(`${what}: ${errorMessage(error)}`),
     )
-  const inventories = await surveyAll(context, Number.MAX_SAFE_INTEGER)
-  for (const volume of view.list('volume')) {
-    if (stateOf(view, volume, false) === 'kept' && currentState(view, volume) === 'kept')
-      await attempt(volumeReference(view, volume), removeVolume(context, volume.id, false))
-  }
-  const drop = async (nodeId: string, id: string, volume: Volume | undefined): Promise<void> => {
-    if (volume)
-      await context.proposer.propose([
-        updated(volume, { copies: volume.copies.filter((copy) => copy.nodeId !== nodeId) }),
-      ])
-    await orders.call(nodeId, { kind: 'drop', id }, signal)
-  }
-  for (const [nodeId, inventory] of inventories) {
-    for (const { id } of typeof inventory === 'string' ? [] : inventory.copies) {
-      const volume = view.get('volume', id)
-      if (keeper.isBusy(id) || (volume && needsCopy(view, volume, nodeId))) continue
-      await attempt(
-        `copy of ${volume?.spec.Name ?? 'a removed volume'} on ${nodeName(view, nodeId)}`,
-        drop(nodeId, id, volume),
-      )
+  const answers = new Map(await surveyAll(context, 0))
+  for (const volume of view.list('volume').filter(isKept)) {
+    const [reference, answer] = [volumeReference(view, volume), answers.get(volume.nodeId)]
+    if (currentState(view, volume) !== 'kept' || typeof answer !== 'object') continue
+    if (!isRedundant(volume, answers)) Spared.push(reference)
+    else {
+      // Two kept volumes with the same writes must not vouch for each other.
+      answers.set(volume.nodeId, { ...answer, volumes: answer.volumes.filter(({ name }) => name !== volume.spec.Name) })
+      await attempt(reference, deleteVolume(context, volume, true))
     }
   }
-  return { Deleted, Errors }
+  for (const [nodeId, answer] of answers) {
+    for (const copies of typeof answer === 'string' ? [] : answer.copies) {
+      const found = needlessCopies(context, nodeId, copies, answers)
+      if (found)
+        await attempt(
+          `copy of ${found.name} on ${nodeName(view, nodeId)}`,
+          dropCopies(context, nodeId, copies.id, found.coveredBy),
+        )
+    }
+  }
+  return { Deleted, Errors, Spared }
+}
+
+/** undefined if the copies stay. */
+function needlessCopies(
+  { view, keeper }: UpkeepContext,
+  nodeId: string,
+  copies: FoundCopies,
+  answers: Answers,
+): { readonly name: string; readonly coveredBy: Lineage | undefined } | undefined {
+  const volume = listerOf(view, nodeId, copies.id) ?? view.get('volume', copies.id)
+  if (keeper.isBusy(copies.id) || (volume && needsCopy(view, volume, nodeId))) return undefined
+  const found = eachCopy([copies])
+  const name = volume?.spec.Name ?? found[0]?.lineage?.name ?? 'a removed volume'
+  if (found.length === 0) return { name, coveredBy: undefined }
+  const isOriginal = (at: string, other: FoundVolume): boolean =>
+    at === volume?.nodeId && other.name === name && other.stamp === volume.stamp
+  for (const [at, answer] of answers) {
+    for (const other of typeof answer === 'string' ? [] : answer.volumes) {
+      const hasAll = ({ lineage }: FoundCopy): boolean =>
+        isOriginal(at, other)
+          ? covers(other.lineage, lineage)
+          : other.lineage !== undefined && lineage !== undefined && contains(other.lineage, lineage)
+      if (!other.isEmpty && found.every(hasAll)) return { name, coveredBy: other.lineage }
+    }
+  }
+  return undefined
+}
+
+function listerOf(view: StoreView, nodeId: string, id: string): Volume | undefined {
+  return view
+    .volumesCopiedTo(nodeId)
+    .find((volume) => volume.copies.some((copy) => copy.nodeId === nodeId && storedAs(volume, copy) === id))
+}
+
+function dropCopies(context: UpkeepContext, nodeId: string, id: string, coveredBy: Lineage | undefined): Promise<void> {
+  const { view, proposer, orders, surveyor, signal } = context
+  const volume = listerOf(view, nodeId, id)
+  return surveyor.dropping(async () => {
+    if (volume)
+      await proposer.propose([updated(volume, { copies: volume.copies.filter((copy) => copy.nodeId !== nodeId) })])
+    await orders.call(nodeId, { kind: 'drop', id, coveredBy }, signal)
+  })
 }
 
 function needsCopy(view: StoreView, volume: Volume, nodeId: string): boolean {
-  if (volume.move || volume.presence !== 'present' || isDown(view.get('node', volume.nodeId))) return true
+  if (
+    volume.move ||
+    volume.presence !== 'present' ||
+    isDown(view.get('node', volume.nodeId)) ||
+    isContested(view, volume)
+  )
+    return true
   const group = groupOf(view, volume)
   const reachable = wholeCopies(group).filter((copy) => !isDown(view.get('node', copy.nodeId)))
   const { copies: wanted } = settingsOf(view, group)

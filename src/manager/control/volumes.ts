@@ -2,7 +2,7 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { TransferJson, VolumeJson } from '../../api/volumes/json.ts'
-import { KEPT_LABEL, MAX_COPIES, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import { MAX_COPIES, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -10,19 +10,21 @@ import { isDown, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { updated } from '../volumes/binding.ts'
 import { abandonMove, isFromCopy, withMove } from '../volumes/moves.ts'
-import { wholeCopies } from '../volumes/next-step.ts'
-import { moveObstacle, nodeObstacle, sourceObstacle, targetObstacle, targetsOf } from '../volumes/targets.ts'
+import { moveObstacle, receiverObstacle, sourceObstacle, targetObstacle, targetsOf } from '../volumes/targets.ts'
 import { lastUsedAt, nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import {
   groupOf,
   hasVolumeRecords,
+  isKept,
   isLost,
+  lineageOf,
   namesOf,
   settingsOf,
   stays,
   tasksMounting,
   usersOf,
   type VolumeGroup,
+  wholeCopies,
 } from '../volumes/volume-users.ts'
 import { type ControlContext, proposeCurrent } from './context.ts'
 import { find, findOptional } from './lookup.ts'
@@ -131,7 +133,7 @@ export async function copyVolume(context: ControlContext, id: string, node: stri
     const group = idleGroup(view, id, 'copy')
     const [first] = group
     const holders = first.copies.map(({ nodeId }) => nodeId)
-    const reachable = holders.filter((nodeId) => !nodeObstacle(view.get('node', nodeId)))
+    const reachable = holders.filter((nodeId) => !receiverObstacle(view, nodeId))
     const wanted = node
       ? [find(view, 'node', node).id]
       : reachable.length > 0
@@ -148,7 +150,7 @@ export async function copyVolume(context: ControlContext, id: string, node: stri
 
 function copyObstacle(view: StoreView, volume: Volume, nodeId: string): string {
   if (nodeId === '') return 'no other node can take it with its tasks'
-  const obstacle = nodeId === volume.nodeId ? 'it has the volume itself' : nodeObstacle(view.get('node', nodeId))
+  const obstacle = nodeId === volume.nodeId ? 'it has the volume itself' : receiverObstacle(view, nodeId)
   return obstacle && `node ${nodeName(view, nodeId)} cannot take a copy: ${obstacle}`
 }
 
@@ -161,7 +163,8 @@ export function volumeRenderer(
   const mounted = new Map<string, ReadonlySet<string>>()
   const on = (nodeId: string): { NodeID: string; Node: string } => ({ NodeID: nodeId, Node: nodeName(view, nodeId) })
   return (volume) => {
-    const { id, spec, nodeId, move, recovery, problem } = volume
+    const { id, spec, nodeId, move, recovery, problem, rivals } = volume
+    const WrittenAt = lineageOf(volume)?.writtenAt
     const names =
       mounted.get(nodeId) ??
       new Set(
@@ -190,6 +193,8 @@ export function volumeRenderer(
       ...(recovery && {
         Recovery: { From: recovery.fromHostname, TakenAt: recovery.takenAt, LostAt: recovery.lostAt, At: recovery.at },
       }),
+      ...(WrittenAt && { WrittenAt }),
+      ...(rivals && { DivergedFrom: rivals }),
       ...(problem && { Problem: { Action: problem.action, Message: problem.message, At: problem.at } }),
     }
   }
@@ -201,5 +206,5 @@ export function stateOf(view: StoreView, volume: Volume, isMounted: boolean): Vo
   if (isDown(view.get('node', volume.nodeId))) return 'unreachable'
   if (isMounted) return 'in use'
   if (usersOf(view, volume).length > 0) return 'idle'
-  return volume.spec.Labels[KEPT_LABEL] === undefined ? 'unused' : 'kept'
+  return isKept(volume) ? 'kept' : 'unused'
 }

@@ -9,7 +9,7 @@ import { isGlobal, isJob, jobSize, replicas } from '../orchestrator/service-sett
 import { hasEnded, isLive, isRunning, newest, slotsOf } from '../orchestrator/slots.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
-import { volumeLines } from '../volumes/volume-texts.ts'
+import { volumeLines } from '../volumes/problems.ts'
 import { rebalanceStatus } from './rebalance.ts'
 import { whyRoutes } from './routes.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from './why-history.ts'

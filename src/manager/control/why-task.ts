@@ -11,7 +11,7 @@ import { isJob, restartSettings } from '../orchestrator/service-settings.ts'
 import { hasEnded, isDown, isLive, isRunning, mayRun } from '../orchestrator/slots.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
-import { volumeLines } from '../volumes/volume-texts.ts'
+import { volumeLines } from '../volumes/problems.ts'
 import {
   hostname,
   newestEvents,

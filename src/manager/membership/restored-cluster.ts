@@ -14,6 +14,7 @@ import { OBJECT_KINDS, Store } from '../store/store.ts'
 import type { Change, Transaction } from '../store/types.ts'
 import { OWN_FEATURE_LEVEL } from './feature-level.ts'
 import { forcedChanges } from './forced-cluster.ts'
+import { newHistory } from './new-history.ts'
 
 /**
  * Added to the backup's Raft index to get the new cluster's index. The lost managers may have written more entries after the backup, and
@@ -77,6 +78,7 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
   apply(store, index, wallMs, [...(former ? [] : [{ kind: 'create' as const, object: node }])])
   apply(store, index, wallMs, forcedChanges(store, node.id, manager, {}, random))
   apply(store, index, wallMs, awaiting(store, options, node.id))
+  for (const transaction of newHistory(store, raftId)) apply(store, index, wallMs, transaction)
   const identity = { nodeId: node.id, clusterId: cluster.id, role: 'manager' as const }
   const publicKey = readRequest(requestPem)
   const lifeMs = certLifeMs(cluster)

@@ -4,7 +4,7 @@
 import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
-import { dragsOthers } from './rebalance-volumes.ts'
+import { isHeldByData } from './rebalance-volumes.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
 import { isLive, isRunning } from './slots.ts'
 import { DirtyTasks } from './task-dirty.ts'
@@ -57,7 +57,7 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
   const slots = new Map<number, number>()
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
   return live
-    .filter((task) => isRunning(task) && slots.get(task.slot) === 1 && !dragsOthers(view, task))
+    .filter((task) => isRunning(task) && slots.get(task.slot) === 1 && !isHeldByData(view, task))
     .map((task) => ({ ...task, spec: template }))
 }
 

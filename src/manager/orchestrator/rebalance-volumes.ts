@@ -2,7 +2,9 @@
 
 import type { Rebalance, Service, Task, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
-import { groupOfTask, isFilled, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
+import { slotsWithData } from '../volumes/seniority.ts'
+import { slotData } from '../volumes/slot-data.ts'
+import { groupOfTask, isFilled, trackedMounts, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
 
 /**
  * The volumes that move with the task; undefined if the task moves alone. It does if other replicas keep using its volumes, or if it joins
@@ -22,8 +24,18 @@ export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): V
     : group
 }
 
-/** Whether the task's volumes would take other tasks along. Such a move does not even out the nodes, so the task stays. */
-export function dragsOthers(view: StoreView, task: Task): boolean {
+/**
+ * Whether the task stays because of its data. Volumes that would take other tasks along do not even out the nodes. A reader stays with its
+ * writer. And the most senior replica never leaves its data behind, because it is the one that a scale down keeps.
+ */
+export function isHeldByData(view: StoreView, task: Task): boolean {
+  const mounts = trackedMounts(view, task)
+  if (mounts.length === 0) return false
+  if (mounts.some((mount) => !mount.writes && slotData(view, task, mount).kind === 'found')) return true
+  const service = view.get('service', task.serviceId)!
+  const [senior, ...juniors] = slotsWithData(view, service).filter((slot) => isFilled(view, service.id, slot))
+  if (senior === task.slot && juniors.length > 0 && mounts.some(({ writes, isPerSlot }) => writes && !isPerSlot))
+    return true
   const users = (carriedVolumes(view, task, '') ?? []).flatMap((volume) => usersOf(view, volume))
   return users.some(
     ({ service, slot }) => (service.id !== task.serviceId || slot !== task.slot) && isFilled(view, service.id, slot),

@@ -1,5 +1,5 @@
-// Replicated services: one slot for each replica. Scaling up fills the lowest free slots. Scaling down first removes slots without a
-// running task, then slots on the nodes with the most tasks of the service.
+// Replicated services: one slot for each replica. Scaling up fills the slots that have data, then the lowest free ones. Scaling down keeps the
+// slots with the oldest data. Of the others, it first removes slots without a running task, then slots on the nodes with the most tasks of the service.
 
 import type { Task } from '../../api/objects.ts'
 import { standingTasks } from './restart-policy.ts'
@@ -22,7 +22,7 @@ export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): 
     else vacant.push(slot)
   }
   const wanted = replicas(plan.service.spec)
-  const { kept, surplus } = choose(standing, wanted)
+  const { kept, surplus } = choose(plan, standing, wanted)
   removeSlots(plan, surplus)
   const filled = addSlots(plan, standing, wanted)
   forget(
@@ -33,6 +33,7 @@ export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): 
 }
 
 function choose(
+  plan: ServicePlan,
   standing: readonly StandingSlot[],
   wanted: number,
 ): { readonly kept: readonly StandingSlot[]; readonly surplus: readonly StandingSlot[] } {
@@ -49,6 +50,8 @@ function choose(
     return { slot, rank }
   })
   const sorted = ranked.toSorted((a, b) => (a.rank === b.rank ? 0 : a.rank - b.rank)).map(({ slot }) => slot)
+  const seniority = new Map(plan.slotsWithData().map((slot, at) => [slot, at]))
+  sorted.sort((a, b) => (seniority.get(a.slot) ?? seniority.size) - (seniority.get(b.slot) ?? seniority.size))
   const kept = new Set(sorted.slice(0, wanted))
   return { kept: standing.filter((slot) => kept.has(slot)), surplus: sorted.slice(wanted) }
 }
@@ -70,13 +73,20 @@ function addSlots(plan: ServicePlan, standing: readonly StandingSlot[], wanted: 
   const used = new Set(standing.map(({ slot }) => slot))
   const filled = new Set<number>()
   const starting = standing.filter((slot) => slot.standing.some(isStarting)).length
-  for (let slot = 1; standing.length + filled.size < wanted && !plan.isFull; slot++) {
-    if (used.has(slot)) continue
+  if (standing.length >= wanted) return filled
+  for (const slot of slotNumbers(plan)) {
+    if (standing.length + filled.size >= wanted || plan.isFull) break
+    if (used.has(slot) || filled.has(slot)) continue
     if (plan.isCrowded(starting + filled.size)) break
     filled.add(slot)
     plan.add(plan.create({ slot, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } }))
   }
   return filled
+}
+
+function* slotNumbers(plan: ServicePlan): Iterable<number> {
+  yield* plan.slotsWithData()
+  for (let slot = 1; ; slot++) yield slot
 }
 
 /** Removes the ended tasks of slots that are no longer used. Tasks that still run in such slots are removed when they have ended. */

@@ -8,7 +8,7 @@ import { endOfWait, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from './restart-backoff.ts'
 import { shouldRestart } from './restart-policy.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { currentUpdateSettings, isGlobal, isJob, stopGraceMs } from './service-settings.ts'
+import { isGlobal, isJob, stopGraceMs } from './service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive, isRunning, mayRun, type Slot } from './slots.ts'
 import { runOf } from './update-run.ts'
 
@@ -203,7 +203,7 @@ function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
 function movesFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
   const { service } = plan
   if (slot.nodeId !== '' || isJob(service.spec) || isDown(plan.node(task.nodeId))) return false
-  return currentUpdateSettings(service).order === 'start-first' && shouldRestart(service, task, slot.tasks)
+  return plan.startsFirst && shouldRestart(service, task, slot.tasks)
 }
 
 function moveFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {

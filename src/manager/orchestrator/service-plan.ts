@@ -9,10 +9,12 @@ import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { slotsWithData } from '../volumes/seniority.ts'
 import { leavesWithVolumes } from '../volumes/targets.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import { isJob } from './service-settings.ts'
 import { isInvalidNode } from './slots.ts'
+import { startsFirst } from './starts-first.ts'
 import { SuccessorRoom } from './successor-room.ts'
 import { DirtyTasks } from './task-dirty.ts'
 
@@ -38,6 +40,7 @@ export class ServicePlan {
   #changes = 0
   #requeueAtMs: number | undefined
   #serviceWritten = false
+  #startsFirst: boolean | undefined
 
   constructor(view: StoreView, service: Service, { nowMs, random, stalls = [] }: ReconcileContext) {
     this.service = service
@@ -58,6 +61,17 @@ export class ServicePlan {
   hasLostNode(task: Task): boolean {
     if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId))) return false
     return !(task.status.state === 'running' && leavesWithVolumes(this.#view, task))
+  }
+
+  /** The slots that return to data, the most senior first. */
+  slotsWithData(): readonly number[] {
+    return slotsWithData(this.#view, this.service)
+  }
+
+  /** Whether a new task starts before the one that it replaces stops. */
+  get startsFirst(): boolean {
+    this.#startsFirst ??= startsFirst(this.#view, this.service)
+    return this.#startsFirst
   }
 
   nodes(): readonly Node[] {

@@ -12,8 +12,9 @@ import { serviceProblem } from '../loop/service-problem.ts'
 import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
 import { hostPortsOf } from '../scheduler/node-info.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { currentUpdateSettings, isJob } from './service-settings.ts'
+import { isJob } from './service-settings.ts'
 import { isLive, isRunning, slotsOf } from './slots.ts'
+import { startsFirst } from './starts-first.ts'
 
 export class StartFirstWatch implements Controller {
   readonly name = 'start-first watch'
@@ -63,7 +64,7 @@ function isRefused(task: Task): boolean {
 }
 
 function problemOf(view: StoreView, service: Service): Problem | undefined {
-  if (isJob(service.spec) || currentUpdateSettings(service).order !== 'start-first') return undefined
+  if (isJob(service.spec) || !startsFirst(view, service)) return undefined
   const tasks = view.tasksOfService(service.id)
   const refused = tasks.find(isRefused)
   if (!refused || mayGoOn(tasks, refused)) return undefined

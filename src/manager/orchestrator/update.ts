@@ -392,7 +392,7 @@ class UpdateStep {
 
   #start(slot: StandingSlot): void {
     const plan = this.#plan
-    const startFirst = this.#settings.order === 'start-first'
+    const startFirst = this.#plan.startsFirst
     // With start-first, old tasks that do not run are stopped at once. Otherwise each failed attempt would leave another task.
     const stops = this.#stop(startFirst ? slot.standing.filter((task) => !isRunning(task)) : slot.standing)
     // With stop-first, the new task only prepares itself (pulls its image) while the old task stops.

@@ -14,8 +14,8 @@ import { statusAfter } from '../loop/task-status.ts'
 import { isEncrypted, occupiesNode } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { bindVolumes } from '../volumes/binding.ts'
-import { waitText } from '../volumes/volume-texts.ts'
 import { trackedMounts } from '../volumes/volume-users.ts'
+import { waitText } from '../volumes/wait-texts.ts'
 import { ClusterMap } from './cluster-map.ts'
 import { labelOf } from './constraint.ts'
 import { waitsFor } from './dependencies.ts'
@@ -30,12 +30,16 @@ const MAX_TASKS_PER_PASS = 200
 const MAX_REFUSED_LENGTH = 100
 /** How often the ages in the text of a task that waits for a volume are renewed. */
 const WAIT_TEXT_MS = 60_000
+/** How soon a task is tried again whose volume another service's unanswered proposal concerns. */
+const SHARED_NAME_MS = 20
 
 export class Scheduler implements Controller {
   readonly name = 'scheduler'
   readonly #map = new ClusterMap()
   /** by service id: the assignments in unanswered proposals, from task id to node id */
   readonly #proposed = new Map<string, ReadonlyMap<string, string>>()
+  /** by service id: the names of the volumes of those assignments */
+  readonly #proposedNames = new Map<string, ReadonlySet<string>>()
   /** ids of services with tasks that fit on no node; true if the end of another task could help */
   readonly #unplaced = new Map<string, boolean>()
   /** ids of services whose tasks wait for other services, with the names of these other services */
@@ -43,6 +47,7 @@ export class Scheduler implements Controller {
 
   *start(view: StoreView): Iterable<string | undefined> {
     this.#proposed.clear()
+    this.#proposedNames.clear()
     this.#unplaced.clear()
     this.#dependent.clear()
     yield* this.#map.build(view)
@@ -85,11 +90,14 @@ export class Scheduler implements Controller {
       return { transactions: packChanges(waiting.flatMap((task) => left(task, dependency.text, context.nowMs))) }
     }
     const batch = waiting.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)
-    const pass = new Pass(this.#map, view, context)
+    const pass = new Pass(this.#map, view, context, (name) =>
+      [...this.#proposedNames.values()].some((names) => names.has(name)),
+    )
     for (const task of batch) if (task.nodeId) pass.confirm(task)
     const free = batch.filter((task) => !task.nodeId)
     for (const [, group] of groupBy(free, (task) => task.specVersion)) pass.place(group)
     if (pass.proposed.size > 0) this.#proposed.set(serviceId, pass.proposed)
+    if (pass.names.size > 0) this.#proposedNames.set(serviceId, pass.names)
     if (pass.unplaced !== undefined) this.#unplaced.set(serviceId, pass.unplaced)
     const more = waiting.length > batch.length && (pass.unplaced === undefined || batch.some(isNew))
     return { transactions: packChanges(pass.units), requeueAtMs: more ? context.nowMs : pass.againAtMs }
@@ -106,6 +114,7 @@ export class Scheduler implements Controller {
   }
 
   settled(serviceId: string, view: StoreView): void {
+    this.#proposedNames.delete(serviceId)
     const proposed = this.#proposed.get(serviceId)
     if (!proposed) return
     this.#proposed.delete(serviceId)
@@ -117,6 +126,8 @@ export class Scheduler implements Controller {
 class Pass {
   readonly units: (readonly Change[])[] = []
   readonly proposed = new Map<string, string>()
+  /** of the volumes of the proposed tasks */
+  readonly names = new Set<string>()
   /**
    * whether tasks are left without a node. undefined: none are left; true: they may fit when another task ends; false:
    * they can fit only when a node changes
@@ -128,10 +139,12 @@ class Pass {
   readonly #view: StoreView
   readonly #context: ReconcileContext
   readonly #map: ClusterMap
+  readonly #isProposed: (name: string) => boolean
   readonly #nowMs: number
   readonly #isEncrypted: (networkId: string) => boolean
 
-  constructor(map: ClusterMap, view: StoreView, context: ReconcileContext) {
+  constructor(map: ClusterMap, view: StoreView, context: ReconcileContext, isProposed: (name: string) => boolean) {
+    this.#isProposed = isProposed
     this.#map = map
     this.#view = view
     this.#context = context
@@ -172,13 +185,25 @@ class Pass {
 
   /** Each slot has its own data, so such tasks are placed one by one. */
   #placeWithVolumes(task: Task, others: readonly Filter[]): void {
+    const names = trackedMounts(this.#view, task).map(({ name }) => name)
+    // Services that share a volume meet on one node, also if they are deployed at the same moment.
+    if (names.some(this.#isProposed)) {
+      this.#lookAgainIn(SHARED_NAME_MS)
+      return
+    }
     const filter = volumeFilter(this.#view, task, others)
+    if (filter?.waitText) {
+      this.#leave(task, filter.waitText, true)
+      return
+    }
     const filters = filter ? [...others, filter] : others
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
     const nodes = preferred && passes(filters, preferred) ? [preferred] : this.#map.nodes()
-    if (this.#spread([task], filters, nodes).length === 0) return
-    const needed = filter?.needed ?? []
-    const volume = needed.find(({ presence, move }) => move || presence === 'missing') ?? needed[0]
+    if (this.#spread([task], filters, nodes).length === 0) {
+      if (this.proposed.has(task.id)) for (const name of names) this.names.add(name)
+      return
+    }
+    const [volume] = filter?.needed ?? []
     if (!volume) {
       this.#leaveAll([task], filters)
       return
@@ -187,7 +212,11 @@ class Pass {
     const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined
     const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
     this.#leave(task, waitText(this.#view, volume, obstacle, this.#nowMs), true)
-    this.againAtMs = this.#nowMs + WAIT_TEXT_MS
+    this.#lookAgainIn(WAIT_TEXT_MS)
+  }
+
+  #lookAgainIn(delayMs: number): void {
+    this.againAtMs = Math.min(this.againAtMs ?? Infinity, this.#nowMs + delayMs)
   }
 
   /** @returns the tasks that fit on none of the nodes */
@@ -241,7 +270,11 @@ class Pass {
     const status = statusAfter(task, { state: 'assigned', message }, this.#nowMs)
     const changes: Change[] = [{ kind: 'task-status', taskId: task.id, status }]
     // If the node was already chosen and no generic resources or volumes are needed, only the task's status changes.
-    if (task.nodeId !== assigned.nodeId || assigned.genericResources.length > 0 || binding.places.length > 0) {
+    if (
+      task.nodeId !== assigned.nodeId ||
+      assigned.genericResources.length > 0 ||
+      Object.keys(binding.fields).length > 0
+    ) {
       changes.unshift({ kind: 'update', object: assigned, expectedVersion: task.meta.version })
     } else {
       changes.unshift({ kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version })

@@ -1,19 +1,31 @@
-// A slot returns to its data: a task goes only to the node that has the volumes of its slot. If that node cannot take the task, the task
-// may share the volume of another replica; otherwise it waits. A slot without data goes anywhere.
+// A task goes only to a node that has the data that it must find (volumes/slot-data.ts), and waits while that data is out of reach, in doubt,
+// or still being written by a task that stops. A slot without data goes anywhere.
 
 import type { Task, Volume } from '../../api/objects.ts'
-import type { DataMount } from '../../api/volumes/mounts.ts'
+import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
+import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { awaitedNodes, nodesInDoubt } from '../volumes/history.ts'
+import { contestedVolumes, isContested } from '../volumes/lines.ts'
+import { lendersTo, type SlotData, slotData } from '../volumes/slot-data.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { hasLastingSlot, isFilled, settingsOf, stays, trackedMounts, volumeOfSlot } from '../volumes/volume-users.ts'
+import { closedNodes, isInTransit, mountSettings, stays, trackedMounts } from '../volumes/volume-users.ts'
+import { ambiguityText, unheardText } from '../volumes/wait-texts.ts'
 import { nodeInfoOf } from './cluster-map.ts'
 import { type Filter, filtersOfSlot, passes } from './filters.ts'
 
 export interface VolumeFilter extends Filter {
-  /** the volumes that tie the task to nodes */
+  /** the volumes that tie the task to nodes, those that no node can offer first */
   readonly needed: readonly Volume[]
+  /** set if the task waits, but not for one volume */
+  readonly waitText: string | undefined
   /** a node that already has data for a new slot; the task goes there if it fits */
   readonly preferredNodeId: string | undefined
+}
+
+interface Tie {
+  readonly volume: Volume
+  readonly nodeIds: readonly string[]
 }
 
 /**
@@ -23,31 +35,39 @@ export interface VolumeFilter extends Filter {
 export function volumeFilter(view: StoreView, task: Task, others: readonly Filter[]): VolumeFilter | undefined {
   const mounts = trackedMounts(view, task)
   if (mounts.length === 0) return undefined
-  const closed = new Set(mounts.flatMap(({ name }) => view.volumesNamed(name).flatMap(closedNodes)))
-  const ties: { readonly volume: Volume; readonly nodeIds: readonly string[] }[] = []
-  let preferredNodeId: string | undefined
+  const closed = new Set(mounts.flatMap(({ name }) => closedFor(view, name)))
+  const ties: Tie[] = []
+  let [preferredNodeId, waitText]: (string | undefined)[] = []
   // The orchestrator or the rebalancer has decided about a task that has a node.
   for (const mount of task.nodeId ? [] : mounts) {
-    const own = hasLastingSlot(view, task) ? volumeOfSlot(view, task, mount.name) : undefined
-    if (!stays(view, task.serviceId, mount, own) || own?.storage === 'shared') continue
-    const volume = own ?? firstVolume(view, task, mount)
-    if (volume && isInTransit(volume)) ties.push({ volume, nodeIds: [] })
-    else if (own) ties.push({ volume: own, nodeIds: nodesFor(view, task, own, others) })
-    else preferredNodeId ??= volume?.nodeId
+    const data = slotData(view, task, mount)
+    waitText ??= openQuestion(view, mount, data)
+    if (data.kind === 'none') preferredNodeId ??= data.preferredNodeId
+    else if (data.kind === 'own')
+      ties.push({ volume: data.volume, nodeIds: nodesFor(view, task, mount, data.volume, others) })
+    else if (data.kind === 'found') ties.push({ volume: data.volumes[0], nodeIds: usableNodes(view, data.volumes) })
   }
+  ties.sort((a, b) => a.nodeIds.length - b.nodeIds.length)
   const broken = (nodeId: string): Volume | undefined => ties.find(({ nodeIds }) => !nodeIds.includes(nodeId))?.volume
+  const rivalOn = rivalWriters(view, task, mounts)
   return {
     needed: ties.map(({ volume }) => volume),
+    waitText,
     preferredNodeId,
-    check: ({ node }) => !closed.has(node.id) && !broken(node.id),
+    check: ({ node }) => waitText === undefined && !closed.has(node.id) && !broken(node.id) && !rivalOn(node.id),
     what: 'volume not available',
     explain: (nodes) => `volume not available on ${nodes} ${nodes === 1 ? 'node' : 'nodes'}`,
     detail: ({ node }) => {
-      const volume = broken(node.id)
-      if (!volume || isInTransit(volume)) return 'a volume of the task is being moved'
+      const [volume, rival] = [broken(node.id), rivalOn(node.id)]
+      if (waitText) return waitText
+      if (!volume && rival)
+        return `the task ${rival.serviceName}.${rival.slot || rival.id} ${isLive(rival) ? '' : 'still '}writes to it`
+      if (!volume || isInTransit(volume)) return 'a volume of the task is being moved or replaced'
+      if (volume.nodeId === node.id && volume.presence !== 'missing')
+        return `${volume.spec.Name} may not be the newest data`
       return `${volume.spec.Name} ${volume.presence === 'missing' ? 'was removed from' : 'is on'} node ${nodeName(view, volume.nodeId)}`
     },
-    dependsOnTasks: false,
+    dependsOnTasks: true,
   }
 }
 
@@ -58,43 +78,72 @@ export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter
   return own ? [...others, own] : others
 }
 
-function isInTransit({ move }: Volume): boolean {
-  return move !== undefined && move.phase !== 'copying'
-}
-
-/** The nodes on which no task may mount the volume's name, because the data under that name is about to be replaced. */
-export function closedNodes(volume: Volume): readonly string[] {
+function closedFor(view: StoreView, name: string): readonly string[] {
+  const namesakes = view.volumesNamed(name)
+  const inDoubt = namesakes.filter((volume) => volume.slots.length > 0 && nodesInDoubt(view, volume).length > 0)
   return [
-    ...volume.leftBehind.map(({ nodeId }) => nodeId),
-    ...(volume.move ? [volume.move.toNodeId] : []),
-    ...(isInTransit(volume) || volume.presence === 'missing' ? [volume.nodeId] : []),
+    ...namesakes.flatMap(closedNodes),
+    ...[...inDoubt, ...contestedVolumes(view, name)].map(({ nodeId }) => nodeId),
   ]
 }
 
-function nodesFor(view: StoreView, task: Task, own: Volume, others: readonly Filter[]): readonly string[] {
+/** A writer without a claim may have data that the restored store does not know of. */
+function openQuestion(view: StoreView, { name, writes }: DataMount, data: SlotData): string | undefined {
+  if (!writes || data.kind === 'any' || data.kind === 'own') return undefined
+  const [awaited] = data.kind === 'found' && data.volumes[0].slots.length > 0 ? [] : awaitedNodes(view)
+  if (awaited) return unheardText(view, awaited.id, name)
+  return data.kind === 'ambiguous' ? ambiguityText(view, data.volumes) : undefined
+}
+
+function usableNodes(view: StoreView, volumes: readonly Volume[]): readonly string[] {
+  const isUsable = (volume: Volume): boolean =>
+    volume.presence !== 'missing' &&
+    !isInTransit(volume) &&
+    !isContested(view, volume) &&
+    nodesInDoubt(view, volume).length === 0
+  return volumes.filter(isUsable).map(({ nodeId }) => nodeId)
+}
+
+function nodesFor(
+  view: StoreView,
+  task: Task,
+  mount: DataMount,
+  own: Volume,
+  others: readonly Filter[],
+): readonly string[] {
   const node = view.get('node', own.nodeId)
   const lasting = others.filter(({ dependsOnTasks }) => !dependsOnTasks)
   // After an election, a node is unknown only for moments.
   const isOpen = node && (node.status.state === 'unknown' || passes(lasting, nodeInfoOf(node, view)))
-  const home = own.presence === 'missing' ? [] : [own.nodeId]
-  if ((isOpen && home.length > 0) || own.move || settingsOf(view, [own]).copies > 0) return home
-  const isReplicas = ({ slots }: Volume): boolean =>
-    slots.some(
-      ({ service, slot }) => service === task.serviceName && slot !== task.slot && isFilled(view, task.serviceId, slot),
-    )
-  return view
-    .volumesNamed(own.spec.Name)
-    .filter(isReplicas)
-    .map(({ nodeId }) => nodeId)
+  const lenders = isOpen && own.presence !== 'missing' ? [] : usableNodes(view, lendersTo(view, task, mount, own))
+  return lenders.length > 0 ? lenders : usableNodes(view, [own])
 }
 
-/** The existing volume that a slot without data should use. Only the first slot gets one, so that replicas spread as ever. */
-function firstVolume(view: StoreView, task: Task, mount: DataMount): Volume | undefined {
-  const firstSlot = hasLastingSlot(view, task) ? 1 : 0
-  if (task.slot !== firstSlot && !mount.isPerSlot) return undefined
-  const isOthers = ({ slots }: Volume): boolean => !slots.some(({ service }) => service === task.serviceName)
-  return view
-    .volumesNamed(mount.name)
-    .filter((volume) => volume.storage !== 'shared' && volume.presence !== 'missing' && isOthers(volume))
-    .sort((a, b) => b.slots.length - a.slots.length || b.sizeBytes - a.sizeBytes)[0]
+/**
+ * Returns a function that finds a task beside which this one must not write. The worker holds the same rule for containers that the
+ * managers have given up (worker/volumes/rival-writer.ts).
+ */
+function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[]): (nodeId: string) => Task | undefined {
+  const written = mounts.filter((mount) => mount.writes && !mount.isBind)
+  return (nodeId) => {
+    for (const mount of written) {
+      const volume = view.volumeAt(nodeId, mount.name)
+      if (!volume) continue
+      const { hasOneWriter } = mountSettings(view, task.serviceId, mount, volume)
+      const isRival = (other: Task): boolean => {
+        const isOwnService = other.serviceId === task.serviceId
+        // The successor of a stopping task pulls its image meanwhile, and the orchestrator lets it start afterwards.
+        if (isOwnService && other.slot === task.slot && (task.desiredState === 'ready' || isLive(other))) return false
+        if (hasOneWriter || other.soleWriterOf?.includes(mount.name)) return true
+        const isStopping = !isLive(other) || !view.get('service', other.serviceId)
+        return isStopping && (!isOwnService || other.slot === task.slot) && stays(view, task.serviceId, mount, volume)
+      }
+      const writes = (other: Task): boolean => dataMounts(other).some((one) => one.writes && one.name === mount.name)
+      const rival = view
+        .tasksOfNode(nodeId)
+        .find((other) => other.id !== task.id && mayRun(other) && isRival(other) && writes(other))
+      if (rival) return rival
+    }
+    return undefined
+  }
 }

@@ -5,6 +5,7 @@
 import type { Cluster, Network, Node, Service, StoreObject, Task, Volume } from '../../api/objects.ts'
 import { isTerminal, isToRun, type PortConfig, TASK_STATES } from '../../api/spec.ts'
 import { ENCRYPTED_OPTION } from '../../api/validation/payload.ts'
+import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { type Cidr, overlaps, parseCidr } from '../../lib/cidr.ts'
 import type { RefusalCode } from './types.ts'
 
@@ -192,7 +193,7 @@ export function claims(object: StoreObject): readonly Claim[] {
   }
 }
 
-/** the index groups of a service, one for each secret, config and network that it uses, and for its role in HTTP */
+/** the index groups of a service, one for each secret, config, network and mount that it uses, and for its role in HTTP */
 export function serviceGroups(service: Service): readonly string[] {
   const container = service.spec.TaskTemplate?.ContainerSpec
   const networks = [...(service.spec.TaskTemplate?.Networks ?? []), ...(service.spec.Networks ?? [])]
@@ -201,6 +202,7 @@ export function serviceGroups(service: Service): readonly string[] {
     ...(container?.Configs ?? []).map((reference) => `config/${reference.ConfigID ?? ''}`),
     ...networks.map((network) => `network/${network.Target ?? ''}`),
     ...(service.endpoint?.virtualIps ?? []).map((ip) => `network/${ip.networkId}`),
+    ...(container?.Mounts ?? []).flatMap(({ Source }) => (Source ? [`mount/${Source}`] : [])),
     ...(service.httpRole ? [`http/${service.httpRole}`] : []),
   ]
   return [...new Set(keys)]
@@ -215,10 +217,11 @@ export function taskGroups(task: Task): readonly string[] {
   ]
 }
 
-/** the index groups of a volume: its name, its node, the nodes of its copies, its services and slots */
+/** the index groups of a volume: its name, the name that it is kept from, its node, the nodes of its copies, its services and slots */
 export function volumeGroups({ spec, nodeId, copies, slots }: Volume): readonly string[] {
   return [
     `name/${spec.Name}`,
+    ...(spec.Labels[KEPT_LABEL] === undefined ? [] : [`kept/${spec.Labels[KEPT_LABEL]}`]),
     `node/${nodeId}`,
     ...copies.map((copy) => `copy/${copy.nodeId}`),
     ...slots.flatMap(({ service, slot }) => [`service/${service}`, `slot/${service}/${slot}`]),

@@ -114,6 +114,10 @@ export class Store implements StoreView {
     return this.#state.services.get(`config/${configId}`)
   }
 
+  servicesMounting(source: string): readonly ObjectsByKind['service'][] {
+    return this.#state.services.get(`mount/${source}`)
+  }
+
   servicesUsingNetwork(networkId: string): readonly ObjectsByKind['service'][] {
     return this.#state.services.get(`network/${networkId}`)
   }
@@ -143,6 +147,10 @@ export class Store implements StoreView {
 
   volumesNamed(name: string): readonly Volume[] {
     return this.#state.volumes.get(`name/${name}`)
+  }
+
+  volumesKeptFrom(name: string): readonly Volume[] {
+    return this.#state.volumes.get(`kept/${name}`)
   }
 
   volumesOfNode(nodeId: string): readonly Volume[] {

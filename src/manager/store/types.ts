@@ -93,6 +93,8 @@ export interface StoreView {
   servicesUsingSecret(secretId: string): readonly ObjectsByKind['service'][]
   servicesUsingConfig(configId: string): readonly ObjectsByKind['service'][]
   servicesUsingNetwork(networkId: string): readonly ObjectsByKind['service'][]
+  /** services with a mount of this source, before templates are expanded */
+  servicesMounting(source: string): readonly ObjectsByKind['service'][]
   /** tasks with an attachment to the network, including tasks that have ended */
   tasksUsingNetwork(networkId: string): readonly ObjectsByKind['task'][]
   ingressNetwork(): ObjectsByKind['network'] | undefined
@@ -100,6 +102,7 @@ export interface StoreView {
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined
   volumeAt(nodeId: string, name: string): ObjectsByKind['volume'] | undefined
   volumesNamed(name: string): readonly ObjectsByKind['volume'][]
+  volumesKeptFrom(name: string): readonly ObjectsByKind['volume'][]
   volumesOfNode(nodeId: string): readonly ObjectsByKind['volume'][]
   volumesCopiedTo(nodeId: string): readonly ObjectsByKind['volume'][]
   volumesOfService(name: string): readonly ObjectsByKind['volume'][]

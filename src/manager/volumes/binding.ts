@@ -2,18 +2,32 @@
 // volume that the cluster does not know.
 
 import type { Task, Volume } from '../../api/objects.ts'
+import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { RequiredVolume, VolumeRecord } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import { mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
-import { recoveryText } from './volume-texts.ts'
-import { hasLastingSlot, isSlotOf, stays, trackedMounts, volumeOfSlot } from './volume-users.ts'
+import { stopAloneAfterMs } from './fence.ts'
+import { bySeniority } from './seniority.ts'
+import { slotData } from './slot-data.ts'
+import { startNotice } from './start-notice.ts'
+import {
+  claimOf,
+  hasLastingSlot,
+  isImported,
+  isSlotOf,
+  lineageOf,
+  mountSettings,
+  trackedMounts,
+  volumeOfSlot,
+} from './volume-users.ts'
 
 export interface Binding {
   readonly changes: readonly Change[]
   /** fields to store in the task */
-  readonly fields: Pick<Task, 'requiredVolumes' | 'volumeNotice'>
-  /** `node/name` of each record in `changes`. A second binding with one of these has to wait for the first. */
+  readonly fields: Pick<Task, 'requiredVolumes' | 'volumeNotice' | 'soleWriterOf' | 'stopAloneAfterMs'>
+  /** `node/name` of each record that `changes` writes. A second binding with one of these has to wait for the first. */
   readonly places: readonly string[]
 }
 
@@ -44,50 +58,98 @@ export function unchanged({ id, meta }: Volume): Change {
   return { kind: 'check', objectKind: 'volume', id, expectedVersion: meta.version }
 }
 
-export function bindVolumes(view: StoreView, task: Task, nodeId: string, { nowMs, random }: ReconcileContext): Binding {
-  const changes: Change[] = []
-  const places: string[] = []
-  const requiredVolumes: RequiredVolume[] = []
-  const own = { service: task.serviceName, serviceId: task.serviceId, slot: task.slot }
-  const otherSlots = ({ slots }: Volume): Volume['slots'] => slots.filter((slot) => !isSlotOf(task, slot))
-  const usedAt = formatTime(nowMs)
-  let volumeNotice: string | undefined
-  for (const mount of trackedMounts(view, task)) {
-    const { name, labels, storage } = mount
-    const here = view.volumeAt(nodeId, name)
-    if (!mount.writes || !hasLastingSlot(view, task)) {
-      if (here) changes.push(unchanged(here))
-      continue
-    }
-    const before = volumeOfSlot(view, task, name)
-    places.push(`${nodeId}/${name}`)
-    if (before && before !== here) {
-      changes.push(updated(before, { slots: otherSlots(before) }))
-      places.push(`${before.nodeId}/${name}`)
-    }
-    if (!here) {
-      const object = newVolume(random.id(), {
-        spec: { Name: name, Labels: labels },
-        nodeId,
-        storage,
-        slots: [own],
-        usedAt,
-      })
-      changes.push({ kind: 'create', object })
-      continue
-    }
-    // Removing a stack and its volumes, then deploying it again, is the usual way to start afresh.
-    const mayBeNew =
-      here.copies.length === 0 && !here.move && !here.slots.some(({ serviceId }) => view.get('service', serviceId))
-    const presence = mayBeNew ? 'expected' : here.presence
-    changes.push(updated(here, { slots: [...otherSlots(here), own], usedAt, presence }))
-    if (presence === 'present' && here.storage !== 'shared' && stays(view, task.serviceId, mount, here))
-      requiredVolumes.push({ name, stamp: here.stamp })
-    if (here.recovery && task.meta.createdAt <= here.recovery.at) volumeNotice ??= recoveryText(name, here.recovery)
-  }
+export function bindVolumes(view: StoreView, task: Task, nodeId: string, context: ReconcileContext): Binding {
+  const mounts = trackedMounts(view, task)
+  const bound = mounts.map((mount) => bindMount(view, task, nodeId, mount, context))
+  const written = mounts.flatMap((mount) =>
+    mount.writes
+      ? [{ mount, settings: mountSettings(view, task.serviceId, mount, view.volumeAt(nodeId, mount.name)) }]
+      : [],
+  )
+  const requiredVolumes = bound.flatMap(({ required }) => required ?? [])
+  const volumeNotice = bound.find(({ notice }) => notice)?.notice
+  const soleWriterOf = written.flatMap(({ mount, settings }) => (settings.hasOneWriter ? [mount.name] : []))
+  const aloneMs = hasLastingSlot(view, task)
+    ? Math.min(...written.map(({ settings }) => stopAloneAfterMs(task, settings)))
+    : Infinity
+  const changes = bound.flatMap((one) => one.changes)
   return {
     changes,
-    places,
-    fields: { ...(requiredVolumes.length > 0 && { requiredVolumes }), ...(volumeNotice && { volumeNotice }) },
+    places: changes.flatMap((change) =>
+      'object' in change && change.object.kind === 'volume'
+        ? [`${change.object.nodeId}/${change.object.spec.Name}`]
+        : [],
+    ),
+    fields: {
+      ...(requiredVolumes.length > 0 && { requiredVolumes }),
+      ...(volumeNotice && { volumeNotice }),
+      ...(soleWriterOf.length > 0 && { soleWriterOf }),
+      ...(aloneMs < Infinity && { stopAloneAfterMs: aloneMs }),
+    },
   }
+}
+
+interface BoundMount {
+  readonly changes: readonly Change[]
+  readonly required?: RequiredVolume | undefined
+  readonly notice?: string | undefined
+}
+
+function bindMount(
+  view: StoreView,
+  task: Task,
+  nodeId: string,
+  mount: DataMount,
+  context: ReconcileContext,
+): BoundMount {
+  const { name, labels, storage, writes } = mount
+  const here = view.volumeAt(nodeId, name)
+  const data = task.slot > 0 ? slotData(view, task, mount) : ({ kind: 'any' } as const)
+  const notice = startNotice(view, task, mount, data, nodeId)
+  const usedAt = formatTime(context.nowMs)
+  const create = (slots: Volume['slots']): Change => ({
+    kind: 'create',
+    object: newVolume(context.random.id(), { spec: { Name: name, Labels: labels }, nodeId, storage, slots, usedAt }),
+  })
+  if (!writes || !hasLastingSlot(view, task)) {
+    const isTied = data.kind === 'found' && here !== undefined && !mayBeNew(view, here)
+    // With a record, the services that come after a job find what it has written.
+    const changes = here ? [unchanged(here)] : writes && data.kind !== 'any' ? [create([])] : []
+    return { changes, notice, required: isTied ? requirement(here) : undefined }
+  }
+  const before = volumeOfSlot(view, task, name)
+  const since = claimOf(view, task, name)?.since ?? usedAt
+  const own = { service: task.serviceName, serviceId: task.serviceId, slot: task.slot, since }
+  const otherSlots = ({ slots }: Volume): Volume['slots'] => slots.filter((slot) => !isSlotOf(task, slot))
+  const isRebalanced = task.origin?.kind === 'move' && !mayRun(task)
+  if (before && before !== here && data.kind === 'own' && !isRebalanced) {
+    const keep = updated(before, { slots: [...otherSlots(before), own] })
+    return { changes: here ? [keep, unchanged(here)] : [keep], notice, required: here && requirement(here) }
+  }
+  const left = before && before !== here ? [updated(before, { slots: otherSlots(before) })] : []
+  if (!here) return { changes: [...left, create([own])], notice }
+  // A renamed service takes the place of the old one.
+  const [heirTo] = before ? [] : here.slots.filter(({ service }) => !view.byName('service', service)).sort(bySeniority)
+  const slots = [...otherSlots(here).filter((slot) => slot !== heirTo), own]
+  const presence = mayBeNew(view, here) && !mayRun(task) ? 'expected' : here.presence
+  const required = data.kind === 'any' || presence !== 'present' ? undefined : requirement(here)
+  return { changes: [...left, updated(here, { slots, usedAt, presence })], notice, required }
+}
+
+/** Removing a stack and its volumes, then deploying it again, is the usual way to start afresh. */
+function mayBeNew(view: StoreView, volume: Volume): boolean {
+  const { copies, move, slots } = volume
+  return (
+    copies.length === 0 &&
+    !move &&
+    !isImported(volume) &&
+    !slots.some(({ serviceId }) => view.get('service', serviceId))
+  )
+}
+
+function requirement(volume: Volume): RequiredVolume | undefined {
+  const { spec, stamp, presence, storage } = volume
+  if (presence !== 'present' || storage === 'shared') return undefined
+  const lineage = lineageOf(volume)
+  return { name: spec.Name, stamp, ...(lineage && { reached: { branch: lineage.branch, state: lineage.state } }) }
 }

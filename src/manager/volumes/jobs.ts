@@ -3,6 +3,7 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
+import { contains, type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import { keptName } from '../../api/volumes/orders.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
@@ -11,12 +12,14 @@ import type { Log } from '../../lib/log.ts'
 import { proposeCurrent } from '../control/context.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
 import { unchanged, updated } from './binding.ts'
+import { historyOf } from './history.ts'
+import { rivalsOf } from './lines.ts'
 import { abandonMove, completeMove, isFromCopy, withMove } from './moves.ts'
 import { failedCopy, type VolumeJob } from './next-step.ts'
 import type { NodeOrders } from './node-orders.ts'
 import { Transfer } from './transfer.ts'
 import { nodeName } from './volume-texts.ts'
-import { namesOf, settingsOf, tasksMounting, type VolumeGroup } from './volume-users.ts'
+import { lineageOf, namesOf, settingsOf, storedAs, tasksMounting, type VolumeGroup } from './volume-users.ts'
 
 export interface JobContext {
   readonly group: VolumeGroup
@@ -39,8 +42,10 @@ const SOURCE_FAULTS: ReadonlySet<string> = new Set([
 
 export async function runJob(job: VolumeJob, context: JobContext): Promise<void> {
   // The write proves that this manager still leads, and its index is a generation that no other job on these volumes has.
-  const generation = await context.proposer.propose(context.group.map(unchanged))
-  const transfer = new Transfer({ ...context, toNodeId: job.nodeId })
+  const index = await context.proposer.propose(context.group.map(unchanged))
+  // After a restore, the indexes may be lower than those of the history that it has ended.
+  const generation = Math.max(index, ...context.group.flatMap(({ copies }) => copies.map((one) => one.generation + 1)))
+  const transfer = new Transfer({ ...context, toNodeId: job.nodeId, history: historyOf(context.view) })
   switch (job.kind) {
     case 'copy':
       return copy(transfer, generation, context)
@@ -65,9 +70,16 @@ async function copy(transfer: Transfer, generation: number, context: JobContext)
     updated(volume, {
       copies: [made, ...volume.copies.filter(({ nodeId }) => nodeId !== made.nodeId)],
       copyRequests: volume.copyRequests.filter((nodeId) => nodeId !== served),
+      lineage: later(volume, transfer.lineageOf(volume.id)),
       ...(volume.problem?.action === 'copy' && volume.problem.nodeId !== '' && { problem: undefined }),
     })
   await store(context, (current) => current.map(withCopy))
+}
+
+/** The volume has at least the state of its copy. */
+function later(volume: Volume, copied: Lineage | undefined): Lineage | undefined {
+  const known = lineageOf(volume)
+  return copied?.stamp === volume.stamp && known && contains(copied, known) ? copied : volume.lineage
 }
 
 async function advanceMove(
@@ -93,17 +105,30 @@ async function advanceMove(
 async function install(move: VolumeMove, context: JobContext): Promise<void> {
   const { group, view, orders, clock, log, signal } = context
   const { toNodeId, cause, copy: { generation = 0, takenAt = '' } = {} } = move
-  for (const { id, spec } of group) {
-    const volume = { id, name: spec.Name, stamp: move.id }
-    const keepAs = keptName(spec.Name, 'replaced', formatTime(clock.wallMs()))
-    await orders.call(toNodeId, { kind: 'install', volume, generation, labels: spec.Labels, keepAs }, signal)
+  const lineages = new Map<string, Lineage | undefined>()
+  const idOf = (volume: Volume): string =>
+    storedAs(
+      volume,
+      volume.copies.find((one) => one.nodeId === toNodeId && one.generation === generation),
+    )
+  for (const record of group) {
+    const { Name: name, Labels: labels } = record.spec
+    const volume = { id: idOf(record), name, stamp: move.id }
+    const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
+    // A user who names one side of a divergence has chosen it.
+    const replaces = [record, ...(cause === 'recovery' ? rivalsOf(view, record) : [])].flatMap(
+      (one) => lineageOf(one) ?? [],
+    )
+    const order = { kind: 'install', volume, generation, labels, keepAs, replaces, history: historyOf(view) } as const
+    lineages.set(record.id, parseLineage(await orders.call(toNodeId, order, signal)))
   }
-  await store(context, (current) => completeMove(view, current, move, clock.wallMs()))
+  await store(context, (current) => completeMove(view, current, move, lineages, clock.wallMs()))
   if (view.get('volume', group[0].id)?.stamp !== move.id) return
   const fields = { volumes: namesOf(group), from: group[0].nodeId, to: toNodeId, cause }
   if (isFromCopy(move)) log.warn({ ...fields, takenAt }, 'volumes replaced by their copies')
   else log.info(fields, 'volumes moved')
-  for (const { id } of group) await orders.call(toNodeId, { kind: 'drop', id }, signal)
+  for (const volume of group)
+    await orders.call(toNodeId, { kind: 'drop', id: idOf(volume), coveredBy: lineages.get(volume.id) }, signal)
 }
 
 async function rename({ nodeId, volume, left }: VolumeJob & { kind: 'rename' }, context: JobContext): Promise<void> {
@@ -125,8 +150,15 @@ export function storeFailure(job: VolumeJob, error: unknown, context: JobContext
   const reason = errorMessage(error)
   const nowMs = clock.wallMs()
   return store(context, (group) => {
-    if (job.kind === 'copy')
-      return failedCopy(view, group, job.nodeId, reason, nowMs, SOURCE_FAULTS.has(errorCode(error) ?? ''))
+    if (job.kind === 'copy') {
+      const { maxPauseMs } = settingsOf(view, group)
+      const overrun = { count: (group[0].problem?.overrun?.count ?? 0) + 1, maxPauseMs }
+      const isOfSource = SOURCE_FAULTS.has(errorCode(error) ?? '')
+      return failedCopy(view, group, job.nodeId, reason, nowMs, {
+        isOfSource,
+        ...(errorCode(error) === 'PAUSE_TOO_LONG' && { overrun }),
+      })
+    }
     // A copy that may be the last one is given up only if it is gone.
     if (job.kind === 'move' && (!isFromCopy(job.move) || errorCode(error) === 'COPY_MISSING'))
       return abandonMove(view, group, job.move, reason, nowMs)

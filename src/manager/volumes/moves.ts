@@ -1,6 +1,7 @@
 // The transactions of a move. Until the last one, the volume's valid place is the old node, and ending the move lets its tasks run there.
 
 import type { Task } from '../../api/objects.ts'
+import type { Lineage } from '../../api/volumes/lineage.ts'
 import { keptName } from '../../api/volumes/orders.ts'
 import type { VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -9,6 +10,7 @@ import { ServicePlan } from '../orchestrator/service-plan.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, unchanged, updated } from './binding.ts'
+import { isUnheard } from './history.ts'
 import { nodeName } from './volume-texts.ts'
 import type { VolumeGroup } from './volume-users.ts'
 
@@ -21,25 +23,43 @@ export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
   return group.map((volume) => updated(volume, { move, problem: undefined }))
 }
 
-/** Stops a task for the move. Its successor waits until the move has ended. The restart policy does not apply, because nothing has failed. */
+/** Stops a task that has to follow its volume. Its successor waits until it can. The restart policy does not apply, because nothing has failed. */
 export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, context: ReconcileContext): Transaction {
   const plan = new ServicePlan(view, view.get('service', task.serviceId)!, context)
   const hasSuccessor = view
     .tasksOfSlot(task.serviceId, task.slot)
     .some((other) => other.id !== task.id && isLive(other))
-  const origin = { kind: 'volume', predecessorId: task.id, detail: `the volume ${group[0].spec.Name} moves` } as const
+  const [
+    {
+      spec: { Name },
+      move,
+    },
+  ] = group
+  const origin = {
+    kind: 'volume',
+    predecessorId: task.id,
+    detail: `the volume ${Name} ${move ? 'moves' : 'is on another node'}`,
+  } as const
+  // A node that has not connected since a restore will not report the task's end for a long time.
+  const isAwaited = isUnheard(view, task.nodeId) && view.get('node', task.nodeId)?.status.state !== 'ready'
   const successor = plan.create({
     slot: task.slot,
     nodeId: '',
-    desiredState: 'ready',
+    desiredState: isAwaited ? 'running' : 'ready',
     failures: task.failures ?? 0,
     origin,
   })
   return [unchanged(group[0]), ...(hasSuccessor ? [] : [successor]), ...plan.stop(task, 'shutdown')]
 }
 
-/** Makes the target the volumes' valid place. */
-export function completeMove(view: StoreView, group: VolumeGroup, move: VolumeMove, nowMs: number): Transaction {
+/** Makes the target the volumes' valid place. @param lineages of the installed volumes, by id */
+export function completeMove(
+  view: StoreView,
+  group: VolumeGroup,
+  move: VolumeMove,
+  lineages: ReadonlyMap<string, Lineage | undefined>,
+  nowMs: number,
+): Transaction {
   const at = formatTime(nowMs)
   return group.flatMap((volume) => {
     const { nodeId, stamp, spec } = volume
@@ -51,9 +71,12 @@ export function completeMove(view: StoreView, group: VolumeGroup, move: VolumeMo
       nodeId: move.toNodeId,
       stamp: move.id,
       presence: 'present',
+      lineage: lineages.get(volume.id),
+      awaits: undefined,
+      isReplaced: undefined,
       copies: volume.copies.filter((copy) => copy.nodeId !== move.toNodeId),
       copyRequests: [],
-      leftBehind: [...volume.leftBehind, { nodeId, stamp, keepAs }],
+      leftBehind: [...volume.leftBehind, { nodeId, stamp, keepAs }, ...(replaced?.leftBehind ?? [])],
       move: undefined,
       problem: undefined,
       ...(isFromCopy(move) && { recovery }),

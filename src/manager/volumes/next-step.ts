@@ -1,17 +1,39 @@
 // Decides the next step for a group of volumes from the store alone, so that a new leader continues where the last one has stopped.
 
 import type { Volume } from '../../api/objects.ts'
-import type { LeftVolume, VolumeCopy, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
+import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, updated } from './binding.ts'
+import { isUnheard } from './history.ts'
+import { lineStep } from './line-step.ts'
+import { isContested } from './lines.ts'
+import { misplacedTask } from './misplaced-tasks.ts'
 import { abandonMove, isFromCopy, replaceTask, withMove } from './moves.ts'
-import { isOfGlobalService, moveObstacle, nodeObstacle, sourceObstacle, targetObstacle, targetsOf } from './targets.ts'
+import { newestUsableCopy, takeoverOf } from './recovery.ts'
+import {
+  isOfGlobalService,
+  isTaken,
+  moveObstacle,
+  nodeObstacle,
+  receiverObstacle,
+  sourceObstacle,
+  targetObstacle,
+  targetsOf,
+} from './targets.ts'
 import { nodeName } from './volume-texts.ts'
-import { namesOf, settingsOf, tasksMounting, usersOf, type VolumeGroup } from './volume-users.ts'
+import {
+  isImported,
+  namesOf,
+  settingsOf,
+  tasksMounting,
+  usersOf,
+  type VolumeGroup,
+  wholeCopies,
+} from './volume-users.ts'
 
 export type VolumeStep =
   /** Nothing is to do until `untilMs`, or until something changes. */
@@ -29,12 +51,20 @@ export type VolumeJob = { readonly nodeId: string } & (
 
 const REST: VolumeStep = { kind: 'rest' }
 const RETRY_MS = 30_000
+const OVERRUN_RETRY_MS = { first: 600_000, max: 6 * 3_600_000 }
+const MAX_REFUSALS = 3
 
 export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: ReconcileContext): VolumeStep {
   const [{ move, nodeId }] = group
   if (move) return whileMoving(view, group, move, context)
   const tidied = group.flatMap((volume) => withoutRemovedNodes(view, volume))
   if (tidied.length > 0) return write(tidied)
+  for (const volume of group) {
+    const settled = lineStep(view, volume, context.nowMs)
+    if (settled.length > 0) return write(settled)
+    const misplaced = misplacedTask(view, volume)
+    if (misplaced) return write(replaceTask(view, [volume], misplaced, context))
+  }
   const node = view.get('node', nodeId)
   const renaming = renameLeft(view, group, context.nowMs)
   if (renaming.kind !== 'rest') return renaming
@@ -55,7 +85,8 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
     )
     const live = tasks.find((task) => isLive(task) && view.get('service', task.serviceId))
     if (live) return write(replaceTask(view, group, live, context))
-    if (tasks.length > 0) return REST
+    const isAwaited = isFromCopy(move) && isUnheard(view, nodeId) && view.get('node', nodeId)?.status.state !== 'ready'
+    if (tasks.length > 0 && !isAwaited) return REST
   }
   return { kind: 'move', nodeId: move.toNodeId, move }
 }
@@ -67,28 +98,25 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   const target = view.get('node', toNodeId)
   if (cause === 'failover' && !isDown(source) && group.every(({ presence }) => presence !== 'missing'))
     return 'the node with the volume has returned'
+  if (cause === 'failover' && group.some((volume) => isContested(view, volume))) return 'other data may be newer'
   if (cause === 'drain' && phase === 'copying' && source?.spec.Availability !== 'drain')
     return 'its node is no longer drained'
   if (phase !== 'installing') return moveObstacle(view, group, toNodeId)
-  if (namesOf(group).some((name) => view.volumeAt(toNodeId, name)?.slots.length))
-    return targetObstacle(view, group, toNodeId)
+  if (group.some((volume) => isTaken(view, volume, toNodeId))) return targetObstacle(view, group, toNodeId)
   // The only copy is worth waiting for.
   const isLastHope = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
   return isDown(target) && !isLastHope ? nodeObstacle(target) : ''
 }
 
-function whileLost(view: StoreView, group: VolumeGroup, { nowMs, random }: ReconcileContext): VolumeStep {
-  const node = view.get('node', group[0].nodeId)
+function whileLost(view: StoreView, group: VolumeGroup, context: ReconcileContext): VolumeStep {
+  const { nowMs, random } = context
   if (group[0].copyRequests.length > 0)
     return write(failedCopy(view, group, group[0].copyRequests[0]!, sourceObstacle(view, group), nowMs))
-  const { copies, waitMs } = settingsOf(view, group)
-  if (copies === 0 || waitMs === Infinity) return REST
-  const dueMs = node ? endOfWait(parseTime(node.downSince || node.meta.updatedAt), waitMs, nowMs) : nowMs
-  if (dueMs > nowMs) return { kind: 'rest', untilMs: dueMs }
-  const copy = newestUsableCopy(view, group)
+  const takeover = takeoverOf(view, group, context)
   // Resources that become free cause no event here.
-  if (!copy || view.get('node', copy.nodeId)?.status.state !== 'ready')
-    return { kind: 'rest', untilMs: nowMs + RETRY_MS }
+  if (takeover.kind === 'never') return takeover.reason ? { kind: 'rest', untilMs: nowMs + RETRY_MS } : REST
+  const { atMs, copy } = takeover
+  if (atMs > nowMs) return { kind: 'rest', untilMs: atMs }
   return write(
     withMove(group, { id: random.id(), toNodeId: copy.nodeId, cause: 'failover', phase: 'installing', copy }),
   )
@@ -110,12 +138,12 @@ function whileDrained(view: StoreView, group: VolumeGroup, context: ReconcileCon
 
 function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileContext): VolumeStep {
   const [first] = group
-  const { copies: wanted, everyMs } = settingsOf(view, group)
+  const { copies: wanted, everyMs, maxPauseMs } = settingsOf(view, group)
   const [requested] = group.flatMap(({ copyRequests }) => copyRequests)
   if (requested === undefined && wanted === 0) return showing(group, 'copy', '', nowMs) ?? REST
   const obstacle = sourceObstacle(view, group)
   if (requested !== undefined) {
-    const reason = obstacle || nodeObstacle(view.get('node', requested))
+    const reason = obstacle || receiverObstacle(view, requested)
     if (reason) return write(failedCopy(view, group, requested, reason, nowMs))
     return isUnreported(group) ? REST : { kind: 'copy', nodeId: requested }
   }
@@ -126,12 +154,12 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
   const dueMs = (nodeId: string): number => {
     const copy = wholeCopies(group).find((one) => one.nodeId === nodeId)
     const staleMs = copy ? endOfWait(parseTime(copy.takenAt), everyMs, nowMs) : 0
-    return Math.max(staleMs, retryAtMs(first, 'copy', Math.min(everyMs, 2 * RETRY_MS), nowMs))
+    return Math.max(staleMs, retryAtMs(first, 'copy', copyRetryMs(first.problem, everyMs, maxPauseMs), nowMs))
   }
   const [next] = targets.toSorted((a, b) => dueMs(a) - dueMs(b))
   const lack =
     targets.length < wanted
-      ? `${targets.length} of ${wanted} copies are possible: no further node can take it with its tasks`
+      ? `${targets.length} of ${wanted} copies are possible: no further node can take it with its tasks${refusals(view, group, targets)}`
       : ''
   // A failure stays visible until a copy succeeds.
   const shown =
@@ -139,6 +167,22 @@ function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileCo
   if (shown) return shown
   if (next !== undefined && dueMs(next) <= nowMs) return { kind: 'copy', nodeId: next }
   return { kind: 'rest', untilMs: next === undefined ? nowMs + RETRY_MS : dueMs(next) }
+}
+
+/** The first reasons for which nodes cannot take the volumes. */
+function refusals(view: StoreView, group: VolumeGroup, targets: readonly string[]): string {
+  const others = view.list('node').filter(({ id }) => id !== group[0].nodeId && !targets.includes(id))
+  const reasons = others
+    .slice(0, MAX_REFUSALS)
+    .map(({ id }) => `${nodeName(view, id)}: ${targetObstacle(view, group, id)}`)
+  return reasons.length > 0 ? ` (${reasons.sort().join('; ')})` : ''
+}
+
+/** Each attempt that overruns its pause stops the service for nothing, so such attempts become rare. Another limit ends the delay. */
+function copyRetryMs(problem: VolumeProblem | undefined, everyMs: number, maxPauseMs: number): number {
+  const { count = 0, maxPauseMs: limitMs } = problem?.overrun ?? {}
+  if (count === 0) return Math.min(everyMs, 2 * RETRY_MS)
+  return limitMs === maxPauseMs ? Math.min(OVERRUN_RETRY_MS.first * 2 ** (count - 1), OVERRUN_RETRY_MS.max) : 0
 }
 
 function renameLeft(view: StoreView, group: VolumeGroup, nowMs: number): VolumeStep {
@@ -160,22 +204,13 @@ function withoutRemovedNodes(view: StoreView, volume: Volume): Transaction {
   const copies = volume.copies.filter(exists)
   const leftBehind = volume.leftBehind.filter(exists)
   const hasNoData =
-    !exists(volume) || volume.presence === 'missing' || (volume.spec.Name.startsWith('/') && volume.slots.length === 0)
-  if (hasNoData && copies.length + leftBehind.length === 0 && usersOf(view, volume).length === 0)
+    (!exists(volume) && volume.awaits !== 'node') ||
+    volume.presence === 'missing' ||
+    (volume.spec.Name.startsWith('/') && volume.slots.length === 0)
+  if (hasNoData && copies.length + leftBehind.length === 0 && usersOf(view, volume).length === 0 && !isImported(volume))
     return [removed(volume)]
   const isSame = copies.length === volume.copies.length && leftBehind.length === volume.leftBehind.length
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
-}
-
-/** The copies that contain all volumes of the group from one moment, the newest first. */
-export function wholeCopies(group: VolumeGroup): readonly VolumeCopy[] {
-  return group[0].copies
-    .filter(({ generation }) => group.every(({ copies }) => copies.some((copy) => copy.generation === generation)))
-    .sort((a, b) => b.generation - a.generation)
-}
-
-function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCopy | undefined {
-  return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId))
 }
 
 export function failedCopy(
@@ -184,10 +219,10 @@ export function failedCopy(
   nodeId: string,
   reason: string,
   nowMs: number,
-  isOfSource = false,
+  cause: Pick<VolumeProblem, 'isOfSource' | 'overrun'> = {},
 ): Transaction {
   const message = `the copy to node ${nodeName(view, nodeId)} has failed: ${reason}`
-  const problem: VolumeProblem = { action: 'copy', nodeId, isOfSource, message, at: formatTime(nowMs) }
+  const problem: VolumeProblem = { action: 'copy', nodeId, ...cause, message, at: formatTime(nowMs) }
   return group.map((volume) =>
     updated(volume, { problem, copyRequests: volume.copyRequests.filter((id) => id !== nodeId) }),
   )

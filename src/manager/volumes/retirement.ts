@@ -4,13 +4,12 @@ import type { Node, Volume } from '../../api/objects.ts'
 import type { HoldJson } from '../../api/retirement.ts'
 import type { VolumeCopy, VolumeMove } from '../../api/volumes/record.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { isDown, isLive, newest } from '../orchestrator/slots.ts'
+import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { isFromCopy } from './moves.ts'
-import { wholeCopies } from './next-step.ts'
 import { sourceObstacle, targetsOf } from './targets.ts'
 import { nodeName, volumeReference } from './volume-texts.ts'
-import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup } from './volume-users.ts'
+import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
 
 /** How long after a change of a node the managers may need to act on it, for example to hear from it after an election. */
 const SETTLE_MS = 30_000
@@ -65,30 +64,19 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
   }
   if (move) return { Passes: true, State: moveText(view, move), Loss }
   const obstacle = sourceObstacle(view, group)
-  if (node.spec.Availability === 'drain') return whileDrained(view, group, node, obstacle, nowMs)
+  if (node.spec.Availability === 'drain') return whileDrained(view, group, node, obstacle)
   if (obstacle) return stuck(view, group, obstacle)
   const drain = `swarmctl node update --availability drain --detach=false ${nodeName(view, node.id)}`
   return { Passes: false, State: 'its node is not drained', Loss, Advice: [`\`${drain}\` moves the node's volumes`] }
 }
 
-function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle: string, nowMs: number): Finding {
+function whileDrained(view: StoreView, group: VolumeGroup, node: Node, obstacle: string): Finding {
   const Loss = lossOf(view, group, node.id)
-  if (obstacle || targetsOf(view, group).next().done) {
-    // A replica may go on with the volume of another replica, which only the scheduler knows.
-    const isOpen = isRecent(node, nowMs) && awaitsScheduler(view, group)
-    return isOpen ? { Passes: true, State: 'waiting for its tasks to be placed', Loss } : stuck(view, group, obstacle)
-  }
+  if (obstacle || targetsOf(view, group).next().done) return stuck(view, group, obstacle)
   const [{ problem }] = group
   if (problem?.action !== 'move' || problem.nodeId === '') return { Passes: true, State: 'about to move', Loss }
   const Advice = ['The managers repeat a failed move; `swarmctl volume check` shows the problems of nodes and volumes']
   return { Passes: true, State: problem.message, FailedAt: problem.at, Loss, Advice }
-}
-
-function awaitsScheduler(view: StoreView, group: VolumeGroup): boolean {
-  return group
-    .flatMap((volume) => usersOf(view, volume))
-    .map(({ service, slot }) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)))
-    .some((task) => task && (task.nodeId === group[0].nodeId || (task.nodeId === '' && task.status.error === '')))
 }
 
 /** @param obstacle empty if only a target is lacking */

@@ -1,59 +1,36 @@
-// Compares the records of a node with the volumes that the node has, and returns the changes that mend the records. Pure.
+// Compares the records of a node with what the node has, and returns the changes that mend the records. The node is right: a survey only
+// indexes, and line-step.ts decides what follows. Pure.
 
 import type { Task, Volume } from '../../api/objects.ts'
-import { dataMounts, isVolumeName } from '../../api/volumes/mounts.ts'
-import { type FoundVolume, type Inventory, keptName, MAX_VOLUMES_PER_NODE } from '../../api/volumes/orders.ts'
+import { isSetBack, replaces } from '../../api/volumes/lineage.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
+import { type FoundVolume, type Inventory, keptName } from '../../api/volumes/orders.ts'
 import { stampsMatch, type VolumeRecord } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
-import { CodedError } from '../../lib/errors.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { isLive, mayRun } from '../orchestrator/slots.ts'
-import { closedNodes } from '../scheduler/volume-filter.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { newVolume, removed, updated } from './binding.ts'
+import { isUnheard } from './history.ts'
+import { hasLineages } from './lines.ts'
+import { asListed, type CopySurvey, type FoundCopy, surveyCopies } from './survey-copies.ts'
 import {
+  claimOf,
   hasLastingSlot,
   isFilled,
+  isImported,
   isLost,
+  lineageOf,
   trackedMounts,
   usersOf,
   type VolumeUser,
-  volumeOfSlot,
 } from './volume-users.ts'
 
 /** Smaller changes of size are not worth a write. */
 const SIZE_TOLERANCE = 0.01
-const MAX_LABELS_LENGTH = 16 * 1024
 
-/** @throws {CodedError} MALFORMED */
-export function parseInventory(result: unknown): Inventory {
-  const { volumes, copies, problem, rsync, hasReflinks, freeBytes } = (result ?? {}) as Inventory
-  if (![volumes, copies].every((list) => Array.isArray(list) && list.length <= MAX_VOLUMES_PER_NODE)) {
-    throw new CodedError('MALFORMED', `the node's list of volumes is malformed, or longer than ${MAX_VOLUMES_PER_NODE}`)
-  }
-  const parse = ({ name, stamp, storage, labels, isEmpty, sizeBytes }: FoundVolume): FoundVolume => {
-    const texts = Object.entries(labels).filter(([, value]) => typeof value === 'string')
-    return {
-      name: String(name).slice(0, 1024),
-      stamp: String(stamp).slice(0, 64),
-      storage: storage === 'shared' || (storage === 'plain' && isVolumeName(name)) ? storage : 'fixed',
-      labels: texts.join().length <= MAX_LABELS_LENGTH ? Object.fromEntries(texts) : {},
-      isEmpty: isEmpty === true,
-      sizeBytes: Number.isFinite(sizeBytes) ? sizeBytes : -1,
-    }
-  }
-  return {
-    volumes: volumes.map(parse),
-    copies: copies.map(({ id, generations }) => ({ id: String(id), generations: generations.map(Number) })),
-    problem: String(problem),
-    rsync: String(rsync),
-    hasReflinks: hasReflinks === true,
-    freeBytes: Number(freeBytes),
-  }
-}
-
-/** The node's tasks that were assigned without a record: before an upgrade, or before a label said `stay`. */
+/** The node's tasks without a claim, or with one that lacks its time: from before an upgrade, or before a label said `stay`. */
 export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
   return view
     .tasksOfNode(nodeId)
@@ -62,59 +39,143 @@ export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
         isLive(task) &&
         mayRun(task) &&
         hasLastingSlot(view, task) &&
-        trackedMounts(view, task).some(({ name, writes }) => writes && !volumeOfSlot(view, task, name)),
+        !isUnheard(view, nodeId) &&
+        trackedMounts(view, task).some(({ name, writes }) => writes && !claimOf(view, task, name)?.since),
     )
 }
 
 export interface Survey {
   readonly changes: readonly Change[]
-  /** Some records are newer than the inventory, so the node has to be asked again. */
+  /** Some records are newer than the inventory, or need a second change, so the node has to be asked again. */
   readonly isOutdated: boolean
+  readonly strays: CopySurvey['strays']
 }
 
-/** @param askedIndex the store's index when the node was asked */
+export interface Asked {
+  /** the store's index when the node was asked */
+  readonly index: number
+  /** Copies were being deleted meanwhile, so those that the records do not list may be gone. */
+  readonly isDropping?: boolean
+}
+
 export function surveyNode(
   view: StoreView,
   nodeId: string,
   inventory: Inventory,
-  askedIndex: number,
+  asked: Asked,
   context: ReconcileContext,
 ): Survey {
-  const found = new Map(inventory.volumes.map((volume) => [volume.name, volume]))
-  const mounts = view.tasksOfNode(nodeId).flatMap((task) => dataMounts(task).map(({ name }) => ({ name, task })))
-  const mountsByName = groupBy(mounts, ({ name }) => name)
-  const changes: Change[] = []
-  let isOutdated = false
-  const isNewer = (...versions: readonly number[]): boolean => {
-    const newer = versions.some((version) => version > askedIndex)
-    isOutdated ||= newer
-    return newer
+  const pass = new SurveyPass(view, nodeId, asked, context)
+  pass.mendRecords(inventory.volumes)
+  pass.discover(inventory.volumes)
+  const strays = inventory.problem && inventory.copies.length === 0 ? [] : pass.mendCopies(inventory)
+  return { changes: [...pass.changes.values()], isOutdated: pass.isOutdated, strays }
+}
+
+class SurveyPass {
+  /** by the id of the record; a survey changes each at most once */
+  readonly changes = new Map<string, Change>()
+  isOutdated = false
+  readonly #view: StoreView
+  readonly #nodeId: string
+  readonly #asked: Asked
+  readonly #context: ReconcileContext
+  /** names of the volumes whose records this pass creates or changes */
+  readonly #touched = new Set<string>()
+
+  constructor(view: StoreView, nodeId: string, asked: Asked, context: ReconcileContext) {
+    this.#view = view
+    this.#nodeId = nodeId
+    this.#asked = asked
+    this.#context = context
   }
-  for (const volume of view.volumesOfNode(nodeId)) {
-    const { Name } = volume.spec
-    const tasks = (mountsByName.get(Name) ?? []).map(({ task }) => task)
-    if (
-      Name.startsWith('/') ||
-      isNewer(volume.meta.version, ...(found.has(Name) ? [] : tasks.map((task) => task.statusVersion)))
-    )
-      continue
-    changes.push(...mended(view, volume, found.get(Name), tasks))
+
+  mendRecords(volumes: readonly FoundVolume[]): void {
+    const view = this.#view
+    const found = new Map(volumes.map((volume) => [volume.name, volume]))
+    const mounts = view
+      .tasksOfNode(this.#nodeId)
+      .flatMap((task) => dataMounts(task).map(({ name }) => ({ name, task })))
+    const mountsByName = groupBy(mounts, ({ name }) => name)
+    for (const volume of view.volumesOfNode(this.#nodeId)) {
+      const { Name } = volume.spec
+      const tasks = (mountsByName.get(Name) ?? []).map(({ task }) => task)
+      const versions = [volume.meta.version, ...(found.has(Name) ? [] : tasks.map((task) => task.statusVersion))]
+      if (!Name.startsWith('/') && !this.#isNewer(versions))
+        this.#add(volume, mended(view, volume, found.get(Name), tasks))
+    }
   }
-  for (const volume of found.values()) {
-    if (volume.isEmpty || volume.storage !== 'plain' || view.volumeAt(nodeId, volume.name)) continue
-    const namesakes = view.volumesNamed(volume.name)
-    if (namesakes.some((other) => closedNodes(other).includes(nodeId) || isNewer(other.meta.version))) continue
-    changes.push(discovered(view, nodeId, volume, context))
+
+  discover(volumes: readonly FoundVolume[]): void {
+    const [view, nodeId] = [this.#view, this.#nodeId]
+    const hostname = view.get('node', nodeId)?.description.Hostname
+    // The volume that an import expects here is missing if the node lacks it.
+    for (const volume of hostname ? view.volumesOfNode(hostname).filter(({ awaits }) => awaits === 'node') : []) {
+      const here = view.volumeAt(nodeId, volume.spec.Name)
+      this.isOutdated = true
+      if (!here) this.#add(volume, updated(volume, { nodeId, awaits: undefined, stamp: '' }))
+      else if (!this.changes.has(here.id)) {
+        this.#add(here, updated(here, { slots: [...here.slots, ...volume.slots] }))
+        this.#add(volume, removed(volume))
+      }
+    }
+    for (const found of volumes) {
+      if (
+        found.isEmpty ||
+        found.storage !== 'plain' ||
+        view.volumeAt(nodeId, found.name) ||
+        this.#touched.has(found.name)
+      )
+        continue
+      const namesakes = view.volumesNamed(found.name)
+      const isLeft = ({ leftBehind }: Volume): boolean =>
+        leftBehind.some((left) => left.nodeId === nodeId && stampsMatch(left.stamp, found.stamp))
+      if (namesakes.some((other) => isLeft(other) || other.move?.toNodeId === nodeId)) continue
+      if (this.#isNewer(namesakes.map(({ meta }) => meta.version))) continue
+      const change = discovered(view, nodeId, found, this.#context)
+      if ('object' in change && change.object.kind === 'volume') this.#add(change.object, change)
+    }
   }
-  const generations = new Map(inventory.copies.map((copy) => [copy.id, copy.generations]))
-  for (const volume of inventory.problem ? [] : view.volumesCopiedTo(nodeId)) {
-    const copies = volume.copies.filter(
-      (copy) => copy.nodeId !== nodeId || generations.get(volume.id)?.includes(copy.generation),
-    )
-    if (copies.length < volume.copies.length && !volume.move && !isNewer(volume.meta.version))
-      changes.push(updated(volume, { copies }))
+
+  mendCopies(inventory: Inventory): CopySurvey['strays'] {
+    const [view, nodeId] = [this.#view, this.#nodeId]
+    const { listed, orphans, strays } = surveyCopies(view, nodeId, inventory.copies)
+    for (const [id, copy] of listed) {
+      const volume = view.get('volume', id)!
+      if (volume.move || volume.copies.find((one) => one.nodeId === nodeId) === copy) continue
+      if (this.#isUnsettled(volume.spec.Name, copy !== undefined)) continue
+      const others = volume.copies.filter((one) => one.nodeId !== nodeId)
+      this.#add(volume, updated(volume, { copies: copy ? [copy, ...others] : others }))
+    }
+    if (!hasLineages(view)) return []
+    for (const copy of orphans) {
+      if (this.#isUnsettled(nameOf(copy), true)) continue
+      const object = recordOfOrphan(nodeId, copy, this.#context)
+      if (!view.volumeAt(object.nodeId, object.spec.Name)) this.#add(object, { kind: 'create', object })
+    }
+    return strays.filter(({ lineage }) => !this.#isUnsettled(lineage.name, true))
   }
-  return { changes, isOutdated }
+
+  /** Whether the records of this name may not match the inventory, so that nothing follows from a difference. */
+  #isUnsettled(name: string, needsCopy: boolean): boolean {
+    const namesakes = this.#view.volumesNamed(name)
+    if (namesakes.some(({ move }) => move)) return true
+    const isChanging = this.#touched.has(name) || (needsCopy && this.#asked.isDropping === true)
+    this.isOutdated ||= isChanging
+    return isChanging || this.#isNewer(namesakes.map(({ meta }) => meta.version))
+  }
+
+  #isNewer(versions: readonly number[]): boolean {
+    const isNewer = versions.some((version) => version > this.#asked.index)
+    this.isOutdated ||= isNewer
+    return isNewer
+  }
+
+  #add({ id, spec }: Volume, change: Change | undefined): void {
+    if (!change) return
+    this.changes.set(id, change)
+    this.#touched.add(spec.Name)
+  }
 }
 
 /** @param tasks all tasks of the node that mount the volume's name */
@@ -123,17 +184,21 @@ function mended(
   volume: Volume,
   found: FoundVolume | undefined,
   tasks: readonly Task[],
-): readonly Change[] {
-  const { presence, stamp, copies, leftBehind, move } = volume
-  if (!found || !stampsMatch(stamp, found.stamp)) {
-    const isMissed =
-      presence !== 'expected' &&
-      (copies.length > 0 || move !== undefined || usersOf(view, volume).some((user) => !isScaledAway(view, user)))
-    if (isMissed) return presence === 'missing' ? [] : [updated(volume, { presence: 'missing' })]
-    if (!found) return tasks.some(mayRun) || leftBehind.length > 0 ? [] : [removed(volume)]
+): Change | undefined {
+  const { presence, stamp, copies, leftBehind, move, nodeId } = volume
+  const isSame = found !== undefined && isSameData(volume, found)
+  if (!isSame) {
+    // A restored record may expect a volume that has come and gone.
+    const isExpected = presence === 'expected' && !isUnheard(view, nodeId)
+    const isUsed =
+      presence !== 'expected' && (isImported(volume) || usersOf(view, volume).some((user) => !isScaledAway(view, user)))
+    const isReplaced = found?.isEmpty === false || undefined
+    if (!isExpected && (copies.length > 0 || move !== undefined || isUsed))
+      return presence === 'missing' && volume.isReplaced === isReplaced
+        ? undefined
+        : updated(volume, { presence: 'missing', isReplaced })
+    if (!found) return (isExpected && tasks.some(mayRun)) || leftBehind.length > 0 ? undefined : removed(volume)
   }
-  // A volume without a stamp may be a new, empty one.
-  if (presence === 'missing' && found.stamp !== stamp) return []
   const isResized =
     found.sizeBytes >= 0 && Math.abs(found.sizeBytes - volume.sizeBytes) > SIZE_TOLERANCE * volume.sizeBytes
   const endings = tasks.filter((task) => !mayRun(task) && task.status.container).map(({ status }) => status.timestamp)
@@ -144,8 +209,26 @@ function mended(
     sizeBytes: isResized ? found.sizeBytes : volume.sizeBytes,
     usedAt: endings.reduce((latest, time) => (time > latest ? time : latest), volume.usedAt),
   } satisfies Partial<VolumeRecord>
-  const isSame = Object.entries(next).every(([field, value]) => volume[field as keyof typeof next] === value)
-  return isSame ? [] : [updated(volume, { ...next, spec: { ...volume.spec, Labels: found.labels } })]
+  const { lineage } = found
+  const isKnown =
+    Object.entries(next).every(([field, value]) => volume[field as keyof typeof next] === value) &&
+    (['stamp', 'branch', 'state'] as const).every((field) => lineage?.[field] === volume.lineage?.[field])
+  return isKnown
+    ? undefined
+    : updated(volume, { ...next, lineage, isReplaced: undefined, spec: { ...volume.spec, Labels: found.labels } })
+}
+
+/** Whether the node has the record's data, or a later state of it. */
+function isSameData(volume: Volume, found: FoundVolume): boolean {
+  const [known, { lineage }] = [lineageOf(volume), found]
+  if (known && lineage && isSetBack(lineage, known)) return false
+  if (known && lineage && known.branch !== lineage.branch && !found.isEmpty) {
+    if (replaces(lineage, known)) return true
+    if (replaces(known, lineage)) return false
+  }
+  // A volume without a stamp may be a new, empty one.
+  if (volume.presence === 'missing') return found.stamp === volume.stamp || (volume.stamp === '' && !found.isEmpty)
+  return stampsMatch(volume.stamp, found.stamp)
 }
 
 /** Whether the slot is gone while other replicas go on with volumes of the same name. Pruning such a volume is routine. */
@@ -154,16 +237,51 @@ function isScaledAway(view: StoreView, { service, slot, mount }: VolumeUser): bo
 }
 
 function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs, random }: ReconcileContext): Change {
-  const { name, labels, stamp, storage, sizeBytes } = found
+  const { name, labels, stamp, storage, sizeBytes, lineage } = found
   // The same data under a new node: its machine has left and joined again, or a backup was restored there.
   const lost = view
     .volumesNamed(name)
-    .find((other) => stamp !== '' && other.stamp === stamp && !other.move && isLost(view, other))
-  if (!lost) {
-    const given = { spec: { Name: name, Labels: labels }, nodeId, storage, stamp, sizeBytes }
-    return { kind: 'create', object: newVolume(random.id(), { ...given, presence: 'present' }) }
-  }
+    .find(
+      (other) =>
+        stamp !== '' && other.stamp === stamp && !other.move && isLost(view, other) && isSameData(other, found),
+    )
+  const known = {
+    spec: { Name: name, Labels: labels },
+    nodeId,
+    storage,
+    stamp,
+    sizeBytes,
+    lineage,
+    presence: 'present',
+  } as const
+  if (!lost) return { kind: 'create', object: newVolume(random.id(), known) }
   const left = { nodeId: lost.nodeId, stamp, keepAs: keptName(name, 'lost', formatTime(nowMs)) }
   const copies = lost.copies.filter((copy) => copy.nodeId !== nodeId)
-  return updated(lost, { nodeId, presence: 'present', sizeBytes, copies, leftBehind: [...lost.leftBehind, left] })
+  return updated(lost, {
+    ...known,
+    copies,
+    leftBehind: [...lost.leftBehind, left],
+    awaits: undefined,
+    isReplaced: undefined,
+  })
+}
+
+/** A record makes the copy visible, so that a user can start from it or give it up. */
+function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: ReconcileContext): Volume {
+  const { lineage } = copy
+  const volume = newVolume(random.id(), {
+    spec: { Name: nameOf(copy), Labels: {} },
+    nodeId: `lost-${(lineage?.branch ?? copy.id).slice(0, 8)}`,
+    awaits: 'copies',
+    storage: 'plain',
+    presence: 'missing',
+    stamp: lineage?.stamp ?? '',
+    usedAt: lineage?.writtenAt ?? '',
+    lineage,
+  })
+  return { ...volume, copies: [asListed(volume, nodeId, { ...copy, takenAt: copy.takenAt || formatTime(nowMs) })] }
+}
+
+function nameOf({ lineage, id }: FoundCopy): string {
+  return lineage?.name ?? `copy-${id}`
 }

@@ -1,11 +1,14 @@
 // Asks nodes for their volumes and mends the records: when a node connects, when a task with a volume starts or ends, and from time to time.
 
 import { setMaxListeners } from 'node:events'
+import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
-import type { Inventory } from '../../api/volumes/orders.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { type Inventory, keptName } from '../../api/volumes/orders.ts'
+import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { groupBy } from '../../lib/group-by.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { Scope } from '../../lib/scope.ts'
@@ -13,11 +16,14 @@ import { proposeCurrent } from '../control/context.ts'
 import type { Subscribe } from '../loop/keyed-loop.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { hasEnded } from '../orchestrator/slots.ts'
-import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
+import { updateNode } from '../store/node-writer.ts'
+import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import { bindVolumes } from './binding.ts'
+import { historyOf, isUnheard } from './history.ts'
+import { parseInventory } from './inventory.ts'
 import type { NodeOrders } from './node-orders.ts'
-import { parseInventory, surveyNode, unboundTasks } from './survey.ts'
-import { hasVolumeRecords, trackedMounts } from './volume-users.ts'
+import { type Survey, surveyNode, unboundTasks } from './survey.ts'
+import { hasVolumeRecords, isImported, trackedMounts } from './volume-users.ts'
 
 export interface VolumeLoopOptions {
   readonly view: StoreView
@@ -40,6 +46,9 @@ export class Surveyor {
   readonly #options: VolumeLoopOptions
   readonly #due = new Set<string>()
   readonly #asking = new Set<string>()
+  /** deletions of copies that have begun and ended */
+  readonly #drops = { begun: 0, ended: 0 }
+  #scope: Scope | undefined
 
   constructor(options: VolumeLoopOptions) {
     this.#options = options
@@ -48,6 +57,7 @@ export class Surveyor {
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const { view, subscribe, clock } = this.#options
     const scope = new Scope(signal)
+    this.#scope = scope
     setMaxListeners(0, scope.signal)
     const unsubscribe = subscribe((events) => {
       for (const event of events) for (const nodeId of concernedNodes(view, event)) this.#due.add(nodeId)
@@ -73,15 +83,59 @@ export class Surveyor {
       )
     }
     const node = view.get('node', nodeId)
-    if (node?.status.state !== 'ready' || node.description.VolumeProblem === undefined) return undefined
-    const askedIndex = view.index
-    const inventory = parseInventory(await orders.call(nodeId, { kind: 'list', maxSizeAgeMs }, signal))
-    const { changes, isOutdated } = surveyNode(view, nodeId, inventory, askedIndex, { nowMs: clock.wallMs(), random })
-    const results = await Promise.allSettled(
-      packChanges(changes.map((change) => [change])).map((part) => proposer.propose(part)),
-    )
-    if (isOutdated || results.some(({ status }) => status === 'rejected')) this.#due.add(nodeId)
+    if (node?.status.state !== 'ready') return undefined
+    if (node.description.VolumeProblem === undefined) return this.#heard(nodeId).then(() => undefined)
+    const [index, dropped] = [view.index, this.#drops.ended]
+    const order = { kind: 'list', maxSizeAgeMs, history: historyOf(view) } as const
+    const inventory = parseInventory(await orders.call(nodeId, order, signal))
+    const asked = { index, isDropping: this.#drops.begun > dropped }
+    const { changes, isOutdated, strays } = surveyNode(view, nodeId, inventory, asked, {
+      nowMs: clock.wallMs(),
+      random,
+    })
+    // The changes of one name depend on each other.
+    const units = groupBy(changes, (change) => nameIn(view, change)).values()
+    const results = await Promise.allSettled(packChanges(units).map((part) => proposer.propose(part)))
+    if (isOutdated || results.some(({ status }) => status === 'rejected')) this.#again(nodeId)
+    else await this.#heard(nodeId)
+    for (const stray of strays) await this.dropping(() => this.#keep(nodeId, stray, signal))
     return inventory
+  }
+
+  /** Runs work that deletes copies and their entries in the records, so that no survey puts an entry back. */
+  async dropping<T>(work: () => Promise<T>): Promise<T> {
+    this.#drops.begun++
+    try {
+      return await work()
+    } finally {
+      this.#drops.ended++
+    }
+  }
+
+  async #keep(
+    nodeId: string,
+    { id, generation, lineage }: Survey['strays'][number],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { orders, clock, random } = this.#options
+    const name = keptName(lineage.name, 'lost', formatTime(clock.wallMs()))
+    const volume = { id, name: `${name}-copy`, stamp: random.id() }
+    const labels = { [KEPT_LABEL]: lineage.name }
+    await orders.call(nodeId, { kind: 'install', volume, generation, labels, keepAs: name, isKept: true }, signal)
+    await orders.call(nodeId, { kind: 'drop', id, coveredBy: lineage }, signal)
+    this.#again(nodeId)
+  }
+
+  async #heard(nodeId: string): Promise<void> {
+    const { view, proposer } = this.#options
+    await updateNode(view, proposer, nodeId, (node) =>
+      isUnheard(view, nodeId) ? { ...node, surveyedIn: historyOf(view) } : undefined,
+    )
+  }
+
+  #again(nodeId: string): void {
+    this.#due.add(nodeId)
+    if (this.#scope) this.#askDue(this.#scope)
   }
 
   #askDue(scope: Scope): void {
@@ -112,12 +166,17 @@ export class Surveyor {
   }
 }
 
+function nameIn(view: StoreView, change: Change): string | undefined {
+  const volume = 'object' in change ? change.object : 'id' in change ? view.get('volume', change.id) : undefined
+  return volume?.kind === 'volume' ? volume.spec.Name : undefined
+}
+
 function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readonly string[] {
   if (next?.kind === 'cluster') return view.list('node').map(({ id }) => id)
   if (next?.kind === 'node' && old?.kind === 'node') {
     const isSame =
       old.status.state === next.status.state && old.description.VolumeProblem === next.description.VolumeProblem
-    return isSame ? [] : [next.id]
+    return isSame && old.readySince === next.readySince ? [] : [next.id]
   }
   if (next?.kind === 'task' && old?.kind === 'task' && next.nodeId && old.status.state !== next.status.state) {
     const isPrepared = compareTaskStates(next.status.state, 'ready') >= 0
@@ -128,10 +187,22 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
       .tasksOfService(next.id)
       .flatMap((task) => (task.nodeId && !hasEnded(task) && dataMounts(task).length > 0 ? [task.nodeId] : []))
   }
+  // Copies belong to whatever data they stem from.
+  if (old?.kind === 'volume' && !old.move && (next?.kind !== 'volume' || isReplaced(old, next)))
+    return [old.nodeId, ...old.copies.map(({ nodeId }) => nodeId)]
+  if (next?.kind === 'volume' && !old && isImported(next)) return [next.nodeId]
   if (next?.kind === 'volume' && old?.kind === 'volume') {
+    if (old.move && !next.move) return [old.nodeId, old.move.toNodeId, ...next.copies.map(({ nodeId }) => nodeId)]
     if (next.leftBehind.length < old.leftBehind.length)
       return [next.nodeId, ...old.leftBehind.map(({ nodeId }) => nodeId)]
     if (next.problem && next.problem.at !== old.problem?.at) return [next.nodeId]
   }
   return []
+}
+
+function isReplaced(old: Volume, next: Volume): boolean {
+  return (
+    old.copies.length > 0 &&
+    (old.lineage?.branch !== next.lineage?.branch || (old.slots.length > 0 && next.slots.length === 0))
+  )
 }

@@ -1,20 +1,32 @@
 // Decides whether volumes can leave their node, and which nodes can take them: a target has to be able to run the volumes' tasks.
 
-import type { Node, Task } from '../../api/objects.ts'
+import type { Node, Task, Volume } from '../../api/objects.ts'
+import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { newTask } from '../orchestrator/new-task.ts'
 import { isGlobal } from '../orchestrator/service-settings.ts'
 import { isDown, isLive, newest } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { filtersFor, refusalOf } from '../scheduler/filters.ts'
-import { closedNodes } from '../scheduler/volume-filter.ts'
 import { isEncrypted } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
+import { isUnheard, nodesInDoubt } from './history.ts'
+import { isContested } from './lines.ts'
+import { bySeniority } from './seniority.ts'
 import { nodeName } from './volume-texts.ts'
-import { groupOfTask, namesOf, tasksMounting, usersOf, type VolumeGroup } from './volume-users.ts'
+import {
+  closedNodes,
+  groupOfTask,
+  isFilled,
+  namesOf,
+  tasksMounting,
+  usersOf,
+  type VolumeGroup,
+} from './volume-users.ts'
 
 /** One transaction changes all records of a group. */
 const MAX_GROUP_SIZE = 32
+const UNHEARD = 'has not reported its volumes since the restore'
 
 /** Why the node cannot send or receive volumes; empty if it can. A node whose state is unknown passes, because it is about to connect. */
 export function nodeObstacle(node: Node | undefined): string {
@@ -34,7 +46,15 @@ export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
     if (storage !== 'plain') return `${spec.Name} is not a volume of the driver local without options`
     if (presence === 'missing') return `${spec.Name} was removed from its node`
   }
-  return ''
+  const contested = group.find((volume) => isContested(view, volume))
+  if (contested) return `other data may be newer than ${contested.spec.Name}: see \`swarmctl volume check\``
+  const [silent] = group.flatMap((volume) => nodesInDoubt(view, volume))
+  return silent ? `node ${nodeName(view, silent)} ${UNHEARD}` : ''
+}
+
+/** Why the node cannot get a copy; empty if it can. */
+export function receiverObstacle(view: StoreView, nodeId: string): string {
+  return nodeObstacle(view.get('node', nodeId)) || (isUnheard(view, nodeId) ? `it ${UNHEARD}` : '')
 }
 
 export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean {
@@ -46,16 +66,15 @@ export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean
 export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: string): string {
   const node = view.get('node', nodeId)
   if (nodeId === group[0].nodeId) return 'it has the volume already'
-  if (!node || nodeObstacle(node)) return nodeObstacle(node)
-  for (const { id, spec, leftBehind } of group) {
+  if (!node || receiverObstacle(view, nodeId)) return receiverObstacle(view, nodeId)
+  for (const volume of group) {
+    const { id, spec, leftBehind } = volume
     const isClosed = view
       .volumesNamed(spec.Name)
       .some((other) => other.id !== id && closedNodes(other).includes(nodeId))
     if (isClosed || leftBehind.some((left) => left.nodeId === nodeId))
       return `its volume ${spec.Name} is being replaced or renamed`
-    const there = view.volumeAt(nodeId, spec.Name)
-    const isTaken = there && (there.storage !== 'plain' || there.move || there.slots.length > 0)
-    if (isTaken || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
+    if (isTaken(view, volume, nodeId) || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
       return `other tasks have their own volume ${spec.Name} there`
   }
   const info = nodeInfoOf({ ...node, status: { ...node.status, state: 'ready' } }, view)
@@ -69,6 +88,18 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
     info.put({ ...task, nodeId, status: { ...task.status, state: 'assigned' } })
   }
   return ''
+}
+
+/** Whether the node's own volume of that name has to stay. That of a junior replica that was scaled away makes room, and is kept. */
+export function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
+  const there = view.volumeAt(nodeId, volume.spec.Name)
+  if (!there) return false
+  const givesWay = (claim: VolumeSlot): boolean => {
+    const service = view.byName('service', claim.service)
+    const isJunior = volume.slots.some((own) => own.service === claim.service && bySeniority(own, claim) < 0)
+    return isJunior && !(service && isFilled(view, service.id, claim.slot))
+  }
+  return there.storage !== 'plain' || there.move !== undefined || !there.slots.every(givesWay)
 }
 
 /** One task for each slot that would follow the volumes. A service without such a slot gets one too, because its constraints count. */
@@ -88,7 +119,8 @@ function futureTasks(view: StoreView, group: VolumeGroup): readonly Task[] {
 }
 
 /**
- * Yields the nodes that can take the volumes, the best first: nodes with the newest copy, then those with the fewest volumes and copies. A node on
+ * Yields the nodes that can take the volumes, the best first: nodes with the newest copy, then those without other data
+ * under the name, then those with the fewest volumes and copies. A node on
  * which the last attempt has failed comes last.
  */
 export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<string, undefined> {
@@ -97,10 +129,16 @@ export function* targetsOf(view: StoreView, group: VolumeGroup): Generator<strin
     id,
     generation: copies.find(({ nodeId }) => nodeId === id)?.generation ?? -1,
     hasFailed: Number(problem?.nodeId === id && !problem.isOfSource),
+    hasNamesake: Number(namesOf(group).some((name) => view.volumeAt(id, name))),
     load: view.volumesOfNode(id).length + view.volumesCopiedTo(id).length,
   }))
   ranked.sort(
-    (a, b) => a.hasFailed - b.hasFailed || b.generation - a.generation || a.load - b.load || compareText(a.id, b.id),
+    (a, b) =>
+      a.hasFailed - b.hasFailed ||
+      b.generation - a.generation ||
+      a.hasNamesake - b.hasNamesake ||
+      a.load - b.load ||
+      compareText(a.id, b.id),
   )
   for (const { id } of ranked) if (!targetObstacle(view, group, id)) yield id
 }

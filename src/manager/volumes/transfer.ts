@@ -2,6 +2,7 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
+import { type Lineage, MAX_HOLDERS, parseLineage } from '../../api/volumes/lineage.ts'
 import type { Progress, SourceVolume } from '../../api/volumes/orders.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
@@ -16,6 +17,7 @@ const MAX_LIVE_PASSES = 3
 export interface TransferOptions {
   readonly group: VolumeGroup
   readonly toNodeId: string
+  readonly history: string
   readonly orders: NodeOrders
   readonly onProgress: (transfer: TransferJson) => void
   readonly clock: Clock
@@ -31,9 +33,15 @@ interface Receiving {
 
 export class Transfer {
   readonly #options: TransferOptions
+  readonly #lineages = new Map<string, Lineage | undefined>()
 
   constructor(options: TransferOptions) {
     this.#options = options
+  }
+
+  /** The lineage of a volume's copy, after `finish`. */
+  lineageOf(volumeId: string): Lineage | undefined {
+    return this.#lineages.get(volumeId)
   }
 
   /** Copies most of the data while tasks write to it. */
@@ -52,13 +60,14 @@ export class Transfer {
    * @param maxPauseMs 0 if the tasks have stopped
    */
   async finish(generation: number, maxPauseMs: number): Promise<VolumeCopy> {
-    const { group, toNodeId, orders, clock, signal } = this.#options
+    const { group, toNodeId, history, orders, clock, signal } = this.#options
+    const holders = [...new Set([toNodeId, ...group.flatMap(({ copies }) => copies.map(({ nodeId }) => nodeId))])]
     const takenAt = formatTime(clock.wallMs())
     // Receivers prepare before the pause, and sync their disks after it.
     const pauseMs = await this.#withReceivers(group, false, (receivers) =>
       orders.during(
         group[0].nodeId,
-        { kind: 'hold', volumes: group.map(sourceOf), maxPauseMs },
+        { kind: 'hold', volumes: group.map(sourceOf), maxPauseMs, holders: holders.slice(0, MAX_HOLDERS), history },
         signal,
         async (hold) => {
           await hold.expect('held')
@@ -85,7 +94,8 @@ export class Transfer {
   ): Promise<T> {
     if (!volume) return work([])
     const { toNodeId, orders, signal } = this.#options
-    const keep = volume.copies.find(({ nodeId }) => nodeId === toNodeId)?.generation ?? volume.meta.version
+    const keep =
+      volume.copies.find((copy) => copy.nodeId === toNodeId && !copy.storedAs)?.generation ?? volume.meta.version
     return orders.during(
       toNodeId,
       { kind: 'receive', volume: sourceOf(volume), keep, isLive },
@@ -103,7 +113,9 @@ export class Transfer {
     const show = ({ bytes, percent }: Progress): void =>
       onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: Math.round(clock.nowMs() - startMs) })
     return orders.during(volume.nodeId, { kind: 'send', volume: sourceOf(volume), sinceMs }, signal, async (sender) => {
-      receiver.tunnel.sendNote(await sender.expect('changes'))
+      const changes = await sender.expect('changes')
+      this.#lineages.set(volume.id, parseLineage(changes.lineage))
+      receiver.tunnel.sendNote(changes)
       sender.tunnel.pipe(receiver.tunnel).pipe(sender.tunnel, { end: false })
       const received = receiver.expect('done', show)
       const sent = sender.expect('done').then(onSent, async (error: unknown) => {

@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { TransferJson } from '../../api/volumes/json.ts'
+import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { sleep } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
@@ -11,9 +12,10 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { hasEnded, isDown } from '../orchestrator/slots.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { type JobContext, runJob, storeFailure } from './jobs.ts'
+import { relativesOf } from './lines.ts'
 import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
 import type { VolumeLoopOptions } from './surveyor.ts'
-import { groupOf, namesOf, settingsOf, type VolumeGroup } from './volume-users.ts'
+import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './volume-users.ts'
 
 /** All bytes pass through the leader. The limit holds for copies and for moves separately, and not for a move whose tasks have stopped. */
 const TRANSFERS_AT_ONCE = 4
@@ -53,6 +55,8 @@ export class VolumeKeeper implements Controller {
   readonly #queued = { copy: new Set<string>(), move: new Set<string>() }
   /** volumes that a change of any node may concern */
   readonly #watched = new Set<string>()
+  /** volumes that compete with others of their name */
+  readonly #related = new Set<string>()
   readonly #interruptions = new Map<string, number>()
   #wake: (key: string) => void = () => {}
 
@@ -87,13 +91,24 @@ export class VolumeKeeper implements Controller {
     const object = next ?? old
     if (object?.kind === 'volume') {
       yield object.id
+      yield* idsOf(relativesOf(view, object).map(({ other }) => other))
+      const namesakes = view.volumesNamed(object.spec.Labels[KEPT_LABEL] ?? object.spec.Name)
+      yield* idsOf(isKept(object) ? namesakes : namesakes.filter(({ id }) => this.#related.has(id)))
       for (const { service, slot } of object.slots) yield* idsOf(view.volumesOfSlot(service, slot))
     } else if (object?.kind === 'cluster') yield* this.start(view)
     else if (object?.kind === 'node') yield* [...idsOf(view.volumesOfNode(object.id)), ...this.#watched]
     else if (object?.kind === 'service') yield* idsOf(view.volumesOfService(object.spec.Name ?? ''))
-    else if (object?.kind === 'task' && (!next || hasEnded(object))) {
-      for (const { name } of dataMounts(object))
-        yield* idsOf(view.volumesNamed(name)).filter((id) => this.#watched.has(id))
+    else if (object?.kind === 'task') {
+      const hasSettled =
+        old?.kind === 'task' && old.status.state !== object.status.state && object.status.state === 'running'
+      const isScaledAway =
+        old?.kind === 'task' && old.desiredState !== object.desiredState && object.desiredState === 'remove'
+      for (const { name, writes } of dataMounts(object)) {
+        const namesakes = view.volumesNamed(name)
+        if (!next || hasEnded(object)) yield* idsOf(namesakes).filter((id) => this.#watched.has(id))
+        // Another task may be misplaced now.
+        if (writes ? isScaledAway : hasSettled) yield* idsOf(namesakes)
+      }
     }
   }
 
@@ -101,6 +116,8 @@ export class VolumeKeeper implements Controller {
     const volume = view.get('volume', id)
     const group = volume && groupOf(view, volume)
     this.#watched.delete(id)
+    this.#related.delete(id)
+    if (volume && relativesOf(view, volume).length > 0) this.#related.add(id)
     if (group?.[0].id !== id) {
       // The first volume of a group stands for the group.
       if (group) this.#wake(group[0].id)
@@ -110,7 +127,7 @@ export class VolumeKeeper implements Controller {
       return NOTHING
     }
     const step = nextVolumeStep(view, group, context)
-    if (involvesOtherNodes(view, group)) this.#watched.add(id)
+    if (this.#related.has(id) || involvesOtherNodes(view, group)) this.#watched.add(id)
     const running = group.map((one) => this.#running.get(one.id)).find(Boolean)
     if (running && isOvertaken(view, group, running.job, step)) void running.scope.close()
     this.#dequeue(id, running ? undefined : queueOf(step))

@@ -5,7 +5,10 @@ import type { VolumeRecovery } from '../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import type { StoreView } from '../store/types.ts'
-import { groupOf, settingsOf, tasksMounting } from './volume-users.ts'
+import { rivalsOf } from './lines.ts'
+import { isLost, lineageOf, wholeCopies } from './volume-users.ts'
+
+const MAX_CHOICES = 5
 
 export function nodeName(view: StoreView, nodeId: string): string {
   return view.get('node', nodeId)?.description.Hostname || nodeId
@@ -22,47 +25,26 @@ export function lastUsedAt(view: StoreView, volume: Volume, isMounted: boolean, 
 }
 
 /** Whole minutes at least, because a task's status is written again whenever its text changes. */
-function ago(time: string, nowMs: number): string {
+export function ago(time: string, nowMs: number): string {
   const ageMs = nowMs - parseTime(time)
   return ageMs >= 60_000 ? `${humanDuration(ageMs).toLowerCase()} ago` : 'less than a minute ago'
 }
 
-/** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
-export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
-  const { nodeId, spec, move, presence } = volume
-  const node = nodeName(view, nodeId)
-  const what = `the ${spec.Name.startsWith('/') ? 'directory' : 'volume'} ${spec.Name}`
-  if (move) return `waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`
-  const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
-  const cause =
-    presence === 'missing'
-      ? `waiting for ${what}, which was removed from node ${node}`
-      : `waiting for node ${node}, which has ${what} (last used ${ago(usedAt, nowMs)})${obstacle && `: ${obstacle}`}`
-  return [cause, ...waysOut(view, volume, nowMs)].join('; ')
+/** Names a volume and its rivals, with the command for each choice. */
+export function divergenceText(view: StoreView, volume: Volume): string {
+  const all = [volume, ...rivalsOf(view, volume)]
+  const references = all.map((one) => volumeReference(view, one)).sort()
+  return `${references.join(' and ')} have diverged, and each may have writes that the other lacks; ${choiceText(view, all)}`
 }
 
-function waysOut(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
-  const reference = volumeReference(view, volume)
-  const node = view.get('node', volume.nodeId)
-  if (node?.status.state === 'unknown') return []
-  if (node?.status.state === 'ready' && volume.presence !== 'missing') {
-    const label = volume.spec.Name.startsWith('/') ? 'binds' : 'volumes'
-    return volume.storage === 'plain'
-      ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`]
-      : [`the service's label io.swarmctl.${label}=anywhere starts without the data`]
-  }
-  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data`
-  const [copy] = volume.copies.toSorted((a, b) => b.generation - a.generation)
-  if (!copy) return [giveUp]
-  const { copies, waitMs } = settingsOf(view, groupOf(view, volume))
-  const dueMs = parseTime(node?.downSince ?? '') + waitMs
-  return [
-    ...(copies > 0 && dueMs > nowMs && dueMs < nowMs + 1e12
-      ? [`a copy takes over at ${formatTime(dueMs).slice(0, 19)}Z`]
-      : []),
-    `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}`,
-    giveUp,
-  ]
+export function choiceText(view: StoreView, volumes: readonly Volume[]): string {
+  const choices = volumes.slice(0, MAX_CHOICES).map((volume) => {
+    const [reference, writtenAt] = [volumeReference(view, volume), lineageOf(volume)?.writtenAt]
+    const [copy] = isLost(view, volume) ? wholeCopies([volume]) : []
+    const command = copy ? `move --from-copy ${reference} ${nodeName(view, copy.nodeId)}` : `use ${reference}`
+    return `\`swarmctl volume ${command}\` goes on with that data${writtenAt ? ` (a writer had it at ${writtenAt.slice(0, 19)}Z)` : ''}`
+  })
+  return `${choices.sort().join('; ')}; the other data is then kept`
 }
 
 /** The time whose writes the copy lacks, at most. */
@@ -74,20 +56,4 @@ export function lostSeconds({ takenAt, lostAt }: VolumeRecovery): number {
 export function recoveryText(name: string, recovery: VolumeRecovery): string {
   const { fromHostname, takenAt } = recovery
   return `runs on a copy ${lostSeconds(recovery)}s old: the volume ${name} on node ${fromHostname} was lost, with all writes after ${takenAt.slice(0, 19)}Z`
-}
-
-/** What `swarmctl why` says about a volume. */
-export function volumeLines(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
-  const { spec, nodeId, copies, move, recovery, problem, storage } = volume
-  if (storage === 'shared') return []
-  const facts = [
-    `the volume ${spec.Name} is on node ${nodeName(view, nodeId)}`,
-    ...copies.map((copy) => `node ${nodeName(view, copy.nodeId)} has a copy of ${ago(copy.takenAt, nowMs)}`),
-    ...(move ? [`it moves to node ${nodeName(view, move.toNodeId)} (${move.cause}, ${move.phase})`] : []),
-  ]
-  return [
-    ...(problem ? [`volume ${spec.Name}: ${problem.message}`] : []),
-    ...(recovery ? [`since ${recovery.at.slice(0, 19)}Z it ${recoveryText(spec.Name, recovery)}`] : []),
-    facts.join('; '),
-  ]
 }

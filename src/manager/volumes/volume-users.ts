@@ -2,9 +2,10 @@
 
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
-import { BINDS_LABEL, type CopySettings, copySettings, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import { BINDS_LABEL, type CopySettings, copySettings, KEPT_LABEL, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
-import { VOLUME_FEATURE_LEVEL, type VolumeSlot } from '../../api/volumes/record.ts'
+import { VOLUME_FEATURE_LEVEL, type VolumeCopy, type VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { serviceKind } from '../orchestrator/service-settings.ts'
 import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
@@ -50,6 +51,17 @@ export function hasLastingSlot(view: StoreView, task: Task): boolean {
   return service !== undefined && serviceKind(service.spec) === 'replicated'
 }
 
+/** What the next task of the slot will have. */
+export function slotOf({ id, spec }: Service, slot: number): SlotSpec {
+  return {
+    spec: spec.TaskTemplate ?? {},
+    serviceId: id,
+    serviceName: spec.Name ?? '',
+    serviceLabels: spec.Labels ?? {},
+    slot,
+  }
+}
+
 export function isSlotOf(task: SlotSpec, { service, slot }: VolumeSlot): boolean {
   return service === task.serviceName && slot === task.slot
 }
@@ -59,16 +71,17 @@ export function volumeOfSlot(view: StoreView, task: SlotSpec, name: string): Vol
   return view.volumesOfSlot(task.serviceName, task.slot).find(({ spec }) => spec.Name === name)
 }
 
+export function claimOf(view: StoreView, task: SlotSpec, name: string): VolumeSlot | undefined {
+  return volumeOfSlot(view, task, name)?.slots.find((slot) => isSlotOf(task, slot))
+}
+
 /** Lists the replicas whose next task needs this volume. */
 export function usersOf(view: StoreView, volume: Volume): readonly VolumeUser[] {
   if (volume.storage === 'shared') return []
   return volume.slots.flatMap(({ service: serviceName, slot }) => {
     const service = view.byName('service', serviceName)
     if (!service) return []
-    const { TaskTemplate: spec = {}, Labels: serviceLabels = {} } = service.spec
-    const mount = dataMounts({ spec, serviceId: service.id, serviceName, serviceLabels, slot }).find(
-      ({ name }) => name === volume.spec.Name,
-    )
+    const mount = dataMounts(slotOf(service, slot)).find(({ name }) => name === volume.spec.Name)
     return mount && stays(view, service.id, mount, volume) ? [{ service, slot, mount }] : []
   })
 }
@@ -131,11 +144,8 @@ export function namesOf(group: VolumeGroup): readonly string[] {
 
 /** If the volumes or their users disagree, the one that wants the most copies decides. */
 export function settingsOf(view: StoreView, volumes: readonly Volume[]): CopySettings {
-  const cluster = view.cluster()?.spec.Labels
   const all = volumes.flatMap((volume) =>
-    usersOf(view, volume).map(({ service, mount }) =>
-      copySettings({ ...cluster, ...service.spec.Labels, ...labelsOf(mount, volume) }),
-    ),
+    usersOf(view, volume).map(({ service, mount }) => mountSettings(view, service.id, mount, volume)),
   )
   return all.sort((a, b) => b.copies - a.copies || a.everyMs - b.everyMs)[0] ?? copySettings({})
 }
@@ -143,4 +153,56 @@ export function settingsOf(view: StoreView, volumes: readonly Volume[]): CopySet
 /** Whether the volume's data is gone, or its node is down. */
 export function isLost(view: StoreView, { presence, nodeId }: Volume): boolean {
   return presence === 'missing' || isDown(view.get('node', nodeId))
+}
+
+export function mountSettings(
+  view: StoreView,
+  serviceId: string,
+  mount: DataMount,
+  volume: Volume | undefined,
+): CopySettings {
+  const service = view.get('service', serviceId)
+  return copySettings({ ...view.cluster()?.spec.Labels, ...service?.spec.Labels, ...labelsOf(mount, volume) })
+}
+
+/** A volume that an older swarmd has reported or moved has the lineage that its node will derive. undefined if it has no stamp. */
+export function lineageOf({ lineage, stamp, spec }: Volume): Lineage | undefined {
+  if (stamp === '') return undefined
+  return lineage?.stamp === stamp ? lineage : firstLineage(spec.Labels[KEPT_LABEL] ?? spec.Name, stamp)
+}
+
+export function isKept({ spec }: Volume): boolean {
+  return spec.Labels[KEPT_LABEL] !== undefined
+}
+
+/** Whether an import has claimed the volume for a slot that has not had a task there yet. */
+export function isImported({ slots }: Volume): boolean {
+  return slots.some(({ serviceId }) => serviceId === '')
+}
+
+export function isInTransit({ move }: Volume): boolean {
+  return move !== undefined && move.phase !== 'copying'
+}
+
+/** The nodes on which no task may mount the volume's name, because the data under that name is about to be replaced. */
+export function closedNodes(volume: Volume): readonly string[] {
+  return [
+    ...volume.leftBehind.map(({ nodeId }) => nodeId),
+    ...(volume.move ? [volume.move.toNodeId] : []),
+    ...(isInTransit(volume) || volume.presence === 'missing' ? [volume.nodeId] : []),
+  ]
+}
+
+/** The copies that contain all volumes of the group from one moment, the newest first. After a restore, generations may have fallen. */
+export function wholeCopies(group: VolumeGroup): readonly VolumeCopy[] {
+  const isWhole = ({ nodeId, generation }: VolumeCopy): boolean =>
+    group.every(({ copies }) => copies.some((copy) => copy.nodeId === nodeId && copy.generation === generation))
+  return group[0].copies
+    .filter(isWhole)
+    .sort((a, b) => compareText(b.takenAt, a.takenAt) || b.generation - a.generation)
+}
+
+/** The id under which the copy's node stores it. */
+export function storedAs(volume: Volume, copy: VolumeCopy | undefined): string {
+  return copy?.storedAs ?? volume.id
 }

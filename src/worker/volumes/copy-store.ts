@@ -1,16 +1,18 @@
 // The copies on a node's disk. Each volume has a directory, with `incoming` for the unfinished copy and a numbered directory for each whole
-// one. Each of these holds the files in `data`, and in `since` what the files are known to contain. A transfer never touches the current
-// copy: it updates the one before.
+// one. Each of these holds the files in `data`, in `since` what the files are known to contain, and in `lineage` what a whole copy
+// says about itself. A transfer never touches the current copy: it updates the one before.
 
 import { existsSync } from 'node:fs'
-import { mkdir, rename } from 'node:fs/promises'
+import { mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Inventory, Order } from '../../api/volumes/orders.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { covers, type Lineage, parseLineage, reusableGenerations } from '../../api/volumes/lineage.ts'
+import type { FoundCopies, Order } from '../../api/volumes/orders.ts'
+import { type Clock, formatTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { markOutdated } from './changed-files.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk, textIn } from './directories.ts'
+import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
 import { receiveTree } from './rsync.ts'
 
@@ -23,9 +25,21 @@ export class CopyStore {
     this.#clock = clock
   }
 
-  async list(): Promise<Inventory['copies']> {
-    const ids = (await namesIn(this.#root)).filter(isId)
-    return Promise.all(ids.map(async (id) => ({ id, generations: await this.#generations(id) })))
+  async list(): Promise<readonly FoundCopies[]> {
+    const found: FoundCopies[] = []
+    for (const id of (await namesIn(this.#root)).filter(isId)) {
+      const lineages = await this.#lineages(id)
+      const detailsOf = async ([generation, lineage]: readonly [number, Lineage | undefined]) => {
+        const [, sinceMs] = (await textIn(join(this.#directory(id), String(generation), 'since'))).split(' ')
+        return { takenAt: Number(sinceMs) > 0 ? formatTime(Number(sinceMs)) : '', lineage }
+      }
+      found.push({ id, generations: [...lineages.keys()], details: await Promise.all([...lineages].map(detailsOf)) })
+    }
+    return found
+  }
+
+  lineageOf(id: string, generation: number): Promise<Lineage | undefined> {
+    return readLineage(join(this.#directory(id), String(generation), 'lineage'))
   }
 
   /** The directory with the files of a copy. */
@@ -41,10 +55,11 @@ export class CopyStore {
     // An older swarmd may have missed a renamed folder. All files are then compared, but not while tasks are paused.
     let isExact = mark === 'exact'
     let sinceMs = stamp === volume.stamp && (isExact || !isLive) ? Number(since) || 0 : 0
+    await rm(join(incoming, 'lineage'), { force: true })
     // After a power cut, a file may have its final size and time but not its content. So nothing is known until the disk is synced again.
     await writeFileDurably(sinceFile, '', 0o600)
     try {
-      const { paths, seesRenames, untilMs } = await sender.changesSince(sinceMs)
+      const { paths, seesRenames, untilMs, lineage } = await sender.changesSince(sinceMs)
       if (paths) await markOutdated(files, paths)
       const options = { comparesAll: !paths, isLive, onProgress: sender.onProgress }
       await sparingDisk(this.#root, this.#clock, signal, (sparing) =>
@@ -52,6 +67,9 @@ export class CopyStore {
       )
       isExact = seesRenames === true && (isExact || !paths)
       sinceMs = untilMs
+      const own = parseLineage(lineage)
+      if (own && !(await writeLineage(join(incoming, 'lineage'), own)))
+        throw new CodedError('VOLUME_DISK_FULL', `not enough disk space in ${this.#root}`)
     } catch (error) {
       if (errorCode(error) === 'VOLUME_DISK_FULL') await removeTree(files)
       throw error
@@ -67,18 +85,18 @@ export class CopyStore {
     await syncDisk(directory)
   }
 
-  async drop(id: string): Promise<void> {
+  async drop({ id, coveredBy }: Order<'drop'>): Promise<void> {
     const directory = this.#directory(id)
-    for (const generation of await this.#generations(id)) await this.#discard(directory, generation)
-    await removeTree(directory)
+    for (const [generation, lineage] of await this.#lineages(id))
+      if (covers(coveredBy, lineage)) await this.#discard(directory, generation)
+    if ((await this.#generations(id)).length === 0) await removeTree(directory)
   }
 
   /** Generations after `keep` stay too, because the order may come from a leader that does not know the current one. */
   async #prepare(id: string, keep: number): Promise<string> {
     const directory = this.#directory(id)
     const incoming = join(directory, 'incoming')
-    for (const generation of await this.#generations(id)) {
-      if (generation >= keep) continue
+    for (const generation of reusableGenerations(await this.#lineages(id), keep)) {
       if (existsSync(incoming)) await this.#discard(directory, generation)
       else await rename(join(directory, String(generation)), incoming)
     }
@@ -94,10 +112,16 @@ export class CopyStore {
     await removeTree(discarded)
   }
 
-  /** the newest first */
+  /** The whole copies, the newest first. The directory of a copy that has become a volume has no files any more. */
   async #generations(id: string): Promise<readonly number[]> {
     const numbers = (await namesIn(this.#directory(id))).map(Number).filter(Number.isInteger)
-    return numbers.sort((a, b) => b - a)
+    return numbers.filter((generation) => existsSync(this.filesOf(id, generation))).sort((a, b) => b - a)
+  }
+
+  async #lineages(id: string): Promise<ReadonlyMap<number, Lineage | undefined>> {
+    const lineages = new Map<number, Lineage | undefined>()
+    for (const generation of await this.#generations(id)) lineages.set(generation, await this.lineageOf(id, generation))
+    return lineages
   }
 
   #directory(id: string): string {

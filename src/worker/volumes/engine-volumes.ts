@@ -4,8 +4,10 @@ import { constants, existsSync } from 'node:fs'
 import { copyFile, mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
+import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
+import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
 import { type Changes, type Inventory, keptName, type Order, type SourceVolume } from '../../api/volumes/orders.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
@@ -19,12 +21,15 @@ import { readArchive, writeArchive } from './archive.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore } from './copy-store.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
-import type { NodeVolumes, Receiver, Sender } from './node-volumes.ts'
+import { lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { runProgram } from './program.ts'
+import { writtenVolumes } from './rival-writer.ts'
 import { rsyncVersion, sendTree } from './rsync.ts'
+import { TurnsByKey } from './turns-by-key.ts'
 import { VolumeCatalog } from './volume-catalog.ts'
 import { VolumeContainers } from './volume-containers.ts'
-import { VolumeSizes } from './volume-sizes.ts'
+import { VolumeMarks } from './volume-marks.ts'
+import { VolumeReport } from './volume-report.ts'
 
 export interface EngineVolumesOptions {
   readonly engine: EngineClient
@@ -35,7 +40,16 @@ export interface EngineVolumesOptions {
   readonly log: Log
 }
 
+interface Held {
+  /** where the unchanging files are */
+  readonly files: string
+  readonly untilMs: number
+  readonly lineage?: Lineage | undefined
+}
+
 interface Disk {
+  /** the engine's directory of volumes */
+  readonly volumes: string
   readonly copies: CopyStore
   /** for snapshots and unpacked archives; emptied when swarmd starts */
   readonly scratch: string
@@ -51,21 +65,22 @@ export class EngineVolumes implements NodeVolumes {
   readonly #options: EngineVolumesOptions
   readonly #containers: VolumeContainers
   readonly #catalog: VolumeCatalog
-  readonly #sizes: VolumeSizes
+  readonly #report: VolumeReport
   readonly #scope = new Scope()
-  /** by id of a held volume: where its unchanging files are, and `Changes.untilMs` */
-  readonly #held = new Map<string, { readonly files: string; readonly untilMs: number }>()
-  /** the last operation on each key, so that the next one can follow it */
-  readonly #turns = new Map<string, Promise<unknown>>()
+  /** by id of the volume */
+  readonly #held = new Map<string, Held>()
+  readonly #turns = new TurnsByKey()
   #opened: Promise<Disk> | undefined
   #rsync = ''
   readonly #changedFiles = new ChangedFiles()
 
   constructor(options: EngineVolumesOptions) {
     this.#options = options
-    this.#containers = new VolumeContainers(options.engine, options.clock)
-    this.#catalog = new VolumeCatalog(options.engine, this.#containers, options.random)
-    this.#sizes = new VolumeSizes(options.clock)
+    const containers = new VolumeContainers(options.engine, options.clock)
+    const parts = { ...options, containers, marks: new VolumeMarks(options.random) }
+    this.#containers = containers
+    this.#catalog = new VolumeCatalog({ ...parts, root: async () => (await this.#disk()).volumes })
+    this.#report = new VolumeReport(parts)
   }
 
   /** Resumes the containers that a killed swarmd has left paused, and runs until `signal` aborts. */
@@ -75,7 +90,7 @@ export class EngineVolumes implements NodeVolumes {
       if (name.startsWith(PAUSED_PREFIX)) this.#resume(join(runDirectory, name))
     await untilAborted(signal)
     await this.#scope.close()
-    await Promise.allSettled(this.#turns.values())
+    await this.#turns.settled()
     engine.close()
   }
 
@@ -93,19 +108,25 @@ export class EngineVolumes implements NodeVolumes {
     return this.#catalog.has(volume)
   }
 
-  async list({ maxSizeAgeMs }: Order<'list'>): Promise<Inventory> {
-    const found = await this.#inTurn('catalog', () => this.#catalog.list(this.#scope.signal))
-    const filled = found.filter(({ directory, isEmpty }) => directory !== '' && !isEmpty)
-    await this.#sizes.refresh(new Set(filled.map(({ directory }) => directory)), maxSizeAgeMs, this.#scope.signal)
+  async beginWriting(task: Task): Promise<void> {
+    const writer = { service: task.serviceName, slot: task.slot }
+    for (const name of writtenVolumes(task))
+      await this.#catalog.update(name, (lineage) => granted(lineage, writer, this.#now()))
+  }
+
+  async list(order: Order<'list'>): Promise<Inventory> {
+    const { maxSizeAgeMs } = order
+    const { signal } = this.#scope
+    const found = await this.#turns.run('catalog', async () =>
+      this.#report.withLineages(await this.#catalog.list(signal), order),
+    )
+    const volumes = await this.#report.withSizes(found, maxSizeAgeMs, signal)
     if (maxSizeAgeMs === 0) this.#rsync = '' // a user asks, who may just have changed it
     const problem = await this.problem()
     const disk = await this.#opened
     const space = disk && (await statfs(disk.scratch))
     return {
-      volumes: found.map(({ directory, ...volume }) => ({
-        ...volume,
-        sizeBytes: volume.isEmpty ? 0 : this.#sizes.of(directory),
-      })),
+      volumes,
       copies: (await disk?.copies.list()) ?? [],
       problem,
       rsync: this.#rsync,
@@ -116,16 +137,17 @@ export class EngineVolumes implements NodeVolumes {
 
   hook({ name, command }: Order<'hook'>, signal: AbortSignal): Promise<void> {
     // A paused container cannot run a command.
-    return this.#inTurn(`hold/${name}`, () => this.#containers.runHook(name, command, signal))
+    return this.#turns.run(`hold/${name}`, () => this.#containers.runHook(name, command, signal))
   }
 
   hold(
-    { volumes, maxPauseMs }: Order<'hold'>,
+    { volumes, maxPauseMs, holders, history }: Order<'hold'>,
     whileHeld: () => Promise<unknown>,
     signal: AbortSignal,
+    isCopy = true,
   ): Promise<number> {
     const keys = volumes.map(({ name }) => `hold/${name}`)
-    return this.#inTurn(keys, () =>
+    return this.#turns.run(keys, () =>
       this.#withScratch(async (scratch, { hasReflinks }) => {
         const directories = await Promise.all(volumes.map((volume) => this.#catalog.directoryOf(volume)))
         const untilMs = await markTime(directories[0]!, this.#options.clock)
@@ -138,7 +160,10 @@ export class EngineVolumes implements NodeVolumes {
         }
         signal.throwIfAborted()
         try {
-          for (const [at, { id }] of volumes.entries()) this.#held.set(id, { files: files[at]!, untilMs })
+          for (const [at, { id, name }] of volumes.entries()) {
+            const lineage = isCopy ? await this.#capture(name, { holders, history }, untilMs) : undefined
+            this.#held.set(id, { files: files[at]!, untilMs, lineage })
+          }
           const pauseMs = await this.#whileStill(volumes, maxPauseMs, clones ? clone : whileHeld)
           if (clones) await whileHeld()
           // A volume that was removed meanwhile would have been copied in part.
@@ -154,13 +179,13 @@ export class EngineVolumes implements NodeVolumes {
   async send({ volume, sinceMs }: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
     const directory = await this.#catalog.directoryOf(volume)
-    const { files, untilMs } = this.#held.get(volume.id) ?? {
+    const { files, untilMs, lineage }: Held = this.#held.get(volume.id) ?? {
       files: directory,
       untilMs: await markTime(directory, clock),
     }
     const reads = files !== directory ? 'clone' : this.#held.has(volume.id) ? 'still' : 'live'
     await this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, async (paths) => {
-      receiver.onChanges({ paths, seesRenames: true, untilMs })
+      receiver.onChanges({ paths, seesRenames: true, untilMs, lineage })
       await sendTree(files, await this.#runFile('rsync-'), receiver.bytes, signal)
     })
   }
@@ -173,24 +198,30 @@ export class EngineVolumes implements NodeVolumes {
     return this.#withCopies(order.id, (copies) => copies.seal(order))
   }
 
-  install({ volume, generation, labels, keepAs }: Order<'install'>): Promise<void> {
+  install(order: Order<'install'>): Promise<Lineage | undefined> {
+    const { volume, generation, labels, keepAs } = order
     return this.#withCopies(volume.id, async (copies) => {
-      await this.#inTurn('catalog', () =>
-        this.#catalog.install(volume, copies.filesOf(volume.id, generation), labels, keepAs),
-      )
+      const lineage = lineageAfter(order, await copies.lineageOf(volume.id, generation), this.#now())
+      const files = copies.filesOf(volume.id, generation)
+      await this.#turns.run('catalog', () => this.#catalog.install(volume.name, lineage, files, labels, keepAs))
+      return this.#catalog.update(volume.name, (stored) => stored)
     })
   }
 
+  choose(order: Order<'choose'>): Promise<void> {
+    return this.#turns.run('catalog', () => this.#catalog.choose(order))
+  }
+
   rename({ volume, keepAs }: Order<'rename'>): Promise<void> {
-    return this.#inTurn('catalog', () => this.#catalog.rename(volume, keepAs))
+    return this.#turns.run('catalog', () => this.#catalog.rename(volume, keepAs))
   }
 
   remove({ name }: Order<'remove'>): Promise<void> {
-    return this.#inTurn('catalog', () => this.#catalog.remove(name))
+    return this.#turns.run('catalog', () => this.#catalog.remove(name))
   }
 
-  drop({ id }: Order<'drop'>): Promise<void> {
-    return this.#withCopies(id, (copies) => copies.drop(id))
+  drop(order: Order<'drop'>): Promise<void> {
+    return this.#withCopies(order.id, (copies) => copies.drop(order))
   }
 
   /** Writes the volume's state of one moment as a tar stream. A slow reader does not lengthen the pause of containers. */
@@ -202,7 +233,7 @@ export class EngineVolumes implements NodeVolumes {
   ): Promise<void> {
     const volume = { ...source, id: this.#options.random.id() }
     const hold = (maxPauseMs: number, work: () => Promise<void>): Promise<number> =>
-      this.hold({ kind: 'hold', volumes: [volume], maxPauseMs }, work, signal)
+      this.hold({ kind: 'hold', volumes: [volume], maxPauseMs }, work, signal, false)
     const isWritten = await this.#containers.isWritten(volume.name)
     if (settings.hook) await this.hook({ kind: 'hook', name: volume.name, command: settings.hook }, signal)
     if (!isWritten || (await this.#disk()).hasReflinks) {
@@ -226,11 +257,12 @@ export class EngineVolumes implements NodeVolumes {
 
   /**
    * Replaces the volume's data with a tar stream, once the whole stream is on the disk.
+   * @param lost the lineage of a lost volume that this one replaces
    * @returns the name under which the previous data is kept; empty if there was none
    */
   async restore(
     { name, stamp }: RequiredVolume,
-    labels: Labels,
+    { labels, lost }: { readonly labels: Labels; readonly lost: Lineage | undefined },
     input: Readable,
     signal: AbortSignal,
   ): Promise<string> {
@@ -242,10 +274,35 @@ export class EngineVolumes implements NodeVolumes {
       await sparingDisk(disk.scratch, clock, signal, (sparing) => readArchive(files, input, sparing))
       await syncDisk(files)
       const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
-      const install = (): Promise<boolean> =>
-        this.#catalog.install({ name, stamp: stamp || random.id() }, files, labels, keepAs)
-      return (await this.#inTurn(`hold/${name}`, () => this.#inTurn('catalog', install))) ? keepAs : ''
+      const install = async (): Promise<boolean> => {
+        const replaces = [lost, await this.#catalog.update(name, (own) => own)].filter((one) => one !== undefined)
+        const branch = random.id()
+        const branching = { branch, stamp: stamp || branch, replaces, history: '', stillAt: this.#now() }
+        return this.#catalog.install(name, unpacked(name, branching), files, labels, keepAs)
+      }
+      return (await this.#turns.run(`hold/${name}`, () => this.#turns.run('catalog', install))) ? keepAs : ''
     })
+  }
+
+  /** Stores the volume's next state before the pause, and returns the lineage of the copy. */
+  async #capture(
+    name: string,
+    { holders, history }: { readonly holders: Lineage['holders'] | undefined; readonly history: string | undefined },
+    untilMs: number,
+  ): Promise<Lineage | undefined> {
+    const isWritten = await this.#containers.isWritten(name)
+    let copy: Lineage | undefined
+    const stored = await this.#catalog.update(name, (lineage) => {
+      const given = { name, holders: holders ?? lineage.holders, history: history ?? lineage.history }
+      const both = captured(lineage, { ...given, stillAt: formatTime(untilMs) }, isWritten)
+      copy = both.copy
+      return both.own
+    })
+    return stored && copy
+  }
+
+  #now(): string {
+    return formatTime(this.#options.clock.wallMs())
   }
 
   async #copyHere(volume: SourceVolume, copies: CopyStore, isLive: boolean, scope: Scope): Promise<void> {
@@ -309,20 +366,8 @@ export class EngineVolumes implements NodeVolumes {
     }
   }
 
-  #withCopies(id: string, work: (copies: CopyStore) => Promise<void>): Promise<void> {
-    return this.#inTurn(`copies/${id}`, async () => work((await this.#disk()).copies))
-  }
-
-  /** An aborted order may still be cleaning up when its successor arrives. */
-  async #inTurn<T>(key: string | readonly string[], work: () => Promise<T>): Promise<T> {
-    const keys = [key].flat()
-    const mine = Promise.allSettled(keys.flatMap((one) => this.#turns.get(one) ?? [])).then(work)
-    for (const one of keys) this.#turns.set(one, mine)
-    try {
-      return await mine
-    } finally {
-      for (const one of keys) if (this.#turns.get(one) === mine) this.#turns.delete(one)
-    }
+  #withCopies<T>(id: string, work: (copies: CopyStore) => Promise<T>): Promise<T> {
+    return this.#turns.run(`copies/${id}`, async () => work((await this.#disk()).copies))
   }
 
   #disk(): Promise<Disk> {
@@ -342,7 +387,7 @@ async function openDisk({ engine, clock }: EngineVolumesOptions): Promise<Disk> 
   await removeTree(scratch)
   await mkdir(scratch, { recursive: true, mode: 0o700 })
   const hasReflinks = (await stat(volumes)).dev === (await stat(scratch)).dev && (await canClone(scratch))
-  return { copies: new CopyStore(join(root, DIRECTORY, 'copies'), clock), scratch, hasReflinks }
+  return { volumes, copies: new CopyStore(join(root, DIRECTORY, 'copies'), clock), scratch, hasReflinks }
 }
 
 async function canClone(directory: string): Promise<boolean> {

@@ -4,6 +4,7 @@
 import type { Duplex } from 'node:stream'
 import type { Task } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
+import { installed, type Lineage } from '../../api/volumes/lineage.ts'
 import {
   ALIVE_EVERY_MS,
   type Changes,
@@ -36,14 +37,15 @@ export interface NodeVolumes {
   problem(): Promise<string>
   has(volume: RequiredVolume): Promise<boolean>
   /** Notes beside the task's volumes that it is about to write to them. */
-  beginWriting?(task: Task): Promise<void>
+  beginWriting(task: Task): Promise<void>
   list(order: Order<'list'>): Promise<Inventory>
   hook(order: Order<'hook'>, signal: AbortSignal): Promise<void>
   hold(order: Order<'hold'>, whileHeld: () => Promise<unknown>, signal: AbortSignal): Promise<number>
   send(order: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void>
   receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void>
   seal(order: Order<'seal'>): Promise<void>
-  install(order: Order<'install'>): Promise<void>
+  install(order: Order<'install'>): Promise<Lineage | undefined>
+  choose(order: Order<'choose'>): Promise<void>
   rename(order: Order<'rename'>): Promise<void>
   remove(order: Order<'remove'>): Promise<void>
   drop(order: Order<'drop'>): Promise<void>
@@ -51,6 +53,14 @@ export interface NodeVolumes {
 
 export function volumeGone(name: string): CodedError {
   return new CodedError('VOLUME_MISSING', `the volume ${name} was removed from this node`)
+}
+
+/** The lineage of the volume that an order makes of a copy. */
+export function lineageAfter(order: Order<'install'>, copy: Lineage | undefined, stillAt: string): Lineage {
+  const { volume, isKept, replaces = [], history = '' } = order
+  const { name, stamp } = volume
+  if (isKept && copy) return { ...copy, stamp, stillAt }
+  return installed(name, copy, { branch: stamp, stamp, replaces, history, stillAt })
 }
 
 /** Carries out one order, and resolves when the leader has closed the tunnel or `signal` has aborted. Never throws. */
@@ -111,6 +121,8 @@ function carryOut(volumes: NodeVolumes, order: VolumeOrder, tunnel: Tunnel, sign
       return volumes.seal(order)
     case 'install':
       return volumes.install(order)
+    case 'choose':
+      return volumes.choose(order)
     case 'rename':
       return volumes.rename(order)
     case 'remove':

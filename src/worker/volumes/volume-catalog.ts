@@ -1,21 +1,23 @@
-// The engine's named volumes and their directories: finds, stamps, renames and replaces them. The engine cannot rename a volume, so the
+// The engine's named volumes and their directories: finds, renames and replaces them. The engine cannot rename a volume, so the
 // data directory is moved into a new volume. Every change can be repeated after a crash, and none deletes data.
 
 import { existsSync } from 'node:fs'
-import { mkdir, rename, rm } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { mkdir, rename } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
 import type { Labels } from '../../api/spec.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
+import { chosen, isSetBack, type Lineage } from '../../api/volumes/lineage.ts'
 import { storageOf } from '../../api/volumes/mounts.ts'
-import type { FoundVolume } from '../../api/volumes/orders.ts'
+import type { FoundVolume, Order } from '../../api/volumes/orders.ts'
 import { type RequiredVolume, stampsMatch, type VolumeStorage } from '../../api/volumes/record.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { type Clock, formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { type EngineClient, isEngineError } from '../docker/engine-client.ts'
-import { isEmpty, moveTree, syncDisk, textIn } from './directories.ts'
+import { isEmpty, moveTree, syncDisk } from './directories.ts'
 import { volumeGone } from './node-volumes.ts'
 import type { VolumeContainers } from './volume-containers.ts'
+import type { MarkedVolume, VolumeMarks } from './volume-marks.ts'
 
 interface EngineVolume {
   readonly Name: string
@@ -31,15 +33,27 @@ export type CatalogVolume = Omit<FoundVolume, 'sizeBytes'> & { readonly director
 
 const ANONYMOUS = /^[0-9a-f]{64}$/
 
+export interface CatalogOptions {
+  readonly engine: EngineClient
+  readonly containers: VolumeContainers
+  readonly marks: VolumeMarks
+  /** the directory in which the engine has its volumes */
+  readonly root: () => Promise<string>
+  readonly clock: Clock
+  readonly random: Random
+}
+
 export class VolumeCatalog {
+  readonly #options: CatalogOptions
   readonly #engine: EngineClient
   readonly #containers: VolumeContainers
-  readonly #random: Random
+  readonly #marks: VolumeMarks
 
-  constructor(engine: EngineClient, containers: VolumeContainers, random: Random) {
-    this.#engine = engine
-    this.#containers = containers
-    this.#random = random
+  constructor(options: CatalogOptions) {
+    this.#options = options
+    this.#engine = options.engine
+    this.#containers = options.containers
+    this.#marks = options.marks
   }
 
   /** @param signal ends the wait for the engine, which asks every plugin and waits 15 s for a silent one */
@@ -50,14 +64,17 @@ export class VolumeCatalog {
       signal,
     })
     const found: CatalogVolume[] = []
-    for (const volume of (Volumes ?? []).filter(({ Name }) => !ANONYMOUS.test(Name))) {
+    for (const listed of (Volumes ?? []).filter(({ Name }) => !ANONYMOUS.test(Name))) {
+      const volume = listed.Labels?.[KEPT_LABEL] === undefined ? listed : await this.#protect(listed)
       const directory = isReadable(volume) ? volume.Mountpoint : ''
+      const lineage = directory ? await this.#marks.read(marked(volume)) : undefined
       found.push({
         name: volume.Name,
         storage: storageIn(volume),
         labels: volume.Labels ?? {},
         directory,
-        stamp: directory && (await this.#stamp(volume)),
+        stamp: lineage?.stamp ?? '',
+        lineage,
         isEmpty: directory !== '' && (await isEmpty(directory)),
       })
     }
@@ -65,7 +82,16 @@ export class VolumeCatalog {
   }
 
   async has(wanted: RequiredVolume): Promise<boolean> {
-    return (await this.#matching(wanted)) !== undefined
+    const volume = await this.#matching(wanted)
+    if (!volume || !wanted.reached || !isReadable(volume)) return volume !== undefined
+    const lineage = await this.#marks.read(marked(volume))
+    return !(lineage && isSetBack(lineage, wanted.reached))
+  }
+
+  /** Changes the lineage of a volume, if it is a plain directory. */
+  async update(name: string, change: (lineage: Lineage) => Lineage): Promise<Lineage | undefined> {
+    const volume = await this.#find(name)
+    return volume && isReadable(volume) ? this.#marks.update(marked(volume), change) : undefined
   }
 
   /** @throws {CodedError} VOLUME_MISSING; CONFLICT if the volume is no plain directory */
@@ -81,24 +107,43 @@ export class VolumeCatalog {
   }
 
   /**
-   * Makes the directory `files` the volume's data. Succeeds too if an earlier call has done so.
+   * Makes the directory `files` the data of the volume `name`. Succeeds too if an earlier call has done so.
    * @returns whether the volume had other data, which is now in the volume `keepAs`
    * @throws {CodedError} COPY_MISSING
    */
-  async install({ name, stamp }: RequiredVolume, files: string, labels: Labels, keepAs: string): Promise<boolean> {
+  async install(name: string, lineage: Lineage, files: string, labels: Labels, keepAs: string): Promise<boolean> {
     const old = await this.#find(name)
     if (!existsSync(files)) {
-      if (!old || (await textIn(stampFile(old))) !== stamp)
+      if (!old || (await this.#marks.stampOf(old.Mountpoint)) !== lineage.stamp)
         throw new CodedError('COPY_MISSING', 'the copy is no longer on the disk')
       await syncDisk(old.Mountpoint)
       return false
     }
     const isKept = old !== undefined && (await this.#vacate(old, keepAs))
-    const volume = await this.#create(name, labels)
-    await writeFileDurably(stampFile(volume), stamp, 0o600)
-    await moveTree(files, volume.Mountpoint)
-    await syncDisk(volume.Mountpoint)
+    const { Mountpoint } = await this.#create(name, labels)
+    await this.#marks.write(Mountpoint, lineage)
+    await moveTree(files, Mountpoint)
+    await syncDisk(Mountpoint)
     return isKept
+  }
+
+  /** @throws {CodedError} VOLUME_MISSING; CONFLICT */
+  async choose({ volume: wanted, name, keepAs, replaces, history }: Order<'choose'>): Promise<void> {
+    const volume = await this.#matching(wanted)
+    if (!volume) throw volumeGone(wanted.name)
+    const { Name, Mountpoint } = plain(volume)
+    const branch = this.#options.random.id()
+    const choice = (parent: Lineage, stamp: string): Lineage => ({
+      ...chosen(parent, { branch, stamp, replaces, history, stillAt: this.#now() }),
+      name,
+    })
+    const parent = await this.#marks.update(marked(volume), (own) => (Name === name ? choice(own, own.stamp) : own))
+    if (!parent) throw new CodedError('CONFLICT', `could not write beside the volume ${Name}: its disk may be full`)
+    if (Name === name) return
+    await this.#containers.requireUnwritten([Name])
+    const { [KEPT_LABEL]: _, ...labels } = volume.Labels ?? {}
+    await this.install(name, choice(parent, branch), Mountpoint, labels, keepAs)
+    await this.#leave(volume)
   }
 
   async remove(name: string): Promise<void> {
@@ -108,40 +153,53 @@ export class VolumeCatalog {
   }
 
   /** @returns whether the volume had data */
-  async #vacate(volume: EngineVolume, keepAs: string): Promise<boolean> {
+  async #vacate(
+    volume: EngineVolume,
+    keepAs: string,
+    labels: Labels = { [KEPT_LABEL]: volume.Name },
+  ): Promise<boolean> {
     const { Name, Mountpoint } = plain(volume)
     await this.#containers.requireUnwritten([Name])
     const hasData = !(await isEmpty(Mountpoint))
+    const lineage = hasData ? await this.#marks.settle(marked(volume), this.#now()) : undefined
     for (let number = 1; !(await isEmpty(Mountpoint)); number++) {
-      const kept = await this.#create(number === 1 ? keepAs : `${keepAs}-${number}`, {
-        ...volume.Labels,
-        [KEPT_LABEL]: Name,
-      })
-      if (await isEmpty(kept.Mountpoint)) await rename(Mountpoint, kept.Mountpoint)
+      const kept = await this.#create(number === 1 ? keepAs : `${keepAs}-${number}`, { ...volume.Labels, ...labels })
+      if (!(await isEmpty(kept.Mountpoint))) continue
+      if (lineage) await this.#marks.write(kept.Mountpoint, { ...lineage, stamp: this.#options.random.id() })
+      await rename(Mountpoint, kept.Mountpoint)
     }
-    await mkdir(Mountpoint, { recursive: true })
-    await rm(stampFile(volume), { force: true })
-    await syncDisk(Mountpoint)
-    // The empty volume stays while ended containers refer to it. Their logs are worth more than a tidy list.
-    await this.#delete(Name, [404, 409])
+    await this.#leave(volume)
     return hasData
   }
 
-  /** Returns an empty text if the stamp cannot be written, for example on a full disk. */
-  async #stamp(volume: EngineVolume): Promise<string> {
-    const known = await textIn(stampFile(volume))
-    if (known) return known
-    const stamp = this.#random.id()
-    return writeFileDurably(stampFile(volume), stamp, 0o600).then(
-      () => stamp,
-      () => '',
-    )
+  /** Creates a kept volume of an older swarmd again, with options (see `#create`). The data is in a kept volume at any moment. */
+  async #protect(volume: EngineVolume): Promise<EngineVolume> {
+    const { Name, Mountpoint } = volume
+    if (isProtected(volume) || !isReadable(volume) || (await isEmpty(Mountpoint))) return volume
+    const interim = `${Name.slice(0, 250)}.new`
+    if ((await this.#containers.isMounted(Name)) || (await this.#find(interim))) return volume
+    await this.#vacate(volume, interim, {})
+    await this.#vacate((await this.#find(interim))!, Name, {})
+    return (await this.#find(Name))!
+  }
+
+  /** Ends a volume whose directory has been moved away. */
+  async #leave({ Name, Mountpoint }: EngineVolume): Promise<void> {
+    await mkdir(Mountpoint, { recursive: true })
+    await this.#marks.clear(Mountpoint)
+    await syncDisk(Mountpoint)
+    // The empty volume stays while ended containers refer to it. Their logs are worth more than a tidy list.
+    await this.#delete(Name, [404, 409])
+  }
+
+  #now(): string {
+    return formatTime(this.#options.clock.wallMs())
   }
 
   async #matching({ name, stamp }: RequiredVolume): Promise<EngineVolume | undefined> {
     const volume = await this.#find(name)
     if (!volume || !isReadable(volume)) return volume
-    return stampsMatch(stamp, (await textIn(stampFile(volume))) || 'none') ? volume : undefined
+    return stampsMatch(stamp, (await this.#marks.stampOf(volume.Mountpoint)) || 'none') ? volume : undefined
   }
 
   async #find(name: string): Promise<EngineVolume | undefined> {
@@ -153,8 +211,15 @@ export class VolumeCatalog {
     }
   }
 
+  /** The engine's `volume prune` spares volumes with options. So a kept volume gets options that change nothing: it mounts itself. */
   async #create(Name: string, Labels: Labels): Promise<EngineVolume> {
-    return plain(await this.#engine.json({ method: 'POST', path: '/volumes/create', body: { Name, Labels } }))
+    const isKept = Labels[KEPT_LABEL] !== undefined
+    const DriverOpts = isKept
+      ? { type: 'none', o: 'bind', device: join(await this.#options.root(), Name, '_data') }
+      : {}
+    return plain(
+      await this.#engine.json({ method: 'POST', path: '/volumes/create', body: { Name, Labels, DriverOpts } }),
+    )
   }
 
   async #delete(name: string, tolerated: readonly number[]): Promise<void> {
@@ -166,8 +231,13 @@ export class VolumeCatalog {
   }
 }
 
-function storageIn({ Driver, Options, Scope }: EngineVolume): VolumeStorage {
-  return storageOf({ Name: Driver, Options: Options ?? {} }, Scope)
+function storageIn(volume: EngineVolume): VolumeStorage {
+  const { Driver, Options, Scope } = volume
+  return isProtected(volume) ? 'plain' : storageOf({ Name: Driver, Options: Options ?? {} }, Scope)
+}
+
+function isProtected({ Name, Labels, Options }: EngineVolume): boolean {
+  return Labels?.[KEPT_LABEL] !== undefined && basename(dirname(Options?.device ?? '')) === Name
 }
 
 function isReadable(volume: EngineVolume): boolean {
@@ -179,7 +249,6 @@ function plain(volume: EngineVolume): EngineVolume {
   throw new CodedError('CONFLICT', `the volume ${volume.Name} is not a plain directory of this machine`)
 }
 
-/** The stamp lies beside the data, where containers do not see it and the engine deletes it with the volume. */
-function stampFile({ Mountpoint }: EngineVolume): string {
-  return join(dirname(Mountpoint), 'swarmd-stamp')
+function marked({ Name, Labels, Mountpoint }: EngineVolume): MarkedVolume {
+  return { name: Labels?.[KEPT_LABEL] ?? Name, directory: Mountpoint }
 }

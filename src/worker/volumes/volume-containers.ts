@@ -34,6 +34,17 @@ export class VolumeContainers {
     return (await this.#writers([name])).some(isAlive)
   }
 
+  /** Whether any container refers to the volume, even an ended one. */
+  async isMounted(name: string): Promise<boolean> {
+    return (await this.#list([name])).length > 0
+  }
+
+  /** The names of all volumes that a running container can write to. */
+  async written(): Promise<ReadonlySet<string>> {
+    const running = await this.#engine.json<readonly Listed[]>({ method: 'GET', path: '/containers/json' })
+    return new Set(running.flatMap(({ Mounts }) => Mounts.flatMap(({ Name, RW }) => (RW && Name ? [Name] : []))))
+  }
+
   /** @throws {CodedError} CONFLICT if a running container can write to one of the volumes */
   async requireUnwritten(names: readonly string[]): Promise<void> {
     const writer = (await this.#writers(names)).find(isAlive)

@@ -1,6 +1,6 @@
 // `swarmctl volume`: the volumes of all nodes.
 
-import type { VolumePruneJson } from '../../../api/volumes/json.ts'
+import type { VolumePruneJson, VolumeUseJson } from '../../../api/volumes/json.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
@@ -38,11 +38,13 @@ const VOLUME_SHAPE = struct('volume.Volume', {
   Move: any,
   Transfer: any,
   Recovery: any,
+  WrittenAt: string,
+  DivergedFrom: strings,
   Problem: any,
 })
 
 const PRUNE_QUESTION = `WARNING! This will remove on all nodes:
-  - the data that moves, recoveries and restores have kept (state "kept" in "${PROGRAM} volume ls")
+  - kept data (state "kept" in "${PROGRAM} volume ls") whose writes another volume has
   - all copies that no label io.swarmctl.copies asks for
 Are you sure you want to continue? [y/N] `
 
@@ -55,9 +57,21 @@ async function inspectVolumes(context: Context, flags: Flags, refs: readonly str
 async function prune(context: Context, flags: Flags): Promise<void> {
   if (!flags.on('force') && !(await confirm(context, PRUNE_QUESTION))) return
   const client = await context.client()
-  const { Deleted, Errors } = await client.json<VolumePruneJson>('POST', '/swarmd/volumes/prune')
+  const { Deleted, Errors, Spared = [] } = await client.json<VolumePruneJson>('POST', '/swarmd/volumes/prune')
   if (Deleted.length > 0) context.stdout.write(`Deleted Volumes:\n${Deleted.join('\n')}\n`)
+  if (Spared.length > 0) {
+    context.stderr.write(
+      `Not deleted, because they may have writes that no other volume has ("${PROGRAM} volume rm --force" deletes them):\n${Spared.join('\n')}\n`,
+    )
+  }
   if (Errors.length > 0) throw new CliError(Errors.join('\n'))
+}
+
+async function use(context: Context, _flags: Flags, [volume = '']: readonly string[]): Promise<void> {
+  const client = await context.client()
+  const { Used, Replaced } = await client.json<VolumeUseJson>('POST', `${volumePath(volume)}/use`)
+  const kept = Replaced.length > 0 ? ` The data of ${Replaced.join(' and ')} is kept under another name.` : ''
+  context.stdout.write(`Tasks go on with ${Used.join(' and ')}.${kept}\n`)
 }
 
 const detachFlag: Flag = {
@@ -80,7 +94,7 @@ export const volumeCommands: readonly Command[] = [
   {
     name: 'check',
     usage: '[OPTIONS]',
-    summary: 'Check that all nodes can copy volumes, and list problems of volumes',
+    summary: 'Check that all nodes can copy volumes, predict pauses, and list problems of volumes',
     examples: `  ${PROGRAM} volume check`,
     flags: [formatFlag],
     operands: { min: 0, max: 0 },
@@ -163,10 +177,20 @@ export const volumeCommands: readonly Command[] = [
         name: 'force',
         short: 'f',
         type: switchType,
-        help: 'Also if a service keeps its data there, or the node is down',
+        help: 'Also if a service keeps its data there, the node is down, or no other volume has its writes',
       },
     ],
     operands: { min: 1, max: undefined },
     run: (context, flags, refs) => removeAll(context, refs, 'swarmd/volumes', { force: flags.on('force') }),
+  },
+  {
+    name: 'use',
+    usage: '[NODE/]VOLUME',
+    summary: 'Go on with this data, where volumes have diverged or a kept volume is the better one',
+    examples: `  ${PROGRAM} volume use n3/shop_data
+  ${PROGRAM} volume use n2/shop_data.lost-20260301-120000`,
+    flags: [],
+    operands: { min: 1, max: 1 },
+    run: use,
   },
 ]

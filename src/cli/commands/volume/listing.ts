@@ -7,6 +7,7 @@ import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { joinLabels, renderListing, row } from '../../output/listing.ts'
 
 const MAX_SLOTS_SHOWN = 3
@@ -38,8 +39,12 @@ export async function list(context: Context, flags: Flags): Promise<void> {
       rows: volumes.map((volume) => row('*formatter.volumeContext', fieldsOf(volume, nowMs))),
     }),
   )
-  for (const { Node, Name, Problem } of volumes)
-    if (Problem) context.stderr.write(`volume ${Node}/${Name}: ${Problem.Message}\n`)
+  for (const { Node, Name, Problem, DivergedFrom } of volumes) {
+    const diverged =
+      DivergedFrom && `it has diverged from ${DivergedFrom.join(' and ')}: see \`${PROGRAM} volume check\``
+    const message = diverged ?? Problem?.Message
+    if (message) context.stderr.write(`volume ${Node}/${Name}: ${message}\n`)
+  }
 }
 
 function fieldsOf(volume: VolumeJson, nowMs: number): Record<string, string> {
@@ -66,7 +71,7 @@ function fieldsOf(volume: VolumeJson, nowMs: number): Record<string, string> {
 
 export async function check(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
-  const { Nodes, Problems } = await client.json<VolumeCheckJson>('GET', '/swarmd/volume-check')
+  const { Nodes, Problems, Pauses = [], Notes = [] } = await client.json<VolumeCheckJson>('GET', '/swarmd/volume-check')
   const rows = Nodes.toSorted((a, b) => compareNatural(a.Node, b.Node)).map(
     ({ Node, Rsync, Reflinks, FreeBytes, Problem }) =>
       row('*volume.checkContext', {
@@ -80,5 +85,18 @@ export async function check(context: Context, flags: Flags): Promise<void> {
   const table = '{{.Node}}\t{{.State}}\t{{.Rsync}}\t{{.Method}}\t{{.Free}}'
   const headers = { Node: 'NODE', State: 'STATE', Rsync: 'RSYNC', Method: 'COPIES BY', Free: 'FREE' }
   context.stdout.write(renderListing({ format: flags.text('format'), quiet: false, table, headers, rows }))
+  if (Pauses.length > 0 && !flags.text('format')) context.stdout.write(`\n${pauseTable(Pauses)}`)
+  for (const note of Notes) context.stderr.write(`${note}\n`)
   if (Problems.length > 0) throw new CliError(Problems.join('\n'))
+}
+
+function pauseTable(pauses: NonNullable<VolumeCheckJson['Pauses']>): string {
+  const seconds = (ms: number): string => `${Math.ceil(ms / 100) / 10}s`
+  const rows = pauses
+    .toSorted((a, b) => compareNatural(a.Volume, b.Volume))
+    .map(({ Volume, ExpectedMs, MaxMs }) =>
+      row('*volume.pauseContext', { Volume, Expected: seconds(Math.max(1, ExpectedMs)), Limit: seconds(MaxMs) }),
+    )
+  const headers = { Volume: 'VOLUME IN USE', Expected: 'EXPECTED PAUSE', Limit: 'LIMIT' }
+  return renderListing({ format: '', quiet: false, table: '{{.Volume}}\t{{.Expected}}\t{{.Limit}}', headers, rows })
 }

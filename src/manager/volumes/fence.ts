@@ -1,0 +1,24 @@
+// A fenced task stops by itself when its node has no leader, early enough to have ended before a copy takes over.
+
+import type { Task } from '../../api/objects.ts'
+import type { CopySettings } from '../../api/volumes/labels.ts'
+import { stopGraceMs } from '../orchestrator/service-settings.ts'
+
+/** A fenced task has to outlast an election. */
+const LEAST_ALONE_MS = 10_000
+/** for the engine to kill the container */
+const KILL_MS = 2_000
+/** for clocks that run at different speeds */
+const DRIFT = 1.05
+
+/** `Task.stopAloneAfterMs` for a writer of a volume with these settings; Infinity: the task runs on. */
+export function stopAloneAfterMs({ spec }: Task, { isFenced, copies, waitMs }: CopySettings): number {
+  if (!isFenced || copies === 0) return Infinity
+  return Math.max(LEAST_ALONE_MS, Math.floor((waitMs - KILL_MS) / DRIFT - stopGraceMs(spec)))
+}
+
+/** How long after its node was lost the task has surely ended; 0 if it is not fenced. */
+export function fencedWithinMs(task: Task): number {
+  const { stopAloneAfterMs: aloneMs, spec } = task
+  return aloneMs === undefined ? 0 : (aloneMs + stopGraceMs(spec)) * DRIFT + KILL_MS
+}

@@ -1,0 +1,50 @@
+// After a restore or a forced cluster, the records may be older than the disks. Until a node has reported its volumes, nobody knows whether
+// it has a later branch of some volume.
+
+import type { Node, Volume } from '../../api/objects.ts'
+import { isDown } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { lineageOf } from './volume-users.ts'
+
+/** Empty if the cluster was never restored. */
+export function historyOf(view: StoreView): string {
+  return view.cluster()?.history?.id ?? ''
+}
+
+/** Whether the node is from before the restore, and has not reported its volumes since. */
+export function isUnheard(view: StoreView, nodeId: string): boolean {
+  const history = view.cluster()?.history
+  const node = history && view.get('node', nodeId)
+  return node !== undefined && node.surveyedIn !== history?.id && history?.nodeIds.includes(nodeId) === true
+}
+
+export function unheardNodes(view: StoreView): readonly Node[] {
+  const history = view.cluster()?.history
+  if (!history) return []
+  return history.nodeIds.flatMap((id) => view.get('node', id) ?? []).filter((node) => node.surveyedIn !== history.id)
+}
+
+/** The unheard nodes that still have time to connect. */
+export function awaitedNodes(view: StoreView): readonly Node[] {
+  return unheardNodes(view).filter((node) => !isDown(node))
+}
+
+/** The ids of the nodes that may have newer data than the volume, and have not said so yet. Its own node comes first. */
+export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[] {
+  const history = view.cluster()?.history
+  const lineage = lineageOf(volume)
+  if (!history || lineage?.history === history.id) return []
+  const listed = volume.copies.map(({ nodeId }) => nodeId)
+  const holders = [...new Set([volume.nodeId, ...listed, ...(lineage?.holders ?? [])])]
+  // A copy that is gone may have become a volume and moved on. A branch that nobody has used may be the rest of a failed move.
+  const isAnywhere =
+    lineage?.state === 0 || holders.some((id) => id !== volume.nodeId && !listed.includes(id) && !isUnheard(view, id))
+  const hasJoinedLater = (id: string): boolean =>
+    id !== volume.nodeId && !view.get('node', id) && !history.nodeIds.includes(id)
+  return [
+    ...new Set([
+      ...holders.filter((id) => isUnheard(view, id) || hasJoinedLater(id)),
+      ...(isAnywhere ? unheardNodes(view).map(({ id }) => id) : []),
+    ]),
+  ]
+}

@@ -1,0 +1,109 @@
+// Compares volumes of one name by their lineages: which of them is the valid one, and which have diverged. One record follows its data through
+// moves, so two records are related only after a restore, after a machine has joined again, or after a user's choice.
+
+import type { Volume } from '../../api/objects.ts'
+import { contains, isSpareOf, LINEAGE_FEATURE_LEVEL, type Lineage, replaces } from '../../api/volumes/lineage.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import type { StoreView } from '../store/types.ts'
+import { isUnheard } from './history.ts'
+import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
+
+/** What a volume is beside another one. `open`: that depends on a node that has not reported, or on a move that has not ended. */
+export type Standing = 'valid' | 'replaced' | 'diverged' | 'open'
+
+export interface Relative {
+  readonly other: Volume
+  readonly standing: Standing
+}
+
+export function hasLineages(view: StoreView): boolean {
+  return (view.cluster()?.featureLevel ?? 0) >= LINEAGE_FEATURE_LEVEL
+}
+
+/** The volumes that compete with this one, each with this one's standing beside it. */
+export function relativesOf(view: StoreView, volume: Volume): readonly Relative[] {
+  const own = lineageOf(volume)
+  if (!own || isKept(volume) || !hasLineages(view)) return []
+  const { Name } = volume.spec
+  const relatives = view.volumesNamed(Name).flatMap((other): readonly Relative[] => {
+    const theirs = other.id === volume.id ? undefined : lineageOf(other)
+    const standing = theirs && standingOf(view, { volume, lineage: own }, { volume: other, lineage: theirs })
+    return standing ? [{ other, standing }] : []
+  })
+  // Kept data of a later branch proves that the cluster has gone on without this volume, wherever to.
+  const later = view.volumesKeptFrom(Name).filter((kept) => {
+    const theirs = lineageOf(kept)
+    return theirs && !isSpareOf(theirs, own) && replaces(theirs, own)
+  })
+  if (relatives.some(({ standing }) => standing === 'replaced')) return relatives
+  return [...relatives, ...later.map((other): Relative => ({ other, standing: 'diverged' }))]
+}
+
+/** The data between which and this volume only a user can choose. */
+export function rivalsOf(view: StoreView, volume: Volume): readonly Volume[] {
+  return relativesOf(view, volume).flatMap(({ other, standing }) => (standing === 'diverged' ? [other] : []))
+}
+
+/** Whether other data may be the valid one. No task then starts on the volume, and it is neither copied nor moved. */
+export function isContested(view: StoreView, volume: Volume): boolean {
+  return relativesOf(view, volume).some(({ standing }) => standing !== 'valid')
+}
+
+/** The contested volumes of a name. A name may have a volume on each of a thousand nodes, so only those with a past are compared. */
+export function contestedVolumes(view: StoreView, name: string): readonly Volume[] {
+  const lines = groupBy(view.volumesNamed(name), (volume) => lineageOf(volume)?.line ?? volume.id)
+  const suspects = [...lines.values()].flatMap((line) =>
+    line.filter(({ lineage, rivals }) => line.length > 1 || rivals || lineage?.past.length),
+  )
+  const related = suspects.flatMap((volume) => [volume, ...relativesOf(view, volume).map(({ other }) => other)])
+  return [...new Set(related)].filter((volume) => isContested(view, volume))
+}
+
+interface Side {
+  readonly volume: Volume
+  readonly lineage: Lineage
+}
+
+/** undefined if the two have nothing to do with each other. Swapping the sides swaps `valid` and `replaced`. */
+function standingOf(view: StoreView, one: Side, other: Side): Standing | undefined {
+  const isReplacing = replaces(one.lineage, other.lineage) || replaces(other.lineage, one.lineage)
+  if (one.lineage.line !== other.lineage.line && !isReplacing)
+    return hasLaterWriter(view, one, other) || hasLaterWriter(view, other, one) ? 'diverged' : undefined
+  const [wins, loses] = [prevails(view, one, other), prevails(view, other, one)]
+  if (wins === undefined || loses === undefined) return 'open'
+  if (wins && loses) return one.volume.id < other.volume.id ? 'valid' : 'replaced'
+  if (wins || loses) return wins ? 'valid' : 'replaced'
+  return [one, other].some(({ volume }) => isUnheard(view, volume.nodeId) && !isLost(view, volume))
+    ? 'open'
+    : 'diverged'
+}
+
+/** undefined if it is too early to say. */
+function prevails(view: StoreView, one: Side, other: Side): boolean | undefined {
+  if (one.lineage.branch === other.lineage.branch)
+    return isLost(view, other.volume) && contains(one.lineage, other.lineage)
+  if (isUnusedSpare(other, one))
+    return isLost(view, one.volume) || isUnheard(view, one.volume.nodeId) ? undefined : true
+  return !isUnusedSpare(one, other) && replaces(one.lineage, other.lineage)
+}
+
+/** A spare without a claim counts only once its parent is known to be gone: the parent may have been written to since. */
+function isUnusedSpare(spare: Side, parent: Side): boolean {
+  const hasNoClaim = spare.volume.slots.length === 0 && parent.volume.presence !== 'missing'
+  return hasNoClaim && isSpareOf(spare.lineage, parent.lineage)
+}
+
+/** Whether a slot has written to other data since it had the claimed one: a user has given that up, in a history that is forgotten. */
+function hasLaterWriter(view: StoreView, claimed: Side, other: Side): boolean {
+  const { writers, writtenAt } = other.lineage
+  if (other.volume.slots.length > 0 || claimed.lineage.writtenAt === '' || writtenAt <= claimed.lineage.writtenAt)
+    return false
+  if (
+    claimed.lineage.history === (view.cluster()?.history?.id ?? '') &&
+    other.lineage.history === claimed.lineage.history
+  )
+    return false
+  return usersOf(view, claimed.volume).some(({ service, slot }) =>
+    writers.some((writer) => writer.service === service.spec.Name && writer.slot === slot),
+  )
+}

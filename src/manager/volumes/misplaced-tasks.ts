@@ -1,0 +1,49 @@
+// Finds tasks that run on other data than they should: a writer whose claim has gone to another node, a replica on a borrowed volume whose
+// lender has left, and a reader that started before its writer.
+
+import type { Task, Volume } from '../../api/objects.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
+import { isLive, isStarting, mayRun } from '../orchestrator/slots.ts'
+import { nodeInfoOf } from '../scheduler/cluster-map.ts'
+import { filtersOfSlot, passes } from '../scheduler/filters.ts'
+import type { StoreView } from '../store/types.ts'
+import { isContested } from './lines.ts'
+import { lendersTo, slotData } from './slot-data.ts'
+import { hasLastingSlot, usersOf } from './volume-users.ts'
+
+/** A task that belongs on the volume's node and runs elsewhere; undefined if there is none. */
+export function misplacedTask(view: StoreView, volume: Volume): Task | undefined {
+  const isElsewhere = (task: Task): boolean => isLive(task) && mayRun(task) && task.nodeId !== volume.nodeId
+  const users = usersOf(view, volume)
+  for (const { service, slot } of users) {
+    for (const task of view.tasksOfSlot(service.id, slot).filter(isElsewhere)) {
+      const mount = dataMounts(task).find(({ name, writes }) => writes && name === volume.spec.Name)
+      if (mount && !lendersTo(view, task, mount, volume).some(({ nodeId }) => nodeId === task.nodeId)) return task
+    }
+  }
+  if (volume.presence === 'missing' || isContested(view, volume)) return undefined
+  const sources = new Set([volume.spec.Name, ...users.map(({ mount }) => mount.source)])
+  for (const service of new Set([...sources].flatMap((source) => view.servicesMounting(source)))) {
+    if (!service.spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ ReadOnly }) => ReadOnly)) continue
+    const tasks = view.tasksOfService(service.id)
+    // One at a time, so that the others go on serving and each finds its place.
+    const reader = tasks.some(isStarting)
+      ? undefined
+      : tasks.find((task) => isElsewhere(task) && shouldRead(view, task, volume))
+    if (reader) return reader
+  }
+  return undefined
+}
+
+function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
+  const mount = dataMounts(task).find(({ name, writes }) => !writes && name === volume.spec.Name)
+  const node = view.get('node', volume.nodeId)
+  if (!mount || !node || !hasLastingSlot(view, task)) return false
+  const data = slotData(view, task, mount)
+  const wanted = data.kind === 'found' ? data.volumes : data.kind === 'own' ? [data.volume] : []
+  if (!wanted.includes(volume) || wanted.some(({ nodeId }) => nodeId === task.nodeId)) return false
+  const isTiedHere = dataMounts(task).some(
+    ({ name, writes }) => writes && view.volumeAt(task.nodeId, name)?.slots.length,
+  )
+  return !isTiedHere && passes(filtersOfSlot(view, task), nodeInfoOf(node, view))
+}

@@ -1,0 +1,45 @@
+// What is wrong with a volume, for `volume check`, `why` and the metrics.
+
+import type { Volume } from '../../api/objects.ts'
+import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { rivalsOf } from './lines.ts'
+import { ago, divergenceText, nodeName, recoveryText } from './volume-texts.ts'
+import { groupOf, isLost, settingsOf, wholeCopies } from './volume-users.ts'
+import { waysOut } from './wait-texts.ts'
+
+export function volumeProblems(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
+  const { presence, awaits, problem } = volume
+  if (rivalsOf(view, volume).length > 0) return [divergenceText(view, volume)]
+  if (presence === 'missing') {
+    const cause = awaits === 'copies' ? 'it exists only as a copy' : 'it was removed from its node'
+    return [[cause, ...waysOut(view, volume, nowMs)].join('; ')]
+  }
+  const tooOld = `its newest copy is older than ${COPY_MAX_AGE_LABEL} allows, and would not take over by itself`
+  return [...(problem ? [problem.message] : []), ...(hasOutdatedCopy(view, volume, nowMs) ? [tooOld] : [])]
+}
+
+export function hasOutdatedCopy(view: StoreView, volume: Volume, nowMs: number): boolean {
+  if (volume.copies.length === 0 || isLost(view, volume)) return false
+  const group = groupOf(view, volume)
+  const [newest] = wholeCopies(group)
+  const { copies, maxAgeMs } = settingsOf(view, group)
+  return copies > 0 && newest !== undefined && nowMs - parseTime(newest.takenAt) > maxAgeMs
+}
+
+/** What `swarmctl why` says about a volume. */
+export function volumeLines(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
+  const { spec, nodeId, copies, move, recovery, storage } = volume
+  if (storage === 'shared') return []
+  const facts = [
+    `the volume ${spec.Name} is on node ${nodeName(view, nodeId)}`,
+    ...copies.map((copy) => `node ${nodeName(view, copy.nodeId)} has a copy of ${ago(copy.takenAt, nowMs)}`),
+    ...(move ? [`it moves to node ${nodeName(view, move.toNodeId)} (${move.cause}, ${move.phase})`] : []),
+  ]
+  return [
+    ...volumeProblems(view, volume, nowMs).map((text) => `volume ${spec.Name}: ${text}`),
+    ...(recovery ? [`since ${recovery.at.slice(0, 19)}Z it ${recoveryText(spec.Name, recovery)}`] : []),
+    facts.join('; '),
+  ]
+}

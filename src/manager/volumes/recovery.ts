@@ -1,0 +1,53 @@
+// Decides whether and when a copy takes over by itself from a volume whose node is down.
+
+import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
+import type { VolumeCopy } from '../../api/volumes/record.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
+import type { StoreView } from '../store/types.ts'
+import { fencedWithinMs } from './fence.ts'
+import { awaitedNodes, nodesInDoubt } from './history.ts'
+import { isContested } from './lines.ts'
+import { targetObstacle } from './targets.ts'
+import { nodeName } from './volume-texts.ts'
+import { namesOf, settingsOf, tasksMounting, type VolumeGroup, wholeCopies } from './volume-users.ts'
+
+export type Takeover =
+  | { readonly kind: 'due'; readonly atMs: number; readonly copy: VolumeCopy }
+  /** `reason` is empty if no label asks for a takeover. */
+  | { readonly kind: 'never'; readonly reason: string }
+
+export function takeoverOf(
+  view: StoreView,
+  group: VolumeGroup,
+  context: Pick<ReconcileContext, 'nowMs' | 'stalls'>,
+): Takeover {
+  const [{ nodeId, awaits }] = group
+  const { copies, waitMs, maxAgeMs } = settingsOf(view, group)
+  if (copies === 0 || waitMs === Infinity || awaits) return never('')
+  if (group.some((volume) => isContested(view, volume))) return never('other data may be newer')
+  const inDoubt = [...awaitedNodes(view).map(({ id }) => id), ...group.flatMap((volume) => nodesInDoubt(view, volume))]
+  const silent = inDoubt.find((id) => id !== nodeId)
+  if (silent) return never(`node ${nodeName(view, silent)} has not reported since the restore, and may have newer data`)
+  const copy = newestUsableCopy(view, group)
+  const target = copy && view.get('node', copy.nodeId)
+  if (!copy || target?.status.state !== 'ready') return never('no node with a copy can run the service')
+  const holder = view.get('node', nodeId)
+  const lostMs = holder ? parseTime(holder.downSince || holder.meta.updatedAt) : context.nowMs
+  if (lostMs - parseTime(copy.takenAt) > maxAgeMs) return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)
+  if (!holder) return { kind: 'due', atMs: context.nowMs, copy }
+  // What has kept the copy's node away, such as a power cut, may keep the holder away just as long.
+  const readyMs = parseTime(target.readySince ?? '')
+  const sinceMs = readyMs > lostMs && !isFromTheFuture(readyMs, context.nowMs) ? readyMs : lostMs
+  const fencedMs = tasksMounting(view, nodeId, namesOf(group), 'writing').map(fencedWithinMs)
+  return { kind: 'due', atMs: endOfWatch(sinceMs, Math.max(waitMs, ...fencedMs), context), copy }
+}
+
+export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCopy | undefined {
+  return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId))
+}
+
+function never(reason: string): Takeover {
+  return { kind: 'never', reason }
+}

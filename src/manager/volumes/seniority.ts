@@ -1,0 +1,32 @@
+// The order in which the slots of a service have come to their data. A service that is scaled down keeps its oldest data, and one that is scaled
+// up returns to it.
+
+import type { Service, Volume } from '../../api/objects.ts'
+import type { VolumeSlot } from '../../api/volumes/record.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { usersOf } from './volume-users.ts'
+
+/** An older swarmd has left claims without a time. Those of running tasks get one, so the others belong to slots that were scaled away. */
+export function bySeniority(a: VolumeSlot, b: VolumeSlot): number {
+  return compareText(a.since ?? '~', b.since ?? '~') || a.slot - b.slot
+}
+
+/** The slots that return to data, the most senior first. Volumes that are named after their slots go by their numbers. */
+export function slotsWithData(view: StoreView, service: Service): readonly number[] {
+  const name = service.spec.Name ?? ''
+  const claimsOf = (volume: Volume): readonly VolumeSlot[] =>
+    usersOf(view, volume).flatMap(({ service: user, slot, mount }) => {
+      const claim = volume.slots.find((one) => one.service === name && one.slot === slot)
+      return user.id === service.id && claim ? [mount.isPerSlot ? { ...claim, since: '' } : claim] : []
+    })
+  return [
+    ...new Set(
+      view
+        .volumesOfService(name)
+        .flatMap(claimsOf)
+        .sort(bySeniority)
+        .map(({ slot }) => slot),
+    ),
+  ]
+}

@@ -1,0 +1,155 @@
+// Decides which data a new task must find under a name. The scheduler sends the task there, or lets it wait.
+
+import type { Task, Volume } from '../../api/objects.ts'
+import type { DataMount } from '../../api/volumes/mounts.ts'
+import type { VolumeSlot } from '../../api/volumes/record.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { replicas } from '../orchestrator/service-settings.ts'
+import { isLive } from '../orchestrator/slots.ts'
+import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
+import type { StoreView } from '../store/types.ts'
+import { bySeniority } from './seniority.ts'
+import {
+  hasLastingSlot,
+  isFilled,
+  lineageOf,
+  mountSettings,
+  stays,
+  tasksMounting,
+  volumeOfSlot,
+} from './volume-users.ts'
+
+export type SlotData =
+  /** The service does not return to this data. */
+  | { readonly kind: 'any' }
+  /** The slot has a claim on the volume. */
+  | { readonly kind: 'own'; readonly volume: Volume }
+  /** The task takes one of these: data that a removed service has left, or that another service writes. */
+  | { readonly kind: 'found'; readonly volumes: readonly [Volume, ...Volume[]] }
+  /** Several nodes have data under the name, and nothing says which is meant. */
+  | { readonly kind: 'ambiguous'; readonly volumes: readonly [Volume, ...Volume[]] }
+  /** The task starts with a new volume. `passedOver`: data that the task's constraints keep it from, or that a new replica does not get. */
+  | { readonly kind: 'none'; readonly preferredNodeId?: string | undefined; readonly passedOver?: Volume | undefined }
+
+const NONE: SlotData = { kind: 'none' }
+
+export function slotData(view: StoreView, task: Task, mount: DataMount): SlotData {
+  const own = hasLastingSlot(view, task) ? volumeOfSlot(view, task, mount.name) : undefined
+  if (!stays(view, task.serviceId, mount, own) || own?.storage === 'shared') return { kind: 'any' }
+  if (own) return { kind: 'own', volume: own }
+  const namesakes = view.volumesNamed(mount.name).filter(({ storage }) => storage !== 'shared')
+  return mount.writes ? forWriter(view, task, mount, namesakes) : forReader(view, task, mount, namesakes)
+}
+
+/**
+ * The volumes of other replicas that a slot may use while its own node cannot take it, as replicas with a cache expect. The slot keeps its
+ * claim. A replica that came only after the node was lost has no data worth the name.
+ */
+export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Volume): readonly Volume[] {
+  const { copies, hasOneWriter } = mountSettings(view, task.serviceId, mount, own)
+  if (copies > 0 || hasOneWriter || own.move) return []
+  const downSince = view.get('node', own.nodeId)?.downSince
+  const lends = ({ service, slot, since = '' }: VolumeSlot): boolean =>
+    service === task.serviceName &&
+    slot !== task.slot &&
+    isFilled(view, task.serviceId, slot) &&
+    (!downSince || since <= downSince)
+  return view.volumesNamed(mount.name).filter((other) => other !== own && other.slots.some(lends))
+}
+
+function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
+  const isOurs = ({ slots }: Volume): boolean => slots.some(({ service }) => service === task.serviceName)
+  const others = namesakes.filter((volume) => !isOurs(volume))
+  const isFirst =
+    mount.isPerSlot || !hasLastingSlot(view, task) || (others.length === namesakes.length && isLowest(view, task))
+  const admitted = others.filter((volume) => admits(view, task, volume))
+  const unclaimed = others.filter((volume) => volume.slots.length === 0 && holdsData(view, volume))
+  const [written] = unclaimed.filter((volume) => hasWriter(volume, task)).sort(byLastWriter)
+  if (written) return found([written])
+  const isLeft = (volume: Volume): boolean => volume.slots.length > 0 && !hasLiveClaim(view, volume)
+  const [left] = (isFirst ? others : admitted).filter(isLeft).sort(byClaims)
+  const [shared] = admitted.filter((volume) => hasLiveClaim(view, volume)).sort(byClaims)
+  const inherited = isFirst ? (shared ?? left) : left
+  if (inherited) return found([inherited])
+  if (!isFirst) return NONE
+  const [best, ...rest] = unclaimed.filter((volume) => admitted.includes(volume)).sort(byLastWriter)
+  if (!best)
+    return {
+      kind: 'none',
+      preferredNodeId: nodeOfOtherUser(view, task, mount),
+      passedOver: others.find((one) => holdsData(view, one)),
+    }
+  if (rest.length === 0) return found([best])
+  const service = view.get('service', task.serviceId)
+  if (service && hasLastingSlot(view, task) && (mount.isPerSlot || replicas(service.spec) === 1))
+    return { kind: 'ambiguous', volumes: [best, ...rest] }
+  return { kind: 'none', preferredNodeId: best.nodeId, passedOver: rest[0] }
+}
+
+function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
+  const isInUse = ({ slots }: Volume): boolean =>
+    slots.some(({ service, slot }) => isFilled(view, view.byName('service', service)?.id ?? '', slot))
+  const claimed = namesakes.filter(({ slots }) => slots.length > 0).sort(byClaims)
+  const ofJobs = namesakes.filter(
+    (one) => one.presence === 'expected' || lineageOf(one)?.writers.some(({ slot }) => slot > 0),
+  )
+  const inUse = claimed.filter(isInUse)
+  const written = inUse.length > 0 ? inUse : [...claimed, ...ofJobs.sort(byLastWriter)].slice(0, 1)
+  const [first, ...rest] = written.filter((volume) => admits(view, task, volume))
+  if (first) return found([first, ...rest])
+  if (written.length > 0) return { kind: 'none', passedOver: written[0] }
+  const [largest] = namesakes.filter(({ presence }) => presence === 'present').sort(byLastWriter)
+  return { kind: 'none', preferredNodeId: task.slot <= 1 || mount.isPerSlot ? largest?.nodeId : undefined }
+}
+
+function found(volumes: readonly [Volume, ...Volume[]]): SlotData {
+  return { kind: 'found', volumes }
+}
+
+function isLowest(view: StoreView, task: Task): boolean {
+  for (let slot = 1; slot < task.slot; slot++) if (isFilled(view, task.serviceId, slot)) return false
+  return true
+}
+
+function admits(view: StoreView, task: Task, { nodeId }: Volume): boolean {
+  const node = view.get('node', nodeId)
+  return !node || nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
+}
+
+function hasLiveClaim(view: StoreView, { slots }: Volume): boolean {
+  return slots.some(({ service }) => view.byName('service', service))
+}
+
+function hasWriter(volume: Volume, task: Task): boolean {
+  return (lineageOf(volume)?.writers ?? []).some(
+    ({ service, slot }) => service === task.serviceName && slot === task.slot,
+  )
+}
+
+/** The engine fills a reader's new volume from its image, and each task of a global service has its own. Neither is data of a slot. */
+function holdsData(view: StoreView, volume: Volume): boolean {
+  if (volume.slots.length > 0 || volume.presence !== 'present') return true
+  const mounting = tasksMounting(view, volume.nodeId, [volume.spec.Name])
+  const isOnlyRead =
+    mounting.length > 0 &&
+    !lineageOf(volume)?.grants &&
+    tasksMounting(view, volume.nodeId, [volume.spec.Name], 'writing').length === 0
+  return volume.sizeBytes !== 0 && !isOnlyRead && !mounting.some(({ slot }) => slot === 0)
+}
+
+/** Where a reader has started before its writer. */
+function nodeOfOtherUser(view: StoreView, task: Task, { source }: DataMount): string | undefined {
+  const tasks = view
+    .servicesMounting(source)
+    .flatMap(({ id }) => (id === task.serviceId ? [] : view.tasksOfService(id)))
+  return tasks.find((other) => other.slot > 0 && other.nodeId !== '' && isLive(other))?.nodeId
+}
+
+function byClaims(a: Volume, b: Volume): number {
+  const [first, second] = [a, b].map(({ slots }) => slots.toSorted(bySeniority)[0]!)
+  return bySeniority(first!, second!)
+}
+
+function byLastWriter(a: Volume, b: Volume): number {
+  return compareText(lineageOf(b)?.writtenAt ?? '', lineageOf(a)?.writtenAt ?? '') || b.sizeBytes - a.sizeBytes
+}

@@ -1,0 +1,124 @@
+// Compares the copies that a node has with the records. A copy belongs to the record whose data it stems from, whatever the store remembers
+// of it. Pure.
+
+import type { Volume } from '../../api/objects.ts'
+import { contains, type Lineage, replaces } from '../../api/volumes/lineage.ts'
+import type { FoundCopies } from '../../api/volumes/orders.ts'
+import type { VolumeCopy } from '../../api/volumes/record.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import type { StoreView } from '../store/types.ts'
+import { groupOf, lineageOf, storedAs } from './volume-users.ts'
+
+/** One whole copy on a node's disk. */
+export interface FoundCopy {
+  readonly id: string
+  readonly generation: number
+  /** empty if unknown */
+  readonly takenAt: string
+  readonly lineage: Lineage | undefined
+}
+
+export interface CopySurvey {
+  /** by the id of a record: the copy that it should list for the node; undefined: none */
+  readonly listed: ReadonlyMap<string, VolumeCopy | undefined>
+  /** for each volume without a record, its newest copy */
+  readonly orphans: readonly FoundCopy[]
+  /** copies of a replaced branch with writes that the valid data lacks, which should become kept volumes */
+  readonly strays: readonly (FoundCopy & { readonly lineage: Lineage })[]
+}
+
+export function eachCopy(copies: readonly FoundCopies[]): readonly FoundCopy[] {
+  return copies.flatMap(({ id, generations, details = [] }) =>
+    generations.map((generation, at) => ({
+      id,
+      generation,
+      takenAt: details[at]?.takenAt ?? '',
+      lineage: details[at]?.lineage,
+    })),
+  )
+}
+
+export function surveyCopies(view: StoreView, nodeId: string, copies: readonly FoundCopies[]): CopySurvey {
+  const found = eachCopy(copies).toSorted(newestFirst)
+  const owners = new Map(found.map((copy) => [copy, ownerOf(view, nodeId, copy)]))
+  const owned = groupBy(found, (copy) => owners.get(copy)?.id ?? '')
+  const ownerless = owned.get('') ?? []
+  const listed = new Map<string, VolumeCopy | undefined>()
+  for (const volume of new Set([...view.volumesCopiedTo(nodeId), ...owners.values()])) {
+    if (!volume) continue
+    const own =
+      volume.nodeId === nodeId ? [] : (owned.get(volume.id) ?? []).filter((copy) => isUsable(volume, nodeId, copy))
+    // A copy that was interrupted between two volumes of a group must not hide the last one that has them all.
+    const isWhole = ({ generation }: FoundCopy): boolean =>
+      groupOf(view, volume).every(({ id }) => owned.get(id)?.some((copy) => copy.generation === generation))
+    const best = own.find(isWhole) ?? own[0]
+    listed.set(volume.id, best && (listing(volume, nodeId, best) ?? asListed(volume, nodeId, best)))
+  }
+  const heads = ownerless.filter((copy) => !ownerless.some((other) => isBefore(copy, other)))
+  const isReplaced = (lineage: Lineage): boolean => relatives(view, lineage).some(([, own]) => replaces(own, lineage))
+  const isKept = (lineage: Lineage): boolean =>
+    view.volumesKeptFrom(lineage.name).some((kept) => kept.lineage && contains(kept.lineage, lineage))
+  return {
+    listed,
+    orphans: heads.filter(({ lineage }) => !lineage || !(isReplaced(lineage) || isKept(lineage))),
+    strays: heads.flatMap(({ lineage, ...copy }) => (lineage && isReplaced(lineage) ? [{ ...copy, lineage }] : [])),
+  }
+}
+
+export function asListed(
+  { id, meta, copies }: Pick<Volume, 'id' | 'meta' | 'copies'>,
+  nodeId: string,
+  copy: FoundCopy,
+): VolumeCopy {
+  // An older swarmd does not say when it took a copy. It did so after the one that the record knows.
+  const takenAt = copy.takenAt || (copies.find((one) => one.nodeId === nodeId)?.takenAt ?? meta.createdAt)
+  return { nodeId, generation: copy.generation, takenAt, pauseMs: 0, ...(copy.id !== id && { storedAs: copy.id }) }
+}
+
+function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | undefined {
+  const { lineage } = copy
+  const named = view.get('volume', copy.id) ?? view.volumesCopiedTo(nodeId).find((one) => listing(one, nodeId, copy))
+  if (!lineage) return named
+  const related = relatives(view, lineage)
+  // The record may know an earlier branch than the copy, until the volume's own node has reported.
+  const isSource = ([{ stamp }, own]: readonly [Volume, Lineage]): boolean =>
+    own.branch === lineage.branch || (stamp === lineage.stamp && !replaces(own, lineage))
+  const [source] = related.filter(isSource)
+  const [descendant] = related
+    .filter(([, own]) => contains(own, lineage))
+    .sort(([a], [b]) => b.slots.length - a.slots.length)
+  const owner = descendant?.[0].slots.length && !source?.[0].slots.length ? descendant : (source ?? descendant)
+  // A volume that an older swarmd has installed begins a new line, and keeps the copies of its record.
+  return owner?.[0] ?? (related.length === 0 ? named : undefined)
+}
+
+function relatives(view: StoreView, lineage: Lineage): readonly (readonly [Volume, Lineage])[] {
+  return view.volumesNamed(lineage.name).flatMap((volume) => {
+    const own = lineageOf(volume)
+    return own && (own.line === lineage.line || replaces(own, lineage)) ? [[volume, own] as const] : []
+  })
+}
+
+/** A copy of another line counts only if the record lists it. */
+function isUsable(volume: Volume, nodeId: string, copy: FoundCopy): boolean {
+  return !copy.lineage || copy.lineage.line === lineageOf(volume)?.line || listing(volume, nodeId, copy) !== undefined
+}
+
+function listing(volume: Volume, nodeId: string, { id, generation }: FoundCopy): VolumeCopy | undefined {
+  return volume.copies.find(
+    (one) => one.nodeId === nodeId && one.generation === generation && storedAs(volume, one) === id,
+  )
+}
+
+function isBefore(copy: FoundCopy, other: FoundCopy): boolean {
+  if (copy.lineage && other.lineage && !contains(other.lineage, copy.lineage)) return false
+  if ((!copy.lineage || !other.lineage) && copy.id !== other.id) return false
+  return newestFirst(other, copy) < 0
+}
+
+function newestFirst(a: FoundCopy, b: FoundCopy): number {
+  const [one, other] = [a.lineage, b.lineage]
+  const byData = one && other ? Number(contains(other, one)) - Number(contains(one, other)) : 0
+  return byData || b.generation - a.generation || compareText(a.id, b.id)
+}

@@ -1,0 +1,83 @@
+// Why a task waits for a volume, and the commands that end the wait.
+
+import type { Volume } from '../../api/objects.ts'
+import { formatTime } from '../../lib/clock.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { isUnheard, nodesInDoubt } from './history.ts'
+import { relativesOf, rivalsOf } from './lines.ts'
+import { takeoverOf } from './recovery.ts'
+import { ago, choiceText, divergenceText, lastUsedAt, nodeName, volumeReference } from './volume-texts.ts'
+import { groupOf, isLost, lineageOf, tasksMounting, wholeCopies } from './volume-users.ts'
+
+/** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
+export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
+  const { nodeId, spec, move, presence, awaits, isReplaced } = volume
+  const node = nodeName(view, nodeId)
+  const what = `the ${spec.Name.startsWith('/') ? 'directory' : 'volume'} ${spec.Name}`
+  if (move) return `waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`
+  if (rivalsOf(view, volume).length > 0) return `waiting for a choice: ${divergenceText(view, volume)}`
+  const [silent] = isLost(view, volume) ? [] : nodesInDoubt(view, volume).filter((id) => id !== nodeId)
+  if (silent && !isUnheard(view, nodeId))
+    return `${unheardText(view, silent, spec.Name)}; \`swarmctl volume use ${volumeReference(view, volume)}\` starts on this node's data`
+  const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
+  const cause =
+    awaits === 'copies'
+      ? `waiting for ${what}, which exists only as a copy`
+      : presence === 'missing'
+        ? `waiting for ${what}, which was removed from node ${node}${isReplaced ? ' and replaced by other or older data' : ''}`
+        : `waiting for node ${node}, which has ${what}${usedAt && ` (last used ${ago(usedAt, nowMs)})`}${obstacle && `: ${obstacle}`}`
+  return [cause, ...waysOut(view, volume, nowMs)].join('; ')
+}
+
+export function unheardText(view: StoreView, nodeId: string, name: string): string {
+  const node = nodeName(view, nodeId)
+  const text = `waiting for node ${node}, which has not reported its volumes since the restore and may have newer data of ${name}`
+  return view.get('node', nodeId) ? `${text}; \`swarmctl node rm --force ${node}\` gives the node up` : text
+}
+
+export function ambiguityText(view: StoreView, volumes: readonly [Volume, ...Volume[]]): string {
+  return `waiting for a choice: ${volumes.length} nodes have data under the name ${volumes[0].spec.Name}; ${choiceText(view, volumes)}`
+}
+
+/** The commands that let a slot go on although its volume is out of reach. */
+export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
+  const reference = volumeReference(view, volume)
+  const node = view.get('node', volume.nodeId)
+  if (node?.status.state === 'unknown' && !isUnheard(view, node.id)) return []
+  if (node?.status.state === 'ready' && volume.presence !== 'missing') {
+    if (isUnheard(view, node.id)) return []
+    const label = volume.spec.Name.startsWith('/') ? 'binds' : 'volumes'
+    return volume.storage === 'plain'
+      ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`]
+      : [`the service's label io.swarmctl.${label}=anywhere starts without the data`]
+  }
+  const others = otherData(view, volume).map(
+    (other) => `\`swarmctl volume use ${volumeReference(view, other)}\` starts on the data there`,
+  )
+  const group = groupOf(view, volume)
+  const [copy] = wholeCopies(group)
+  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data`
+  if (!copy) return [...others, giveUp]
+  const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, group, { nowMs })
+  return [
+    ...(takeover?.kind === 'due' && takeover.atMs > nowMs
+      ? [`a copy takes over at ${formatTime(takeover.atMs).slice(0, 19)}Z`]
+      : []),
+    ...(takeover?.kind === 'never' && takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []),
+    `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}`,
+    ...others,
+    `${giveUp}, and deletes its copies`,
+  ]
+}
+
+/** Data of the volume's line that is within reach: the newest kept volume, and what a failed move has left. */
+function otherData(view: StoreView, volume: Volume): readonly Volume[] {
+  const line = lineageOf(volume)?.line
+  const kept = view
+    .volumesKeptFrom(volume.spec.Name)
+    .filter((one) => line !== undefined && lineageOf(one)?.line === line)
+    .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
+  const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]
+  return [...(volume.isReplaced ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
+}

@@ -1,0 +1,94 @@
+// The stamp and the lineage of a volume. They lie beside its directory, where containers do not see them and the engine deletes them with
+// the volume.
+
+import { rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { changed, firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { writeFileDurably } from '../../lib/durable-file.ts'
+import type { Random } from '../../lib/random.ts'
+import { textIn } from './directories.ts'
+import { readLineage, writeLineage } from './lineage-file.ts'
+import { hasChangedSince } from './recent-files.ts'
+import { TurnsByKey } from './turns-by-key.ts'
+
+export interface MarkedVolume {
+  /** for a kept volume: the name that it is kept from */
+  readonly name: string
+  readonly directory: string
+}
+
+export class VolumeMarks {
+  readonly #random: Random
+  readonly #turns = new TurnsByKey()
+
+  constructor(random: Random) {
+    this.#random = random
+  }
+
+  /** Empty if the volume has none. */
+  stampOf(directory: string): Promise<string> {
+    return textIn(stampFile(directory))
+  }
+
+  /** Gives a volume without a stamp one. undefined if that fails, for example on a full disk. */
+  read(volume: MarkedVolume): Promise<Lineage | undefined> {
+    return this.update(volume, (lineage) => lineage)
+  }
+
+  /** @returns the new lineage; undefined if the volume cannot have one */
+  update(
+    { name, directory }: MarkedVolume,
+    change: (lineage: Lineage) => Lineage | Promise<Lineage>,
+  ): Promise<Lineage | undefined> {
+    return this.#turns.run(directory, async () => {
+      const stamp = await this.#stamp(directory)
+      if (stamp === '') return undefined
+      const stored = await readLineage(lineageFile(directory))
+      const before = stored?.stamp === stamp ? stored : firstLineage(name, stamp)
+      const after = await change(before)
+      return after === before || (await writeLineage(lineageFile(directory), after)) ? after : undefined
+    })
+  }
+
+  /** Notices writes since the last copy that no task has made. Call it before anybody concludes that other data has all writes. */
+  settle(volume: MarkedVolume, stillAt: string): Promise<Lineage | undefined> {
+    return this.update(volume, async (lineage) => {
+      const isChanged = lineage.stillAt !== '' && (await hasChangedSince(volume.directory, parseTime(lineage.stillAt)))
+      return isChanged ? { ...changed(lineage), stillAt } : lineage
+    })
+  }
+
+  /** The lineage comes first, because it counts only beside its stamp. */
+  write(directory: string, lineage: Lineage): Promise<void> {
+    return this.#turns.run(directory, async () => {
+      await writeLineage(lineageFile(directory), lineage)
+      if ((await this.stampOf(directory)) !== lineage.stamp)
+        await writeFileDurably(stampFile(directory), lineage.stamp, 0o600)
+    })
+  }
+
+  clear(directory: string): Promise<void> {
+    return this.#turns.run(directory, async () => {
+      for (const file of [stampFile(directory), lineageFile(directory)]) await rm(file, { force: true })
+    })
+  }
+
+  async #stamp(directory: string): Promise<string> {
+    const known = await this.stampOf(directory)
+    if (known) return known
+    const stamp = this.#random.id()
+    return writeFileDurably(stampFile(directory), stamp, 0o600).then(
+      () => stamp,
+      () => '',
+    )
+  }
+}
+
+function stampFile(directory: string): string {
+  return join(dirname(directory), 'swarmd-stamp')
+}
+
+function lineageFile(directory: string): string {
+  return join(dirname(directory), 'swarmd-lineage')
+}
