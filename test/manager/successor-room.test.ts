@@ -106,7 +106,7 @@ t.test('an update without a place for the successor waits, says why, and can be 
       Message: /^update waits: no suitable node .* keeps running/,
     })
     const told = why(c.store, c.service('db'), undefined, { nowMs: c.clock.wallMs(), limit: 5 })
-    t.match(told.Because.join('\n'), reason)
+    t.match(told.Now, reason)
     await c.rollBack('db')
     await c.untilUpdate('db', 'rollback_completed')
     t.same(ids(c), before)

@@ -3,7 +3,6 @@
 import type { Service, Task } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { updateWaitReason } from '../../api/update-wait.ts'
 import type { WhyEventJson, WhyWaitJson } from '../../api/why.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { currentUpdateSettings } from '../orchestrator/service-settings.ts'
@@ -54,10 +53,8 @@ function underWay(
   const made = tasks.filter((task) => task.origin?.updateId === id && isLive(task))
   const starting = made.filter((task) => compareTaskStates(task.status.state, 'running') < 0)
   const allowed = Math.floor(settings.maxFailureRatio * totalSlots)
-  const held = updateWaitReason(service.updateStatus?.Message)
   const because = [
     `${dirtyText(view, service, tasks)}; ${settings.order}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
-    ...(held ? [`it waits for room: ${held}`] : []),
     ...starting.slice(0, MAX_LINES).map((task) => {
       const { state, timestamp, error } = task.status
       return `it waits for ${slotName(view, task)} (task ${task.id}) to run: ${state} since ${timestamp}${error ? `: ${error}` : ''}`
