@@ -2,7 +2,8 @@
 // started. Claims belong to the volume's name and the slot's number, so they outlast the name of the service.
 
 import type { Task, Volume } from '../../src/api/objects.ts'
-import type { DataMount } from '../../src/api/volumes/mounts.ts'
+import { type DataMount, dataMounts } from '../../src/api/volumes/mounts.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { ClusterViolation } from './cluster-violation.ts'
@@ -24,6 +25,8 @@ export interface Claim extends Place {
   readonly nodeId: string
   /** A task that was assigned before this is left over on a node that was out of reach, and its writes do not count. */
   readonly since: Assignment
+  /** A swarmd or a cluster that was not upgraded has written the data, so it cannot say what it is. */
+  readonly isMute?: boolean
   /** other data on which the slot has started with a notice */
   readonly standIn?: Contents
 }
@@ -147,7 +150,7 @@ export class Claims {
     return { kind: 'fine' }
   }
 
-  /** A reader may follow any replica that writes under the name. @throws {ClusterViolation} */
+  /** A reader may follow any replica that writes under the name, or is about to. @throws {ClusterViolation} */
   readerStarts(start: Start): void {
     const { machine, task, mount, assignment, view } = start
     const found = contentsAt(machine, mount.name)
@@ -162,7 +165,10 @@ export class Claims {
       contains(found, this.#knowable(claim, view)) ||
       (hasNotice && this.#isOn('kept', claim)) ||
       (isSameLine(found, claim.writes ?? []) && (hasNotice || this.#isTold(claim) || this.isRecovered(claim)))
-    if (claims.length > 0 && !claims.some(allows)) throw violation(start, claims[0]!)
+    const awaitsWriter = view
+      .tasksOfNode(task.nodeId)
+      .some((other) => other.slot > 1 && dataMounts(other).some(({ name, writes }) => writes && name === mount.name))
+    if (claims.length > 0 && !awaitsWriter && !claims.some(allows)) throw violation(start, claims[0]!)
     if (found.length > 0) this.#cluster.mark('reader starts on data')
   }
 
@@ -178,9 +184,10 @@ export class Claims {
   }
 
   /** Slots that have shared a disk share its successor too. */
-  #adopt({ machine, task, mount, assignment }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
+  #adopt({ machine, task, mount, assignment, view }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
     const { name } = mount
-    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId }
+    const isMute = machine.volumes.isOld || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL
+    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, isMute }
     const sharers = this.named(name).filter(
       ({ writes }) => writes && writes === former?.writes && writes !== place.writes,
     )
@@ -190,11 +197,12 @@ export class Claims {
   }
 
   /** The part of the claim that the cluster can know of: after a rewind, only what lies on the nodes that it has to wait for. */
-  #knowable({ writes = [], since, nodeId }: Claim, view: StoreView): Contents {
+  #knowable({ writes = [], since, nodeId, isMute }: Claim, view: StoreView): Contents {
     const { machines, rewinds } = this.#cluster
     const disks = allDisks(machines).filter(({ kind }) => kind !== 'kept')
     if (since.rewinds === rewinds)
       return view.get('node', nodeId) || disks.some((disk) => isSameLine(disk.writes, writes)) ? writes : []
+    if (isMute) return []
     const lengths = disks
       .filter(({ machine: { files } }) => files && this.#awaited.has(files.nodeId) && view.get('node', files.nodeId))
       .map((disk) => commonLength(disk.writes, writes))

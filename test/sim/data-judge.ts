@@ -162,10 +162,10 @@ export class DataJudge {
       const verdict = this.#claims.writerStarts(start)
       if (verdict.kind === 'left over') cluster.mark('a left-over task starts')
       if (!('from' in verdict)) continue
-      const { writes = [], machine: holder, since } = verdict.from
+      const { writes = [], machine: holder, since, isMute } = verdict.from
       if (verdict.kind === 'recovery') recovered.push([start, verdict.from])
       const isCalledLost = verdict.kind === 'recovery' && (promiseOf(task)?.host ?? holder?.host) === holder?.host
-      if (!isCalledLost && since.rewinds < cluster.rewinds && isSameLine(found, writes))
+      if (!isCalledLost && !isMute && since.rewinds < cluster.rewinds && isSameLine(found, writes))
         this.#divergences.leftBehind(mount.name, writes)
     }
     if (recovered.length > 0) cluster.mark('start on a copy')
