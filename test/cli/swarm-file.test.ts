@@ -26,6 +26,7 @@ const EMPTY: SwarmFile = {
   secrets: new Map(),
   configs: new Map(),
   services: new Map(),
+  places: new Map(),
   sealed: '',
 }
 
@@ -33,6 +34,15 @@ const SMALL: SwarmFile = {
   ...EMPTY,
   swarm: { Spec: { Name: 'default', Labels: { 'a.b': 'ü' } }, SubnetSize: 24 },
   nodes: new Map([['n1', { Role: 'manager', Availability: 'active', Labels: { ssd: 'true' } }]]),
+  places: new Map([
+    [
+      'web',
+      new Map([
+        [1, 'n1'],
+        [12, '007'],
+      ]),
+    ],
+  ]),
   networks: new Map([['front', { Driver: 'overlay', IPAM: { Config: [{ Subnet: '10.0.1.0/24' }] } }]]),
   secrets: new Map([['key', { Labels: {} }]]),
   configs: new Map([['app.conf', { Data: Buffer.from('first line\nsecond: "ß"\n').toString('base64') }]]),
@@ -172,8 +182,13 @@ t.test('files of Windows editors are read; other encodings are refused with the 
 
 t.test('what is no such file says so', async (t) => {
   const refused: Readonly<Record<string, string>> = {
-    'services: {}\n': '1:1: this is no file of "swarmctl swarm import": it has no "format: 1"',
-    'format: 2\n': '1:9: the file has format 2, and this swarmctl reads format 1',
+    'services: {}\n': '1:1: this is no file of "swarmctl swarm import": it has no "format: 2"',
+    'format: 3\n': '1:9: the file has format 3, and this swarmctl reads formats 1 and 2',
+    'format: 2\nservices: {w: {TaskTemplate: {ContainerSpec: {Mounts: [m]}}}}\n': '2:56: a mount must be a mapping',
+    'format: 2\nservices: {w: {TaskTemplate: {Placement: {Constraints: [1]}}}}\n': '2:57: must be a text',
+    'format: 2\nplaces: {db: n1}\n': '2:10: places: db must be SERVICE.SLOT',
+    'format: 2\nplaces: {db.0: n1}\n': '2:10: places: db.0 must be SERVICE.SLOT',
+    'format: 2\nplaces: {db.1: [n1]}\n': '2:16: places: db.1 must have the host name of a node',
     'format: 1\nservice: {}\n': '2:1: unknown section service: did you mean services?',
     'format: 1\nservices: [web]\n': '2:11: services must be a mapping',
     'format: 1\nnodes: {n1: {Labels: {ssd: true}}}\n': '2:28: Labels: ssd must be a text: put it in quotes',

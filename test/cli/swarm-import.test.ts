@@ -1,20 +1,21 @@
 // `swarm import` against swarmd's API over real stores: what one cluster has is made in another, once, and stacks are there what their
 // files say. Contents of secrets need engines: test/e2e/swarm-import.test.ts.
 
-import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { projectRoot } from '../../lab/layout.ts'
 import { ask } from '../support/api-client.ts'
-import { aNode } from '../support/objects.ts'
+import { aNode, aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 import { type Ran, swarmctl } from './compose-run.ts'
 
 type Test = Pick<typeof t, 'teardown'>
 
-async function serve(test: Test) {
+async function serve(test: Test, Hostname = 'n1') {
   const { folder, socket, cluster } = await serveApi(test)
   await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
-  const description = { Hostname: 'n1' }
+  const description = { Hostname }
   cluster.apply([
     { kind: 'create', object: aNode('worker', { spec: { Role: 'worker', Availability: 'active' }, description }) },
   ])
@@ -176,4 +177,84 @@ t.test('services come with the registry’s credentials, and are waited for as l
     services.map(({ registryAuth }) => Buffer.from(registryAuth, 'base64url').toString()),
     services.map(() => '{}'),
   )
+})
+
+/** A cluster in which the service db has run on n1. */
+async function withData(test: Test) {
+  const from = await serve(test)
+  await from.must('service', 'create', '-d', '--no-resolve-image', '--name', 'db', '--mount', 'src=data,dst=/d', 'db:1')
+  const { id } = from.cluster.store.byName('service', 'db')!
+  const task = aTask('task1', id, { serviceName: 'db', nodeId: 'worker', status: statusOf('running') })
+  from.cluster.apply([{ kind: 'create', object: task }])
+  const file = from.path('swarm.yml')
+  const { stderr } = await from.run(['swarm', 'import', '-o', file])
+  return { file, stderr }
+}
+
+t.test('the file says where data is, and the import tells the cluster and does not wait for that node', async (t) => {
+  const { file, stderr } = await withData(t)
+  t.match(stderr, 'Note: node n1 has data of db\n')
+  t.match(readFileSync(file, 'utf8'), /^format: 2\n[\s\S]*^places:\n {2}db\.1: n1\n/m)
+  const to = await serve(t, 'n3')
+  const applied = await to.run(['swarm', 'import', '--apply', file, '--yes', '--timeout', '1ms'])
+  t.strictSame([applied.exitCode, applied.stderr], [0, ''])
+  t.match(applied.stdout, 'Creating service db\nService db waits for its data on n1, not in this cluster yet\n')
+  t.match(
+    to.cluster.store.volumesOfSlot('db', 1).map(({ spec }) => spec.Name),
+    ['data'],
+  )
+  const again = await to.run(['swarm', 'import', '--apply', file, '--yes'])
+  t.strictSame([again.exitCode, again.stderr], [0, ''])
+  t.match(again.stdout, 'nothing to do')
+})
+
+t.test('a cluster with an older manager gets a constraint instead, and keeps it', async (t) => {
+  const { file } = await withData(t)
+  const to = await serve(t, 'n3')
+  const cluster = to.cluster.store.cluster()!
+  to.cluster.apply([{ kind: 'update', object: { ...cluster, featureLevel: 5 }, expectedVersion: cluster.meta.version }])
+  const { exitCode, stdout, stderr } = await to.run(['swarm', 'import', '--apply', file, '--yes', '--timeout', '1ms'])
+  t.equal(exitCode, 0, stderr)
+  t.match(stdout, 'db: pinned to its data on n1')
+  t.strictSame(to.cluster.store.byName('service', 'db')?.spec.TaskTemplate?.Placement?.Constraints, [
+    'node.hostname == n1',
+  ])
+  t.match(await to.must('swarm', 'import', '--apply', file), 'nothing to do')
+})
+
+t.test('a file of format 1 is imported whole, with a warning about its data', async (t) => {
+  const to = await serve(t)
+  to.cluster.addIngress()
+  const file = join(projectRoot, 'test/cli/golden/import-format-1.yml')
+  const passphrase = ['--passphrase-file', to.write('passphrase', 'kept\n')]
+  const { exitCode, stderr } = await to.run(['swarm', 'import', '--apply', file, ...passphrase, '-d', '--yes'])
+  t.equal(exitCode, 0, stderr)
+  t.match(stderr, /^Warning: the file does not say which node has the data of db, which may start on an empty/)
+  const { store } = to.cluster
+  t.strictSame(
+    (['service', 'network', 'secret', 'config'] as const).flatMap((kind) =>
+      store
+        .list(kind)
+        .map(({ spec }) => spec.Name)
+        .toSorted(),
+    ),
+    [
+      ...['db', 'shop_a', 'shop_b', 'site', 'web', 'front', 'ingress', 'shop_default'],
+      ...['kept_secret', 'shop_s', 'kept_config'],
+    ],
+  )
+})
+
+t.test('a secret that cannot be read fails the export, unless a flag allows that', async (t) => {
+  const { must, run, write, path } = await serve(t)
+  await must('secret', 'create', '--template-driver', 'golang', 'filled', write('text', 'x'))
+  const words = ['swarm', 'import', '-o', path('swarm.yml'), '--passphrase-file', write('passphrase', 'p\n')]
+  const failed = await run(words)
+  t.equal(failed.exitCode, 1)
+  t.match(failed.stderr, /^Secret filled could not be read: it is a template.*\nNo file was written/)
+  t.notOk(existsSync(path('swarm.yml')))
+  const skipped = await run([...words, '--skip-unread-secrets'])
+  t.equal(skipped.exitCode, 0)
+  t.match(skipped.stderr, 'Secret filled could not be read')
+  t.ok(existsSync(path('swarm.yml')))
 })

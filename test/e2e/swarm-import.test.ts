@@ -44,7 +44,7 @@ services:
     networks: [front]
     secrets: [{source: key, target: store.key, uid: "7", mode: 0400}]
     volumes: ["data:/data"]
-    deploy: {placement: {constraints: [node.hostname == n1]}}
+    deploy: {placement: {constraints: [node.labels.disk == fast]}}
   agent: {image: busybox, networks: [front], deploy: {mode: global}}
 networks: {front: {attachable: true, ipam: {config: [{subnet: 10.44.0.0/24}]}}}
 volumes: {data: }
@@ -131,6 +131,7 @@ await docker(
 )
 await settled('engine')
 await inStore('sh', '-c', 'echo kept > /data/kept')
+await docker(n2, 'engine', 'run', '-d', '--name', 'plain', '--network', 'shop_front', 'busybox')
 let before = ''
 
 t.test('a running Swarm is read into a file, and stays as it is', async (t) => {
@@ -150,6 +151,9 @@ t.test('a running Swarm is read into a file, and stays as it is', async (t) => {
     ],
   )
   t.notMatch(said, PASSPHRASE)
+  t.match(said, 'node n1 has data of shop_store')
+  t.match(said, /container \w{12} on node n2 belongs to no service and will lose the network shop_front/)
+  await docker(n2, 'engine', 'rm', '-f', 'plain')
   t.equal(await specs(), there)
   const file = readFileSync(path('swarm.yml'), 'utf8')
   t.match(file, '    Text: |\n      first\n      second: "ß"\n')
@@ -173,6 +177,7 @@ t.test('the cluster that it is made in has the same, and the volumes', async (t)
     ],
   )
   t.match(shown, /\+ network shop_front\s[\s\S]*\+ service shop_web\s/)
+  t.match(shown, 'shop_store: starts only with its data on n1')
   await settled('swarmd')
   t.equal(await sums(), before, 'the secret and the volume')
   t.equal(await inStore('stat', '-c', '%u %a', '/run/secrets/store.key'), '7 400\n')

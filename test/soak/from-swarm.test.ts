@@ -1,5 +1,6 @@
 // The checklists of docs/from-swarm.md, followed step by step on three engines with the voting app, while people vote: from Docker's Swarm mode
 // node by node, back to it, and over again all at once. Every vote that was acknowledged is counted at the end.
+// No constraint names the node of any data, and a second stack has the other kinds of volumes; each task must find its own files.
 
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -75,13 +76,27 @@ services:
     environment: {POSTGRES_PASSWORD_FILE: /run/secrets/db-password}
     volumes: ["db-data:/var/lib/postgresql/data"]
     healthcheck: {test: [CMD, pg_isready, -q, -h, 127.0.0.1, -U, postgres], interval: 2s, timeout: 10s, retries: 15}
-    ${placed('node.hostname == n1')}
+    ${placed('node.role == manager')}
 networks: {frontend: , backend: }
 volumes: {db-data: }
 secrets: {db-password: {file: ./db-password.txt}}
 `,
 )
 writeFileSync(join(folder, 'db-password.txt'), 'battery staple')
+const keepFile = join(folder, 'keep.yml')
+const keeper = (volume: string, replicas: number, constraints = '') =>
+  `{image: "redis:alpine", command: [sleep, "1d"], stop_signal: SIGKILL, volumes: ["${volume}"], deploy: {endpoint_mode: dnsrr, replicas: ${replicas}, placement: {constraints: [${constraints}]}}}`
+writeFileSync(
+  keepFile,
+  `version: "3.8"
+services:
+  files: ${keeper('files:/data', 1, 'node.labels.closed != yes')}
+  reader: ${keeper('files:/data:ro', 1, 'node.labels.closed != yes')}
+  pair: ${keeper('pair:/data', 2)}
+  parts: ${keeper('parts:/data', 2)}
+volumes: {files: , pair: , parts: {name: "part-{{.Task.Slot}}"}}
+`,
+)
 
 /** @throws unless it ends with success */
 function docker(host: LabHost, ...args: readonly string[]): Promise<string> {
@@ -90,7 +105,7 @@ function docker(host: LabHost, ...args: readonly string[]): Promise<string> {
 async function swarmctl(host: LabHost, to: Target, ...args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await host.swarmctl(args, { env: host.clientEnv(to) })
   if (code !== 0) throw new Error(`swarmctl ${args.join(' ')} on ${host.name}: ${code} ${stderr}${stdout}`)
-  return stdout
+  return stdout + stderr
 }
 
 const voteUrl = (host: LabHost) => `http://${host.address}:${VOTE_PORT}/`
@@ -114,7 +129,7 @@ async function runs(host: LabHost, to: Target, ...services: readonly string[]): 
     `${services.join(', ')} run in full`,
     async () => {
       const list = await swarmctl(host, to, 'service', 'ls', '--format', '{{.Name}} {{.Replicas}}')
-      const isWhole = (name: string) => new RegExp(`^vote_${name} (\\d+)/\\1$`, 'm').test(list)
+      const isWhole = (name: string) => new RegExp(`^(?:vote|keep)_${name} (\\d+)/\\1$`, 'm').test(list)
       if (!services.every(isWhole)) throw new Error(list)
       return true
     },
@@ -122,6 +137,36 @@ async function runs(host: LabHost, to: Target, ...services: readonly string[]): 
   )
 }
 const ALL = ['db', 'redis', 'result', 'vote', 'worker']
+const KEEP = ['files', 'pair', 'parts', 'reader']
+
+/** The running tasks of the second stack, on all engines. */
+async function keepers(): Promise<readonly { host: LabHost; id: string; service: string; slot: string }[]> {
+  const found = []
+  for (const host of lab.hosts) {
+    const lines = await docker(host, 'ps', '--filter', 'name=keep_', '--format', '{{.Names}}.{{.ID}}')
+    for (const [service = '', slot = '', , id = ''] of lines.split('\n').map((line) => line.split('.')))
+      if (id) found.push({ host, id, service, slot })
+  }
+  return found
+}
+
+/** What each task finds in its volume. Only the replicas of keep_parts cannot stand in for each other. */
+async function kept(): Promise<readonly string[]> {
+  const seen = (await keepers()).map(async ({ host, id, service, slot }) => {
+    const text = await docker(host, 'exec', id, 'sh', '-c', 'cat /data/f || true')
+    return `${service}${service === 'keep_parts' ? `.${slot}` : ''}: ${text.trim().replaceAll('\n', ', ')}`
+  })
+  return (await Promise.all(seen)).toSorted()
+}
+
+/** Adds a line to each volume, so that all earlier states of it differ. */
+async function keep(when: string): Promise<readonly string[]> {
+  for (const { host, id, service, slot } of await keepers()) {
+    if (service !== 'keep_reader')
+      await docker(host, 'exec', id, 'sh', '-c', `echo ${when} by slot ${slot} on ${host.name} >> /data/f`)
+  }
+  return kept()
+}
 
 /** For how long at most a page had no answer through any node since the last question. */
 class Gaps {
@@ -155,6 +200,14 @@ await docker(n1, 'swarm', 'init', '--advertise-addr', n1.address)
 const oldToken = (await docker(n1, 'swarm', 'join-token', '-q', 'worker')).trim()
 for (const host of [n2, n3]) await docker(host, 'swarm', 'join', '--token', oldToken, `${n1.address}:2377`)
 await docker(n1, 'node', 'update', '--label-add', 'disk=fast', 'n2')
+// The second stack gets no data on n3, and its service `files` none on n1.
+await docker(n1, 'node', 'update', '--availability', 'pause', 'n3')
+await docker(n1, 'node', 'update', '--label-add', 'closed=yes', 'n1')
+await docker(n1, 'stack', 'deploy', '--resolve-image', 'never', '-c', keepFile, 'keep')
+await runs(n1, 'engine', ...KEEP)
+await docker(n1, 'node', 'update', '--label-rm', 'closed', 'n1')
+await docker(n1, 'node', 'update', '--availability', 'active', 'n3')
+let contents = await keep('written first')
 await docker(n1, 'stack', 'deploy', '--resolve-image', 'never', '-c', stackFile, 'vote')
 await runs(n1, 'engine', ...ALL)
 await counted(n1, 0)
@@ -163,7 +216,10 @@ t.teardown(() => gaps.close())
 
 t.test('node by node, while people vote', async (t) => {
   let coming = people([n1, n2, n3])
-  await swarmctl(n1, 'engine', 'swarm', 'import', '-o', file, ...passphrase)
+  const saved = await swarmctl(n1, 'engine', 'swarm', 'import', '-o', file, ...passphrase)
+  t.match(saved, 'node n1 has data of keep_pair, keep_parts, vote_db\n')
+  t.match(saved, 'node n2 has data of keep_files, keep_pair, keep_parts, keep_reader\n')
+  t.notMatch(saved, 'node n3 has data')
 
   // n3 begins the new cluster
   told(t, 'before', await coming.end())
@@ -173,9 +229,14 @@ t.test('node by node, while people vote', async (t) => {
   await docker(n3, 'swarm', 'leave')
   await n3.startSwarmd({})
   await swarmctl(n3, 'swarmd', 'swarm', 'init', '--advertise-addr', n3.address)
+  const apply = ['swarm', 'import', '--apply', file, ...passphrase, '--yes']
+  const waited = await swarmctl(n3, 'swarmd', ...apply, '--only', 'stack=keep')
+  t.match(waited, 'Service keep_files waits for its data on n2, not in this cluster yet')
   const shown = await swarmctl(n3, 'swarmd', 'swarm', 'import', '--apply', file, ...passphrase, '--yes', '--detach')
   t.match(shown, 'nodes n1, n2: not in this cluster')
   await runs(n3, 'swarmd', 'vote', 'redis')
+  t.match(await swarmctl(n3, 'swarmd', 'service', 'ps', '--no-trunc', 'vote_db'), 'waiting for node n1, which has the')
+  t.equal(await docker(n3, 'volume', 'ls', '-q', '--filter', 'name=_', '--filter', 'name=part'), '', 'no empty volume')
   told(t, 'n3 has moved', await coming.end())
 
   // people vote in the new cluster, where their votes wait for the database
@@ -189,9 +250,18 @@ t.test('node by node, while people vote', async (t) => {
   }
   await docker(n1, 'node', 'update', '--availability', 'drain', 'n2')
   await runs(n1, 'engine', ...ALL)
+  // The old Swarm leaves volumes of the same names on n1, which must not count.
+  await waitFor(
+    'the old Swarm has made them',
+    async () => {
+      const names = await docker(n1, 'volume', 'ls', '-q')
+      return ['keep_files', 'part-1', 'part-2'].every((name) => names.includes(name))
+    },
+    WAIT_MS,
+  )
   await docker(n2, 'swarm', 'leave')
   await join(n2)
-  await runs(n3, 'swarmd', 'vote')
+  await runs(n3, 'swarmd', 'vote', 'files', 'reader')
   told(t, 'n2 has moved', await coming.end())
   coming = people([n2, n3])
   t.comment(`longest times without an answer until here (vote, result): ${(await gaps.seconds()).join(', ')}`)
@@ -200,7 +270,8 @@ t.test('node by node, while people vote', async (t) => {
   await docker(n1, 'swarm', 'leave', '--force')
   await join(n1)
   await swarmctl(n3, 'swarmd', 'swarm', 'import', '--apply', file, ...passphrase, '--yes', '--detach')
-  await runs(n3, 'swarmd', ...ALL)
+  await runs(n3, 'swarmd', ...ALL, ...KEEP)
+  t.strictSame(await kept(), contents)
   told(t, 'n1 has moved', await coming.end())
   await counted(n1, votes)
   t.comment(`while n1 moved (vote, result): ${(await gaps.seconds()).join(', ')}`)
@@ -225,6 +296,15 @@ async function goOn(t: Pick<Test, 'comment'>): Promise<void> {
 }
 
 t.test('back to Docker’s Swarm mode, all at once', async (t) => {
+  const early = await swarmctl(n1, 'swarmd', 'swarm', 'import', '-o', join(folder, 'early.yml'), ...passphrase)
+  t.match(early, "service keep_parts: Docker's Swarm cannot return each replica to its own volume")
+  await swarmctl(n1, 'swarmd', 'volume', 'move', 'n2/keep_files', 'n3')
+  for (const { host, service, slot } of await keepers()) {
+    if (service === 'keep_parts') await swarmctl(n1, 'swarmd', 'volume', 'move', `${host.name}/part-${slot}`, 'n3')
+  }
+  await runs(n1, 'swarmd', ...KEEP)
+  t.strictSame(await kept(), contents, 'after the moves')
+  contents = await keep('written in swarmctl')
   await stopVotes(t, 'swarmd')
   await Promise.all([n2, n3].map((host) => swarmctl(host, 'swarmd', 'swarm', 'leave', '--force')))
   await swarmctl(n1, 'swarmd', 'swarm', 'leave', '--force')
@@ -233,8 +313,16 @@ t.test('back to Docker’s Swarm mode, all at once', async (t) => {
   await docker(n1, 'swarm', 'init', '--advertise-addr', n1.address)
   const token = (await docker(n1, 'swarm', 'join-token', '-q', 'worker')).trim()
   for (const host of [n2, n3]) await docker(host, 'swarm', 'join', '--token', token, `${n1.address}:2377`)
-  await swarmctl(n1, 'engine', 'swarm', 'import', '--apply', file, ...passphrase, '--yes', '--detach')
-  await runs(n1, 'engine', ...ALL)
+  const apply = (path: string) =>
+    swarmctl(n1, 'engine', 'swarm', 'import', '--apply', path, ...passphrase, '--yes', '--detach')
+  await t.rejects(apply(join(folder, 'early.yml')), /keep_parts: each replica has its own volume/)
+  t.match(await apply(file), 'keep_files: pinned to its data on n3')
+  await runs(n1, 'engine', ...ALL, ...KEEP)
+  t.strictSame(await kept(), contents)
+  await apply(file)
+  await docker(n1, 'service', 'update', '--force', '--update-monitor', '1s', 'keep_files')
+  t.strictSame(await kept(), contents, 'after another import and an update')
+  contents = await keep('written in Docker')
   await goOn(t)
 })
 
@@ -245,6 +333,7 @@ t.test('over again, all at once', async (t) => {
   const token = (await swarmctl(n1, 'swarmd', 'swarm', 'join-token', '-q', 'worker')).trim()
   for (const host of [n2, n3]) await swarmctl(host, 'swarmd', 'swarm', 'join', '--token', token, `${n1.address}:2377`)
   await swarmctl(n1, 'swarmd', 'swarm', 'import', '--apply', file, ...passphrase, '--yes', '--detach')
-  await runs(n1, 'swarmd', ...ALL)
+  await runs(n1, 'swarmd', ...ALL, ...KEEP)
+  t.strictSame(await kept(), contents)
   await goOn(t)
 })

@@ -53,6 +53,7 @@ export interface TaskJson extends ObjectJson {
     readonly State: TaskState
     readonly Message?: string
     readonly Err?: string
+    readonly ContainerStatus?: { readonly ContainerID?: string }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }
   readonly JobIteration?: { readonly Index?: number }

@@ -2,6 +2,7 @@
 // first compares the file with the existing objects, so that a repeated import creates no duplicates.
 
 import { ANY_STACK, type PlannedAction, type StackPlan } from '../../../../api/stack-plan.ts'
+import { errorMessage } from '../../../../lib/errors.ts'
 import { cut, ValueError } from '../../../../lib/go-text/strconv.ts'
 import type { InfoJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../../../docker/api-types.ts'
 import type { ApiClient } from '../../../docker/client.ts'
@@ -16,9 +17,11 @@ import { wantedStack } from '../../stack/desired-stack.ts'
 import { makePlan } from '../../stack/make-plan.ts'
 import { hasChanges, planText } from '../../stack/plan-text.ts'
 import { waitForServices } from '../../stack/wait.ts'
+import { type DataPlan, type DataTarget, planData, type VolumeClaim } from './data-plan.ts'
 import { notTaken } from './not-taken.ts'
 import { only } from './only.ts'
 import { readPassphrase } from './passphrase.ts'
+import { isUnsupported, ownVolumes, volumeRecords } from './read-volumes.ts'
 import { openSecrets } from './sealed-secrets.ts'
 import { settingChanges } from './settings.ts'
 import { readSwarmFile, type SwarmFile, type SwarmSettings } from './swarm-file.ts'
@@ -28,35 +31,75 @@ export async function applyImport(context: Context, flags: Flags, path: string):
   const file = only(readSwarmFile(path), flags.list('only'))
   const given = givenSecrets(file, flags.list('secret'))
   const client = await context.client()
-  await requireManager(client)
-  const desired = wantedOf(file, await contentsOf(context, client, flags, file, given))
-  const plan = await makePlan(client, ANY_STACK, wantedStack(desired))
+  const nodeId = await requireManager(client)
+  const contents = await contentsOf(context, client, flags, file, given)
   const swarm = await client.json<SwarmJson & SwarmSettings>('GET', '/swarm')
   const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes')
   const services = await client.json<readonly ServiceJson[]>('GET', '/services')
-  const settings = settingChanges(file, swarm, nodes)
+  const target: DataTarget = {
+    records: await volumeRecords(client),
+    services: new Map(services.map(({ Spec }) => [Spec.Name ?? '', Spec])),
+    hosts: new Set(nodes.map(({ Description }) => Description?.Hostname ?? '')),
+    clusterLabels: swarm.Spec.Labels ?? {},
+    own: {
+      host: nodes.find(({ ID }) => ID === nodeId)?.Description?.Hostname ?? '',
+      volumes: await ownVolumes(client),
+    },
+  }
+  const prepare = async (data: DataPlan) => {
+    const desired = wantedOf(data.file, contents)
+    const plan = await makePlan(client, ANY_STACK, wantedStack(desired))
+    return { data, desired, plan, settings: settingChanges(data.file, swarm, nodes) }
+  }
+  let work = await prepare(planData(file, target))
 
-  const shown = { ...plan, Actions: [...settings.map(({ action }) => action), ...plan.Actions] }
+  const shown = { ...work.plan, Actions: [...work.settings.map(({ action }) => action), ...work.plan.Actions] }
   context.stdout.write(planText(shown, path))
-  const known = new Set(services.map(({ Spec }) => Spec.Name ?? ''))
-  const notes = notTaken(file, { swarm, nodes, services: known })
-  if (notes.length > 0)
-    context.stdout.write(`\nNot taken over, or otherwise here:\n${notes.map((n) => `  ${n}\n`).join('')}`)
+  const known = new Set(target.services.keys())
+  writeList(context, 'Not taken over, or otherwise here', notTaken(file, { swarm, nodes, services: known }))
+  writeList(context, 'Services with data', work.data.notes)
+  // The warnings belong to the question. Without one, nobody may read the plan.
+  const warned = flags.on('yes') ? context.stderr : context.stdout
+  for (const text of work.data.warnings) warned.write(`Warning: ${text}\n`)
   if (!hasChanges(shown)) return
   if (!flags.on('yes') && !(await confirm(context, '\nMake these changes? [y/N] '))) {
     throw new CliError('Nothing was changed.')
   }
 
+  const refusal = await sendClaims(client, work.data.claims)
+  if (refusal !== undefined) {
+    context.stderr.write(`This cluster cannot be told where data is (${refusal}), so the services get constraints.\n`)
+    work = await prepare(planData(file, { ...target, records: undefined }))
+    writeList(context, 'Services with data', work.data.notes)
+  }
+  const { data, desired, plan, settings } = work
   for (const setting of settings) await setting.carryOut(context, client)
   const deployed = await carryOut(context, client, desired, withoutEqualServices(plan), {
     sendAuth: flags.on('with-registry-auth'),
     warnings: new Map(),
   })
+  for (const [name, what] of data.waiting) context.stdout.write(`Service ${name} waits for ${what}\n`)
   if (!flags.on('detach')) {
     const timeoutMs = (flags.duration('timeout') ?? 0) / 1e6
-    await waitForServices(context, ANY_STACK, deployed, { quiet: flags.on('quiet'), timeoutMs })
+    const starting = deployed.filter(({ name }) => !data.waiting.has(name))
+    await waitForServices(context, ANY_STACK, starting, { quiet: flags.on('quiet'), timeoutMs })
   }
   await removeSurplus(context, client, plan)
+}
+
+function writeList(context: Context, title: string, lines: readonly string[]): void {
+  if (lines.length > 0) context.stdout.write(`\n${title}:\n${lines.map((line) => `  ${line}\n`).join('')}`)
+}
+
+/** @returns the daemon's answer if the cluster takes no claims */
+async function sendClaims(client: ApiClient, claims: readonly VolumeClaim[]): Promise<string | undefined> {
+  try {
+    for (const body of claims) await client.text('POST', '/swarmd/volume-claims', { body })
+    return undefined
+  } catch (error) {
+    if (isUnsupported(error)) return errorMessage(error)
+    throw error
+  }
 }
 
 /** Leaves out services that would not change, which saves a request for each of them. */
@@ -65,9 +108,10 @@ function withoutEqualServices(plan: StackPlan): StackPlan {
   return { ...plan, Actions: plan.Actions.filter((action) => !isEqual(action)) }
 }
 
-async function requireManager(client: ApiClient): Promise<void> {
+/** @returns the id of the daemon's node */
+async function requireManager(client: ApiClient): Promise<string | undefined> {
   const { Swarm } = await client.json<InfoJson>('GET', '/info')
-  if (Swarm?.ControlAvailable) return
+  if (Swarm?.ControlAvailable) return Swarm.NodeID
   throw new CliError(
     Swarm?.LocalNodeState === 'active'
       ? 'this node is a worker: apply the file on a manager'

@@ -3,19 +3,23 @@
 import { writeFileDurably } from '../../../../lib/durable-file.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'
+import type { TaskJson } from '../../../docker/api-types.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Command, Context } from '../../../line/command.ts'
 import { type Flags, parsed, positiveDurationType, quietFlag, switchType, textType } from '../../../line/flags.ts'
 import { applyImport } from './apply.ts'
+import { findPlaces } from './find-places.ts'
 import { only, onlyFlag } from './only.ts'
 import { passphraseFileFlag, readPassphrase } from './passphrase.ts'
+import { plainContainerNotes } from './plain-containers.ts'
 import { readSecrets } from './read-secrets.ts'
 import { readSwarm } from './read-swarm.ts'
+import { ownVolumes, volumeRecords } from './read-volumes.ts'
 import { sealSecrets } from './sealed-secrets.ts'
 import { writeSwarmFile } from './swarm-file.ts'
 
 /** Flags that are refused with --apply. The second list has the flags that need --apply. */
-const FOR_READING = ['output', 'image', 'no-secrets'] as const
+const FOR_READING = ['output', 'image', 'no-secrets', 'skip-unread-secrets'] as const
 const FOR_APPLYING = ['secret', 'yes', 'detach', 'quiet', 'timeout', 'with-registry-auth'] as const
 
 async function run(context: Context, flags: Flags): Promise<void> {
@@ -31,13 +35,21 @@ async function run(context: Context, flags: Flags): Promise<void> {
 async function readImport(context: Context, flags: Flags): Promise<void> {
   const client = await context.engine()
   const note = (text: string) => void context.stderr.write(`${text}\n`)
-  const { file: whole, secretIds, node, notes } = await readSwarm(client)
+  const { file: whole, secretIds, services, nodes, node, notes } = await readSwarm(client)
   const file = only(whole, flags.list('only'))
-  for (const text of notes) note(`Note: ${text}`)
   const hasSecrets = [...file.secrets.values()].some(({ Driver }) => !Driver) && !flags.on('no-secrets')
+  const passphrase = hasSecrets ? await readPassphrase(context, flags, true) : ''
+  const { places, notes: ofData } = findPlaces({
+    services: services.filter(({ Spec }) => file.services.has(Spec.Name ?? '')),
+    tasks: await client.json<readonly TaskJson[]>('GET', '/tasks'),
+    nodes,
+    records: await volumeRecords(client),
+    ownVolumes: await ownVolumes(client),
+  })
+  const ofContainers = await plainContainerNotes(client, file.networks, nodes, node)
+  for (const text of [...notes, ...ofData, ...ofContainers]) note(`Note: ${text}`)
   let sealed = ''
   if (hasSecrets) {
-    const passphrase = await readPassphrase(context, flags, true)
     const image = flags.maybe('image')
     const { contents, unread } = await readSecrets(context, client, {
       secrets: file.secrets,
@@ -45,10 +57,11 @@ async function readImport(context: Context, flags: Flags): Promise<void> {
       node,
       image,
     })
+    if (unread.size > 0 && !flags.on('skip-unread-secrets')) throw unreadSecrets(unread)
     for (const [name, reason] of unread) note(`Secret ${name} could not be read: ${reason}. --apply asks for it`)
     sealed = await sealSecrets(contents, passphrase)
   }
-  const text = writeSwarmFile({ ...file, sealed })
+  const text = writeSwarmFile({ ...file, places, sealed })
   const output = flags.maybe('output')
   if (output === undefined) return void context.stdout.write(text)
   try {
@@ -60,6 +73,14 @@ async function readImport(context: Context, flags: Flags): Promise<void> {
   const count = (size: number, one: string) => `${size} ${one}${size === 1 ? '' : 's'}`
   note(
     `${output}: ${[count(file.services.size, 'service'), count(file.networks.size, 'network'), count(file.secrets.size, 'secret'), count(file.configs.size, 'config'), count(file.nodes.size, 'node')].join(', ')}`,
+  )
+}
+
+/** The contents of a secret are gone with the old Swarm, so a file without them must not look like a success. */
+function unreadSecrets(unread: ReadonlyMap<string, string>): CliError {
+  const lines = [...unread].map(([name, reason]) => `Secret ${name} could not be read: ${reason}\n`).join('')
+  return new CliError(
+    `${lines}No file was written. If you have the contents elsewhere, use --skip-unread-secrets, and give them to --apply as --secret NAME=FILE`,
   )
 }
 
@@ -95,6 +116,7 @@ export const importCommand: Command = {
       }),
       help: 'Contents of a secret that the file lacks ("NAME=FILE")',
     },
+    { name: 'skip-unread-secrets', type: switchType, help: 'Write the file even if a secret cannot be read' },
     {
       name: 'timeout',
       type: positiveDurationType,

@@ -3,6 +3,7 @@
 
 import type { ServiceSpec } from '../../../../api/spec.ts'
 import type { NodeJson } from '../../../docker/api-types.ts'
+import { constraintsOf } from './pin.ts'
 import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
 import { isPlugin } from './wanted.ts'
 
@@ -40,6 +41,11 @@ export function notTaken(file: SwarmFile, { swarm, nodes, services }: Target): r
     ...list('plugins', names(isPlugin), 'install them on each node ("docker plugin install")'),
     ...list('jobs', jobs, 'run again here. Take them out of the file if they must not'),
     ...list('services', names(hasClusterVolume), 'their cluster volumes (CSI) are not made'),
+    ...list(
+      'services',
+      names(namesNodeId),
+      'a constraint names a node by its id, and nodes get new ones: use node.hostname',
+    ),
     ...poolNotes(file.swarm, swarm),
     ...(file.swarm.Spec?.EncryptionConfig?.AutoLockManagers && !swarm.Spec?.EncryptionConfig?.AutoLockManagers
       ? ['autolock: "swarm update --autolock" turns it on, and shows the new key']
@@ -54,6 +60,8 @@ export function notTaken(file: SwarmFile, { swarm, nodes, services }: Target): r
       : []),
   ]
 }
+
+const namesNodeId = (spec: ServiceSpec) => constraintsOf(spec).some((text) => /^\s*node\.id\b/i.test(text))
 
 const hasClusterVolume = ({ TaskTemplate }: ServiceSpec) =>
   (TaskTemplate?.ContainerSpec?.Mounts ?? []).some(({ Type }) => Type === 'cluster')

@@ -31,7 +31,7 @@ export const onlyFlag: Flag = {
  * may depend on them.
  * @throws {CliError} if the stack or service does not exist
  */
-export function only<T extends Omit<SwarmFile, 'sealed'>>(file: T, choices: readonly string[]): T {
+export function only<T extends Omit<SwarmFile, 'sealed' | 'places'>>(file: T, choices: readonly string[]): T {
   if (choices.length === 0) return file
   const wanted = choices.map(parseChoice)
   const isOf = (name: string, labels: ServiceSpec['Labels'], { kind, name: given }: Choice) =>

@@ -60,8 +60,9 @@ export async function readSecrets(
   for (const name of wanted) {
     if (secrets.get(name)?.Templating) unread.set(name, 'it is a template, which tasks see filled in')
   }
-  const places = await placesOf(client)
   let missing: readonly string[] = wanted.filter((name) => !unread.has(name))
+  if (missing.length === 0) return { contents, unread }
+  const places = await placesOf(client)
   for (const name of missing) {
     for (const place of (places.get(ids.get(name) ?? '') ?? []).slice(0, TRIES)) {
       const data = await readFile(context, client, place).catch(notReadable)
@@ -240,13 +241,12 @@ async function removeService(client: ApiClient): Promise<void> {
 }
 
 async function containerOf(context: Context, client: ApiClient, stopped: AbortSignal): Promise<string> {
-  type Task = TaskJson & {
-    readonly Status: { readonly ContainerStatus?: { readonly ContainerID?: string } }
-  }
   const deadlineMs = context.clock.nowMs() + START_MS
   for (;;) {
     if (stopped.aborted) throw new CliError('', 130)
-    const [task] = await client.json<readonly Task[]>('GET', '/tasks', { filters: { service: { [SERVICE]: true } } })
+    const [task] = await client.json<readonly TaskJson[]>('GET', '/tasks', {
+      filters: { service: { [SERVICE]: true } },
+    })
     const { State = 'new', Err = '', Message = '', ContainerStatus } = task?.Status ?? {}
     if (State === 'running' && ContainerStatus?.ContainerID) return ContainerStatus.ContainerID
     const hasEnded = ['complete', 'shutdown', 'failed', 'rejected', 'orphaned', 'remove'].includes(State)

@@ -14,9 +14,11 @@ import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
 const OWN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list'
 
 export interface SwarmReading {
-  readonly file: Omit<SwarmFile, 'sealed'>
+  readonly file: Omit<SwarmFile, 'sealed' | 'places'>
   /** The ids of the secrets, by name. */
   readonly secretIds: ReadonlyMap<string, string>
+  readonly services: readonly ServiceJson[]
+  readonly nodes: readonly NodeJson[]
   /** This daemon's node, on which a temporary task can run. */
   readonly node: NodeJson | undefined
   /** Texts for the user about settings that are missing from `file` or may change. */
@@ -61,6 +63,8 @@ export async function readSwarm(client: ApiClient): Promise<SwarmReading> {
       ),
     },
     secretIds: new Map(secrets.map(({ ID, Spec: { Name = '' } }) => [Name, ID])),
+    services,
+    nodes,
     node: nodes.find(({ ID }) => ID === info.Swarm?.NodeID),
     notes: [
       ...[...byHost]

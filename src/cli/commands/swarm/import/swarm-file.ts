@@ -14,8 +14,11 @@ import { CliError } from '../../../line/cli-error.ts'
 import { closest } from '../../../line/suggest.ts'
 import { readText } from '../../../line/text-file.ts'
 import { jsonOf, yamlMap } from './json-yaml.ts'
+import type { Places } from './places.ts'
 
-const FORMAT = 1
+const FORMAT = 2
+/** Format 1 differs only in that it has no places. */
+const READ_FORMATS: readonly unknown[] = [1, FORMAT]
 
 /**
  * The limits of a file. Many large configs (up to 1,000 KiB each) can exceed them. Such a Swarm must be imported in
@@ -41,11 +44,23 @@ export interface SwarmFile {
   readonly configs: ReadonlyMap<string, ConfigSpec>
   /** Services refer to networks, secrets and configs by name, not by id. */
   readonly services: ReadonlyMap<string, ServiceSpec>
+  /** The node that has the data of each slot, as far as it is known. */
+  readonly places: Places
   /** The contents of the secrets as the text of an encrypted age file, or ''. */
   readonly sealed: string
 }
 
-const SECTIONS = ['format', 'swarm', 'nodes', 'networks', 'secrets', 'configs', 'services', 'sealed-secrets'] as const
+const SECTIONS = [
+  'format',
+  'swarm',
+  'nodes',
+  'places',
+  'networks',
+  'secrets',
+  'configs',
+  'services',
+  'sealed-secrets',
+] as const
 type Section = (typeof SECTIONS)[number]
 
 const HEAD = `# A Swarm as "swarmctl swarm import" has read it, with the fields of the Docker Engine API (durations in nanoseconds).
@@ -63,6 +78,7 @@ export function writeSwarmFile(file: SwarmFile): string {
     format: FORMAT,
     swarm: yamlMap(file.swarm),
     nodes: named(file.nodes),
+    places: placesYaml(file.places),
     networks: named(file.networks),
     secrets: named(file.secrets),
     configs: named(file.configs, readableConfig),
@@ -126,6 +142,7 @@ export function parseSwarmFile(text: string, path: string): SwarmFile {
   return {
     swarm: swarm && !isNull(swarm.node) ? objectOf<SwarmSettings>(mapping(swarm, 'swarm')) : {},
     nodes: section('nodes', objectOf<NodeSpec>),
+    places: readPlaces(entriesOf(root.entries.get('places'), 'places')),
     networks: section('networks', objectOf<Omit<WantedNetwork, 'Name'>>),
     secrets: section('secrets', objectOf<Omit<SecretSpec, 'Data'>>),
     configs: section('configs', config),
@@ -136,9 +153,12 @@ export function parseSwarmFile(text: string, path: string): SwarmFile {
 
 function requireFormat(root: MapNode): void {
   const node = root.entries.get('format')?.node
-  if (node?.kind === 'scalar' && node.value === FORMAT) return
+  if (node?.kind === 'scalar' && READ_FORMATS.includes(node.value)) return
   if (node?.kind === 'scalar' && typeof node.value === 'number') {
-    throw new ComposeError(node.at, `the file has format ${node.value}, and this swarmctl reads format ${FORMAT}`)
+    throw new ComposeError(
+      node.at,
+      `the file has format ${node.value}, and this swarmctl reads formats ${READ_FORMATS.join(' and ')}`,
+    )
   }
   throw new ComposeError(
     node?.at ?? root.at,
@@ -166,6 +186,27 @@ function textOf(entry: Entry | undefined): string {
   throw new ComposeError(node.at, 'must be a text')
 }
 
+/** Keys are slots as `service ps` shows them, such as `shop_db.1`. */
+function placesYaml(places: Places): YamlMap {
+  return new Map(
+    [...places]
+      .toSorted(([a], [b]) => compareText(a, b))
+      .flatMap(([name, slots]) => [...slots].map(([slot, host]) => [`${name}.${slot}`, host])),
+  )
+}
+
+function readPlaces(entries: ReadonlyMap<string, Entry>): Places {
+  const places = new Map<string, Map<number, string>>()
+  for (const [key, { keyAt, node }] of entries) {
+    const [, name, slot] = /^(.+)\.([1-9]\d{0,8})$/.exec(key) ?? []
+    if (name === undefined) throw new ComposeError(keyAt, `places: ${key} must be SERVICE.SLOT, such as db.1`)
+    if (node.kind !== 'scalar' || typeof node.value !== 'string' || !/^\S{1,255}$/.test(node.value))
+      throw new ComposeError(node.at, `places: ${key} must have the host name of a node`)
+    places.set(name, (places.get(name) ?? new Map<number, string>()).set(Number(slot), node.value))
+  }
+  return places
+}
+
 function config(node: MapNode, name: string): ConfigSpec {
   const [text, data] = ['Text', 'Data'].map((key) => node.entries.get(key))
   if ((text === undefined) === (data === undefined)) {
@@ -184,16 +225,24 @@ function config(node: MapNode, name: string): ConfigSpec {
 function service(node: MapNode): ServiceSpec {
   const template = below(node, 'TaskTemplate')
   const container = below(template, 'ContainerSpec')
-  for (const [list, name] of [
-    [container?.entries.get('Secrets'), 'SecretName'],
-    [container?.entries.get('Configs'), 'ConfigName'],
-    [template?.entries.get('Networks'), 'Target'],
-  ] as const) {
-    if (list === undefined || isNull(list.node)) continue
-    if (list.node.kind !== 'list') throw new ComposeError(list.node.at, 'must be a list')
-    for (const item of list.node.items) requireName(item, name)
+  for (const item of itemsOf(container, 'Secrets')) requireName(item, 'SecretName')
+  for (const item of itemsOf(container, 'Configs')) requireName(item, 'ConfigName')
+  for (const item of itemsOf(template, 'Networks')) requireName(item, 'Target')
+  for (const item of itemsOf(container, 'Mounts')) {
+    if (item.kind !== 'map') throw new ComposeError(item.at, 'a mount must be a mapping')
+    textOf(item.entries.get('Source'))
+  }
+  for (const item of itemsOf(below(template, 'Placement'), 'Constraints')) {
+    if (item.kind !== 'scalar' || typeof item.value !== 'string') throw new ComposeError(item.at, 'must be a text')
   }
   return objectOf<ServiceSpec>(node)
+}
+
+function itemsOf(node: MapNode | undefined, key: string): readonly Node[] {
+  const list = node?.entries.get(key)?.node
+  if (list === undefined || isNull(list)) return []
+  if (list.kind !== 'list') throw new ComposeError(list.at, 'must be a list')
+  return list.items
 }
 
 function below(node: MapNode | undefined, key: string): MapNode | undefined {

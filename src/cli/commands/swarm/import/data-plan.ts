@@ -1,0 +1,307 @@
+// Decides how the services of an import file get back to their data. swarmd is told which slot has which volume, and
+// lets the task wait for it. Other clusters get constraints. Each service for which neither works is named.
+
+import { dependenciesOf } from '../../../../api/depends-on.ts'
+import type { Labels, NodeSpec, ServiceSpec } from '../../../../api/spec.ts'
+import type { VolumeJson } from '../../../../api/volumes/json.ts'
+import { BINDS_LABEL, copySettings, VOLUMES_LABEL } from '../../../../api/volumes/labels.ts'
+import type { DataMount } from '../../../../api/volumes/mounts.ts'
+import { groupBy } from '../../../../lib/group-by.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import { PROGRAM } from '../../../line/program.ts'
+import { constraintsOf, namedHost, pinOf, withPin } from './pin.ts'
+import { hasVolumePerSlot, hostsOf, isReplicated, localData, replicasOf, type SlotPlaces } from './places.ts'
+import type { SwarmFile } from './swarm-file.ts'
+
+export interface DataTarget {
+  /** undefined if the cluster cannot be told where data is */
+  readonly records: readonly VolumeJson[] | undefined
+  /** the existing services, by name */
+  readonly services: ReadonlyMap<string, ServiceSpec>
+  readonly hosts: ReadonlySet<string>
+  readonly clusterLabels: Labels
+  /** the daemon's own node, the only one whose volumes every daemon can list */
+  readonly own: { readonly host: string; readonly volumes: ReadonlySet<string> }
+}
+
+/** The body of `POST /swarmd/volume-claims`. */
+export interface VolumeClaim {
+  readonly Name: string
+  readonly Node: string
+  readonly Slots: readonly { readonly Service: string; readonly Slot: number }[]
+}
+
+export interface DataPlan {
+  /** with the constraints and node labels that keep services at their data */
+  readonly file: SwarmFile
+  readonly claims: readonly VolumeClaim[]
+  /** what is done for each service with data */
+  readonly notes: readonly string[]
+  /** services that may start on other data than their own */
+  readonly warnings: readonly string[]
+  /** what a service waits for until more nodes have joined, by name of the service */
+  readonly waiting: ReadonlyMap<string, string>
+}
+
+/** A service with local data. */
+interface Holder {
+  readonly name: string
+  readonly spec: ServiceSpec
+  readonly places: SlotPlaces
+  readonly isNew: boolean
+  /** whether the labels let the service return to any of its data */
+  readonly stays: boolean
+}
+
+/** One volume of one slot. */
+interface Use {
+  readonly holder: Holder
+  readonly slot: number
+  readonly host: string
+  readonly mount: DataMount
+  /** the host on which the cluster already has a volume of this name for the slot */
+  readonly recorded: string | undefined
+}
+
+/** @throws {CliError} if a new service is known to start on the wrong data */
+export function planData(file: SwarmFile, target: DataTarget): DataPlan {
+  const labels = { ...target.clusterLabels, ...file.swarm.Spec?.Labels }
+  const writers = writersOf(file)
+  const recorded = new Map(
+    (target.records ?? []).flatMap(({ Name, Node, Slots }) => Slots.map((slot) => [`${slot} ${Name}`, Node] as const)),
+  )
+  const holders = [...file.services]
+    .filter(([name, spec]) => !spec.Mode?.Global && !spec.Mode?.GlobalJob && localData(name, spec, 1).length > 0)
+    .map(
+      ([name, spec]): Holder => ({
+        name,
+        spec,
+        places: placesOf(name, spec, file.places.get(name) ?? new Map(), writers),
+        isNew: !target.services.has(name),
+        // Tasks of jobs have no slots that a volume could be claimed for.
+        stays:
+          (isReplicated(spec) || !target.records) &&
+          localData(name, spec, 1).some((mount) => stays(mount, spec, labels)),
+      }),
+    )
+  const placed = holders.filter((holder) => holder.stays && holder.places.size > 0)
+  const uses = placed.flatMap((holder) =>
+    [...holder.places].flatMap(([slot, host]) =>
+      localData(holder.name, holder.spec, slot)
+        .filter((mount) => stays(mount, holder.spec, labels))
+        .filter(({ name }) => writers.get(name)?.has(host) ?? file.places.has(holder.name))
+        .map(
+          (mount): Use => ({
+            holder,
+            slot,
+            host,
+            mount,
+            recorded: recorded.get(`${holder.name}.${slot} ${mount.name}`),
+          }),
+        ),
+    ),
+  )
+  const fresh = uses.filter(({ holder }) => holder.isNew)
+  if (target.records) {
+    refuse(
+      differences(fresh),
+      `If the cluster is right, correct "places" in the file. If the file is right, delete the other volume with "${PROGRAM} volume rm --force NODE/NAME"`,
+    )
+  } else {
+    refuse(
+      pinObstacles(placed, fresh, target),
+      'Bring the data of each to one node and correct "places" in the file, or take the service out of the file. Without its entries under "places", a service starts on any node',
+    )
+  }
+  const pinned = withPins(file, placed, target)
+  const claimed = target.records ? placed.filter(({ isNew }) => isNew) : []
+  return {
+    file: pinned.file,
+    claims: target.records ? claimsOf(fresh) : [],
+    notes: [
+      ...claimed.map(({ name, places }) => `${name}: starts only with its data on ${hostsOf(places).join(', ')}`),
+      ...pinned.notes,
+    ],
+    warnings: [
+      ...differences(uses).map((text) => `${text}. It stays where it is`),
+      ...unsureData(holders),
+      ...renamedVolumes(file, target),
+    ],
+    waiting: waitingOf(file, uses, target),
+  }
+}
+
+/** The rule of the managers, for a cluster that was not upgraded from one without volumes. */
+function stays({ isBind, labels }: DataMount, { Labels: own }: ServiceSpec, cluster: Labels): boolean {
+  const label = isBind ? BINDS_LABEL : VOLUMES_LABEL
+  if (own?.[label] === undefined && copySettings(labels).copies > 0) return true
+  return (own?.[label] ?? cluster[label] ?? (isBind ? 'anywhere' : 'stay')) === 'stay'
+}
+
+/** The hosts on which each volume was written, by its name. */
+function writersOf({ services, places }: SwarmFile): ReadonlyMap<string, ReadonlySet<string>> {
+  const writers = new Map<string, Set<string>>()
+  for (const [name, spec] of services) {
+    for (const [slot, host] of places.get(name) ?? []) {
+      for (const mount of localData(name, spec, slot).filter(({ writes }) => writes))
+        writers.set(mount.name, (writers.get(mount.name) ?? new Set<string>()).add(host))
+    }
+  }
+  return writers
+}
+
+/** A service without places of its own, and one that only reads, belongs where other services have written its volumes. */
+function placesOf(
+  name: string,
+  spec: ServiceSpec,
+  own: SlotPlaces,
+  writers: ReadonlyMap<string, ReadonlySet<string>>,
+): SlotPlaces {
+  const mounts = localData(name, spec, 1).filter(({ isBind }) => !isBind)
+  const written = [...new Set(mounts.flatMap((mount) => [...(writers.get(mount.name) ?? [])]))]
+  const follows = own.size === 0 || mounts.every(({ writes }) => !writes)
+  if (!follows || written.length !== 1 || hasVolumePerSlot(name, spec)) return own
+  return new Map(slotsOf(spec).map((slot) => [slot, written[0]!]))
+}
+
+/** Bounds the work for a number of replicas that the cluster will refuse anyway. */
+const MOST_SLOTS = 100_000
+
+/** The slots of the new service. One without replicas gets its first slot when it is scaled up. */
+function slotsOf(spec: ServiceSpec): readonly number[] {
+  return Array.from({ length: Math.min(replicasOf(spec) || 1, MOST_SLOTS) }, (_, at) => at + 1)
+}
+
+/** The places of the slots that will run. */
+function firstPlaces({ name, spec, places }: Holder): SlotPlaces {
+  if (replicasOf(spec) === 0 && hasVolumePerSlot(name, spec)) return places
+  const first = [...places].filter(([slot]) => slot <= (replicasOf(spec) || 1))
+  return first.length > 0 ? new Map(first) : places
+}
+
+function claimsOf(uses: readonly Use[]): readonly VolumeClaim[] {
+  return [...groupBy(uses, ({ host, mount }) => `${host}/${mount.name}`).values()].map((group) => ({
+    Name: group[0]!.mount.name,
+    Node: group[0]!.host,
+    Slots: group.map(({ holder, slot }) => ({ Service: holder.name, Slot: slot })),
+  }))
+}
+
+function differences(uses: readonly Use[]): readonly string[] {
+  return uses
+    .filter(({ host, recorded = host }) => recorded !== host)
+    .map(
+      ({ holder, slot, host, mount, recorded }) =>
+        `${holder.name}.${slot} has the volume ${recorded}/${mount.name} in this cluster, and the file says ${host}`,
+    )
+}
+
+function pinObstacles(placed: readonly Holder[], fresh: readonly Use[], { own }: DataTarget): readonly string[] {
+  const absent = fresh
+    .filter(({ host, mount }) => host === own.host && mount.storage === 'plain' && !own.volumes.has(mount.name))
+    .map(({ holder, host, mount }) => `${holder.name}: its volume ${mount.name} is not on node ${host}`)
+  const impossible = placed.flatMap((holder) => {
+    const pin = pinOf(holder.name, holder.spec, firstPlaces(holder))
+    return holder.isNew && pin.kind === 'impossible' ? [`${holder.name}: ${pin.why}`] : []
+  })
+  return [...new Set(absent), ...impossible]
+}
+
+/** A repeated import keeps its own pins. It adds none to an existing service, whose data may be elsewhere by now. */
+function withPins(file: SwarmFile, placed: readonly Holder[], target: DataTarget): Pick<DataPlan, 'file' | 'notes'> {
+  const services = new Map(file.services)
+  const nodes = new Map<string, NodeSpec>(file.nodes)
+  const notes: string[] = []
+  for (const holder of placed) {
+    const { name, spec } = holder
+    const places = firstPlaces(holder)
+    const pin = pinOf(name, spec, places)
+    if (pin.kind !== 'constraint') continue
+    const { nodeLabel, maxReplicas, constraint } = pin
+    const existing = target.services.get(name)
+    if (existing ? !constraintsOf(existing).includes(constraint) : target.records) continue
+    services.set(name, withPin(spec, pin))
+    if (nodeLabel) {
+      for (const host of hostsOf(places)) {
+        const node = nodes.get(host)
+        nodes.set(host, { ...node, Labels: { ...node?.Labels, [nodeLabel]: 'true' } })
+      }
+    }
+    const limit = maxReplicas ? ` and max_replicas_per_node ${maxReplicas}` : ''
+    notes.push(
+      `${name}: pinned to its data on ${hostsOf(places).join(', ')} by the constraint "${constraint}"${limit}. Add that to its stack file, or the next deployment may start it on another volume`,
+    )
+  }
+  return { file: { ...file, services, nodes }, notes }
+}
+
+function refuse(obstacles: readonly string[], advice: string): void {
+  if (obstacles.length === 0) return
+  const lines = obstacles.map((text) => `  ${text}\n`).join('')
+  throw new CliError(`services would start on empty or old data:\n${lines}${advice}.\nNothing was changed.`)
+}
+
+/** Warnings about the new services that nothing ties to their data. */
+function unsureData(holders: readonly Holder[]): readonly string[] {
+  const loose = holders.filter(({ isNew, spec }) => isNew && namedHost(spec) === undefined)
+  const gaps = holders.flatMap(({ name, spec, places, isNew, stays }) => {
+    const empty = slotsOf(spec).filter((slot) => !places.has(slot))
+    if (!isNew || !stays || places.size === 0 || empty.length === 0) return []
+    const idle = [...places].filter(([slot]) => slot > replicasOf(spec))
+    const rest = idle.map(([slot, host]) => `${name}.${slot} on ${host}`).join(', ')
+    return [
+      `${name} has no known data for ${empty.length === 1 ? `slot ${empty[0]}` : `${empty.length} slots`}, which may start on an empty or old volume${rest && `. No replica gets the data of ${rest}, because a new service numbers its slots from 1`}`,
+    ]
+  })
+  return [
+    ...named(
+      loose.filter(({ stays, places }) => stays && places.size === 0).map(({ name }) => name),
+      (names) =>
+        `the file does not say which node has the data of ${names}, which may start on an empty or old volume. Write "SERVICE.1: HOST" under "places" in the file`,
+    ),
+    ...named(
+      loose.filter(({ stays }) => !stays).map(({ name }) => name),
+      (names) =>
+        `${names} may start on another node than before, without the files there: jobs, bind mounts and services with ${VOLUMES_LABEL}=anywhere run on any node. Add a constraint in the file, or for bind mounts the label ${BINDS_LABEL}=stay`,
+    ),
+    ...gaps,
+  ]
+}
+
+/** In a global service, `.Task.Slot` is the node's id. */
+function renamedVolumes({ services }: SwarmFile, target: DataTarget): readonly string[] {
+  const isRenamed = ({ TaskTemplate, Mode }: ServiceSpec) =>
+    (TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
+      ({ Source = '' }) =>
+        /\{\{.*\.(Service|Node)\.ID\b/.test(Source) || (Mode?.Global && /\{\{.*\.Task\.Slot\b/.test(Source)),
+    )
+  return named(
+    [...services].filter(([name, spec]) => !target.services.has(name) && isRenamed(spec)).map(([name]) => name),
+    (names) => `${names} will start on empty volumes: their names contain the id of a service or node, which changes`,
+  )
+}
+
+function named(names: readonly string[], text: (names: string) => string): readonly string[] {
+  return names.length === 0 ? [] : [text(names.toSorted().join(', '))]
+}
+
+function waitingOf(file: SwarmFile, uses: readonly Use[], target: DataTarget): ReadonlyMap<string, string> {
+  const absent = uses.filter(
+    ({ holder, slot, host, recorded = host }) =>
+      recorded === host && !target.hosts.has(host) && slot <= replicasOf(holder.spec),
+  )
+  const waiting = new Map(
+    [...groupBy(absent, ({ holder }) => holder.name)].map(([name, group]) => [
+      name,
+      `its data on ${[...new Set(group.map(({ host }) => host))].toSorted().join(', ')}, not in this cluster yet`,
+    ]),
+  )
+  // The loop also visits the entries that it adds, which covers chains of dependencies.
+  for (const other of waiting.keys()) {
+    for (const [name, { Labels }] of file.services) {
+      const depends = dependenciesOf(Labels).some(({ service }) => service === other)
+      if (depends && !waiting.has(name)) waiting.set(name, `the service ${other}`)
+    }
+  }
+  return waiting
+}

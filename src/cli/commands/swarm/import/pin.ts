@@ -1,0 +1,62 @@
+// Keeps a service on the nodes with its data by a constraint, in a cluster where no slot returns by itself, such as
+// Docker's Swarm.
+
+import type { Placement, ServiceSpec } from '../../../../api/spec.ts'
+import { parseConstraint } from '../../../../api/validation/constraint.ts'
+import { groupBy } from '../../../../lib/group-by.ts'
+import { hasVolumePerSlot, hostsOf, replicasOf, type SlotPlaces } from './places.ts'
+
+export type Pin =
+  /** The service's own constraint names the node. */
+  | { readonly kind: 'needless' }
+  | { readonly kind: 'impossible'; readonly why: string }
+  | {
+      readonly kind: 'constraint'
+      readonly constraint: string
+      /** The label that the nodes with data need, because constraints cannot say "or". */
+      readonly nodeLabel?: string
+      /** Keeps replicas that had volumes of their own from meeting on one. */
+      readonly maxReplicas?: number
+    }
+
+/** @param places of the slots that the service will have; not empty */
+export function pinOf(name: string, spec: ServiceSpec, places: SlotPlaces): Pin {
+  const hosts = hostsOf(places)
+  const named = namedHost(spec)
+  if (named !== undefined) {
+    if (hosts.every((host) => host.toLowerCase() === named.toLowerCase())) return { kind: 'needless' }
+    return { kind: 'impossible', why: `its data is on ${hosts.join(', ')}, and its constraint asks for ${named}` }
+  }
+  const isPerSlot = hasVolumePerSlot(name, spec)
+  if (isPerSlot && hosts.length > 1) {
+    const slots = [...places].map(([slot, host]) => `${name}.${slot} on ${host}`).join(', ')
+    return { kind: 'impossible', why: `each replica has its own volume (${slots}), and a constraint holds for all` }
+  }
+  const most = Math.max(...[...groupBy([...places.values()], (host) => host).values()].map(({ length }) => length))
+  const limit = !isPerSlot && most < replicasOf(spec) ? { maxReplicas: most } : {}
+  if (hosts.length === 1) return { kind: 'constraint', constraint: `node.hostname == ${hosts[0]}`, ...limit }
+  const nodeLabel = `io.swarmctl.data.${name}`
+  return { kind: 'constraint', constraint: `node.labels.${nodeLabel} == true`, nodeLabel, ...limit }
+}
+
+/** The host that a constraint of the service asks for. */
+export function namedHost(spec: ServiceSpec): string | undefined {
+  return constraintsOf(spec)
+    .map(parseConstraint)
+    .flatMap((parsed) => (parsed.kind === 'constraint' ? [parsed.constraint] : []))
+    .find(({ key, operator }) => key.toLowerCase() === 'node.hostname' && operator === '==')?.value
+}
+
+export function constraintsOf({ TaskTemplate }: ServiceSpec): readonly string[] {
+  return TaskTemplate?.Placement?.Constraints ?? []
+}
+
+export function withPin(spec: ServiceSpec, { constraint, maxReplicas }: Pin & { kind: 'constraint' }): ServiceSpec {
+  const before = spec.TaskTemplate?.Placement
+  const Placement: Placement = {
+    ...before,
+    Constraints: [...new Set([...constraintsOf(spec), constraint])],
+    ...(maxReplicas && { MaxReplicas: Math.min(maxReplicas, before?.MaxReplicas || maxReplicas) }),
+  }
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } }
+}
