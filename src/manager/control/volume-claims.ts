@@ -2,6 +2,7 @@
 
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../api/volumes/json.ts'
+import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { LINEAGE_FEATURE_LEVEL } from '../../api/volumes/lineage.ts'
 import { isVolumeName } from '../../api/volumes/mounts.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -25,6 +26,10 @@ export async function claimVolume(
       'FEATURE_LEVEL',
       `claims need feature level ${LINEAGE_FEATURE_LEVEL}: upgrade swarmd on every manager first`,
     )
+  const cluster = context.view.cluster()
+  // The scheduler would ignore the claim, and the importer would believe that the data is safe.
+  if (!cluster?.volumesStay && cluster?.spec.Labels?.[VOLUMES_LABEL] === undefined)
+    throw new CodedError('FEATURE_LEVEL', `claims need the label ${VOLUMES_LABEL}=stay on an upgraded cluster`)
   const isPath = Name.startsWith('/') && Name.length <= MAX_PATH_LENGTH
   if (!isPath && !isVolumeName(Name)) throw invalidArgument('Name must be the name of a volume, or an absolute path')
   if (!HOSTNAME.test(Node)) throw invalidArgument('Node must be a host name')
