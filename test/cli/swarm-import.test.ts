@@ -5,6 +5,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
+import type { Cluster } from '../../src/api/objects.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
@@ -12,11 +13,13 @@ import { type Ran, swarmctl } from './compose-run.ts'
 
 type Test = Pick<typeof t, 'teardown'>
 
-async function serve(test: Test, Hostname = 'n1') {
+async function serve(test: Test, Hostname = 'n1', over: Partial<Cluster> = {}) {
   const { folder, socket, cluster } = await serveApi(test)
   await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
   const description = { Hostname }
+  const made = cluster.store.cluster()!
   cluster.apply([
+    { kind: 'update', object: { ...made, volumesStay: true, ...over }, expectedVersion: made.meta.version },
     { kind: 'create', object: aNode('worker', { spec: { Role: 'worker', Availability: 'active' }, description }) },
   ])
   const environment = { HOME: folder, DOCKER_HOST: `unix://${socket}` }
@@ -208,18 +211,17 @@ t.test('the file says where data is, and the import tells the cluster and does n
   t.match(again.stdout, 'nothing to do')
 })
 
-t.test('a cluster with an older manager gets a constraint instead, and keeps it', async (t) => {
+t.test('a cluster in which slots do not return gets a constraint instead, and keeps it', async (t) => {
   const { file } = await withData(t)
-  const to = await serve(t, 'n3')
-  const cluster = to.cluster.store.cluster()!
-  to.cluster.apply([{ kind: 'update', object: { ...cluster, featureLevel: 5 }, expectedVersion: cluster.meta.version }])
-  const { exitCode, stdout, stderr } = await to.run(['swarm', 'import', '--apply', file, '--yes', '--timeout', '1ms'])
-  t.equal(exitCode, 0, stderr)
-  t.match(stdout, 'db: pinned to its data on n1')
-  t.strictSame(to.cluster.store.byName('service', 'db')?.spec.TaskTemplate?.Placement?.Constraints, [
-    'node.hostname == n1',
-  ])
-  t.match(await to.must('swarm', 'import', '--apply', file), 'nothing to do')
+  for (const old of [{ featureLevel: 5 }, { volumesStay: false }]) {
+    const to = await serve(t, 'n3', old)
+    const { exitCode, stdout, stderr } = await to.run(['swarm', 'import', '--apply', file, '--yes', '--timeout', '1ms'])
+    t.equal(exitCode, 0, stderr)
+    t.match(stdout, 'db: pinned to its data on n1')
+    const { TaskTemplate } = to.cluster.store.byName('service', 'db')!.spec
+    t.strictSame(TaskTemplate?.Placement?.Constraints, ['node.hostname == n1'])
+    t.match(await to.must('swarm', 'import', '--apply', file), 'nothing to do')
+  }
 })
 
 t.test('a file of format 1 is imported whole, with a warning about its data', async (t) => {

@@ -105,7 +105,10 @@ t.test('the records of swarmd count before tasks, and a volume of the same name 
   t.match(found(spec(2, PER_SLOT), [task(1, 'n1'), task(2, 'n2')], { records: [] }).notes, 'to one node')
 })
 
-t.test('no place is given for a volume that moves', async (t) => {
+t.test('no place is given for a volume that moves or has diverged', async (t) => {
+  t.throws(() => found(spec(), [], { records: [record('n1', ['db.1'], { DivergedFrom: ['n2/data'] })] }), {
+    message: /^the volume n1\/data has diverged from n2\/data/,
+  })
   const Move = { NodeID: 'n2', Node: 'n2', Phase: 'copying', Cause: 'drain' }
   t.throws(() => found(spec(), [task(1, 'n1')], { records: [record('n1', ['db.1'], { Move })] }), {
     message: /^the volume n1\/data is moving to node n2/,
@@ -155,6 +158,8 @@ t.test('swarmd is told the volume of each slot, and readers belong to the writer
   t.strictSame(plan.claims, ['n2/data db.1,reader.1', 'n1/data-1 parts.1', 'n3/data-2 parts.2'])
   t.strictSame(plan.warnings, [])
   t.strictSame(plan.placement('db'), { Constraints: [] })
+  const many = Object.fromEntries(Array.from({ length: 1_001 }, (_, at) => [at + 1, 'n1']))
+  t.equal(planned({ db: [spec(1_001), many] }).claims[1], 'n1/data db.1001', 'a request takes 1,000 slots')
 })
 
 t.test('services wait for nodes that have yet to join, and so do those that depend on them', async (t) => {

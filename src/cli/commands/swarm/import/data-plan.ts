@@ -3,7 +3,7 @@
 
 import { dependenciesOf } from '../../../../api/depends-on.ts'
 import type { Labels, NodeSpec, ServiceSpec } from '../../../../api/spec.ts'
-import type { VolumeJson } from '../../../../api/volumes/json.ts'
+import type { VolumeClaimJson, VolumeJson } from '../../../../api/volumes/json.ts'
 import { BINDS_LABEL, copySettings, VOLUMES_LABEL } from '../../../../api/volumes/labels.ts'
 import type { DataMount } from '../../../../api/volumes/mounts.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
@@ -24,12 +24,7 @@ export interface DataTarget {
   readonly own: { readonly host: string; readonly volumes: ReadonlySet<string> }
 }
 
-/** The body of `POST /swarmd/volume-claims`. */
-export interface VolumeClaim {
-  readonly Name: string
-  readonly Node: string
-  readonly Slots: readonly { readonly Service: string; readonly Slot: number }[]
-}
+export type VolumeClaim = Required<VolumeClaimJson>
 
 export interface DataPlan {
   /** with the constraints and node labels that keep services at their data */
@@ -179,11 +174,18 @@ function firstPlaces({ name, spec, places }: Holder): SlotPlaces {
   return first.length > 0 ? new Map(first) : places
 }
 
+/** The limit of one request. */
+const SLOTS_PER_CLAIM = 1_000
+
 function claimsOf(uses: readonly Use[]): readonly VolumeClaim[] {
-  return [...groupBy(uses, ({ host, mount }) => `${host}/${mount.name}`).values()].map((group) => ({
-    Name: group[0]!.mount.name,
-    Node: group[0]!.host,
-    Slots: group.map(({ holder, slot }) => ({ Service: holder.name, Slot: slot })),
+  const groups = groupBy(
+    uses.entries(),
+    ([at, { host, mount }]) => `${Math.floor(at / SLOTS_PER_CLAIM)} ${host}/${mount.name}`,
+  )
+  return [...groups.values()].map((group) => ({
+    Name: group[0]![1].mount.name,
+    Node: group[0]![1].host,
+    Slots: group.map(([, { holder, slot }]) => ({ Service: holder.name, Slot: slot })),
   }))
 }
 

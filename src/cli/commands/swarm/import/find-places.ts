@@ -38,7 +38,7 @@ interface Slot {
 
 const STARTED = new Set(['starting', 'running', 'complete', 'shutdown', 'failed', 'remove', 'orphaned'])
 
-/** @throws {CliError} if a volume of the services is moving, because its place is about to change */
+/** @throws {CliError} if a volume of the services is moving or has diverged, because it has no one place then */
 export function findPlaces(sources: PlaceSources): FoundPlaces {
   const hosts = hostNames(sources.nodes)
   const tasks = groupBy(sources.tasks, ({ ServiceID = '' }) => ServiceID)
@@ -53,7 +53,7 @@ export function findPlaces(sources: PlaceSources): FoundPlaces {
     const namesakes = [...new Set([1, ...slots.map(({ slot }) => slot)])]
       .flatMap((slot) => localData(name, Spec, slot))
       .flatMap((mount) => records.get(mount.name) ?? [])
-    requireResting(namesakes)
+    requireSettled(namesakes)
     const known = slots.filter(({ host }) => host !== '')
     const keepsNumbers = hasVolumePerSlot(name, Spec)
     const found = new Map(known.map(({ slot, host }, at) => [keepsNumbers ? slot : at + 1, host]))
@@ -124,7 +124,13 @@ function currentSlots({ Spec }: ServiceJson, slots: readonly Slot[]): readonly S
     .toSorted((a, b) => a.slot - b.slot)
 }
 
-function requireResting(records: readonly VolumeJson[]): void {
+function requireSettled(records: readonly VolumeJson[]): void {
+  const split = records.find(({ DivergedFrom = [] }) => DivergedFrom.length > 0)
+  if (split) {
+    throw new CliError(
+      `the volume ${split.Node}/${split.Name} has diverged from ${split.DivergedFrom?.join(', ')}, and the file can name only one place. Choose first: "${PROGRAM} volume check" shows how`,
+    )
+  }
   const moving = records.find(({ Move }) => Move)
   if (!moving) return
   const reference = `${moving.Node}/${moving.Name}`
