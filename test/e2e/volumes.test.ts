@@ -179,11 +179,22 @@ t.test('a volume that was removed by hand is not replaced by an empty one', asyn
   t.equal(await inVolume(n3, DESCRIBE), before)
 })
 
-t.test('rm and prune leave nothing on the nodes', async (t) => {
+t.test('prune spares writes that nothing else has, and rm leaves nothing on the nodes', async (t) => {
   await lab.volume(NAME, ({ Copies }) => Copies[0]?.Node === 'n2')
   await cluster.reset('keep')
   await lab.swarmctl(`volume rm ${NAME} keep_other`)
-  await lab.swarmctl('volume prune --force')
+  const lost = await lab.volume(/^keep_data\.lost-/)
+  const pruned = await n1.swarmctl(['volume', 'prune', '--force'])
+  t.match(pruned.stderr, new RegExp(`may have writes that no other volume has.*\n(.*\n)*n3/${lost.Name}\n`))
+  await n3.docker(['volume', 'prune', '--force'])
+  t.equal(
+    await inVolume(n3, 'cat late', lost.Name),
+    'late\n',
+    "neither our prune nor the engine's deletes the last writes",
+  )
+  t.match(await lab.refusal(`volume rm ${lost.Name}`), 'it may have writes that no volume on a node that answers has')
+  const kept = await lab.swarmctl('volume ls --quiet --filter state=kept --filter name=keep')
+  await lab.swarmctl('volume rm --force', ...kept.trim().split('\n'))
   for (const host of [n2, n3])
     t.equal(await shell(host, `cd ${host.paths.engineData}; find volumes swarmd-volumes -name big`), '')
 })

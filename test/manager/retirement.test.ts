@@ -114,7 +114,7 @@ t.test('a replica that borrows the volume of another one holds its node until it
   await c.clock.advance(10_000)
   t.equal(c.running('db').length, 3)
   t.match(holds(c), [{ Passes: false, Advice: [/says why a node cannot/, /volume rm --force n1\/data/] }])
-  await c.write([removed(record(c))])
+  await c.write([removed(c.store.volumeAt('n1', 'data')!)])
   t.equal(verdict(holds(c)), 'go')
 })
 

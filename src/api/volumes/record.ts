@@ -25,6 +25,8 @@ export interface VolumeRecord {
    * the volume were found.
    */
   readonly awaits?: 'node' | 'copies' | undefined
+  /** A restored store has not known of this data, and an older swarmd has left no word of where it came from. */
+  readonly isUnexplained?: boolean | undefined
   /** `node/name` of the data that has diverged from this volume */
   readonly rivals?: readonly string[] | undefined
   /** the slots that have a claim on this volume */

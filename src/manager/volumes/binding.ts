@@ -133,7 +133,7 @@ function bindMount(
   const slots = [...otherSlots(here).filter((slot) => slot !== heirTo), own]
   const presence = mayBeNew(view, here) && !mayRun(task) ? 'expected' : here.presence
   const required = data.kind === 'any' || presence !== 'present' ? undefined : requirement(here)
-  return { changes: [...left, updated(here, { slots, usedAt, presence })], notice, required }
+  return { changes: [...left, updated(here, { slots, usedAt, presence, isUnexplained: undefined })], notice, required }
 }
 
 /** Removing a stack and its volumes, then deploying it again, is the usual way to start afresh. */

@@ -4,7 +4,7 @@
 import type { Node, Volume } from '../../api/objects.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
-import { lineageOf } from './volume-users.ts'
+import { lineageOf, settingsOf } from './volume-users.ts'
 
 /** Empty if the cluster was never restored. */
 export function historyOf(view: StoreView): string {
@@ -36,9 +36,12 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   if (!history || lineage?.history === history.id) return []
   const listed = volume.copies.map(({ nodeId }) => nodeId)
   const holders = [...new Set([volume.nodeId, ...listed, ...(lineage?.holders ?? [])])]
-  // A copy that is gone may have become a volume and moved on. A branch that nobody has used may be the rest of a failed move.
+  // A copy that is gone may have become a volume and moved on. A branch that nobody has used may be the rest of a failed move. An older
+  // swarmd does not know where its copies have gone.
   const isAnywhere =
-    lineage?.state === 0 || holders.some((id) => id !== volume.nodeId && !listed.includes(id) && !isUnheard(view, id))
+    lineage?.state === 0 ||
+    (!volume.lineage && settingsOf(view, [volume]).copies > 0) ||
+    holders.some((id) => id !== volume.nodeId && !listed.includes(id) && !isUnheard(view, id))
   const hasJoinedLater = (id: string): boolean =>
     id !== volume.nodeId && !view.get('node', id) && !history.nodeIds.includes(id)
   return [

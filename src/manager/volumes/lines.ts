@@ -5,8 +5,8 @@ import type { Volume } from '../../api/objects.ts'
 import { contains, isSpareOf, LINEAGE_FEATURE_LEVEL, type Lineage, replaces } from '../../api/volumes/lineage.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { StoreView } from '../store/types.ts'
-import { isUnheard } from './history.ts'
-import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
+import { historyOf, isUnheard } from './history.ts'
+import { isKept, isLost, lineageOf } from './volume-users.ts'
 
 /** What a volume is beside another one. `open`: that depends on a node that has not reported, or on a move that has not ended. */
 export type Standing = 'valid' | 'replaced' | 'diverged' | 'open'
@@ -53,7 +53,9 @@ export function isContested(view: StoreView, volume: Volume): boolean {
 export function contestedVolumes(view: StoreView, name: string): readonly Volume[] {
   const lines = groupBy(view.volumesNamed(name), (volume) => lineageOf(volume)?.line ?? volume.id)
   const suspects = [...lines.values()].flatMap((line) =>
-    line.filter(({ lineage, rivals }) => line.length > 1 || rivals || lineage?.past.length),
+    line.filter(
+      ({ lineage, rivals, isUnexplained }) => line.length > 1 || rivals || isUnexplained || lineage?.past.length,
+    ),
   )
   const related = suspects.flatMap((volume) => [volume, ...relativesOf(view, volume).map(({ other }) => other)])
   return [...new Set(related)].filter((volume) => isContested(view, volume))
@@ -68,7 +70,7 @@ interface Side {
 function standingOf(view: StoreView, one: Side, other: Side): Standing | undefined {
   const isReplacing = replaces(one.lineage, other.lineage) || replaces(other.lineage, one.lineage)
   if (one.lineage.line !== other.lineage.line && !isReplacing)
-    return hasLaterWriter(view, one, other) || hasLaterWriter(view, other, one) ? 'diverged' : undefined
+    return mayHaveGoneOn(view, one, other) || mayHaveGoneOn(view, other, one) ? 'diverged' : undefined
   const [wins, loses] = [prevails(view, one, other), prevails(view, other, one)]
   if (wins === undefined || loses === undefined) return 'open'
   if (wins && loses) return one.volume.id < other.volume.id ? 'valid' : 'replaced'
@@ -93,17 +95,17 @@ function isUnusedSpare(spare: Side, parent: Side): boolean {
   return hasNoClaim && isSpareOf(spare.lineage, parent.lineage)
 }
 
-/** Whether a slot has written to other data since it had the claimed one: a user has given that up, in a history that is forgotten. */
-function hasLaterWriter(view: StoreView, claimed: Side, other: Side): boolean {
+/**
+ * Whether a slot may have gone on with other data in a history that a restore has ended: because a user gave the claimed volume up, or because
+ * an older swarmd, which keeps no lineage, recovered it.
+ */
+function mayHaveGoneOn(view: StoreView, claimed: Side, other: Side): boolean {
+  const history = historyOf(view)
+  if (history === '' || other.volume.slots.length > 0 || claimed.volume.slots.length === 0) return false
+  if (other.volume.isUnexplained) return true
   const { writers, writtenAt } = other.lineage
-  if (other.volume.slots.length > 0 || claimed.lineage.writtenAt === '' || writtenAt <= claimed.lineage.writtenAt)
-    return false
-  if (
-    claimed.lineage.history === (view.cluster()?.history?.id ?? '') &&
-    other.lineage.history === claimed.lineage.history
-  )
-    return false
-  return usersOf(view, claimed.volume).some(({ service, slot }) =>
-    writers.some((writer) => writer.service === service.spec.Name && writer.slot === slot),
+  if (writtenAt <= claimed.lineage.writtenAt || other.lineage.history === history) return false
+  return claimed.volume.slots.some(({ service, slot }) =>
+    writers.some((one) => one.service === service && one.slot === slot),
   )
 }

@@ -22,6 +22,7 @@ import {
   isImported,
   isLost,
   lineageOf,
+  tasksMounting,
   trackedMounts,
   usersOf,
   type VolumeUser,
@@ -254,7 +255,14 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
     lineage,
     presence: 'present',
   } as const
-  if (!lost) return { kind: 'create', object: newVolume(random.id(), known) }
+  if (!lost) {
+    const isUnexplained =
+      isUnheard(view, nodeId) &&
+      !lineage?.writers.length &&
+      !lineage?.past.length &&
+      tasksMounting(view, nodeId, [name]).length === 0
+    return { kind: 'create', object: newVolume(random.id(), { ...known, ...(isUnexplained && { isUnexplained }) }) }
+  }
   const left = { nodeId: lost.nodeId, stamp, keepAs: keptName(name, 'lost', formatTime(nowMs)) }
   const copies = lost.copies.filter((copy) => copy.nodeId !== nodeId)
   return updated(lost, {
