@@ -161,8 +161,8 @@ t.test('two successors do not count on the same room', async (t) => {
     t.same(
       c
         .running('db')
-        .map(({ spec }) => spec.Resources?.Reservations?.NanoCPUs)
-        .sort(),
+        .map(({ spec }) => spec.Resources?.Reservations?.NanoCPUs ?? 0)
+        .sort((a, b) => a - b),
       [1e9, 1e9, 2e9],
     )
   }

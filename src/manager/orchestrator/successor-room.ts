@@ -87,7 +87,7 @@ export class SuccessorRoom {
       id: `after-${old.id}`,
       slot: old.slot,
       nodeId,
-      desiredState: 'running',
+      desiredState: 'ready',
       origin: { kind: 'update' },
     } as const
     const task = newTask(service, undefined, request, 0)
