@@ -78,7 +78,8 @@ export class Operator {
   /** @param calm excludes operations that disturb running tasks */
   draw(context: OperatorContext, calm: boolean): Operation {
     const { view } = context
-    const services = view.list('service')
+    // The operator of data has the services with volumes.
+    const services = view.list('service').filter(({ spec }) => !spec.TaskTemplate?.ContainerSpec?.Mounts)
     if (this.#random.float() < 0.03) return ROOT_ROTATION
     if (!calm && this.#random.float() < this.#profile.nodeOperationShare) return this.#nodeOperation(context)
     if (services.length === 0 || (services.length < this.#profile.maxServices && this.#random.float() < 0.3))

@@ -34,8 +34,8 @@ export interface ClusterProfile {
   readonly startsOld: boolean
   /** how often the cluster is restored from a backup or forced anew while faults last */
   readonly rewinds: number
-  /** the operator and the judge of data take the place of the simple ones in cluster-volumes.ts */
-  readonly judgesData: boolean
+  /** share of the operator's turns in which a machine that is in no cluster joins */
+  readonly joinShare: number
   /** at the end all managers except one are lost, and that one starts a new cluster */
   readonly losesMajority: boolean
   /** workers that join later */
@@ -61,7 +61,7 @@ export interface ClusterProfile {
   readonly keepEntries: number
   /** share of operations on nodes (drain, promote, remove …) */
   readonly nodeOperationShare: number
-  /** share of operations that create services with volumes, or move and copy volumes */
+  /** share of the operations that concern data */
   readonly volumeOperationShare: number
   readonly maxServices: number
   readonly maxReplicas: number
@@ -114,14 +114,14 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     diskFullEveryMs: every(0.4, 4_000, 30_000),
     losesMajority: random.float() < 0.25,
     volumeOperationShare: sometimes(0.5, () => between(0.1, 0.6), 0),
-    blackoutEveryMs: Infinity,
-    shutdownEveryMs: Infinity,
-    stallEveryMs: Infinity,
-    growthEveryMs: Infinity,
-    stallsLeader: false,
+    blackoutEveryMs: every(0.15, 40_000, 100_000),
+    shutdownEveryMs: every(0.3, 10_000, 60_000),
+    stallEveryMs: every(0.3, 10_000, 60_000),
+    growthEveryMs: every(0.2, 20_000, 60_000),
+    stallsLeader: random.float() < 0.1,
     startsOld: false,
     rewinds: 0,
-    judgesData: false,
+    joinShare: 1,
   }
 }
 
@@ -160,6 +160,6 @@ export function drawDataProfile(random: SeededRandom): ClusterProfile {
     startsOld: random.float() < 0.15,
     rewinds: random.float() < 0.5 ? 1 + random.below(3) : 0,
     losesMajority: false,
-    judgesData: true,
+    joinShare: 0.3,
   }
 }

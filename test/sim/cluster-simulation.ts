@@ -14,7 +14,6 @@ import { Requests } from './cluster-requests.ts'
 import { Rewinds } from './cluster-rewinds.ts'
 import { stallLeader } from './cluster-stall.ts'
 import { ClusterViolation, stackOf } from './cluster-violation.ts'
-import { drawVolumeOperation, VolumeWatch } from './cluster-volumes.ts'
 import { DataAdvice } from './data-advice.ts'
 import { DataCommands } from './data-commands.ts'
 import { DataJudge } from './data-judge.ts'
@@ -66,9 +65,9 @@ class ClusterSimulation {
   readonly #operator: Operator
   readonly #faults: ClusterFaults
   readonly #rewinds: Rewinds
-  readonly #data:
-    | { readonly judge: DataJudge; readonly operator: DataOperator; readonly advice: DataAdvice }
-    | undefined
+  readonly #judge: DataJudge
+  readonly #dataOperator: DataOperator
+  readonly #advice: DataAdvice
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
   #lateMs = 0
   #convergedMs = 0
@@ -86,14 +85,12 @@ class ClusterSimulation {
     this.#operator = new Operator(random.fork(), profile, cluster.registry)
     const trace = (host: string, what: string): void => cluster.trace(host, what)
     this.#faults = new ClusterFaults({ clock, random: random.fork(), profile, network, machines, trace })
-    this.#rewinds = new Rewinds(cluster, random.fork(), (view) => this.#data?.judge.rewound(view))
+    this.#rewinds = new Rewinds(cluster, random.fork(), (view) => this.#judge.rewound(view))
     this.#watchDataPlanes()
-    if (profile.judgesData) {
-      const judge = new DataJudge(cluster)
-      const commands = new DataCommands(cluster, judge)
-      const operator = new DataOperator({ cluster, commands, rewinds: this.#rewinds, random: random.fork() })
-      this.#data = { judge, operator, advice: new DataAdvice({ ...this.#formation, commands }) }
-    } else this.#watchVolumes()
+    this.#judge = new DataJudge(cluster)
+    const commands = new DataCommands(cluster, this.#judge)
+    this.#dataOperator = new DataOperator({ cluster, commands, rewinds: this.#rewinds, random: random.fork() })
+    this.#advice = new DataAdvice({ ...this.#formation, commands })
   }
 
   async run(): Promise<ClusterSimulationResult> {
@@ -163,7 +160,7 @@ class ClusterSimulation {
       this.#faults.heal()
     }
     if (!losesMajority) return heal()
-    await loseMajority({ ...this.#formation, heal, onRewound: (first) => this.#data?.judge.rewound(first) })
+    await loseMajority({ ...this.#formation, heal, onRewound: (first) => this.#judge.rewound(first) })
   }
 
   async #converge(): Promise<void> {
@@ -175,9 +172,9 @@ class ClusterSimulation {
     for (let looks = 0; looks < STABLE_LOOKS; ) {
       await cluster.advance(LOOK_MS)
       const open = [
-        ...(this.#data?.advice.follow() ?? []),
+        ...(cluster.profile.volumeOperationShare > 0 ? this.#advice.follow() : []),
         ...complaints(machines, orphans),
-        ...(this.#data?.judge.complaints() ?? []),
+        ...this.#judge.complaints(),
         ...this.#requests.hanging(),
       ]
       if (open.length === 0) {
@@ -206,19 +203,6 @@ class ClusterSimulation {
     }
   }
 
-  #watchVolumes(): void {
-    const cluster = this.#cluster
-    const watch = new VolumeWatch(cluster.machines, (branch) => cluster.mark(branch))
-    cluster.observers.add((event) => {
-      if (cluster.rewinds === 0) watch.observe(event)
-    })
-    for (const machine of cluster.machines) {
-      machine.volumes.onStart = (task) => {
-        if (cluster.rewinds === 0) cluster.guard(() => watch.started(machine, task))
-      }
-    }
-  }
-
   #lookLater(): void {
     const cluster = this.#cluster
     cluster.clock.setTimer(AVAILABILITY_LOOK_MS, () => {
@@ -239,13 +223,12 @@ class ClusterSimulation {
   }
 
   #operate(): void {
-    const { machines, clock } = this.#cluster
+    const { machines, clock, profile } = this.#cluster
     // Sometimes users ask a former leader that does not know of its loss yet.
     const leaders = machines.filter(({ manager, isStalled }) => manager?.isLeader && !isStalled)
     const leader = leaders[this.#random.below(leaders.length)]
     if (!leader) return
-    const mayJoin =
-      (this.#phase !== 'calm' || clock.nowMs() > this.#lateMs) && (!this.#data || this.#random.float() < 0.3)
+    const mayJoin = (this.#phase !== 'calm' || clock.nowMs() > this.#lateMs) && this.#random.float() < profile.joinShare
     const idle = mayJoin ? machines.find(({ on, files }) => on && !files) : undefined
     if (idle) {
       void this.#requests.track(leader, `${idle.host} joins anew`, () => admit(this.#formation, leader, idle, 'worker'))
@@ -269,6 +252,6 @@ class ClusterSimulation {
   #draw(context: OperatorContext): Operation {
     const calm = this.#phase === 'calm'
     if (this.#random.float() >= this.#cluster.profile.volumeOperationShare) return this.#operator.draw(context, calm)
-    return this.#data?.operator.draw(context.view, calm) ?? drawVolumeOperation(context.view, this.#random, calm)
+    return this.#dataOperator.draw(context.view, calm)
   }
 }

@@ -2,6 +2,7 @@
 // `volume check` and the errors of waiting tasks tell them, one command at a time. That has to be enough for all services to run.
 
 import type { Task } from '../../src/api/objects.ts'
+import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { matchingVolumes } from '../../src/manager/control/volumes.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { admit, type Formation } from './cluster-formation.ts'
@@ -37,7 +38,9 @@ export class DataAdvice {
     if (!leader || !view) return ['there is no leader to ask']
     const waiting = view
       .list('task')
-      .filter(({ desiredState, status }) => desiredState !== 'shutdown' && status.state === 'pending')
+      .filter(
+        (task) => task.desiredState !== 'shutdown' && task.status.state === 'pending' && dataMounts(task).length > 0,
+      )
     const chore = this.#chore(leader, view)
     const isChecked = this.#checkedMs > this.#actedMs
     const open = [
@@ -93,11 +96,12 @@ export class DataAdvice {
     const text = pick(waiting)?.status.error ?? ''
     const [, lost, node] = /volume move --from-copy (\S+) ([\w.-]+)/.exec(text) ?? []
     const recovered = volumeAt(lost)
-    const hasLostHope = calmMs >= GIVE_UP_AFTER_MS
     if (recovered && node) return commands.recover(recovered, node)
+    const chosen = volumeAt(pick([text, ...commands.problems].flatMap(choicesIn)))
+    if (chosen) return commands.use(chosen)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
-    const hopeless = hasLostHope ? volumeAt(/volume rm --force ([\w./-]+)/.exec(text)?.[1]) : undefined
+    const hopeless = calmMs >= GIVE_UP_AFTER_MS ? volumeAt(/volume rm --force ([\w./-]+)/.exec(text)?.[1]) : undefined
     if (!hopeless) return undefined
     commands.judge.advisedToGiveUp(hopeless)
     return commands.remove(hopeless, true)

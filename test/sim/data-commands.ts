@@ -6,6 +6,7 @@ import { sleep } from '../../src/lib/clock.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { removeNode, updateNode } from '../../src/manager/control/nodes.ts'
 import { checkVolumes } from '../../src/manager/control/volume-check.ts'
+import { useVolume } from '../../src/manager/control/volume-choice.ts'
 import { pruneVolumes, removeVolume } from '../../src/manager/control/volume-upkeep.ts'
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../src/manager/control/volumes.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
@@ -83,6 +84,15 @@ export class DataCommands {
       this.#reference(volume),
       (context) => removeVolume(context, volume.id, isForced),
       () => this.judge.removing(volume, isForced),
+    )
+  }
+
+  use(volume: Volume): Operation {
+    return this.command(
+      'volume use',
+      this.#reference(volume),
+      (context) => useVolume(context, volume.id),
+      () => this.judge.choosing(volume),
     )
   }
 

@@ -89,6 +89,7 @@ export class DataOperator {
       [1.5, () => commands.copy(used, nodeId)],
       [1.5, () => commands.recover(used, this.#pick(used.copies)?.nodeId ?? nodeId)],
       [1, () => commands.stopMove(all.find(({ move }) => move) ?? used)],
+      [0.7, () => commands.use(volume)],
       [1, () => commands.remove(volume, false)],
       [0.5, () => commands.remove(volume, true)],
     ]
