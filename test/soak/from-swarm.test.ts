@@ -129,7 +129,7 @@ async function runs(host: LabHost, to: Target, ...services: readonly string[]): 
     `${services.join(', ')} run in full`,
     async () => {
       const list = await swarmctl(host, to, 'service', 'ls', '--format', '{{.Name}} {{.Replicas}}')
-      const isWhole = (name: string) => new RegExp(`^(?:vote|keep)_${name} (\\d+)/\\1$`, 'm').test(list)
+      const isWhole = (name: string) => new RegExp(`^(?:vote|keep)_${name} (\\d+)/\\1\\b`, 'm').test(list)
       if (!services.every(isWhole)) throw new Error(list)
       return true
     },

@@ -12,6 +12,7 @@ import { bySeniority } from './seniority.ts'
 import {
   hasLastingSlot,
   isFilled,
+  isSlotOf,
   lineageOf,
   mountSettings,
   stays,
@@ -48,6 +49,8 @@ export function slotData(view: StoreView, task: Task, mount: DataMount): SlotDat
 export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Volume): readonly Volume[] {
   const { copies, hasOneWriter } = mountSettings(view, task.serviceId, mount, own)
   if (copies > 0 || hasOneWriter || own.move) return []
+  // An imported slot waits for a node that is yet to come. If it borrowed meanwhile, it would stay on the other replica's data.
+  if (own.slots.some((claim) => claim.serviceId === '' && isSlotOf(task, claim))) return []
   const downSince = view.get('node', own.nodeId)?.downSince
   const lends = ({ service, slot, since = '' }: VolumeSlot): boolean =>
     service === task.serviceName &&
