@@ -93,11 +93,12 @@ export class DataAdvice {
     const commands = this.#commands
     const pick = <T>(items: readonly T[]): T | undefined => items[random.below(items.length)]
     const volumeAt = (reference = '') => pick(matchingVolumes(view, reference))
-    const text = pick(waiting)?.status.error ?? ''
+    const choices = commands.problems.filter((problem) => choicesIn(problem).length > 0)
+    const text = pick([...waiting.map(({ status }) => status.error), ...choices]) ?? ''
     const [, lost, node] = /volume move --from-copy (\S+) ([\w.-]+)/.exec(text) ?? []
     const recovered = volumeAt(lost)
-    if (recovered && node) return commands.recover(recovered, node)
-    const chosen = volumeAt(pick([text, ...commands.problems].flatMap(choicesIn)))
+    const chosen = volumeAt(pick(choicesIn(text)))
+    if (recovered && node && (!chosen || random.float() < 0.5)) return commands.recover(recovered, node)
     if (chosen) return commands.use(chosen)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
