@@ -1,82 +1,33 @@
 // Where tasks with volumes go, and how records follow what nodes report.
 
 import t from 'tap'
-import type { Cluster, Volume } from '../../src/api/objects.ts'
+import type { Cluster } from '../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
-import type { FoundVolume, Inventory } from '../../src/api/volumes/orders.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { SeededRandom } from '../../src/lib/random.ts'
 import { KeyedLoop, type Subscribe } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
 import { parseInventory } from '../../src/manager/volumes/inventory.ts'
-import { nextVolumeStep, type VolumeStep } from '../../src/manager/volumes/next-step.ts'
+import type { VolumeStep } from '../../src/manager/volumes/next-step.ts'
 import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
 import { surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
-import { groupOf } from '../../src/manager/volumes/volume-users.ts'
-import { SmallCluster } from './support/small-cluster.ts'
+import {
+  COPIED,
+  DATA,
+  inventory,
+  places,
+  random,
+  record,
+  report,
+  spec,
+  start,
+  step,
+  waitText,
+} from './support/volume-cluster.ts'
 
-const NEW_CLUSTER = { featureLevel: 5, volumesStay: true }
-const DATA: MountSpec = { Type: 'volume', Source: 'data', Target: '/data' }
-const COPIED: MountSpec = { ...DATA, VolumeOptions: { Labels: { 'io.swarmctl.copies': '1' } } }
 const BIND: MountSpec = { Type: 'bind', Source: '/srv/db', Target: '/data' }
-const random = new SeededRandom(1)
-
-function spec(Mounts: readonly MountSpec[], Replicas = 1, Labels: Labels = {}): ServiceSpec {
-  return { Labels, TaskTemplate: { ContainerSpec: { Image: 'ok', Mounts } }, Mode: { Replicated: { Replicas } } }
-}
-
-/** Three nodes with the service `db`, whose first slot is on n1. */
-async function start(given: ServiceSpec, cluster: Partial<Cluster> = NEW_CLUSTER): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ cluster })
-  for (const { id } of c.store.list('node'))
-    await c.changeNode(id, ({ description }) => ({ description: { ...description, VolumeProblem: '' } }))
-  await c.create('db', given)
-  await c.clock.advance(10_000)
-  return c
-}
-
-/** The node of each running slot, after some time. */
-async function places(c: SmallCluster, id = 'db'): Promise<string> {
-  await c.clock.advance(90_000)
-  return c
-    .running(id)
-    .toSorted((a, b) => a.slot - b.slot)
-    .map(({ nodeId }) => nodeId)
-    .join(' ')
-}
-
-function waitText(c: SmallCluster): string | undefined {
-  return c.tasks('db').find(({ status }) => status.state === 'pending')?.status.error
-}
-
-function inventory(...found: readonly Partial<FoundVolume>[]): Inventory {
-  const volumes = found.map(
-    (one): FoundVolume => ({
-      name: 'data',
-      stamp: 's1',
-      storage: 'plain',
-      labels: {},
-      isEmpty: false,
-      sizeBytes: 9,
-      ...one,
-    }),
-  )
-  return { volumes, copies: [], problem: '', rsync: '', hasReflinks: false, freeBytes: 0 }
-}
-
-async function report(c: SmallCluster, nodeId: string, ...found: readonly Partial<FoundVolume>[]): Promise<void> {
-  await c.write(
-    surveyNode(c.store, nodeId, inventory(...found), { index: c.store.index }, { nowMs: c.clock.wallMs(), random })
-      .changes,
-  )
-}
-
-const record = (c: SmallCluster): Volume => c.store.volumeAt('n1', 'data')!
-const step = (c: SmallCluster): VolumeStep =>
-  nextVolumeStep(c.store, groupOf(c.store, record(c)), { nowMs: c.clock.wallMs(), random })
 
 t.test('a database waits for its node, says so, and runs there again', async (t) => {
   const c = await start(spec([DATA]))

@@ -114,7 +114,9 @@ class SurveyPass {
     for (const volume of hostname ? view.volumesOfNode(hostname).filter(({ awaits }) => awaits === 'node') : []) {
       const here = view.volumeAt(nodeId, volume.spec.Name)
       this.isOutdated = true
-      if (!here) this.#add(volume, updated(volume, { nodeId, awaits: undefined, stamp: '' }))
+      const isThere = volume.spec.Name.startsWith('/') || volumes.some(({ name }) => name === volume.spec.Name)
+      if (!here)
+        this.#add(volume, updated(volume, { nodeId, awaits: undefined, presence: isThere ? 'present' : 'missing' }))
       else if (!this.changes.has(here.id)) {
         this.#add(here, updated(here, { slots: [...here.slots, ...volume.slots] }))
         this.#add(volume, removed(volume))

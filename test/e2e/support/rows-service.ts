@@ -1,0 +1,51 @@
+/** A service that only holds a volume, in which a test counts rows. */
+import type { LabHost } from '../../../lab/lab-host.ts'
+import type { VolumeLab } from './volume-lab.ts'
+
+export const QUICK =
+  '--no-resolve-image --label io.swarmctl.pull-policy=never --restart-delay 100ms --update-monitor 1ms'
+
+export class RowsService {
+  readonly name: string
+  readonly #lab: VolumeLab
+
+  constructor(lab: VolumeLab, name: string) {
+    this.#lab = lab
+    this.name = name
+  }
+
+  /** Starts the service on `host`, from where it may move to any worker. @param labels of the volume, without `io.swarmctl.` */
+  async create(host: LabHost, ...labels: readonly string[]): Promise<this> {
+    const { name } = this
+    const mount = [`src=${name},dst=/data`, ...labels.map((label) => `volume-label=io.swarmctl.${label}`)].join(',')
+    const pin = `node.hostname==${host.name}`
+    await this.#lab.swarmctl(
+      `service create --quiet --name ${name} ${QUICK} --constraint node.role==worker --constraint ${pin} --mount ${mount} busybox`,
+    )
+    await this.write(1)
+    await this.#lab.swarmctl(`service update --quiet --constraint-rm ${pin} ${name}`)
+    await this.#lab.runningOn(name, host)
+    return this
+  }
+
+  async write(rows: number): Promise<void> {
+    await this.#lab.swarmctl(`exec ${this.name}.1 -- sh -c`, `seq ${rows} >>/data/rows; sync`)
+  }
+
+  /** Waits until the service runs on `host`, and counts its rows there. */
+  async rowsOn(host: LabHost): Promise<number> {
+    await this.#lab.runningOn(this.name, host)
+    return Number(await this.#lab.swarmctl(`exec ${this.name}.1 -- sh -c`, 'wc -l </data/rows'))
+  }
+
+  /** The error of the waiting task, once it matches. */
+  async waitsFor(pattern: RegExp): Promise<string> {
+    return (await this.#lab.task(this.name, ({ Status }) => pattern.test(Status.Err ?? ''))).Status.Err!
+  }
+
+  /** Makes a copy that has all rows. */
+  async copyTo(host: LabHost): Promise<void> {
+    await this.#lab.volume(this.name, ({ Copies }) => Copies.length > 0)
+    await this.#lab.swarmctl(`volume copy ${this.name} ${host.name}`)
+  }
+}

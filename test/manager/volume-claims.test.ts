@@ -1,0 +1,225 @@
+// A slot keeps its data through scaling, renaming and imports; readers follow the writer; writers do not overlap.
+
+import t from 'tap'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { formatTime } from '../../src/lib/clock.ts'
+import { serviceWarnings } from '../../src/manager/control/service-warnings.ts'
+import { claimVolume } from '../../src/manager/control/volume-claims.ts'
+import { mayRun } from '../../src/manager/orchestrator/slots.ts'
+import { updated } from '../../src/manager/volumes/binding.ts'
+import { failedCopy } from '../../src/manager/volumes/next-step.ts'
+import { volumeProblems } from '../../src/manager/volumes/problems.ts'
+import { targetObstacle } from '../../src/manager/volumes/targets.ts'
+import type { SmallCluster } from './support/small-cluster.ts'
+import {
+  COPIED,
+  DATA,
+  keep,
+  labelled,
+  places,
+  random,
+  record,
+  report,
+  spec,
+  start,
+  step,
+  waitText,
+} from './support/volume-cluster.ts'
+
+const READ = { ...DATA, ReadOnly: true }
+const on = (given: ServiceSpec, node: string): ServiceSpec => ({
+  ...given,
+  TaskTemplate: { ...given.TaskTemplate, Placement: { Constraints: [`node.id==${node}`] } },
+})
+const remove = (c: SmallCluster, id: string): Promise<number> =>
+  c.write([{ kind: 'remove', objectKind: 'service', id }])
+
+async function withCopy(given: ServiceSpec): Promise<SmallCluster> {
+  const c = await start(given)
+  await report(c, 'n1', {})
+  const copy = { nodeId: 'n2', generation: 1, takenAt: formatTime(c.clock.wallMs()), pauseMs: 0 }
+  await c.write([updated(record(c), { copies: [copy] })])
+  return c
+}
+
+t.test('a scale up and down while the holder is off leaves the first slot waiting for its data', async (t) => {
+  const c = await start(spec([DATA]))
+  await c.takeDown('n1')
+  await c.clock.advance(1_000)
+  await c.scale('db', 2)
+  t.equal(await places(c), 'n2')
+  await c.scale('db', 1)
+  t.equal(await places(c), '')
+  await c.bringBack('n1')
+  t.equal(await places(c), 'n1')
+})
+
+t.test('a replica says that it borrows a volume, and returns to its own when the lender is scaled away', async (t) => {
+  const c = await start(spec([DATA], 2))
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2 n2')
+  t.equal(
+    c.running('db').find(({ slot }) => slot === 1)?.volumeNotice,
+    'runs without its own data: that stays in n1/data',
+  )
+  await c.scale('db', 1)
+  await c.clock.advance(1_000)
+  await keep(c)
+  t.equal(await places(c), '')
+  await c.bringBack('n1')
+  t.equal(await places(c), 'n1')
+})
+
+t.test('the oldest data outlasts every scale, whatever the number of its slot', async (t) => {
+  const c = await start(spec([DATA], 2))
+  await c.write([updated(record(c), { slots: [] })])
+  await c.scale('db', 1)
+  await c.clock.advance(10_000)
+  t.same(
+    c.running('db').map(({ slot, nodeId }) => [slot, nodeId]),
+    [[2, 'n2']],
+  )
+  for (const replicas of [3, 1, 0, 1]) {
+    await c.scale('db', replicas)
+    await c.clock.advance(10_000)
+  }
+  t.equal(await places(c), 'n2')
+})
+
+t.test('the volume of a replica that was scaled away makes room, but never that of the first one', async (t) => {
+  const c = await start(spec([COPIED], 2))
+  t.match(targetObstacle(c.store, [record(c)], 'n2'), 'other tasks have their own volume')
+  await c.scale('db', 0)
+  await c.clock.advance(10_000)
+  t.equal(targetObstacle(c.store, [record(c)], 'n2'), '')
+  t.match(targetObstacle(c.store, [record(c, 'n2')], 'n1'), 'other tasks have their own volume')
+})
+
+t.test('a renamed service waits for the data of the old one, replica by replica', async (t) => {
+  const c = await start(spec([COPIED], 2))
+  await c.takeDown('n1')
+  await remove(c, 'db')
+  await c.create('renamed', spec([COPIED], 2))
+  await c.clock.advance(10_000)
+  t.match(waitText(c, 'renamed'), 'waiting for node n1, which has the volume data')
+  await c.bringBack('n1')
+  t.equal(await places(c, 'renamed'), 'n1 n2')
+})
+
+t.test('a reader waits for the node of its writer, and moves there if it came first', async (t) => {
+  const c = await start(spec([READ], 2))
+  await c.create('writer', on(spec([DATA]), 'n3'))
+  for (const _ of [1, 2]) {
+    await c.clock.advance(10_000)
+    await keep(c)
+  }
+  t.equal(await places(c), 'n3 n3')
+  await c.takeDown('n3')
+  t.equal(await places(c), '')
+  await c.create('pinned', on(spec([READ]), 'n1'))
+  t.equal(await places(c, 'pinned'), 'n1')
+  t.match(c.running('pinned')[0]?.volumeNotice, 'runs without the data of n3/data')
+})
+
+t.test('services that share a volume meet on one node although they are created at the same moment', async (t) => {
+  const c = await start(spec([]))
+  await Promise.all(['a', 'b', 'c'].map((id) => c.create(id, spec([id === 'a' ? READ : DATA]))))
+  t.equal(new Set([await places(c, 'a'), await places(c, 'b'), await places(c, 'c')]).size, 1)
+})
+
+t.test('a single replica waits for a choice if several nodes have data under its name', async (t) => {
+  const c = await start(spec([]))
+  await report(c, 'n2', {})
+  await report(c, 'n3', { stamp: 's2' })
+  await c.create('new', spec([DATA]))
+  t.equal(await places(c, 'new'), '')
+  t.match(waitText(c, 'new'), /^waiting for a choice: 2 nodes .*volume use n2\/data.*volume use n3\/data/)
+})
+
+t.test('an imported slot waits for a node that has not joined, and for its volume there', async (t) => {
+  const c = await start(spec([]))
+  const context = { view: c.store, proposer: c.log, clock: c.clock, random, objectId: '' }
+  const claim = (Name: string) => claimVolume(context, { Name, Node: 'late', Slots: [{ Service: Name, Slot: 1 }] })
+  for (const name of ['data', 'gone']) {
+    await c.clock.wait(claim(name), 1_000, 'the claim')
+    await keep(c)
+    await c.create(name, spec([{ ...DATA, Source: name }]))
+  }
+  await report(c, 'n2', { stamp: 'stale' })
+  t.equal(await places(c, 'data'), '')
+  t.match(
+    waitText(c, 'data'),
+    'waiting for node late, which has the volume data; `swarmctl volume rm --force late/data`',
+  )
+  await c.changeNode('n3', ({ description }) => ({ description: { ...description, Hostname: 'late' } }))
+  await report(c, 'n3', {})
+  t.same([await places(c, 'data'), await places(c, 'gone')], ['n3', ''])
+  t.match(waitText(c, 'gone'), 'which was removed from node late')
+  await t.rejects(
+    claimVolume(context, { Name: '../x', Node: 'n1', Slots: [{ Service: 'a', Slot: 1 }] }),
+    /Name must be/,
+  )
+})
+
+t.test('start-first overlaps with a warning, and not at all on a volume for one writer', async (t) => {
+  const mostWriters = async (given: ServiceSpec): Promise<number> => {
+    const c = await start(given)
+    let most = 0
+    c.store.subscribe(() => {
+      most = Math.max(most, c.tasks('db').filter((task) => mayRun(task) && task.desiredState === 'running').length)
+    })
+    await c.force('db')
+    t.equal(await places(c), 'n1')
+    return most
+  }
+  const [any, one] = [DATA, labelled({ writers: '1' })].map(
+    (mount): ServiceSpec => ({ ...spec([mount]), UpdateConfig: { Order: 'start-first' } }),
+  )
+  t.same([await mostWriters(any!), await mostWriters(one!)], [2, 1])
+  t.match(serviceWarnings(any!), [/write to the volume data at the same time/])
+  t.same(serviceWarnings(one!), [])
+  t.equal(await places(await start(spec([labelled({ writers: '1' })], 4))), 'n1 n2 n3', 'no two replicas share it')
+})
+
+t.test("the wait for a lost node begins again when the copy's node returns", async (t) => {
+  const c = await withCopy(spec([COPIED]))
+  for (const id of ['n1', 'n2']) await c.takeDown(id)
+  await c.clock.advance(400_000)
+  await c.bringBack('n2')
+  await c.changeNode('n2', () => ({ readySince: formatTime(c.clock.wallMs()) }))
+  await c.clock.advance(299_000)
+  t.equal(step(c).kind, 'rest')
+  await c.clock.advance(1_000)
+  t.match(step(c), { transaction: [{ object: { move: { cause: 'failover' } } }] })
+})
+
+t.test('a fenced task has a limit that ends before its copy takes over', async (t) => {
+  const c = await withCopy(spec([labelled({ copies: '1', fence: 'true', 'volumes.wait': '1s' })]))
+  t.equal(c.running('db')[0]?.stopAloneAfterMs, 10_000)
+  await c.takeDown('n1')
+  await c.clock.advance(22_000)
+  t.equal(step(c).kind, 'rest', 'its limit and its grace period lengthen the wait')
+  await c.clock.advance(1_000)
+  t.equal(step(c).kind, 'write')
+})
+
+t.test('copies that overrun their pause become rare, and an outdated copy does not take over', async (t) => {
+  const c = await withCopy(spec([COPIED]))
+  const retryMs = async (count: number, maxPauseMs = 10_000): Promise<number> => {
+    await c.write(
+      failedCopy(c.store, [record(c)], 'n2', 'too long', c.clock.wallMs(), {
+        isOfSource: true,
+        overrun: { count, maxPauseMs },
+      }),
+    )
+    const next = step(c)
+    return next.kind === 'rest' ? Math.round((next.untilMs! - c.clock.wallMs()) / 60_000) : 0
+  }
+  await c.clock.advance(901_000)
+  t.same([await retryMs(1), await retryMs(2), await retryMs(20), await retryMs(20, 5_000)], [10, 20, 360, 0])
+  t.match(volumeProblems(c.store, record(c), c.clock.wallMs()), [/too long/, /would not take over by itself/])
+  await c.takeDown('n1')
+  await c.clock.advance(400_000)
+  t.equal(step(c).kind, 'rest')
+  t.match(waitText(c), 'no copy takes over by itself: the copy is older than io.swarmctl.copy-max-age allows')
+})

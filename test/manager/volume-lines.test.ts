@@ -1,0 +1,176 @@
+// A store that is older than the disks: what nodes say about their data decides where a task starts.
+
+import t from 'tap'
+import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
+import { captured, chosen, firstLineage, granted, installed, type Lineage } from '../../src/api/volumes/lineage.ts'
+import type { FoundCopies, FoundVolume } from '../../src/api/volumes/orders.ts'
+import { clusterEvent } from '../../src/manager/control/events.ts'
+import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
+import { newHistory } from '../../src/manager/membership/new-history.ts'
+import { volumeProblems } from '../../src/manager/volumes/problems.ts'
+import type { SmallCluster } from './support/small-cluster.ts'
+import {
+  COPIED,
+  inventory,
+  keep,
+  places,
+  record,
+  report,
+  reportWithCopies,
+  spec,
+  start,
+  waitText,
+} from './support/volume-cluster.ts'
+
+const write = (lineage: Lineage): Lineage => granted(lineage, { service: 'db', slot: 1 }, '2026-01-01T00:00:00Z')
+const capture = (lineage: Lineage) =>
+  captured(lineage, { name: 'data', holders: ['n2'], history: '', stillAt: '' }, true)
+const branching = (branch: string, replaced: Lineage) => ({
+  branch,
+  stamp: branch,
+  replaces: [replaced],
+  history: '',
+  stillAt: '',
+})
+
+/** The volume on n1, its two copies, and what a recovery on n2 has made of the first. */
+const first = capture(write(firstLineage('data', 's1')))
+const second = capture(first.own)
+const OLD = second.own
+const RECOVERED = write(installed('data', first.copy, branching('s2', OLD)))
+
+function copies(id: string, ...lineages: readonly Lineage[]): readonly FoundCopies[] {
+  const details = lineages.map((lineage) => ({ takenAt: '2026-01-01T00:00:00.000000000Z', lineage }))
+  return [{ id, generations: lineages.map(({ state }) => state), details }]
+}
+
+/** The backup knows the volume on n1 and its first copy on n2. The task has ended since. */
+async function restored(): Promise<SmallCluster> {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: first.own })
+  await reportWithCopies(c, 'n2', [], copies(record(c).id, first.copy))
+  for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
+  await c.kill(c.running('db')[0]!)
+  return c
+}
+
+async function hear(
+  c: SmallCluster,
+  nodeId: string,
+  found: readonly Partial<FoundVolume>[],
+  has: readonly FoundCopies[] = [],
+): Promise<void> {
+  await reportWithCopies(c, nodeId, found, has)
+  await c.changeNode(nodeId, () => ({ surveyedIn: 'h' }))
+  await keep(c)
+}
+
+t.test('a task waits for the nodes that have had copies, and for no other', async (t) => {
+  const c = await restored()
+  await hear(c, 'n1', [{ lineage: OLD }])
+  t.equal(await places(c), '')
+  t.match(waitText(c), /^waiting for node n2, which has not reported .*node rm --force n2.*volume use n1\/data/)
+  await hear(c, 'n2', [], copies(record(c).id, second.copy))
+  t.equal(await places(c), 'n1')
+  t.match(record(c).copies, [{ nodeId: 'n2', generation: second.copy.state }], 'the newer copy is known')
+})
+
+t.test('the claim goes to recovered data, in whichever order the nodes report', async (t) => {
+  for (const order of [
+    ['n1', 'n2'],
+    ['n2', 'n1'],
+  ]) {
+    const c = await restored()
+    for (const id of order) await hear(c, id, [{ lineage: id === 'n1' ? OLD : RECOVERED }])
+    t.equal(await places(c), 'n2')
+    t.match(record(c, 'n2').leftBehind, [{ nodeId: 'n1', keepAs: /^data\.lost-/ }])
+  }
+})
+
+t.test('a copy or a kept volume of a later branch keeps the task from the old data', async (t) => {
+  const c = await restored()
+  await hear(c, 'n1', [{ lineage: OLD }])
+  await hear(c, 'n3', [], copies('other', capture(RECOVERED).copy))
+  await hear(c, 'n2', [])
+  t.equal(await places(c), '')
+  t.match(waitText(c), /which exists only as a copy; `swarmctl volume move --from-copy lost-s2\/data n3`/)
+  const other = await restored()
+  await hear(other, 'n1', [{ lineage: OLD }])
+  await hear(other, 'n2', [{ name: 'data.moved', labels: { [KEPT_LABEL]: 'data' }, lineage: RECOVERED }])
+  await hear(other, 'n3', [])
+  t.equal(await places(other), '')
+  t.match(waitText(other), 'volume use n2/data.moved')
+})
+
+t.test('diverged data is named everywhere, and stays until a user chooses', async (t) => {
+  const c = await restored()
+  const events: string[] = []
+  c.store.subscribe((all) => events.push(...all.flatMap((event) => clusterEvent(event, 0)?.attributes.choices ?? [])))
+  const revived = write(OLD)
+  await hear(c, 'n1', [{ lineage: revived }])
+  await hear(c, 'n2', [{ lineage: RECOVERED }])
+  t.equal(await places(c), '')
+  const named = /n1\/data and n2\/data have diverged.*volume use n1\/data.*volume use n2\/data/
+  t.match(waitText(c), named)
+  t.match(volumeProblems(c.store, record(c, 'n2'), 0), [named])
+  t.ok(events.includes('swarmctl volume use n1/data; swarmctl volume use n2/data'))
+  t.same(
+    c.store.list('volume').flatMap(({ leftBehind }) => leftBehind),
+    [],
+  )
+  await hear(c, 'n2', [{ lineage: { ...chosen(RECOVERED, branching('s3', revived)), stamp: 's2', history: 'h' } }])
+  t.equal(await places(c), 'n2')
+})
+
+t.test('what a failed move has left never replaces a volume that may have gone on', async (t) => {
+  const c = await restored()
+  await c.takeDown('n1')
+  await hear(c, 'n2', [{ lineage: installed('data', second.copy, branching('s2', OLD)) }])
+  await hear(c, 'n3', [])
+  t.equal(await places(c), '')
+  await c.bringBack('n1')
+  await hear(c, 'n1', [{ lineage: write(OLD) }])
+  t.equal(await places(c), 'n1')
+})
+
+t.test('data that an older swarmd has left since the backup needs a choice', async (t) => {
+  const c = await restored()
+  await hear(c, 'n1', [{ lineage: OLD }])
+  await hear(c, 'n2', [{ stamp: 'unknown' }])
+  await hear(c, 'n3', [])
+  t.equal(await places(c), '')
+  t.match(waitText(c), 'have diverged')
+})
+
+t.test('a disk that was set back counts as missing', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: OLD })
+  await report(c, 'n1', { lineage: first.own })
+  t.match(record(c), { presence: 'missing', isReplaced: true })
+})
+
+t.test('a copy with writes that the recovery lacks becomes kept data', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: RECOVERED })
+  const { strays } = await reportWithCopies(c, 'n3', [], copies(record(c).id, first.copy, second.copy))
+  t.match(strays, [{ generation: second.copy.state }])
+  t.match(record(c).copies, [{ generation: first.copy.state }])
+})
+
+t.test('kept data is redundant only while a node answers that has all its writes', async (t) => {
+  const c = await start(spec([COPIED]))
+  const isSafe = async (lineage: Lineage | undefined, other: string | Partial<FoundVolume>): Promise<boolean> => {
+    const kept = { name: 'kept', labels: { [KEPT_LABEL]: 'data' }, lineage }
+    await report(c, 'n3', kept)
+    const answers = new Map([
+      ['n3', inventory(kept)],
+      ['n2', typeof other === 'string' ? other : inventory(other)],
+    ] as const)
+    return isRedundant(record(c, 'n3', 'kept'), answers)
+  }
+  t.equal(await isSafe(first.copy, { lineage: RECOVERED }), true)
+  t.equal(await isSafe(OLD, { lineage: RECOVERED }), false, 'it has later writes')
+  t.equal(await isSafe(first.copy, 'it is down'), false)
+  t.equal(await isSafe(first.copy, { lineage: RECOVERED, isEmpty: true }), false)
+  t.equal(await isSafe(undefined, { lineage: RECOVERED }), false, 'an older swarmd cannot say')
+})
