@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import type { ServiceSpec, TaskSpec } from '../../src/api/spec.ts'
+import { listTasks } from '../../src/manager/control/tasks.ts'
 import { why } from '../../src/manager/control/why.ts'
 import { nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
@@ -202,4 +203,14 @@ t.test('a change from start-first to stop-first keeps the old task if the new on
   await c.clock.advance(LONG_MS)
   t.same(ids(c), before)
   t.match(c.service('db').updateStatus?.Message, /^update waits/)
+})
+
+t.test('a task that stays after a change of its constraints is up to date, so that clients stop waiting', async (t) => {
+  const c = await start(t, replicatedSpec(1, { TaskTemplate: { ...DATA, ...on('n2') } }))
+  const upToDate = () => listTasks(c.store, new Map([['_up-to-date', ['true']]]))
+  const before = c.running('db')
+  await c.update('db', (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement: {} } }))
+  t.same(upToDate(), before)
+  await c.update('db', (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ...on('n1') } }))
+  t.same(upToDate(), [])
 })

@@ -1,9 +1,11 @@
 // Lists tasks. The API has no request that changes a task.
 
-import type { Service, Task } from '../../api/objects.ts'
+import type { Task } from '../../api/objects.ts'
 import { taskName } from '../../api/objects.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { refusal } from '../../api/validation/refusal.ts'
+import { isLive } from '../orchestrator/slots.ts'
+import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { isAttachment } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
@@ -33,7 +35,7 @@ export function listTasks(view: StoreView, filters: Filters): readonly Task[] {
       (!filters.has('name') || beginsWithOne(filters, 'name', taskName(task))) &&
       hasLabels(filters, 'label', task.serviceLabels) &&
       equalsOne(filters, 'runtime', task.spec.Runtime ?? 'container') &&
-      (!upToDate || isUpToDate(view.get('service', task.serviceId), task)),
+      (!upToDate || isUpToDate(view, task)),
   )
 }
 
@@ -50,10 +52,12 @@ function candidates(
   return view.list('task')
 }
 
-/** Whether the task was created from the service's current spec, or from an equivalent one. */
-function isUpToDate(service: Service | undefined, task: Task): boolean {
+/** Whether the task was created from the service's current spec, or from an equivalent one, or stays although its placement has changed. */
+function isUpToDate(view: StoreView, task: Task): boolean {
+  const service = view.get('service', task.serviceId)
   if (service === undefined) return false
   if (service.specVersion === task.specVersion) return true
+  if (isLive(task) && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
   return (
     JSON.stringify(service.spec.TaskTemplate) === JSON.stringify(task.spec) &&
     JSON.stringify(service.spec.EndpointSpec) === JSON.stringify(task.endpoint?.spec)
