@@ -223,3 +223,12 @@ t.test('copies that overrun their pause become rare, and an outdated copy does n
   t.equal(step(c).kind, 'rest')
   t.match(waitText(c), 'no copy takes over by itself: the copy is older than io.swarmctl.copy-max-age allows')
 })
+
+t.test('a copy takes over although its node is short of disk space', async (t) => {
+  const c = await withCopy(spec([COPIED]))
+  const DiskPressure = [{ Path: '/data', FreeBytes: 1, SizeBytes: 100, RefusesWrites: false }]
+  await c.changeNode('n2', ({ description }) => ({ description: { ...description, DiskPressure } }))
+  await c.takeDown('n1')
+  await c.clock.advance(300_000)
+  t.match(step(c), { transaction: [{ object: { move: { toNodeId: 'n2' } } }] })
+})

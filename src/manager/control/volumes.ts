@@ -104,7 +104,7 @@ export async function recoverVolume(context: ControlContext, id: string, node: s
     const group = idleGroup(view, id, 'replace')
     const copy = wholeCopies(group).find(({ nodeId }) => nodeId === toNodeId)
     if (!copy) throw refused('replace', group, `node ${node} has no copy of ${namesOf(group).join(' with ')}`)
-    const obstacle = targetObstacle(view, group, toNodeId)
+    const obstacle = targetObstacle(view, group, toNodeId, true)
     if (obstacle) throw refused('replace', group, `node ${node} cannot take it: ${obstacle}`)
     return withMove(group, { id: context.random.id(), toNodeId, cause: 'recovery', phase: 'installing', copy })
   })

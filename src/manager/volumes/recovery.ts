@@ -45,7 +45,7 @@ export function takeoverOf(
 }
 
 export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCopy | undefined {
-  return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId))
+  return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId, true))
 }
 
 function never(reason: string): Takeover {

@@ -62,8 +62,8 @@ export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean
   return service !== undefined && isGlobal(service.spec)
 }
 
-/** Why the node cannot take the volumes with their tasks; empty if it can. */
-export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: string): string {
+/** Why the node cannot take the volumes with their tasks; empty if it can. @param hasData its copy is to become the volume */
+export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: string, hasData = false): string {
   const node = view.get('node', nodeId)
   if (nodeId === group[0].nodeId) return 'it has the volume already'
   if (!node || receiverObstacle(view, nodeId)) return receiverObstacle(view, nodeId)
@@ -80,7 +80,11 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
   const info = nodeInfoOf({ ...node, status: { ...node.status, state: 'ready' } }, view)
   for (const task of futureTasks(view, group)) {
     const refusal = refusalOf(
-      filtersFor(task, (id) => isEncrypted(view.get('network', id))),
+      filtersFor(
+        task,
+        (id) => isEncrypted(view.get('network', id)),
+        () => hasData,
+      ),
       info,
     )
     if (refusal)
