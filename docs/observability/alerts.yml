@@ -134,7 +134,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: Volume {{ $labels.volume }} on {{ $labels.node }} is missing, or cannot be copied or moved
+          summary: Volume {{ $labels.volume }} on {{ $labels.node }} is missing, has diverged, or cannot be copied or moved
           description: "`swarmctl volume check` says why. See docs/volumes.md."
       - alert: SwarmSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(swarmctl_raft_fsync_latency_seconds_bucket[5m]))) > 0.25

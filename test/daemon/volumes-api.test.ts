@@ -92,6 +92,8 @@ t.test('invalid, mistyped and misplaced labels are refused', async (t) => {
   t.match(await refusal({ 'io.swarmctl.copies': '9' }), 'must be a number from 0 to 8')
   t.match(await refusal({ 'io.swarmctl.copy-every': '5' }), 'must be a duration from 1s')
   t.match(await refusal({ 'io.swarmctl.Copies': '1' }), 'there is no such label')
+  t.match(await refusal({ 'io.swarmctl.writers': '2' }), 'must be 1 or any')
+  t.match(await refusal({ 'io.swarmctl.fenced': 'true' }), 'there is no such label')
   t.match(await refusal({}, { Labels: copies }), 'set it on the volume')
   t.match(await refusal({}, { Labels: { 'io.swarmctl.volumes': 'here' } }), 'must be stay or anywhere')
   t.match(await refusal(copies, { Mode: { Global: {} } }), 'needs a replicated service')
@@ -117,4 +119,19 @@ t.test('a recovery from the last copy of a lost volume cannot be stopped', async
   t.match(await swarmctl('volume move --detach --from-copy lost b'), /^0 /)
   t.match(await swarmctl('volume move --stop lost'), /^1 .*its last copy would be lost/)
   t.match(cluster.store.get('volume', 'v4'), { copies, move: { cause: 'recovery' } })
+})
+
+t.test('a claim of an import is stored once, and bad ones are refused', async (t) => {
+  const claim = (body: object) => ask(socket, 'POST', '/swarmd/volume-claims', { body })
+  const body = { Name: 'imported', Node: 'later', Slots: [{ Service: 'db', Slot: 1 }] }
+  t.match(await claim(body), { status: 501, text: /io.swarmctl.volumes=stay/ })
+  const upgraded = cluster.store.cluster()!
+  const object = { ...upgraded, volumesStay: true }
+  cluster.store.apply(cluster.store.index + 1, 0, [
+    [{ kind: 'update', object, expectedVersion: upgraded.meta.version }],
+  ])
+  for (const Node of ['later', 'a']) t.match(await claim({ ...body, Node }), { status: 204 })
+  t.equal(await swarmctl('volume ls --filter name=imported --format {{.Node}}:{{.Slots}}'), '0 later:db.1\n')
+  for (const wrong of [{ Name: '' }, { Node: 'a/b' }, { Slots: [] }, { Slots: [{ Service: 'db', Slot: 0 }] }])
+    t.equal((await claim({ ...body, ...wrong })).status, 400)
 })

@@ -179,17 +179,29 @@ t.test('a volume that was removed by hand is not replaced by an empty one', asyn
   t.equal(await inVolume(n3, DESCRIBE), before)
 })
 
+t.test('kept data becomes the volume again, and what it replaces is kept in turn', async (t) => {
+  const lost = await lab.volume(/^keep_data\.lost-/, ({ Node }) => Node === 'n3')
+  t.match(await lab.refusal(`volume use ${lost.Name}`), 'the service keep runs on n3/keep_data: scale it to 0 first')
+  await lab.swarmctl('service scale --detach keep=0')
+  await lab.volume(NAME, ({ State }) => State === 'idle')
+  await inVolume(n3, 'echo later >later')
+  t.match(await lab.swarmctl(`volume use ${lost.Name}`), 'Tasks go on with n3/keep_data.')
+  await lab.swarmctl('service scale --detach keep=1')
+  await lab.runningOn('keep', n3)
+  t.equal(await inVolume(n3, 'cat late; ls later || true'), 'late\n')
+})
+
 t.test('prune spares writes that nothing else has, and rm leaves nothing on the nodes', async (t) => {
   await lab.volume(NAME, ({ Copies }) => Copies[0]?.Node === 'n2')
   await cluster.reset('keep')
   await lab.swarmctl(`volume rm ${NAME} keep_other`)
-  const lost = await lab.volume(/^keep_data\.lost-/)
+  const lost = await lab.volume(/^keep_data\.replaced-/, ({ Node }) => Node === 'n3')
   const pruned = await n1.swarmctl(['volume', 'prune', '--force'])
   t.match(pruned.stderr, new RegExp(`may have writes that no other volume has.*\n(.*\n)*n3/${lost.Name}\n`))
   await n3.docker(['volume', 'prune', '--force'])
   t.equal(
-    await inVolume(n3, 'cat late', lost.Name),
-    'late\n',
+    await inVolume(n3, 'cat later', lost.Name),
+    'later\n',
     "neither our prune nor the engine's deletes the last writes",
   )
   t.match(await lab.refusal(`volume rm ${lost.Name}`), 'it may have writes that no volume on a node that answers has')
