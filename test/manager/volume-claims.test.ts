@@ -232,3 +232,13 @@ t.test('a copy takes over although its node is short of disk space', async (t) =
   await c.clock.advance(300_000)
   t.match(step(c), { transaction: [{ object: { move: { toNodeId: 'n2' } } }] })
 })
+
+t.test('the wait for a holder that has shut down in order begins when it should be back', async (t) => {
+  const c = await withCopy(spec([labelled({ copies: '1', 'volumes.wait': '10s' })]))
+  await c.changeNode('n1', () => ({ awayUntil: formatTime(c.clock.wallMs() + 60_000) }))
+  await c.takeDown('n1')
+  await c.clock.advance(69_000)
+  t.equal(step(c).kind, 'rest')
+  await c.clock.advance(2_000)
+  t.equal(step(c).kind, 'write')
+})

@@ -2,6 +2,7 @@
 
 import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
+import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
@@ -41,7 +42,9 @@ export function takeoverOf(
   const readyMs = parseTime(target.readySince ?? '')
   const sinceMs = readyMs > lostMs && !isFromTheFuture(readyMs, context.nowMs) ? readyMs : lostMs
   const fencedMs = tasksMounting(view, nodeId, namesOf(group), 'writing').map(fencedWithinMs)
-  return { kind: 'due', atMs: endOfWatch(sinceMs, Math.max(waitMs, ...fencedMs), context), copy }
+  // A holder that has shut down in order probably reboots, and has all the data.
+  const rebootMs = Math.min(PLANNED_STOP_MS, Math.max(0, parseTime(holder.awayUntil ?? '') - sinceMs || 0))
+  return { kind: 'due', atMs: endOfWatch(sinceMs, rebootMs + Math.max(waitMs, ...fencedMs), context), copy }
 }
 
 export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCopy | undefined {
