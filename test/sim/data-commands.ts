@@ -132,7 +132,7 @@ export class DataCommands {
   leave(machine: SimMachine, isForced: boolean): Operation {
     const nodeId = machine.files?.nodeId ?? ''
     return this.command(`swarm leave${isForced ? ' --force' : ''}`, machine.host, async ({ view, clock }) => {
-      for (let waitedMs = 0; !isForced; waitedMs += LEAVE_POLL_MS) {
+      for (let waitedMs = 0; !isForced && view.get('node', nodeId); waitedMs += LEAVE_POLL_MS) {
         if (this.#cluster.leader()?.manager?.store !== view) throw new CodedError('NO_MANAGER', 'no manager answers')
         const { done } = this.judge.retiring(nodeId)
         const holds = volumeHolds(view, nodeId, clock.wallMs())

@@ -41,8 +41,12 @@ export class TaskTimes {
 
   rewound(view: StoreView): void {
     for (const id of this.#assigned.keys()) if (!view.get('task', id)) this.#retire(id)
-    for (const task of view.list('task').filter(isAssigned)) {
+    for (const task of view.list('task')) {
       if (task.desiredState !== 'remove' && view.get('service', task.serviceId)) this.#retiredMs.delete(task.id)
+      if (!isAssigned(task)) {
+        this.#assigned.delete(task.id)
+        continue
+      }
       // The new cluster hands this task out again, unless its node still has the container.
       const containers = this.#cluster.machineOf(task.nodeId)?.engine.containers() ?? []
       if (!containers.some(({ taskId }) => taskId === task.id)) this.#assigned.set(task.id, this.#now())
