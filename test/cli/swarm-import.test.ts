@@ -6,6 +6,8 @@ import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
 import type { Cluster } from '../../src/api/objects.ts'
+import { nodeInfoOf } from '../../src/manager/scheduler/cluster-map.ts'
+import { volumeFilter } from '../../src/manager/scheduler/volume-filter.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
@@ -259,4 +261,21 @@ t.test('a secret that cannot be read fails the export, unless a flag allows that
   t.equal(skipped.exitCode, 0)
   t.match(skipped.stderr, 'Secret filled could not be read')
   t.ok(existsSync(path('swarm.yml')))
+})
+
+t.test('a replica whose node has yet to join does not start on the volume of another replica', async (t) => {
+  const to = await serve(t)
+  const TaskTemplate = { ContainerSpec: { Image: 'db:1', Mounts: [{ Type: 'volume', Source: 'data', Target: '/d' }] } }
+  const db = { TaskTemplate, Mode: { Replicated: { Replicas: 2 } } }
+  const file = to.write('db.yml', `format: 2\nplaces: {db.1: n1, db.2: n2}\nservices: {db: ${JSON.stringify(db)}}\n`)
+  await to.must('swarm', 'import', '--apply', file, '--yes', '-d')
+  const { store } = to.cluster
+  const { id, spec } = store.byName('service', 'db')!
+  const tasks = [1, 2].map((slot) => aTask(`task${slot}`, id, { serviceName: 'db', slot, spec: spec.TaskTemplate! }))
+  to.cluster.apply(tasks.map((object) => ({ kind: 'create', object })))
+  const n1 = nodeInfoOf(store.get('node', 'worker')!, store)
+  t.strictSame(
+    tasks.map((task) => volumeFilter(store, task, [])?.check(n1)),
+    [true, false],
+  )
 })
