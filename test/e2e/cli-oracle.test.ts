@@ -428,7 +428,9 @@ t.test('swarm import restores a removed service from its file, and changes nothi
   const [file, passphrase] = [join(folder, 'swarm.yml'), join(folder, 'passphrase')]
   writeFileSync(passphrase, 'correct horse\n')
   await must(program(['secret', 'create', 'unused', '-'], 'x'))
-  await must(swarmctl('swarm', 'import', '--image', 'busybox', '-o', file, '--passphrase-file', passphrase))
+  // The image of this engine has no `cat`, so no secret can be read. They all stay in the swarm.
+  const save = ['swarm', 'import', '--image', 'busybox', '-o', file, '--passphrase-file', passphrase]
+  await must(swarmctl(...save, '--skip-unread-secrets'))
   await must(docker('service', 'rm', 'pend'))
   const apply = () =>
     must(swarmctl('swarm', 'import', '--apply', file, '--passphrase-file', passphrase, '--quiet', '--detach', '-y'))
