@@ -182,6 +182,8 @@ t.test('faults of a worker', async (t) => {
         [],
         'no other was touched',
       )
+      const states = (await tasks(n1)).map(({ Status }) => Status.State)
+      t.notOk(states.includes('complete'), 'a task that the engine has ended is not complete')
       // The scheduler may have placed the replaced tasks on any node.
       await cluster.docker(n1, 'service', 'scale', '-d', `${SERVICE}=9`)
       const more = await settle(n1, 9)
