@@ -239,7 +239,7 @@ t.test('a file of format 1 is imported whole, with a warning about its data', as
     (['service', 'network', 'secret', 'config'] as const).flatMap((kind) =>
       store
         .list(kind)
-        .map(({ spec }) => spec.Name)
+        .map(({ spec }) => spec.Name ?? '')
         .toSorted(),
     ),
     [
