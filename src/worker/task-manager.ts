@@ -358,7 +358,7 @@ export class TaskManager implements ContainerWatcher {
       const { task, container, performing, assigned, status } = entry
       if (performing?.kind !== 'start' && (typeof container !== 'object' || container.state !== 'running')) return []
       const isOver = isTerminal(status.state) || compareTaskStates(desiredOf(entry), 'complete') > 0
-      return [{ task, isStopping: !assigned || isOver }]
+      return [{ task, isStopping: !assigned || isOver, isAssigned: assigned }]
     })
   }
 

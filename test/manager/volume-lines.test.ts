@@ -49,7 +49,7 @@ async function restored(): Promise<SmallCluster> {
   const c = await start(spec([COPIED]))
   await report(c, 'n1', { lineage: first.own })
   await reportWithCopies(c, 'n2', [], copies(record(c).id, first.copy))
-  for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
+  for (const transaction of newHistory(c.store, 'h', c.clock.wallMs())) await c.write(transaction)
   await c.kill(c.running('db')[0]!)
   return c
 }

@@ -1,6 +1,8 @@
 // What data says about itself. A node stores a lineage beside each volume, copy and kept volume, and the store is only an index of them: a
 // store can be older than the disks, after a restore. Comparing two lineages needs no clock.
 
+import { createHash } from 'node:crypto'
+
 /** From this feature level on, managers decide by lineages. */
 export const LINEAGE_FEATURE_LEVEL = 6
 
@@ -48,7 +50,13 @@ export interface PastBranch {
 /** The lineage of a volume that has none yet. Nodes and managers derive the same. */
 export function firstLineage(name: string, stamp: string): Lineage {
   const unknown = { past: [], writers: [], writtenAt: '', stillAt: '', holders: [], history: '' }
-  return { line: stamp, branch: stamp, state: 1, grants: 0, name, stamp, ...unknown }
+  const branch = branchOf(name, stamp)
+  return { line: branch, branch, state: 1, grants: 0, name, stamp, ...unknown }
+}
+
+/** Volumes that have moved together have the same stamp. */
+export function branchOf(name: string, stamp: string): string {
+  return `${stamp}-${createHash('sha256').update(name).digest('hex').slice(0, 8)}`
 }
 
 /** Before a task's container starts. */

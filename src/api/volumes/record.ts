@@ -25,7 +25,7 @@ export interface VolumeRecord {
    * the volume were found.
    */
   readonly awaits?: 'node' | 'copies' | undefined
-  /** A restored store has not known of this data, and an older swarmd has left no word of where it came from. */
+  /** A restored store has not known of this data, and no slot has claimed it since. */
   readonly isUnexplained?: boolean | undefined
   /** `node/name` of the data that has diverged from this volume */
   readonly rivals?: readonly string[] | undefined

@@ -182,7 +182,7 @@ export function volumeRenderer(
       ...on(nodeId),
       Labels: spec.Labels,
       State: stateOf(view, volume, names.has(spec.Name)),
-      Slots: volume.slots.map(({ service, slot }) => `${service}.${slot}`),
+      Slots: shownSlots(view, volume).map(({ service, slot }) => `${service}.${slot}`),
       UsedAt: lastUsedAt(view, volume, names.has(spec.Name), nowMs),
       SizeBytes: volume.sizeBytes,
       CopiesWanted: settingsOf(view, groupOf(view, volume)).copies,
@@ -198,6 +198,12 @@ export function volumeRenderer(
       ...(problem && { Problem: { Action: problem.action, Message: problem.message, At: problem.at } }),
     }
   }
+}
+
+/** The claims of a renamed service stay, in case it gets its old name back. */
+function shownSlots(view: StoreView, { slots }: Volume): Volume['slots'] {
+  const live = slots.filter(({ service }) => view.byName('service', service))
+  return live.length > 0 ? live : slots
 }
 
 export function stateOf(view: StoreView, volume: Volume, isMounted: boolean): VolumeJson['State'] {

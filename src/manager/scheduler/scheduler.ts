@@ -13,7 +13,7 @@ import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { isEncrypted, occupiesNode } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { bindVolumes } from '../volumes/binding.ts'
+import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
 import { trackedMounts } from '../volumes/volume-users.ts'
 import { waitText } from '../volumes/wait-texts.ts'
 import { ClusterMap } from './cluster-map.ts'
@@ -208,6 +208,8 @@ class Pass {
       this.#leaveAll([task], filters)
       return
     }
+    const claims = claimFoundData(this.#view, task, this.#nowMs)
+    if (claims.changes.length > 0 && this.#reserve(claims.places)) this.units.push(claims.changes)
     const home = this.#map.get(volume.nodeId)
     const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined
     const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
@@ -258,11 +260,7 @@ class Pass {
 
   #assign(task: Task, info: NodeInfo, message: string, placement?: TaskPlacement): void {
     const binding = bindVolumes(this.#view, task, info.node.id, this.#context)
-    if (binding.places.some((place) => this.#bound.has(place))) {
-      this.againAtMs = this.#nowMs
-      return
-    }
-    for (const place of binding.places) this.#bound.add(place)
+    if (!this.#reserve(binding.places)) return
     const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
     const given = wanted.length > 0 ? info.freeGenericResources().choose(wanted) : []
     const chosen = { nodeId: info.node.id, genericResources: given ?? [], ...(placement ? { placement } : {}) }
@@ -282,6 +280,14 @@ class Pass {
     this.units.push([...changes, ...binding.changes])
     this.proposed.set(task.id, info.node.id)
     info.put({ ...assigned, status })
+  }
+
+  /** A pass changes each record of a volume once. If it has done so, another pass follows. */
+  #reserve(places: readonly string[]): boolean {
+    const isFree = !places.some((place) => this.#bound.has(place))
+    if (isFree) for (const place of places) this.#bound.add(place)
+    else this.againAtMs = this.#nowMs
+    return isFree
   }
 
   #leave(task: Task, error: string, dependsOnTasks: boolean): void {

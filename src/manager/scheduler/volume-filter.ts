@@ -136,7 +136,11 @@ function rivalWriters(view: StoreView, task: Task, mounts: readonly DataMount[])
         if (isOwnService && other.slot === task.slot && (task.desiredState === 'ready' || isLive(other))) return false
         if (hasOneWriter || other.soleWriterOf?.includes(mount.name)) return true
         const isStopping = !isLive(other) || !view.get('service', other.serviceId)
-        return isStopping && (!isOwnService || other.slot === task.slot) && stays(view, task.serviceId, mount, volume)
+        return (
+          isStopping &&
+          (!isOwnService || other.slot === task.slot || other.desiredState === 'remove') &&
+          stays(view, task.serviceId, mount, volume)
+        )
       }
       const writes = (other: Task): boolean => dataMounts(other).some((one) => one.writes && one.name === mount.name)
       const rival = view

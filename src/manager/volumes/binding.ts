@@ -9,7 +9,6 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { stopAloneAfterMs } from './fence.ts'
-import { bySeniority } from './seniority.ts'
 import { slotData } from './slot-data.ts'
 import { startNotice } from './start-notice.ts'
 import {
@@ -76,9 +75,7 @@ export function bindVolumes(view: StoreView, task: Task, nodeId: string, context
   return {
     changes,
     places: changes.flatMap((change) =>
-      'object' in change && change.object.kind === 'volume'
-        ? [`${change.object.nodeId}/${change.object.spec.Name}`]
-        : [],
+      'object' in change && change.object.kind === 'volume' ? [placeOf(change.object)] : [],
     ),
     fields: {
       ...(requiredVolumes.length > 0 && { requiredVolumes }),
@@ -87,6 +84,26 @@ export function bindVolumes(view: StoreView, task: Task, nodeId: string, context
       ...(aloneMs < Infinity && { stopAloneAfterMs: aloneMs }),
     },
   }
+}
+
+/**
+ * Gives a waiting task's slot its claims on the data that it has found, such as that of a renamed service. Copies, drains and the checks of
+ * `node rm` go by claims.
+ */
+export function claimFoundData(view: StoreView, task: Task, nowMs: number): Pick<Binding, 'changes' | 'places'> {
+  const own = { service: task.serviceName, serviceId: task.serviceId, slot: task.slot, since: formatTime(nowMs) }
+  const volumes = (hasLastingSlot(view, task) ? trackedMounts(view, task) : []).flatMap((mount) => {
+    const data = slotData(view, task, mount)
+    return mount.writes && data.kind === 'found' ? [data.volumes[0]] : []
+  })
+  return {
+    changes: volumes.map((volume) => updated(volume, { slots: [...volume.slots, own], isUnexplained: undefined })),
+    places: volumes.map(placeOf),
+  }
+}
+
+function placeOf({ nodeId, spec }: Volume): string {
+  return `${nodeId}/${spec.Name}`
 }
 
 interface BoundMount {
@@ -128,9 +145,7 @@ function bindMount(
   }
   const left = before && before !== here ? [updated(before, { slots: otherSlots(before) })] : []
   if (!here) return { changes: [...left, create([own])], notice }
-  // A renamed service takes the place of the old one.
-  const [heirTo] = before ? [] : here.slots.filter(({ service }) => !view.byName('service', service)).sort(bySeniority)
-  const slots = [...otherSlots(here).filter((slot) => slot !== heirTo), own]
+  const slots = [...otherSlots(here), own]
   const presence = mayBeNew(view, here) && !mayRun(task) ? 'expected' : here.presence
   const required = data.kind === 'any' || presence !== 'present' ? undefined : requirement(here)
   return { changes: [...left, updated(here, { slots, usedAt, presence, isUnexplained: undefined })], notice, required }

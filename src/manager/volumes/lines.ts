@@ -6,7 +6,7 @@ import { contains, isSpareOf, LINEAGE_FEATURE_LEVEL, type Lineage, replaces } fr
 import { groupBy } from '../../lib/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { historyOf, isUnheard } from './history.ts'
-import { isKept, isLost, lineageOf } from './volume-users.ts'
+import { isKept, isLost, lineageOf, usersOf } from './volume-users.ts'
 
 /** What a volume is beside another one. `open`: that depends on a node that has not reported, or on a move that has not ended. */
 export type Standing = 'valid' | 'replaced' | 'diverged' | 'open'
@@ -96,16 +96,18 @@ function isUnusedSpare(spare: Side, parent: Side): boolean {
 }
 
 /**
- * Whether a slot may have gone on with other data in a history that a restore has ended: because a user gave the claimed volume up, or because
- * an older swarmd, which keeps no lineage, recovered it.
+ * Whether a slot of the claimed volume may have had the other data in a history that a restore has ended: the store has not known the
+ * slot, a user has given the claimed volume up, or an older swarmd, which keeps no lineage, has recovered it.
  */
-function mayHaveGoneOn(view: StoreView, claimed: Side, other: Side): boolean {
+function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side): boolean {
   const history = historyOf(view)
-  if (history === '' || other.volume.slots.length > 0 || claimed.volume.slots.length === 0) return false
-  if (other.volume.isUnexplained) return true
-  const { writers, writtenAt } = other.lineage
-  if (writtenAt <= claimed.lineage.writtenAt || other.lineage.history === history) return false
-  return claimed.volume.slots.some(({ service, slot }) =>
-    writers.some((one) => one.service === service && one.slot === slot),
-  )
+  if (history === '' || volume.slots.length > 0 || claimed.volume.slots.length === 0) return false
+  const { writers, past, writtenAt } = lineage
+  const isLater = writtenAt > claimed.lineage.writtenAt && lineage.history !== history
+  if (!volume.isUnexplained && !isLater) return false
+  const users = usersOf(view, claimed.volume)
+  if (writers.length + past.length === 0) return users.length > 0
+  const isSameSlot = (service: string, slot: number): boolean =>
+    users.some((user) => user.slot === slot && (user.service.spec.Name === service || !view.byName('service', service)))
+  return writers.some(({ service, slot }) => isSameSlot(service, slot))
 }

@@ -13,7 +13,7 @@ import { lineStep } from './line-step.ts'
 import { isContested } from './lines.ts'
 import { misplacedTask } from './misplaced-tasks.ts'
 import { abandonMove, isFromCopy, replaceTask, withMove } from './moves.ts'
-import { newestUsableCopy, takeoverOf } from './recovery.ts'
+import { type KeeperContext, newestUsableCopy, takeoverOf } from './recovery.ts'
 import {
   isOfGlobalService,
   isTaken,
@@ -54,7 +54,7 @@ const RETRY_MS = 30_000
 const OVERRUN_RETRY_MS = { first: 600_000, max: 6 * 3_600_000 }
 const MAX_REFUSALS = 3
 
-export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: ReconcileContext): VolumeStep {
+export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {
   const [{ move, nodeId }] = group
   if (move) return whileMoving(view, group, move, context)
   const tidied = group.flatMap((volume) => withoutRemovedNodes(view, volume))
@@ -108,7 +108,7 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   return isDown(target) && !isLastHope ? nodeObstacle(target) : ''
 }
 
-function whileLost(view: StoreView, group: VolumeGroup, context: ReconcileContext): VolumeStep {
+function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {
   const { nowMs, random } = context
   if (group[0].copyRequests.length > 0)
     return write(failedCopy(view, group, group[0].copyRequests[0]!, sourceObstacle(view, group), nowMs))

@@ -14,6 +14,11 @@ import { targetObstacle } from './targets.ts'
 import { nodeName } from './volume-texts.ts'
 import { namesOf, settingsOf, tasksMounting, type VolumeGroup, wholeCopies } from './volume-users.ts'
 
+export interface KeeperContext extends ReconcileContext {
+  /** wall time; the records of nodes are from before it until the nodes have connected */
+  readonly leadsSinceMs?: number
+}
+
 export type Takeover =
   | { readonly kind: 'due'; readonly atMs: number; readonly copy: VolumeCopy }
   /** `reason` is empty if no label asks for a takeover. */
@@ -22,7 +27,7 @@ export type Takeover =
 export function takeoverOf(
   view: StoreView,
   group: VolumeGroup,
-  context: Pick<ReconcileContext, 'nowMs' | 'stalls'>,
+  context: Pick<KeeperContext, 'nowMs' | 'stalls' | 'leadsSinceMs'>,
 ): Takeover {
   const [{ nodeId, awaits }] = group
   const { copies, waitMs, maxAgeMs } = settingsOf(view, group)
@@ -39,8 +44,8 @@ export function takeoverOf(
   if (lostMs - parseTime(copy.takenAt) > maxAgeMs) return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)
   if (!holder) return { kind: 'due', atMs: context.nowMs, copy }
   // What has kept the copy's node away, such as a power cut, may keep the holder away just as long.
-  const readyMs = parseTime(target.readySince ?? '')
-  const sinceMs = readyMs > lostMs && !isFromTheFuture(readyMs, context.nowMs) ? readyMs : lostMs
+  const returns = [parseTime(target.readySince ?? ''), context.leadsSinceMs ?? 0]
+  const sinceMs = Math.max(lostMs, ...returns.filter((atMs) => atMs > 0 && !isFromTheFuture(atMs, context.nowMs)))
   const fencedMs = tasksMounting(view, nodeId, namesOf(group), 'writing').map(fencedWithinMs)
   // A holder that has shut down in order probably reboots, and has all the data.
   const rebootMs = Math.min(PLANNED_STOP_MS, Math.max(0, parseTime(holder.awayUntil ?? '') - sinceMs || 0))

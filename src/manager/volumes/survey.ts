@@ -258,11 +258,7 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
     presence: 'present',
   } as const
   if (!lost) {
-    const isUnexplained =
-      isUnheard(view, nodeId) &&
-      !lineage?.writers.length &&
-      !lineage?.past.length &&
-      tasksMounting(view, nodeId, [name]).length === 0
+    const isUnexplained = isUnheard(view, nodeId) && tasksMounting(view, nodeId, [name]).length === 0
     return { kind: 'create', object: newVolume(random.id(), { ...known, ...(isUnexplained && { isUnexplained }) }) }
   }
   const left = { nodeId: lost.nodeId, stamp, keepAs: keptName(name, 'lost', formatTime(nowMs)) }

@@ -48,6 +48,7 @@ interface Running {
 export class VolumeKeeper implements Controller {
   readonly name = 'volumes'
   readonly #options: VolumeLoopOptions
+  readonly #leadsSinceMs: number
   readonly #scope = new Scope()
   /** by the id of each volume of the job */
   readonly #running = new Map<string, Running>()
@@ -62,6 +63,7 @@ export class VolumeKeeper implements Controller {
 
   constructor(options: VolumeLoopOptions) {
     this.#options = options
+    this.#leadsSinceMs = options.clock.wallMs()
     setMaxListeners(0, this.#scope.signal)
   }
 
@@ -126,7 +128,7 @@ export class VolumeKeeper implements Controller {
       this.#dequeue(id)
       return NOTHING
     }
-    const step = nextVolumeStep(view, group, context)
+    const step = nextVolumeStep(view, group, { ...context, leadsSinceMs: this.#leadsSinceMs })
     if (this.#related.has(id) || involvesOtherNodes(view, group)) this.#watched.add(id)
     const running = group.map((one) => this.#running.get(one.id)).find(Boolean)
     if (running && isOvertaken(view, group, running.job, step)) void running.scope.close()

@@ -20,6 +20,9 @@ export interface VolumeUser {
 /** Volumes of one node that are copied and moved together, because a slot needs all its volumes, from the same moment. Never empty. */
 export type VolumeGroup = readonly [Volume, ...Volume[]]
 
+/** Deriving a lineage needs a hash, and the volumes of a name are compared in pairs. */
+const derived = new WeakMap<Volume, Lineage>()
+
 export function hasVolumeRecords(view: StoreView): boolean {
   return (view.cluster()?.featureLevel ?? 0) >= VOLUME_FEATURE_LEVEL
 }
@@ -166,9 +169,11 @@ export function mountSettings(
 }
 
 /** A volume that an older swarmd has reported or moved has the lineage that its node will derive. undefined if it has no stamp. */
-export function lineageOf({ lineage, stamp, spec }: Volume): Lineage | undefined {
-  if (stamp === '') return undefined
-  return lineage?.stamp === stamp ? lineage : firstLineage(spec.Labels[KEPT_LABEL] ?? spec.Name, stamp)
+export function lineageOf(volume: Volume): Lineage | undefined {
+  const { lineage, stamp, spec } = volume
+  if (stamp === '' || lineage?.stamp === stamp) return stamp === '' ? undefined : lineage
+  if (!derived.has(volume)) derived.set(volume, firstLineage(spec.Labels[KEPT_LABEL] ?? spec.Name, stamp))
+  return derived.get(volume)
 }
 
 export function isKept({ spec }: Volume): boolean {

@@ -4,7 +4,7 @@
 import type { Duplex } from 'node:stream'
 import type { Task } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
-import { installed, type Lineage } from '../../api/volumes/lineage.ts'
+import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
 import {
   ALIVE_EVERY_MS,
   type Changes,
@@ -60,7 +60,7 @@ export function lineageAfter(order: Order<'install'>, copy: Lineage | undefined,
   const { volume, isKept, replaces = [], history = '' } = order
   const { name, stamp } = volume
   if (isKept && copy) return { ...copy, stamp, stillAt }
-  return installed(name, copy, { branch: stamp, stamp, replaces, history, stillAt })
+  return installed(name, copy, { branch: branchOf(name, stamp), stamp, replaces, history, stillAt })
 }
 
 /** Carries out one order, and resolves when the leader has closed the tunnel or `signal` has aborted. Never throws. */

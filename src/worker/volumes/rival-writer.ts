@@ -8,6 +8,7 @@ export interface RunningTask {
   /** undefined for a container whose assignment this node has lost, so that its mounts are unknown */
   readonly task: Task | undefined
   readonly isStopping: boolean
+  readonly isAssigned: boolean
 }
 
 /** The names of the volumes that the task writes to. */
@@ -19,11 +20,12 @@ export function writtenVolumes(task: Task): readonly string[] {
 export function hasRivalWriter(task: Task, others: () => readonly RunningTask[]): boolean {
   const names = writtenVolumes(task)
   if (names.length === 0) return false
-  return others().some(({ task: other, isStopping }) => {
+  return others().some(({ task: other, isStopping, isAssigned }) => {
     if (!other) return isStopping
     const shared = writtenVolumes(other).filter((name) => names.includes(name))
     if (shared.some((name) => task.soleWriterOf?.includes(name) || other.soleWriterOf?.includes(name))) return true
-    const isReplica = other.serviceId === task.serviceId && other.slot !== task.slot
+    const isReplica =
+      other.serviceId === task.serviceId && other.slot !== task.slot && isAssigned && other.desiredState !== 'remove'
     return shared.length > 0 && isStopping && !isReplica
   })
 }
