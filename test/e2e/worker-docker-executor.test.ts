@@ -430,7 +430,7 @@ t.test(
     }
     const client = new StoppingClient(engine.socket)
     t.teardown(() => client.close())
-    const containers = new VolumeContainers(client, clock)
+    const containers = new VolumeContainers({ engine: client, clock: clock, log: silentLog })
     for (const step of [
       () => containers.runHook('copied', 'true', never),
       () => containers.whileStill(['copied'], 60_000, join(engine.dir, 'paused'), async () => {}),
@@ -463,5 +463,5 @@ t.test('an aborted copy hook ends although the engine hangs', async (t) => {
     await executor.remove(container, never)
     client.close()
   })
-  await t.rejects(new VolumeContainers(client, clock).runHook('copied', 'true', abort.signal), { code: 'STEP_ABORTED' })
+  await t.rejects(new VolumeContainers({ engine: client, clock: clock, log: silentLog }).runHook('copied', 'true', abort.signal), { code: 'STEP_ABORTED' })
 })

@@ -143,7 +143,10 @@ t.test(
     await lab.volume('grown', ({ Copies }) => Copies.length > 0)
     const grow =
       'dd if=/dev/zero bs=1M count=1500 | tr "\\0" x >/data/big; while :; do echo >>/data/big; usleep 100000; done'
-    await lab.swarmctl('exec grown.1 -- sh -c', `(${grow}) >/dev/null 2>&1 &`)
+    await lab.until(
+      'the file grows',
+      async () => (await n1.swarmctl(['exec', '-d', 'grown.1', '--', 'sh', '-c', grow])).code === 0,
+    )
     const failed = await lab.volume('grown', ({ Problem }) => Problem?.Message.includes('pause of more than 3s'))
     const check = await lab.until('the copy is outdated', async () => {
       const result = await n1.swarmctl(['volume', 'check'])

@@ -1,5 +1,6 @@
 // Copies that go wrong on real engines, and the example stack with its backups by restic.
 
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
@@ -40,6 +41,24 @@ t.test('a pause ends at its limit and after a crash of swarmd, and the last whol
   t.same((await lab.volume('busy')).Copies, Copies)
   t.equal(await shell(n3, checksum), before)
   await cluster.reset('busy')
+})
+
+t.test('a pause that meets the start of a health check ends all the same', async (t) => {
+  t.setTimeout(1_200_000)
+  const health = '--health-cmd true --health-interval 1ms --health-timeout 5m'
+  await lab.swarmctl(
+    `service create --quiet --name probed --no-resolve-image --constraint node.hostname==n2 ${health} --mount src=probed,dst=/data busybox`,
+  )
+  const task = await lab.runningOn('probed', n2)
+  await shell(n2, `echo row >${volumeDirectory(n2, 'probed')}/rows`)
+  const thaws = (): number => readFileSync(n2.paths.swarmdLog, 'utf8').split('thawing it directly').length - 1
+  let copies = 0
+  for (; copies < 60 && thaws() < 3; copies++) await lab.swarmctl('volume copy probed n3')
+  t.comment(`${thaws()} of ${copies} pauses have blocked the engine`)
+  t.equal(await isPaused(), false)
+  t.equal((await lab.runningOn('probed', n2)).ID, task.ID)
+  t.equal(await lab.swarmctl('exec probed.1 -- cat /data/rows'), 'row\n')
+  await cluster.reset('probed')
 })
 
 t.test('the example stack keeps a copy and a backup, and stack rm --volumes removes the copy too', async (t) => {

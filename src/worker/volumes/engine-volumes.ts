@@ -76,7 +76,7 @@ export class EngineVolumes implements NodeVolumes {
 
   constructor(options: EngineVolumesOptions) {
     this.#options = options
-    const containers = new VolumeContainers(options.engine, options.clock)
+    const containers = new VolumeContainers(options)
     const parts = { ...options, containers, marks: new VolumeMarks(options.random) }
     this.#containers = containers
     this.#catalog = new VolumeCatalog({ ...parts, root: async () => (await this.#disk()).volumes })

@@ -5,12 +5,15 @@ import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
 import { realClock } from '../../lib/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
 import { TASK_ID_LABEL } from '../docker/container-body.ts'
 import { type EngineClient, isEngineError } from '../docker/engine-client.ts'
 import { textIn } from './directories.ts'
+import { freezerOf } from './freezer.ts'
 
 const HOOK_TIMEOUT_MS = 600_000
 const MAX_HOOK_OUTPUT = 300
+const UNPAUSE_WITHIN_MS = 1_000
 
 interface Listed {
   readonly Id: string
@@ -24,8 +27,10 @@ interface Listed {
 export class VolumeContainers {
   readonly #engine: EngineClient
   readonly #clock: Clock
+  readonly #log: Log
 
-  constructor(engine: EngineClient, clock: Clock) {
+  constructor({ engine, clock, log }: { readonly engine: EngineClient; readonly clock: Clock; readonly log: Log }) {
+    this.#log = log
     this.#engine = engine
     this.#clock = clock
   }
@@ -131,14 +136,41 @@ export class VolumeContainers {
   }
 
   async resume(pausedFile: string): Promise<void> {
-    for (const id of (await textIn(pausedFile)).split(' ').filter(Boolean)) {
-      try {
-        await this.#engine.json({ method: 'POST', path: `/containers/${id}/unpause` })
-      } catch (error) {
-        if (errorCode(error) !== 'ENGINE_ERROR') throw error // otherwise the container is gone, or not paused
-      }
-    }
+    for (const id of (await textIn(pausedFile)).split(' ').filter(Boolean)) await this.#resumeOne(id)
     await rm(pausedFile, { force: true })
+  }
+
+  /**
+   * A pause that meets the start of an exec, such as a health check, freezes that start while it holds a lock of the container. The engine
+   * then never answers again about the container, unless somebody else thaws it.
+   */
+  async #resumeOne(id: string): Promise<void> {
+    const unpausing = this.#unpause(id)
+    const answered = new AbortController()
+    const isStuck = await Promise.race([
+      unpausing.then(() => false).finally(() => answered.abort()),
+      sleep(realClock(this.#clock), UNPAUSE_WITHIN_MS, answered.signal).then(() => !answered.signal.aborted),
+    ])
+    const freeze = isStuck ? await freezerOf(id) : undefined
+    if (!freeze) return void (await unpausing)
+    this.#log.warn({ containerId: id }, 'the engine does not resume a container after a copy, thawing it directly')
+    // Each of these fails if the container has ended meanwhile.
+    await freeze(false).catch(() => {})
+    if (await unpausing) return
+    // The engine still takes the container for paused, and only an unpause that succeeds changes that.
+    await freeze(true).catch(() => {})
+    await this.#unpause(id).finally(() => freeze(false).catch(() => {}))
+  }
+
+  /** Returns false if the container is gone, or not paused. */
+  async #unpause(id: string): Promise<boolean> {
+    try {
+      await this.#engine.json({ method: 'POST', path: `/containers/${id}/unpause` })
+      return true
+    } catch (error) {
+      if (errorCode(error) !== 'ENGINE_ERROR') throw error
+      return false
+    }
   }
 
   /** If `work` fails because the container has ended, for example in an update, the error says so instead. */

@@ -1,6 +1,6 @@
 /** A service that only holds a volume, in which a test counts rows. */
 import type { LabHost } from '../../../lab/lab-host.ts'
-import type { VolumeLab } from './volume-lab.ts'
+import { shell, type VolumeLab, volumeDirectory } from './volume-lab.ts'
 
 export const QUICK =
   '--no-resolve-image --label io.swarmctl.pull-policy=never --restart-delay 100ms --update-monitor 1ms'
@@ -28,14 +28,16 @@ export class RowsService {
     return this
   }
 
+  /** Writes beside the running task, because an exec fails while a copy pauses the container. */
   async write(rows: number): Promise<void> {
-    await this.#lab.swarmctl(`exec ${this.name}.1 -- sh -c`, `seq ${rows} >>/data/rows; sync`)
+    const { Node } = await this.#lab.volume(this.name, ({ State }) => State === 'in use')
+    await shell(this.#lab.host(Node), `seq ${rows} >>${volumeDirectory(this.#lab.host(Node), this.name)}/rows; sync`)
   }
 
   /** Waits until the service runs on `host`, and counts its rows there. */
   async rowsOn(host: LabHost): Promise<number> {
     await this.#lab.runningOn(this.name, host)
-    return Number(await this.#lab.swarmctl(`exec ${this.name}.1 -- sh -c`, 'wc -l </data/rows'))
+    return Number(await shell(host, `wc -l <${volumeDirectory(host, this.name)}/rows`))
   }
 
   /** The error of the waiting task, once it matches. */

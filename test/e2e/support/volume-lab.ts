@@ -26,6 +26,10 @@ export class VolumeLab {
     this.manager = cluster.manager()
   }
 
+  host(name: string): LabHost {
+    return this.#cluster.lab.host(name)
+  }
+
   /** Runs swarmctl with the words of `line`, followed by `more`. */
   swarmctl(line: string, ...more: string[]): Promise<string> {
     return this.#cluster.swarmctl(this.manager, ...line.split(' '), ...more)
