@@ -86,7 +86,7 @@ export interface Cluster extends Base {
    * A restore or a forced cluster begins a new history, because the disks may know more than the store. `nodeIds`: the nodes that the
    * store knew then.
    */
-  readonly history?: { readonly id: string; readonly since: string; readonly nodeIds: readonly string[] }
+  readonly history?: { readonly id: string; readonly nodeIds: readonly string[] }
 }
 
 export interface Node extends Base {

@@ -102,7 +102,8 @@ export class Leadership {
       (nodeId, order) => dispatcher.tunnel(nodeId, undefined, { kind: 'volume', order }),
       clock,
     )
-    const [surveyor, keeper] = [new Surveyor({ ...shared, orders }), new VolumeKeeper({ ...shared, orders })]
+    const surveyor = new Surveyor({ ...shared, orders })
+    const keeper = new VolumeKeeper({ ...shared, orders, surveyor })
     this.#volumes = { orders, surveyor, keeper }
     this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...acme, surveyor, keeper, ...this.#loops]

@@ -339,7 +339,7 @@ export class Manager {
           if (result.kind === 'refused') throw new CodedError(result.code, result.message)
       }
       apply([changes])
-      apply(newHistory(this.store, raftId, clock.wallMs()))
+      apply(newHistory(this.store, raftId))
     }
     await this.raft.beginAnew({ id: raftId, address }, change, from)
   }

@@ -463,5 +463,8 @@ t.test('an aborted copy hook ends although the engine hangs', async (t) => {
     await executor.remove(container, never)
     client.close()
   })
-  await t.rejects(new VolumeContainers({ engine: client, clock: clock, log: silentLog }).runHook('copied', 'true', abort.signal), { code: 'STEP_ABORTED' })
+  await t.rejects(
+    new VolumeContainers({ engine: client, clock: clock, log: silentLog }).runHook('copied', 'true', abort.signal),
+    { code: 'STEP_ABORTED' },
+  )
 })

@@ -49,7 +49,7 @@ async function restored(): Promise<SmallCluster> {
   const c = await start(spec([COPIED]))
   await report(c, 'n1', { lineage: first.own })
   await reportWithCopies(c, 'n2', [], copies(record(c).id, first.copy))
-  for (const transaction of newHistory(c.store, 'h', c.clock.wallMs())) await c.write(transaction)
+  for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
   await c.kill(c.running('db')[0]!)
   return c
 }
@@ -173,4 +173,16 @@ t.test('kept data is redundant only while a node answers that has all its writes
   t.equal(await isSafe(first.copy, 'it is down'), false)
   t.equal(await isSafe(first.copy, { lineage: RECOVERED, isEmpty: true }), false)
   t.equal(await isSafe(undefined, { lineage: RECOVERED }), false, 'an older swarmd cannot say')
+})
+
+t.test('a service that the backup does not know waits for every node, and then finds its data', async (t) => {
+  const c = await restored()
+  await c.takeDown('n3')
+  for (const id of ['n1', 'n2']) await hear(c, id, id === 'n1' ? [{ lineage: OLD }] : [])
+  await c.create('new', spec([{ ...COPIED, Source: 'other' }]))
+  t.equal(await places(c, 'new'), '')
+  t.match(waitText(c, 'new'), /^waiting for node n3, which has not reported.*node rm --force n3/)
+  await c.bringBack('n3')
+  await hear(c, 'n3', [{ name: 'other' }])
+  t.equal(await places(c, 'new'), 'n3')
 })

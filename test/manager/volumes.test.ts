@@ -12,6 +12,7 @@ import { parseInventory } from '../../src/manager/volumes/inventory.ts'
 import type { VolumeStep } from '../../src/manager/volumes/next-step.ts'
 import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
 import { surveyNode, unboundTasks } from '../../src/manager/volumes/survey.ts'
+import { Surveyor } from '../../src/manager/volumes/surveyor.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import {
   COPIED,
@@ -206,7 +207,7 @@ t.test('a copy that meets a starting or stopping task begins again five times be
     }, c.clock)
     const subscribe: Subscribe = (listener) => c.store.subscribe(listener)
     const options = { view: c.store, subscribe, proposer: c.log, orders, clock: c.clock, random, log: silentLog }
-    const keeper = new VolumeKeeper(options)
+    const keeper = new VolumeKeeper({ ...options, surveyor: new Surveyor(options) })
     const loop = new KeyedLoop({ ...options, controller: keeper, budget: new TurnBudget(c.clock) })
     const leadership = new AbortController()
     const ended = Promise.all([keeper.run(leadership), loop.run(leadership)])

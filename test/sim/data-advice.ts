@@ -2,6 +2,7 @@
 // `volume check` and the errors of waiting tasks tell them, one command at a time. That has to be enough for all services to run.
 
 import type { Task } from '../../src/api/objects.ts'
+import { WRITERS_LABEL } from '../../src/api/volumes/labels.ts'
 import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { matchingVolumes } from '../../src/manager/control/volumes.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
@@ -94,6 +95,12 @@ export class DataAdvice {
     const pick = <T>(items: readonly T[]): T | undefined => items[random.below(items.length)]
     const volumeAt = (reference = '') => pick(matchingVolumes(view, reference))
     const choices = commands.problems.filter((problem) => choicesIn(problem).length > 0)
+    const overrun = view.list('volume').find(({ problem }) => problem?.overrun)
+    if (overrun && random.float() < 0.5) return commands.copy(overrun, '')
+    const crowded = waiting.find(({ status }) => status.error.startsWith('no suitable node'))
+    const hasOneWriter =
+      crowded && crowded.slot > 1 && dataMounts(crowded).some(({ labels }) => labels[WRITERS_LABEL] === '1')
+    if (hasOneWriter && calmMs >= GIVE_UP_AFTER_MS) return commands.scaleDown(crowded.serviceId)
     const text = pick([...waiting.map(({ status }) => status.error), ...choices]) ?? ''
     const [, lost, node] = /volume move --from-copy (\S+) ([\w.-]+)/.exec(text) ?? []
     const recovered = volumeAt(lost)

@@ -116,8 +116,9 @@ export class Claims {
   /** The operator has chosen this data for the slots, after `giveUp`. */
   choose(places: readonly Place[], data: Pick<Claim, 'writes' | 'machine' | 'nodeId'>): void {
     for (const place of places) {
+      // A task may have started on the other data while the command ran.
       const open = this.#claims.get(keyOf(place))
-      if (open && !open.writes) this.#set({ ...open, ...data })
+      if (open) this.#set({ ...open, ...data })
     }
   }
 
@@ -163,7 +164,7 @@ export class Claims {
     const allows = (claim: Claim): boolean =>
       assignment.atMs < claim.since.atMs ||
       contains(found, this.#knowable(claim, view)) ||
-      (hasNotice && this.#isOn('kept', claim)) ||
+      (hasNotice && (this.#isOn('kept', claim) || claim.since.rewinds < this.#cluster.rewinds)) ||
       (isSameLine(found, claim.writes ?? []) && (hasNotice || this.#isTold(claim) || this.isRecovered(claim)))
     const awaitsWriter = view
       .tasksOfNode(task.nodeId)

@@ -4,11 +4,14 @@
 import type { Node, Volume } from '../../src/api/objects.ts'
 import { sleep } from '../../src/lib/clock.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
+import { find } from '../../src/manager/control/lookup.ts'
 import { removeNode, updateNode } from '../../src/manager/control/nodes.ts'
+import { updateService } from '../../src/manager/control/services.ts'
 import { checkVolumes } from '../../src/manager/control/volume-check.ts'
 import { useVolume } from '../../src/manager/control/volume-choice.ts'
 import { pruneVolumes, removeVolume } from '../../src/manager/control/volume-upkeep.ts'
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../src/manager/control/volumes.ts'
+import { replicas } from '../../src/manager/orchestrator/service-settings.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import type { Operation, OperatorContext } from './cluster-operator.ts'
@@ -94,6 +97,16 @@ export class DataCommands {
       (context) => useVolume(context, volume.id),
       () => this.judge.choosing(volume),
     )
+  }
+
+  /** For more replicas than there are nodes, on a volume for one writer. */
+  scaleDown(serviceId: string): Operation {
+    return this.command('service scale down', serviceId, async (context) => {
+      const { meta, spec } = find(context.view, 'service', serviceId)
+      const Mode = { Replicated: { Replicas: replicas(spec) - 1 } }
+      const unchanged = { registryAuth: '', registryAuthFrom: '', rollback: '' }
+      await updateService(context, { service: serviceId, version: meta.version, spec: { ...spec, Mode }, ...unchanged })
+    })
   }
 
   prune(): Operation {

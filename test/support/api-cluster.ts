@@ -93,7 +93,8 @@ export class ApiCluster implements ClusterAccess {
       clock,
     )
     const options = { ...this.current, orders, clock, random: this.random, log: silentLog }
-    return { orders, surveyor: new Surveyor(options), keeper: new VolumeKeeper(options) }
+    const surveyor = new Surveyor(options)
+    return { orders, surveyor, keeper: new VolumeKeeper({ ...options, surveyor }) }
   }
 
   nodeVolumes(): never {

@@ -19,6 +19,7 @@ import {
   isLost,
   lineageOf,
   namesOf,
+  recoveryGroup,
   settingsOf,
   stays,
   tasksMounting,
@@ -101,7 +102,8 @@ function looseWriter(view: StoreView, group: VolumeGroup): string {
 export async function recoverVolume(context: ControlContext, id: string, node: string): Promise<void> {
   await proposeCurrent(context, (view) => {
     const toNodeId = find(view, 'node', node).id
-    const group = idleGroup(view, id, 'replace')
+    idleGroup(view, id, 'replace')
+    const group = recoveryGroup(view, findVolume(view, id))
     const copy = wholeCopies(group).find(({ nodeId }) => nodeId === toNodeId)
     if (!copy) throw refused('replace', group, `node ${node} has no copy of ${namesOf(group).join(' with ')}`)
     const obstacle = targetObstacle(view, group, toNodeId, true)

@@ -2,7 +2,6 @@
 // continues, and tasks wait until the nodes have said what they have (volumes/history.ts).
 
 import { compareTaskStates } from '../../api/spec.ts'
-import { formatTime } from '../../lib/clock.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
@@ -10,7 +9,7 @@ import { updated } from '../volumes/binding.ts'
 import { hasLastingSlot, trackedMounts } from '../volumes/volume-users.ts'
 
 /** @param id different for each restore */
-export function newHistory(view: StoreView, id: string, nowMs: number): readonly Transaction[] {
+export function newHistory(view: StoreView, id: string): readonly Transaction[] {
   const cluster = view.cluster()
   if (!cluster) return []
   // A node that has never connected has no volumes of this cluster.
@@ -22,7 +21,7 @@ export function newHistory(view: StoreView, id: string, nowMs: number): readonly
   const changes: readonly Change[] = [
     {
       kind: 'update',
-      object: { ...cluster, history: { id, since: formatTime(nowMs), nodeIds } },
+      object: { ...cluster, history: { id, nodeIds } },
       expectedVersion: cluster.meta.version,
     },
     ...view.list('volume').flatMap((volume) => (volume.move ? [updated(volume, { move: undefined })] : [])),

@@ -78,7 +78,7 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
   apply(store, index, wallMs, [...(former ? [] : [{ kind: 'create' as const, object: node }])])
   apply(store, index, wallMs, forcedChanges(store, node.id, manager, {}, random))
   apply(store, index, wallMs, awaiting(store, options, node.id))
-  for (const transaction of newHistory(store, raftId, wallMs)) apply(store, index, wallMs, transaction)
+  for (const transaction of newHistory(store, raftId)) apply(store, index, wallMs, transaction)
   const identity = { nodeId: node.id, clusterId: cluster.id, role: 'manager' as const }
   const publicKey = readRequest(requestPem)
   const lifeMs = certLifeMs(cluster)

@@ -5,11 +5,18 @@ import type { Task, Volume } from '../../api/objects.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
 import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
-import { awaitedNodes, nodesInDoubt } from '../volumes/history.ts'
+import { nodesInDoubt, unheardNodes } from '../volumes/history.ts'
 import { contestedVolumes, isContested } from '../volumes/lines.ts'
 import { lendersTo, type SlotData, slotData } from '../volumes/slot-data.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
-import { closedNodes, isInTransit, mountSettings, stays, trackedMounts } from '../volumes/volume-users.ts'
+import {
+  closedNodes,
+  hasLastingSlot,
+  isInTransit,
+  mountSettings,
+  stays,
+  trackedMounts,
+} from '../volumes/volume-users.ts'
 import { ambiguityText, unheardText } from '../volumes/wait-texts.ts'
 import { nodeInfoOf } from './cluster-map.ts'
 import { type Filter, filtersOfSlot, passes } from './filters.ts'
@@ -41,9 +48,11 @@ export function volumeFilter(view: StoreView, task: Task, others: readonly Filte
   // The orchestrator or the rebalancer has decided about a task that has a node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)
-    waitText ??= openQuestion(view, mount, data)
-    if (data.kind === 'none') preferredNodeId ??= data.preferredNodeId
-    else if (data.kind === 'own')
+    waitText ??= openQuestion(view, task, mount, data)
+    if (data.kind === 'none') {
+      preferredNodeId ??= data.preferredNodeId
+      for (const nodeId of takenFrom(view, task, mount)) closed.add(nodeId)
+    } else if (data.kind === 'own')
       ties.push({ volume: data.volume, nodeIds: nodesFor(view, task, mount, data.volume, others) })
     else if (data.kind === 'found') ties.push({ volume: data.volumes[0], nodeIds: usableNodes(view, data.volumes) })
   }
@@ -62,7 +71,8 @@ export function volumeFilter(view: StoreView, task: Task, others: readonly Filte
       if (waitText) return waitText
       if (!volume && rival)
         return `the task ${rival.serviceName}.${rival.slot || rival.id} ${isLive(rival) ? '' : 'still '}writes to it`
-      if (!volume || isInTransit(volume)) return 'a volume of the task is being moved or replaced'
+      if (!volume || isInTransit(volume))
+        return 'its volume of that name is being moved, is in doubt, or has its one writer'
       if (volume.nodeId === node.id && volume.presence !== 'missing')
         return `${volume.spec.Name} may not be the newest data`
       return `${volume.spec.Name} ${volume.presence === 'missing' ? 'was removed from' : 'is on'} node ${nodeName(view, volume.nodeId)}`
@@ -88,11 +98,25 @@ function closedFor(view: StoreView, name: string): readonly string[] {
 }
 
 /** A writer without a claim may have data that the restored store does not know of. */
-function openQuestion(view: StoreView, { name, writes }: DataMount, data: SlotData): string | undefined {
+function openQuestion(view: StoreView, task: Task, { name, writes }: DataMount, data: SlotData): string | undefined {
   if (!writes || data.kind === 'any' || data.kind === 'own') return undefined
-  const [awaited] = data.kind === 'found' && data.volumes[0].slots.length > 0 ? [] : awaitedNodes(view)
-  if (awaited) return unheardText(view, awaited.id, name)
+  const isKnown = data.kind === 'found' && (data.volumes[0].slots.length > 0 || !hasLastingSlot(view, task))
+  const [silent] = isKnown ? [] : unheardNodes(view)
+  if (silent) return unheardText(view, silent.id, name)
   return data.kind === 'ambiguous' ? ambiguityText(view, data.volumes) : undefined
+}
+
+/** A volume for one writer is closed to a further replica even while its own replica is away. */
+function takenFrom(view: StoreView, task: Task, mount: DataMount): readonly string[] {
+  const isOthers = (volume: Volume): boolean =>
+    mountSettings(view, task.serviceId, mount, volume).hasOneWriter &&
+    volume.slots.some(({ service }) => service === task.serviceName)
+  return mount.writes
+    ? view
+        .volumesNamed(mount.name)
+        .filter(isOthers)
+        .map(({ nodeId }) => nodeId)
+    : []
 }
 
 function usableNodes(view: StoreView, volumes: readonly Volume[]): readonly string[] {

@@ -141,7 +141,7 @@ function bindMount(
   const isRebalanced = task.origin?.kind === 'move' && !mayRun(task)
   if (before && before !== here && data.kind === 'own' && !isRebalanced) {
     const keep = updated(before, { slots: [...otherSlots(before), own] })
-    return { changes: here ? [keep, unchanged(here)] : [keep], notice, required: here && requirement(here) }
+    return { changes: here ? [keep, updated(here, { usedAt })] : [keep], notice, required: here && requirement(here) }
   }
   const left = before && before !== here ? [updated(before, { slots: otherSlots(before) })] : []
   if (!here) return { changes: [...left, create([own])], notice }

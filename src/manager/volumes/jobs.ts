@@ -17,6 +17,7 @@ import { rivalsOf } from './lines.ts'
 import { abandonMove, completeMove, isFromCopy, withMove } from './moves.ts'
 import { failedCopy, type VolumeJob } from './next-step.ts'
 import type { NodeOrders } from './node-orders.ts'
+import type { Surveyor } from './surveyor.ts'
 import { Transfer } from './transfer.ts'
 import { nodeName } from './volume-texts.ts'
 import { lineageOf, namesOf, settingsOf, storedAs, tasksMounting, type VolumeGroup } from './volume-users.ts'
@@ -26,6 +27,7 @@ export interface JobContext {
   readonly view: StoreView
   readonly proposer: Proposer
   readonly orders: NodeOrders
+  readonly surveyor: Pick<Surveyor, 'survey'>
   readonly onProgress: (transfer: TransferJson) => void
   readonly clock: Clock
   readonly log: Log
@@ -91,6 +93,8 @@ async function advanceMove(
   const { group, view } = context
   switch (move.phase) {
     case 'copying':
+      // A node that has just joined may bring data that is newer than this.
+      await context.surveyor.survey(move.toNodeId, Number.MAX_SAFE_INTEGER, context.signal)
       if (tasksMounting(view, group[0].nodeId, namesOf(group)).length > 0) await transfer.approach()
       return store(context, (current) => withMove(current, { ...move, phase: 'stopping' }))
     case 'stopping': {

@@ -69,6 +69,12 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   const unclaimed = others.filter((volume) => volume.slots.length === 0 && holdsData(view, volume))
   const [written] = unclaimed.filter((volume) => hasWriter(volume, task)).sort(byLastWriter)
   if (written) return found([written])
+  // A restored store may not know a replica that has shared the volume of another one.
+  const mayShare = !mountSettings(view, task.serviceId, mount, undefined).hasOneWriter
+  const sharedBefore = namesakes.find(
+    (volume) => mayShare && isOurs(volume) && hasWriter(volume, task) && admits(view, task, volume),
+  )
+  if (sharedBefore) return found([sharedBefore])
   const isLeft = (volume: Volume): boolean => volume.slots.length > 0 && !hasLiveClaim(view, volume)
   const [left] = (isFirst ? others : admitted).filter(isLeft).sort(byClaims)
   const [shared] = admitted.filter((volume) => hasLiveClaim(view, volume)).sort(byClaims)
@@ -123,7 +129,8 @@ function hasLiveClaim(view: StoreView, { slots }: Volume): boolean {
   return slots.some(({ service }) => view.byName('service', service))
 }
 
-function hasWriter(volume: Volume, task: Task): boolean {
+/** Whether the data says that the task's slot has written to it. */
+export function hasWriter(volume: Volume, task: Task): boolean {
   return (lineageOf(volume)?.writers ?? []).some(
     ({ service, slot }) => service === task.serviceName && slot === task.slot,
   )

@@ -102,7 +102,7 @@ class SurveyPass {
       const { Name } = volume.spec
       const tasks = (mountsByName.get(Name) ?? []).map(({ task }) => task)
       const versions = [volume.meta.version, ...(found.has(Name) ? [] : tasks.map((task) => task.statusVersion))]
-      if (!Name.startsWith('/') && !this.#isNewer(versions))
+      if (!Name.startsWith('/') && !this.#isOfMove(Name, found.get(Name)) && !this.#isNewer(versions))
         this.#add(volume, mended(view, volume, found.get(Name), tasks))
     }
   }
@@ -131,9 +131,7 @@ class SurveyPass {
       )
         continue
       const namesakes = view.volumesNamed(found.name)
-      const isLeft = ({ leftBehind }: Volume): boolean =>
-        leftBehind.some((left) => left.nodeId === nodeId && stampsMatch(left.stamp, found.stamp))
-      if (namesakes.some((other) => isLeft(other) || other.move?.toNodeId === nodeId)) continue
+      if (this.#isOfMove(found.name, found)) continue
       if (this.#isNewer(namesakes.map(({ meta }) => meta.version))) continue
       const change = discovered(view, nodeId, found, this.#context)
       if ('object' in change && change.object.kind === 'volume') this.#add(change.object, change)
@@ -157,6 +155,18 @@ class SurveyPass {
       if (!view.volumeAt(object.nodeId, object.spec.Name)) this.#add(object, { kind: 'create', object })
     }
     return strays.filter(({ lineage }) => !this.#isUnsettled(lineage.name, true))
+  }
+
+  /** Whether what the node has under the name belongs to the record of another node: a move installs it, or has left it behind. */
+  #isOfMove(name: string, found: FoundVolume | undefined): boolean {
+    const nodeId = this.#nodeId
+    return this.#view
+      .volumesNamed(name)
+      .some(
+        ({ move, leftBehind }) =>
+          (move?.toNodeId === nodeId && move.phase === 'installing') ||
+          leftBehind.some((left) => left.nodeId === nodeId && found && stampsMatch(left.stamp, found.stamp)),
+      )
   }
 
   /** Whether the records of this name may not match the inventory, so that nothing follows from a difference. */

@@ -39,6 +39,8 @@ const INTERRUPTIONS = new Set([
   'WRITERS_CHANGED',
 ])
 
+type KeeperOptions = VolumeLoopOptions & Pick<JobContext, 'surveyor'>
+
 interface Running {
   readonly job: VolumeJob
   readonly scope: Scope
@@ -47,7 +49,7 @@ interface Running {
 
 export class VolumeKeeper implements Controller {
   readonly name = 'volumes'
-  readonly #options: VolumeLoopOptions
+  readonly #options: KeeperOptions
   readonly #leadsSinceMs: number
   readonly #scope = new Scope()
   /** by the id of each volume of the job */
@@ -61,7 +63,7 @@ export class VolumeKeeper implements Controller {
   readonly #interruptions = new Map<string, number>()
   #wake: (key: string) => void = () => {}
 
-  constructor(options: VolumeLoopOptions) {
+  constructor(options: KeeperOptions) {
     this.#options = options
     this.#leadsSinceMs = options.clock.wallMs()
     setMaxListeners(0, this.#scope.signal)

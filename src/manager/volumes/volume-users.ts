@@ -211,3 +211,9 @@ export function wholeCopies(group: VolumeGroup): readonly VolumeCopy[] {
 export function storedAs(volume: Volume, copy: VolumeCopy | undefined): string {
   return copy?.storedAs ?? volume.id
 }
+
+/** The volumes that a recovery of this one takes from their copies. A lost volume goes alone if no copy has its partners from the same moment. */
+export function recoveryGroup(view: StoreView, volume: Volume): VolumeGroup {
+  const group = groupOf(view, volume)
+  return wholeCopies(group).length === 0 && isLost(view, volume) && !volume.move ? [volume] : group
+}

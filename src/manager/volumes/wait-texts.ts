@@ -8,7 +8,7 @@ import { isUnheard, nodesInDoubt } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { takeoverOf } from './recovery.ts'
 import { ago, choiceText, divergenceText, lastUsedAt, nodeName, volumeReference } from './volume-texts.ts'
-import { groupOf, isLost, lineageOf, tasksMounting, wholeCopies } from './volume-users.ts'
+import { groupOf, isLost, lineageOf, recoveryGroup, tasksMounting, wholeCopies } from './volume-users.ts'
 
 /** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
 export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
@@ -55,11 +55,11 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
   const others = otherData(view, volume).map(
     (other) => `\`swarmctl volume use ${volumeReference(view, other)}\` starts on the data there`,
   )
-  const group = groupOf(view, volume)
+  const group = recoveryGroup(view, volume)
   const [copy] = wholeCopies(group)
   const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data`
   if (!copy) return [...others, giveUp]
-  const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, group, { nowMs })
+  const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
   return [
     ...(takeover?.kind === 'due' && takeover.atMs > nowMs
       ? [`a copy takes over at ${formatTime(takeover.atMs).slice(0, 19)}Z`]
