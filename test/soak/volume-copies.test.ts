@@ -6,6 +6,7 @@ import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 
 const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
@@ -47,7 +48,7 @@ t.test('a pause that meets the start of a health check ends all the same', async
   t.setTimeout(1_200_000)
   const health = '--health-cmd true --health-interval 1ms --health-timeout 5m'
   await lab.swarmctl(
-    `service create --quiet --name probed --no-resolve-image --constraint node.hostname==n2 ${health} --mount src=probed,dst=/data busybox`,
+    `service create --quiet --name probed ${QUICK} --constraint node.hostname==n2 ${health} --mount src=probed,dst=/data busybox`,
   )
   const task = await lab.runningOn('probed', n2)
   await shell(n2, `echo row >${volumeDirectory(n2, 'probed')}/rows`)

@@ -23,7 +23,7 @@ export class RowsService {
       `service create --quiet --name ${name} ${QUICK} --constraint node.role==worker --constraint ${pin} --mount ${mount} busybox`,
     )
     await this.write(1)
-    await this.#lab.swarmctl(`service update --quiet --constraint-rm ${pin} ${name}`)
+    await this.#lab.swarmctl(`service update --detach --constraint-rm ${pin} ${name}`)
     await this.#lab.runningOn(name, host)
     return this
   }
