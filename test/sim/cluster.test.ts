@@ -5,7 +5,7 @@ import { SystemRandom } from '../../src/lib/random.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { ClusterCheckers } from './cluster-checkers.ts'
-import type { ClusterProfile } from './cluster-profile.ts'
+import { type ClusterProfile, drawDataProfile } from './cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
@@ -14,6 +14,7 @@ const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000,
 
 const FIXED_SEEDS = [4, 119, 134]
 const NEW_SEEDS = 2
+const DATA_SEEDS = [2, 3, 4, 27, 1024, 1110]
 
 function report(result: ClusterSimulationResult): string {
   const { failure, lastEvents } = result
@@ -36,23 +37,15 @@ t.test('clusters with new seeds keep all guarantees and converge', async (t) => 
   }
 })
 
-t.test('volumes keep their data through moves, recoveries and faults', async (t) => {
-  const profile = {
-    ...SHORT,
-    stormMs: 40_000,
-    maxServices: 1,
-    operationEveryMs: 1_000,
-    volumeOperationShare: 0.7,
-    losesMajority: false,
+t.test('the five rules of data hold under an operator who restores, scales, renames and prunes', async (t) => {
+  const seen = new Set<string>()
+  for (const seed of DATA_SEEDS) {
+    const result = await simulateCluster({ seed, drawProfile: drawDataProfile })
+    t.equal(report(result), 'converged', `data:${seed}`)
+    for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  const seen = { moves: 0, recoveries: 0 }
-  for (const seed of [1, 2, 3]) {
-    const result = await simulateCluster({ seed, profile })
-    t.equal(report(result), 'converged', `seed ${seed}`)
-    seen.moves += result.marks.move ?? 0
-    seen.recoveries += result.marks.recovery ?? 0
-  }
-  t.ok(seen.moves > 0 && seen.recoveries > 0, `${seen.moves} moves and ${seen.recoveries} recoveries were checked`)
+  for (const mark of ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done'])
+    t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 
 t.test('a seed repeats its run exactly', async (t) => {

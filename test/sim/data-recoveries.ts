@@ -39,6 +39,8 @@ export class Recoveries {
   readonly #times = new Map<SimMachine, { onMs: number; awayMs: number; unableMs: number }>()
   /** names whose last recovery began by itself, for a holder that is still a node */
   readonly #automatic = new Set<string>()
+  /** names of the volumes that the operator has recovered without their partners */
+  readonly #apart = new Set<string>()
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
@@ -64,6 +66,11 @@ export class Recoveries {
     const service = slots.map((slot) => view.byName('service', slot.service)).find(Boolean)
     this.#automatic.delete(spec.Name)
     cluster.mark(move?.cause === 'failover' ? 'automatic recovery begins' : 'recovery by hand begins')
+    const partners = slots.flatMap((claim) => view.volumesOfSlot(claim.service, claim.slot))
+    if (move?.cause === 'recovery' && partners.some((partner) => partner.move?.id !== move.id)) {
+      cluster.mark('a volume is recovered without its partner')
+      this.#apart.add(spec.Name)
+    }
     if (move?.cause !== 'failover') return
     if (!holder || !target || !service || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL) return
     this.#automatic.add(spec.Name)
@@ -80,7 +87,7 @@ export class Recoveries {
   /** A task starts on copies of these claims. @throws {ClusterViolation} */
   starts(recovered: readonly (readonly [Start, Claim])[]): void {
     const lastWrites = recovered.map(([{ machine, mount }]) => contentsAt(machine, mount.name).at(-1)?.id)
-    if (new Set(lastWrites).size > 1)
+    if (new Set(lastWrites).size > 1 && !recovered.some(([{ mount }]) => this.#apart.has(mount.name)))
       throw broken(`the volumes of ${recovered[0]![0].task.id} are of different moments`)
     for (const [start, claim] of recovered) {
       const { name, writes = [], machine: holder } = claim

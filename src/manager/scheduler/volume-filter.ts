@@ -13,6 +13,7 @@ import {
   closedNodes,
   hasLastingSlot,
   isInTransit,
+  isLost,
   mountSettings,
   stays,
   trackedMounts,
@@ -56,7 +57,9 @@ export function volumeFilter(view: StoreView, task: Task, others: readonly Filte
       ties.push({ volume: data.volume, nodeIds: nodesFor(view, task, mount, data.volume, others) })
     else if (data.kind === 'found') ties.push({ volume: data.volumes[0], nodeIds: usableNodes(view, data.volumes) })
   }
-  ties.sort((a, b) => a.nodeIds.length - b.nodeIds.length)
+  ties.sort(
+    (a, b) => a.nodeIds.length - b.nodeIds.length || Number(isLost(view, b.volume)) - Number(isLost(view, a.volume)),
+  )
   const broken = (nodeId: string): Volume | undefined => ties.find(({ nodeIds }) => !nodeIds.includes(nodeId))?.volume
   const rivalOn = rivalWriters(view, task, mounts)
   return {

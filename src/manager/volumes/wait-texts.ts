@@ -59,13 +59,14 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
   const [copy] = wholeCopies(group)
   const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data`
   if (!copy) return [...others, giveUp]
+  const isAlone = group.length < groupOf(view, volume).length
   const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
   return [
     ...(takeover?.kind === 'due' && takeover.atMs > nowMs
       ? [`a copy takes over at ${formatTime(takeover.atMs).slice(0, 19)}Z`]
       : []),
     ...(takeover?.kind === 'never' && takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []),
-    `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}`,
+    `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}`,
     ...others,
     `${giveUp}, and deletes its copies`,
   ]
