@@ -7,11 +7,14 @@ import t from 'tap'
 import { readBackup } from '../../src/api/backup/backup-archive.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { openAgeFile } from '../../src/lib/age-file.ts'
+import { compareText } from '../../src/lib/compare-text.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { createKey, createRequest } from '../../src/lib/x509.ts'
 import { createCluster } from '../../src/manager/ca/create-cluster.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import { type RestoreOptions, restoredCluster } from '../../src/manager/membership/restored-cluster.ts'
+import { Store } from '../../src/manager/store/store.ts'
+import { nodesInDoubt } from '../../src/manager/volumes/history.ts'
 import { aNode, aService } from '../support/objects.ts'
 
 const random = new SeededRandom(1)
@@ -118,4 +121,19 @@ t.test('a backup of the first format, made by the first version that had backups
   )
   const secret = state.objects.find((object) => object.kind === 'secret')
   t.equal(Buffer.from(secret?.spec.Data ?? '', 'base64').toString(), 'opens it')
+})
+
+t.test('a backup of version 0.2.0 keeps its volume and its copy, and waits for the nodes that had them', async (t) => {
+  const file = readFileSync(join(import.meta.dirname, '../../../test/api/backup-format-2.age'))
+  const { manifest, objects } = await readBackup(await openAgeFile(file, 'kept'))
+  const { state, nodes } = restore('10.77.122.11:2377', { backup: { index: manifest.index, objects } })
+  const store = new Store()
+  store.restore(state.index, state.objects)
+  const [volume] = store.volumesNamed('keptdata')
+  t.same([state.objects.length, volume], [objects.length, objects.find(({ kind }) => kind === 'volume')])
+  t.match(volume, { slots: [{ service: 'db', slot: 1 }], copies: [{}] })
+  t.same(
+    nodesInDoubt(store, volume!).toSorted(compareText),
+    nodes.map(({ id }) => id),
+  )
 })

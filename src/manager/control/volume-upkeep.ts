@@ -158,8 +158,8 @@ export async function pruneVolumes(context: UpkeepContext): Promise<VolumePruneJ
   const answers = new Map(await surveyAll(context, 0))
   for (const volume of view.list('volume').filter(isKept)) {
     const [reference, answer] = [volumeReference(view, volume), answers.get(volume.nodeId)]
-    if (currentState(view, volume) !== 'kept' || typeof answer !== 'object') continue
-    if (!isRedundant(volume, answers)) Spared.push(reference)
+    if (currentState(view, volume) !== 'kept') continue
+    if (typeof answer !== 'object' || !isRedundant(volume, answers)) Spared.push(reference)
     else {
       // Two kept volumes with the same writes must not vouch for each other.
       answers.set(volume.nodeId, { ...answer, volumes: answer.volumes.filter(({ name }) => name !== volume.spec.Name) })

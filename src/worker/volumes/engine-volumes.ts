@@ -8,6 +8,7 @@ import type { Task } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
 import { type Changes, type Inventory, keptName, type Order, type SourceVolume } from '../../api/volumes/orders.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
@@ -23,7 +24,6 @@ import { CopyStore } from './copy-store.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
 import { lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { runProgram } from './program.ts'
-import { writtenVolumes } from './rival-writer.ts'
 import { rsyncVersion, sendTree } from './rsync.ts'
 import { TurnsByKey } from './turns-by-key.ts'
 import { VolumeCatalog } from './volume-catalog.ts'
@@ -110,7 +110,7 @@ export class EngineVolumes implements NodeVolumes {
 
   async beginWriting(task: Task): Promise<void> {
     const writer = { service: task.serviceName, slot: task.slot }
-    for (const name of writtenVolumes(task))
+    for (const { name } of dataMounts(task).filter(({ writes, storage }) => writes && storage === 'plain'))
       await this.#catalog.update(name, (lineage) => granted(lineage, writer, this.#now()))
   }
 

@@ -12,7 +12,7 @@ export interface RunningTask {
 }
 
 /** The names of the volumes that the task writes to. */
-export function writtenVolumes(task: Task): readonly string[] {
+function writtenVolumes(task: Task): readonly string[] {
   return dataMounts(task).flatMap(({ name, writes, isBind }) => (writes && !isBind ? [name] : []))
 }
 

@@ -159,7 +159,11 @@ export class VolumeContainers {
     if (await unpausing) return
     // The engine still takes the container for paused, and only an unpause that succeeds changes that.
     await freeze(true).catch(() => {})
-    await this.#unpause(id).finally(() => freeze(false).catch(() => {}))
+    try {
+      await this.#unpause(id)
+    } finally {
+      await freeze(false).catch(() => {})
+    }
   }
 
   /** Returns false if the container is gone, or not paused. */
