@@ -242,3 +242,14 @@ t.test('the wait for a holder that has shut down in order begins when it should 
   await c.clock.advance(2_000)
   t.equal(step(c).kind, 'write')
 })
+
+t.test('replicas that shared a volume share it after a rename, and no others do', async (t) => {
+  const c = await start(spec([DATA], 4))
+  const before = await places(c)
+  await remove(c, 'db')
+  await c.create('renamed', spec([DATA], 4))
+  t.equal(await places(c, 'renamed'), before)
+  await remove(c, 'renamed')
+  await c.create('db2', { ...spec([DATA]), Name: 'db' })
+  t.equal(await places(c, 'db2'), 'n1', 'nor does the old name lead to younger data')
+})

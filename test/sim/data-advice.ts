@@ -97,15 +97,14 @@ export class DataAdvice {
     const choices = commands.problems.filter((problem) => choicesIn(problem).length > 0)
     const overrun = view.list('volume').find(({ problem }) => problem?.overrun)
     if (overrun && random.float() < 0.5) return commands.copy(overrun, '')
-    const crowded = waiting.find(({ status }) => status.error.startsWith('no suitable node'))
-    const hasOneWriter =
-      crowded && crowded.slot > 1 && dataMounts(crowded).some(({ labels }) => labels[WRITERS_LABEL] === '1')
-    if (hasOneWriter && calmMs >= GIVE_UP_AFTER_MS) return commands.scaleDown(crowded.serviceId)
+    const crowded = waiting.find((task) => isCrowded(view, task))
+    if (crowded && calmMs >= GIVE_UP_AFTER_MS / 2) return commands.scaleDown(crowded.serviceId)
     const text = pick([...waiting.map(({ status }) => status.error), ...choices]) ?? ''
     const [, lost, node] = /volume move --from-copy (\S+) ([\w.-]+)/.exec(text) ?? []
     const recovered = volumeAt(lost)
     const chosen = volumeAt(pick(choicesIn(text)))
-    if (recovered && node && (!chosen || random.float() < 0.5)) return commands.recover(recovered, node)
+    if (recovered && node && !text.includes('cannot take it') && (!chosen || random.float() < 0.5))
+      return commands.recover(recovered, node)
     if (chosen) return commands.use(chosen)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
@@ -114,4 +113,12 @@ export class DataAdvice {
     commands.judge.advisedToGiveUp(hopeless)
     return commands.remove(hopeless, true)
   }
+}
+
+/** Whether the task waits because other replicas of its service take the nodes that it needs. */
+function isCrowded(view: StoreView, task: Task): boolean {
+  const { error } = task.status
+  const hasOneWriter = dataMounts(task).some(({ labels }) => labels[WRITERS_LABEL] === '1')
+  const isInTheWay = error.includes('have their own volume') || (hasOneWriter && error.startsWith('no suitable node'))
+  return isInTheWay && (view.get('service', task.serviceId)?.spec.Mode?.Replicated?.Replicas ?? 1) > 1
 }

@@ -128,6 +128,7 @@ export class Claims {
     const found = contentsAt(machine, mount.name)
     const claim = this.#claims.get(keyOf({ name: mount.name, slot: task.slot }))
     if (claim && assignment.atMs < claim.since.atMs) return { kind: 'left over' }
+    if (!claim?.writes && task.volumeNotice?.startsWith('runs without its own data')) return { kind: 'fine' }
     if (!claim?.writes || contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
     const inherited = this.#inherited(start, claim)
     if (inherited) {

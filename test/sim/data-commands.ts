@@ -99,7 +99,6 @@ export class DataCommands {
     )
   }
 
-  /** For more replicas than there are nodes, on a volume for one writer. */
   scaleDown(serviceId: string): Operation {
     return this.command('service scale down', serviceId, async (context) => {
       const { meta, spec } = find(context.view, 'service', serviceId)

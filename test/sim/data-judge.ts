@@ -162,9 +162,11 @@ export class DataJudge {
       const verdict = this.#claims.writerStarts(start)
       if (verdict.kind === 'left over') cluster.mark('a left-over task starts')
       if (!('from' in verdict)) continue
-      const { writes = [], machine: holder, since, isMute } = verdict.from
+      const { writes = [], machine: holder, nodeId, since, isMute } = verdict.from
       if (verdict.kind === 'recovery') recovered.push([start, verdict.from])
-      const isCalledLost = verdict.kind === 'recovery' && (promiseOf(task)?.host ?? holder?.host) === holder?.host
+      // A node that was removed has only its id.
+      const isCalledLost =
+        verdict.kind === 'recovery' && [holder?.host, nodeId].includes(promiseOf(task)?.host ?? nodeId)
       if (!isCalledLost && !isMute && since.rewinds < cluster.rewinds && isSameLine(found, writes))
         this.#divergences.leftBehind(mount.name, writes)
     }

@@ -26,6 +26,8 @@ export interface VolumeJson {
   readonly CopyRequests: readonly string[]
   readonly Move?: { readonly NodeID: string; readonly Node: string; readonly Phase: string; readonly Cause: string }
   readonly Transfer?: TransferJson
+  /** present while a task that returns to the volume does not run yet */
+  readonly Starting?: true
   readonly Recovery?: { readonly From: string; readonly TakenAt: string; readonly LostAt: string; readonly At: string }
   /** when a writer last had the data, as its node says; absent if unknown */
   readonly WrittenAt?: string

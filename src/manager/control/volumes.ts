@@ -6,7 +6,7 @@ import { MAX_COPIES, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { isDown, mayRun } from '../orchestrator/slots.ts'
+import { isDown, isStarting, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { updated } from '../volumes/binding.ts'
 import { abandonMove, isFromCopy, withMove } from '../volumes/moves.ts'
@@ -192,6 +192,9 @@ export function volumeRenderer(
       CopyRequests: volume.copyRequests.map((requested) => nodeName(view, requested)),
       ...(move && { Move: { ...on(move.toNodeId), Phase: move.phase, Cause: move.cause } }),
       ...(Transfer && { Transfer }),
+      ...(usersOf(view, volume).some(({ service, slot }) => view.tasksOfSlot(service.id, slot).some(isStarting)) && {
+        Starting: true,
+      }),
       ...(recovery && {
         Recovery: { From: recovery.fromHostname, TakenAt: recovery.takenAt, LostAt: recovery.lostAt, At: recovery.at },
       }),

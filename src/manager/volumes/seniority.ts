@@ -1,7 +1,8 @@
 // The order in which the slots of a service have come to their data. A service that is scaled down keeps its oldest data, and one that is scaled
 // up returns to it.
 
-import type { Service, Volume } from '../../api/objects.ts'
+import type { Service, Task, Volume } from '../../api/objects.ts'
+import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
@@ -29,4 +30,34 @@ export function slotsWithData(view: StoreView, service: Service): readonly numbe
         .map(({ slot }) => slot),
     ),
   ]
+}
+
+/**
+ * The volume of this name that a removed service has left to the slot: the first slot gets the data of the most senior one, and so on. Of
+ * several removed services, the one that came last counts.
+ */
+export function leftTo(
+  view: StoreView,
+  { slot, serviceName }: Task,
+  { name, isPerSlot }: DataMount,
+): Volume | undefined {
+  const claims = view
+    .volumesNamed(name)
+    .flatMap(({ slots }) => slots.filter(({ service }) => !view.byName('service', service)))
+  for (const former of new Set(
+    claims
+      .sort(bySeniority)
+      .reverse()
+      .map(({ service }) => service),
+  )) {
+    const all = view.volumesOfService(former).flatMap(({ slots }) => slots.filter(({ service }) => service === former))
+    const order = [...new Set(all.sort(bySeniority).map((claim) => claim.slot))]
+    const own = isPerSlot ? slot : order[Math.max(slot, 1) - 1]
+    if (own === undefined) continue
+    const volume = view.volumesOfSlot(former, own).find(({ spec }) => spec.Name === name)
+    const count = (of: string): number => volume?.slots.filter(({ service }) => service === of).length ?? 0
+    // No more replicas share a volume than did before.
+    return count(serviceName) < count(former) ? volume : undefined
+  }
+  return undefined
 }

@@ -8,7 +8,7 @@ import { replicas } from '../orchestrator/service-settings.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { StoreView } from '../store/types.ts'
-import { bySeniority } from './seniority.ts'
+import { bySeniority, leftTo } from './seniority.ts'
 import {
   hasLastingSlot,
   isFilled,
@@ -61,38 +61,48 @@ export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Vo
 }
 
 function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
-  const isOurs = ({ slots }: Volume): boolean => slots.some(({ service }) => service === task.serviceName)
-  const others = namesakes.filter((volume) => !isOurs(volume))
   const isFirst =
-    mount.isPerSlot || !hasLastingSlot(view, task) || (others.length === namesakes.length && isLowest(view, task))
-  const admitted = others.filter((volume) => admits(view, task, volume))
-  const unclaimed = others.filter((volume) => volume.slots.length === 0 && holdsData(view, volume))
-  const [written] = unclaimed.filter((volume) => hasWriter(volume, task)).sort(byLastWriter)
-  if (written) return found([written])
-  // A restored store may not know a replica that has shared the volume of another one.
-  const mayShare = !mountSettings(view, task.serviceId, mount, undefined).hasOneWriter
-  const sharedBefore = namesakes.find(
-    (volume) => mayShare && isOurs(volume) && hasWriter(volume, task) && admits(view, task, volume),
-  )
-  if (sharedBefore) return found([sharedBefore])
-  const isLeft = (volume: Volume): boolean => volume.slots.length > 0 && !hasLiveClaim(view, volume)
-  const [left] = (isFirst ? others : admitted).filter(isLeft).sort(byClaims)
-  const [shared] = admitted.filter((volume) => hasLiveClaim(view, volume)).sort(byClaims)
-  const inherited = isFirst ? (shared ?? left) : left
-  if (inherited) return found([inherited])
+    mount.isPerSlot ||
+    !hasLastingSlot(view, task) ||
+    (!namesakes.some((volume) => isOf(volume, task)) && isLowest(view, task))
+  const unclaimed = namesakes
+    .filter((volume) => volume.slots.length === 0 && holdsData(view, volume))
+    .sort(byLastWriter)
+  const known =
+    unclaimed.find((volume) => hasWriter(volume, task)) ?? claimedByOthers(view, task, mount, namesakes, isFirst)
+  if (known) return found([known])
   if (!isFirst) return NONE
-  const [best, ...rest] = unclaimed.filter((volume) => admitted.includes(volume)).sort(byLastWriter)
-  if (!best)
-    return {
-      kind: 'none',
-      preferredNodeId: nodeOfOtherUser(view, task, mount),
-      passedOver: others.find((one) => holdsData(view, one)),
-    }
+  const [best, ...rest] = unclaimed.filter((volume) => admits(view, task, volume))
+  if (!best) {
+    const passedOver = namesakes.find((volume) => holdsData(view, volume))
+    return { kind: 'none', preferredNodeId: nodeOfOtherUser(view, task, mount), passedOver }
+  }
   if (rest.length === 0) return found([best])
   const service = view.get('service', task.serviceId)
   if (service && hasLastingSlot(view, task) && (mount.isPerSlot || replicas(service.spec) === 1))
     return { kind: 'ambiguous', volumes: [best, ...rest] }
   return { kind: 'none', preferredNodeId: best.nodeId, passedOver: rest[0] }
+}
+
+/** @param isFirst only the first slot joins another service, so that replicas spread as ever */
+function claimedByOthers(
+  view: StoreView,
+  task: Task,
+  mount: DataMount,
+  namesakes: readonly Volume[],
+  isFirst: boolean,
+): Volume | undefined {
+  const mayShare = !mountSettings(view, task.serviceId, mount, undefined).hasOneWriter
+  const admitted = namesakes.filter((volume) => admits(view, task, volume))
+  // A restored store may not know a replica that has shared the volume of another one.
+  const sharedBefore = admitted.find((volume) => mayShare && isOf(volume, task) && hasWriter(volume, task))
+  const isOfOtherService = ({ slots }: Volume): boolean =>
+    slots.some(({ service }) => service !== task.serviceName && view.byName('service', service))
+  const [joined] = isFirst ? admitted.filter(isOfOtherService).sort(byClaims) : []
+  const left = leftTo(view, task, mount)
+  const isHeir =
+    left && !isOfOtherService(left) && (isFirst || (admitted.includes(left) && (mayShare || !isOf(left, task))))
+  return sharedBefore ?? joined ?? (isHeir ? left : undefined)
 }
 
 function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
@@ -125,8 +135,8 @@ function admits(view: StoreView, task: Task, { nodeId }: Volume): boolean {
   return !node || nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
 }
 
-function hasLiveClaim(view: StoreView, { slots }: Volume): boolean {
-  return slots.some(({ service }) => view.byName('service', service))
+function isOf({ slots }: Volume, task: Task): boolean {
+  return slots.some(({ service }) => service === task.serviceName)
 }
 
 /** Whether the data says that the task's slot has written to it. */

@@ -6,7 +6,8 @@ import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { isUnheard, nodesInDoubt } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
-import { takeoverOf } from './recovery.ts'
+import { newestUsableCopy, takeoverOf } from './recovery.ts'
+import { targetObstacle } from './targets.ts'
 import { ago, choiceText, divergenceText, lastUsedAt, nodeName, volumeReference } from './volume-texts.ts'
 import { groupOf, isLost, lineageOf, recoveryGroup, tasksMounting, wholeCopies } from './volume-users.ts'
 
@@ -56,9 +57,10 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
     (other) => `\`swarmctl volume use ${volumeReference(view, other)}\` starts on the data there`,
   )
   const group = recoveryGroup(view, volume)
-  const [copy] = wholeCopies(group)
+  const copy = newestUsableCopy(view, group) ?? wholeCopies(group)[0]
   const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data`
   if (!copy) return [...others, giveUp]
+  const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length
   const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
   return [
@@ -66,7 +68,7 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
       ? [`a copy takes over at ${formatTime(takeover.atMs).slice(0, 19)}Z`]
       : []),
     ...(takeover?.kind === 'never' && takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []),
-    `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}`,
+    `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}${obstacle && `, but that node cannot take it yet: ${obstacle}`}`,
     ...others,
     `${giveUp}, and deletes its copies`,
   ]

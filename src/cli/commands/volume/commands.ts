@@ -37,6 +37,7 @@ const VOLUME_SHAPE = struct('volume.Volume', {
   CopyRequests: strings,
   Move: any,
   Transfer: any,
+  Starting: any,
   Recovery: any,
   WrittenAt: string,
   DivergedFrom: strings,

@@ -12,6 +12,8 @@ import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 
 const POLL_MS = 200
+/** The next command usually needs the tasks. But the move has succeeded even if they do not start. */
+const START_WITHIN_MS = 20_000
 
 const PHASES: Readonly<Record<string, string>> = {
   copying: 'copying while its tasks run',
@@ -34,16 +36,22 @@ export async function move(context: Context, flags: Flags, [volume = '', node]: 
   }
   const query = { node: await reference(client, node), fromCopy: flags.on('from-copy') }
   const begun = await client.json<VolumeJson>('POST', `${volumePath(volume)}/move`, { query })
-  const ended = await follow(context, flags, begun, ({ Move, Problem }) =>
-    Move && !Problem ? PHASES[Move.Phase] : undefined,
-  )
+  let movedMs: number | undefined
+  const ended = await follow(context, flags, begun, ({ Move, Problem, Starting, NodeID }) => {
+    if (Move) return Problem ? undefined : PHASES[Move.Phase]
+    movedMs ??= context.clock.nowMs()
+    const isDue = Starting && NodeID === begun.Move?.NodeID && context.clock.nowMs() < movedMs + START_WITHIN_MS
+    return isDue ? 'starting its tasks' : undefined
+  })
   if (!ended) return
   if (ended.NodeID !== (begun.Move ?? begun).NodeID) {
     throw new CliError(
       `${ended.Problem?.Message ?? 'the move has ended early'}\nThe volume is still on node ${ended.Node}.`,
     )
   }
-  const kept = begun.Move ? ` The data on node ${begun.Node} is kept until \`${PROGRAM} volume prune\`.` : ''
+  const kept = begun.Move
+    ? ` The data on node ${begun.Node} is kept under another name: see \`${PROGRAM} volume ls\`.`
+    : ''
   context.stdout.write(`${ended.Name} is on node ${ended.Node}.${kept}\n`)
 }
 
