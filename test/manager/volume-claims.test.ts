@@ -253,3 +253,13 @@ t.test('replicas that shared a volume share it after a rename, and no others do'
   await c.create('db2', { ...spec([DATA]), Name: 'db' })
   t.equal(await places(c, 'db2'), 'n1', 'nor does the old name lead to younger data')
 })
+
+t.test('no copy takes over while the service is scaled to 0', async (t) => {
+  const c = await withCopy(spec([COPIED]))
+  await c.scale('db', 0)
+  await c.takeDown('n1')
+  await c.clock.advance(400_000)
+  t.equal(step(c).kind, 'rest')
+  await c.scale('db', 1)
+  t.match(step(c), { transaction: [{ object: { move: { cause: 'failover' } } }] })
+})

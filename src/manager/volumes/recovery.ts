@@ -1,18 +1,21 @@
 // Decides whether and when a copy takes over by itself from a volume whose node is down.
 
+import type { Volume } from '../../api/objects.ts'
 import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
+import { replicas } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
 import { fencedWithinMs } from './fence.ts'
 import { awaitedNodes, nodesInDoubt } from './history.ts'
 import { isContested } from './lines.ts'
+import { slotsWithData } from './seniority.ts'
 import { targetObstacle } from './targets.ts'
 import { nodeName } from './volume-texts.ts'
-import { namesOf, settingsOf, tasksMounting, type VolumeGroup, wholeCopies } from './volume-users.ts'
+import { isFilled, namesOf, settingsOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
 
 export interface KeeperContext extends ReconcileContext {
   /** wall time; the records of nodes are from before it until the nodes have connected */
@@ -31,7 +34,7 @@ export function takeoverOf(
 ): Takeover {
   const [{ nodeId, awaits }] = group
   const { copies, waitMs, maxAgeMs } = settingsOf(view, group)
-  if (copies === 0 || waitMs === Infinity || awaits) return never('')
+  if (copies === 0 || waitMs === Infinity || awaits || !group.some((volume) => isWanted(view, volume))) return never('')
   if (group.some((volume) => isContested(view, volume))) return never('other data may be newer')
   const inDoubt = [...awaitedNodes(view).map(({ id }) => id), ...group.flatMap((volume) => nodesInDoubt(view, volume))]
   const silent = inDoubt.find((id) => id !== nodeId)
@@ -54,6 +57,14 @@ export function takeoverOf(
 
 export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCopy | undefined {
   return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId, true))
+}
+
+/** Data that no replica needs now can wait for its node, which costs no write. */
+function isWanted(view: StoreView, volume: Volume): boolean {
+  return usersOf(view, volume).some(
+    ({ service, slot }) =>
+      isFilled(view, service.id, slot) || slotsWithData(view, service).indexOf(slot) < replicas(service.spec),
+  )
 }
 
 function never(reason: string): Takeover {

@@ -32,8 +32,6 @@ export type SlotData =
   /** The task starts with a new volume. `passedOver`: data that the task's constraints keep it from, or that a new replica does not get. */
   | { readonly kind: 'none'; readonly preferredNodeId?: string | undefined; readonly passedOver?: Volume | undefined }
 
-const NONE: SlotData = { kind: 'none' }
-
 export function slotData(view: StoreView, task: Task, mount: DataMount): SlotData {
   const own = hasLastingSlot(view, task) ? volumeOfSlot(view, task, mount.name) : undefined
   if (!stays(view, task.serviceId, mount, own) || own?.storage === 'shared') return { kind: 'any' }
@@ -68,10 +66,12 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   const unclaimed = namesakes
     .filter((volume) => volume.slots.length === 0 && holdsData(view, volume))
     .sort(byLastWriter)
-  const known =
-    unclaimed.find((volume) => hasWriter(volume, task)) ?? claimedByOthers(view, task, mount, namesakes, isFirst)
+  const written = unclaimed.filter((volume) => hasWriter(view, volume, task))
+  const isOwn = (volume: Volume): boolean =>
+    lineageOf(volume)?.writers.some(({ service }) => service === task.serviceName) === true
+  const known = written.find(isOwn) ?? claimedByOthers(view, task, mount, namesakes, isFirst) ?? written[0]
   if (known) return found([known])
-  if (!isFirst) return NONE
+  if (!isFirst) return { kind: 'none', passedOver: namesakes.find((volume) => hasWriter(view, volume, task)) }
   const [best, ...rest] = unclaimed.filter((volume) => admits(view, task, volume))
   if (!best) {
     const passedOver = namesakes.find((volume) => holdsData(view, volume))
@@ -95,14 +95,14 @@ function claimedByOthers(
   const mayShare = !mountSettings(view, task.serviceId, mount, undefined).hasOneWriter
   const admitted = namesakes.filter((volume) => admits(view, task, volume))
   // A restored store may not know a replica that has shared the volume of another one.
-  const sharedBefore = admitted.find((volume) => mayShare && isOf(volume, task) && hasWriter(volume, task))
+  const sharedBefore = admitted.find((volume) => mayShare && isOf(volume, task) && hasWriter(view, volume, task))
   const isOfOtherService = ({ slots }: Volume): boolean =>
     slots.some(({ service }) => service !== task.serviceName && view.byName('service', service))
   const [joined] = isFirst ? admitted.filter(isOfOtherService).sort(byClaims) : []
   const left = leftTo(view, task, mount)
   const isHeir =
     left && !isOfOtherService(left) && (isFirst || (admitted.includes(left) && (mayShare || !isOf(left, task))))
-  return sharedBefore ?? joined ?? (isHeir ? left : undefined)
+  return joined ?? (isHeir ? left : sharedBefore)
 }
 
 function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
@@ -139,10 +139,10 @@ function isOf({ slots }: Volume, task: Task): boolean {
   return slots.some(({ service }) => service === task.serviceName)
 }
 
-/** Whether the data says that the task's slot has written to it. */
-export function hasWriter(volume: Volume, task: Task): boolean {
+/** Whether the data says that the task's slot has written to it, perhaps under an earlier name of its service. */
+export function hasWriter(view: StoreView, volume: Volume, task: Task): boolean {
   return (lineageOf(volume)?.writers ?? []).some(
-    ({ service, slot }) => service === task.serviceName && slot === task.slot,
+    ({ service, slot }) => slot === task.slot && (service === task.serviceName || !view.byName('service', service)),
   )
 }
 

@@ -23,7 +23,7 @@ export function startNotice(
   if (data.kind !== 'none') return undefined
   if (data.passedOver && data.passedOver !== here)
     return `runs without the data of ${volumeReference(view, data.passedOver)}, on a volume of its own node`
-  const kept = view.volumesKeptFrom(name).findLast((volume) => writes && hasWriter(volume, task))
+  const kept = view.volumesKeptFrom(name).findLast((volume) => writes && hasWriter(view, volume, task))
   if (kept) return `runs without its earlier data: that is kept as ${volumeReference(view, kept)}`
   const [silent] = unheardNodes(view)
   return silent && `may lack its data: node ${nodeName(view, silent.id)} has not reported its volumes since the restore`
