@@ -23,7 +23,7 @@ interface Disk {
   readonly isCopy: boolean
 }
 
-const WRITER = { service: 'db', slot: 1 }
+const WRITER = { serviceName: 'db', slot: 1 }
 const STILL = { name: 'data', holders: [], history: '', stillAt: '' }
 const ACTS = ['task', 'stranger', 'copy', 'copy while written', 'install', 'archive', 'choose'] as const
 

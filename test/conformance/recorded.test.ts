@@ -21,6 +21,7 @@ t.test('dockerd and swarmd give the same answers to the same requests', async (t
       ...docker,
       status: difference?.status ?? docker.status,
       message: difference?.message ?? docker.message,
+      ...(difference?.warning && { body: { Warnings: [difference.warning] } }),
     }
     const shown = (answer: unknown) =>
       JSON.stringify(answer, (key, value: unknown) => (difference?.endpoint && key === 'Endpoint' ? null : value), 1)

@@ -8,6 +8,8 @@ export interface Difference {
   readonly status?: number
   /** compared without the service's endpoint */
   readonly endpoint?: true
+  /** the answer has a warning with this text */
+  readonly warning?: string
 }
 
 export interface Request {
@@ -35,6 +37,12 @@ const USER_ERROR: Difference = { why: 'a mistake of the client is a 400, not a 5
 const place = (message: string): Difference => ({ why: 'names the place in the body, not in Go’s types', message })
 
 const UNALLOCATED: Difference = { why: 'no allocator runs in this test', endpoint: true }
+
+const OVERLAP: Difference = {
+  why: 'warns of start-first with a volume',
+  warning:
+    "with start-first, the old and the new task of full write to the volume v at the same time, which damages most databases. The volume's label io.swarmctl.writers=1 stops the old task first; io.swarmctl.writers=any ends this warning",
+}
 
 const container = (fields: object, task: object = {}) => ({
   TaskTemplate: { ContainerSpec: { Image: 'nginx:1', ...fields }, ...task },
@@ -179,7 +187,7 @@ const same = (spec: unknown) => spec
 
 const services: readonly Request[] = [
   ...Object.entries(accepted).flatMap(([Name, spec]) => [
-    post('/services/create', { Name, ...spec }),
+    post('/services/create', { Name, ...spec }, Name === 'full' ? OVERLAP : undefined),
     get(`/services/${Name}`, Name === 'full' ? UNALLOCATED : undefined),
     get(`/services/${Name}?insertDefaults=true`, Name === 'full' ? UNALLOCATED : undefined),
   ]),

@@ -71,6 +71,14 @@ t.test('a move to a full disk fails with the reason, and the task runs on', asyn
   t.equal(await shell(n2, `find ${copies} -size +10k`), '', 'the space is free again')
 })
 
+t.test('a move that a plain container would spoil fails before it stops the task', async (t) => {
+  const task = await lab.runningOn('keep', n3)
+  await n3.docker(['run', '-d', '--name=keep-side', '--network=none', '-v', `${NAME}:/data`, 'busybox'])
+  t.match(await lab.refusal(`volume move ${NAME} n2`), 'the container keep-side writes to the volume')
+  t.equal((await lab.runningOn('keep', n3)).ID, task.ID)
+  await n3.docker(['rm', '-f', 'keep-side'])
+})
+
 t.test('a move keeps every attribute of every file, and keeps the old data until a prune', async (t) => {
   const before = await inVolume(n3, DESCRIBE)
   t.match(before, /user:1234:r--[\s\S]*user.note="kept"[\s\S]*sparse 1/)

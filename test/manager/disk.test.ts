@@ -197,7 +197,9 @@ t.test('the scheduler avoids a node with disk pressure and reports the reason', 
   const sight = { leaderId: undefined, reachability: () => 'unknown' as const }
   const shown = JSON.parse(encodeNode(short, sight)) as Record<string, unknown>
   t.match(shown, { Status: { State: 'ready', Message: text }, Description: { DiskPressure } })
-  t.match(whyNode(view, short, { nowMs: 0, limit: 10 }).Because, [`${text}: it keeps its tasks and gets no new ones`])
+  t.match(whyNode(view, short, { nowMs: 0, limit: 10 }).Because, [
+    `${text}: it keeps its tasks, may restart and update them, and gets no others`,
+  ])
   t.end()
 })
 

@@ -2,11 +2,13 @@
 
 import t from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { serviceWarnings } from '../../src/manager/control/service-warnings.ts'
 import { claimVolume } from '../../src/manager/control/volume-claims.ts'
 import { mayRun } from '../../src/manager/orchestrator/slots.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
+import { abandonMove, withMove } from '../../src/manager/volumes/moves.ts'
 import { failedCopy } from '../../src/manager/volumes/next-step.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { targetObstacle } from '../../src/manager/volumes/targets.ts'
@@ -60,7 +62,7 @@ t.test('a replica says that it borrows a volume, and returns to its own when the
   t.equal(await places(c), 'n2 n2')
   t.equal(
     c.running('db').find(({ slot }) => slot === 1)?.volumeNotice,
-    'runs without its own data: that stays in n1/data',
+    'runs without its own data: that stays in n1/data, and it writes to the volume of replica 2',
   )
   await c.scale('db', 1)
   await c.clock.advance(1_000)
@@ -262,4 +264,50 @@ t.test('no copy takes over while the service is scaled to 0', async (t) => {
   t.equal(step(c).kind, 'rest')
   await c.scale('db', 1)
   t.match(step(c), { transaction: [{ object: { move: { cause: 'failover' } } }] })
+})
+
+t.test('a removed stack waits for its data although the node was removed too', async (t) => {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', {})
+  await remove(c, 'db')
+  await c.clock.advance(10_000)
+  await c.write([{ kind: 'remove', objectKind: 'node', id: 'n1' }])
+  await keep(c)
+  await c.create('again', { ...spec([DATA]), Name: 'db' })
+  t.equal(await places(c, 'again'), '')
+  t.match(waitText(c, 'again'), 'volume rm --force n1/data')
+})
+
+t.test('a reader follows the job that fills its volume, and a drain takes the volume along', async (t) => {
+  const c = await start(spec([READ]))
+  await c.create('job', { ...on(spec([DATA]), 'n3'), Mode: { ReplicatedJob: {} } })
+  await c.clock.advance(10_000)
+  await report(c, 'n3', { lineage: granted(firstLineage('data', 's1'), c.tasks('job')[0]!, '') })
+  await keep(c)
+  t.equal(await places(c), 'n3')
+  await c.setAvailability('n3', 'drain')
+  await c.clock.advance(10_000)
+  t.match(step(c, record(c, 'n3')), { transaction: [{ object: { move: { cause: 'drain' } } }] })
+})
+
+t.test("a move restarts a global service's reader on the new node", async (t) => {
+  const c = await withCopy(spec([DATA]))
+  await c.create('all', { ...spec([READ]), Mode: { Global: {} } })
+  await c.clock.advance(10_000)
+  const before = c.running('all').map(({ id, nodeId }) => ({ id, nodeId }))
+  await c.write(withMove([record(c)], { id: 'm', toNodeId: 'n2', cause: 'user', phase: 'installing' }))
+  await keep(c)
+  await c.clock.advance(10_000)
+  t.same(
+    c.running('all').map(({ id }) => id),
+    before.filter(({ nodeId }) => nodeId !== 'n2').map(({ id }) => id),
+  )
+  await c.write(abandonMove(c.store, [record(c)], { ...record(c).move!, phase: 'copying' }, '', 0))
+  t.equal((await places(c, 'all')).split(' ').length, 3)
+})
+
+t.test('a scale up from one replica warns that replicas may share the volume', async (t) => {
+  t.match(serviceWarnings(spec([DATA], 2), spec([DATA])), [/replicas of .* write to one volume data/])
+  t.same(serviceWarnings(spec([DATA], 3), spec([DATA], 2)), [])
+  t.same(serviceWarnings(spec([labelled({ writers: '1' })], 2), spec([DATA])), [])
 })

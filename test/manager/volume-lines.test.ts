@@ -8,6 +8,7 @@ import { clusterEvent } from '../../src/manager/control/events.ts'
 import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
+import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
   COPIED,
@@ -22,7 +23,7 @@ import {
   waitText,
 } from './support/volume-cluster.ts'
 
-const write = (lineage: Lineage): Lineage => granted(lineage, { service: 'db', slot: 1 }, '2026-01-01T00:00:00Z')
+const write = (lineage: Lineage): Lineage => granted(lineage, { serviceName: 'db', slot: 1 }, '2026-01-01T00:00:00Z')
 const capture = (lineage: Lineage) =>
   captured(lineage, { name: 'data', holders: ['n2'], history: '', stillAt: '' }, true)
 const branching = (branch: string, replaced: Lineage) => ({
@@ -185,4 +186,28 @@ t.test('a service that the backup does not know waits for every node, and then f
   await c.bringBack('n3')
   await hear(c, 'n3', [{ name: 'other' }])
   t.equal(await places(c, 'new'), 'n3')
+})
+
+t.test('data that comes back with a machine that has joined again is a divergence, and holds its node', async (t) => {
+  const c = await restored()
+  for (const id of ['n1', 'n2', 'n3']) await hear(c, id, id === 'n1' ? [{ lineage: OLD }] : [])
+  await hear(c, 'n3', [{ lineage: write(firstLineage('data', 'late')) }])
+  t.same(record(c, 'n3').rivals, ['n1/data'])
+  t.match(volumeHolds(c.store, 'n3', 0), [{ Passes: false, State: 'it has diverged from other data' }])
+})
+
+t.test('a volume that has moved since the backup waits for the silent node, and leaves no empty twin', async (t) => {
+  const c = await restored()
+  const kept = { name: 'data.moved', labels: { [KEPT_LABEL]: 'data' }, lineage: { ...OLD, stamp: 'kept' } }
+  const shell = { stamp: 'shell', isEmpty: true }
+  await hear(c, 'n1', [kept, shell])
+  await hear(c, 'n2', [])
+  await c.clock.advance(10_000)
+  t.match(waitText(c), /^waiting for node n3, .*: start it.*volume use n1\/data.moved` starts on the older data/)
+  await hear(c, 'n3', [{ lineage: RECOVERED, isEmpty: true }])
+  t.equal(await places(c), 'n3', 'also if it is empty')
+  const other = await restored()
+  await hear(other, 'n3', [{ lineage: RECOVERED }])
+  await hear(other, 'n1', [kept, shell])
+  t.equal(other.store.volumesNamed('data').length, 1)
 })

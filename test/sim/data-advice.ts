@@ -120,5 +120,6 @@ function isCrowded(view: StoreView, task: Task): boolean {
   const { error } = task.status
   const hasOneWriter = dataMounts(task).some(({ labels }) => labels[WRITERS_LABEL] === '1')
   const isInTheWay = error.includes('have their own volume') || (hasOneWriter && error.startsWith('no suitable node'))
+  if (hasOneWriter && error.includes(' writes to it') && !error.includes('still writes')) return true
   return isInTheWay && (view.get('service', task.serviceId)?.spec.Mode?.Replicated?.Replicas ?? 1) > 1
 }

@@ -137,8 +137,7 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async beginWriting(task: Task): Promise<void> {
-    const writer = { service: task.serviceName, slot: task.slot }
-    for (const name of writtenBy(task)) this.#update(name, (lineage) => granted(lineage, writer, this.#now()))
+    for (const name of writtenBy(task)) this.#update(name, (lineage) => granted(lineage, task, this.#now()))
   }
 
   async list({ history = '' }: Order<'list'>): Promise<Inventory> {

@@ -8,7 +8,7 @@ export interface VolumeJson {
   readonly NodeID: string
   readonly Node: string
   readonly Labels: Labels
-  readonly State: 'in use' | 'idle' | 'unused' | 'kept' | 'moving' | 'missing' | 'unreachable'
+  readonly State: 'in use' | 'idle' | 'unused' | 'kept' | 'moving' | 'missing' | 'unreachable' | 'diverged'
   /** `service.slot` */
   readonly Slots: readonly string[]
   /** empty if no task is known to have used the volume */

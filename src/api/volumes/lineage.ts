@@ -59,10 +59,15 @@ export function branchOf(name: string, stamp: string): string {
   return `${stamp}-${createHash('sha256').update(name).digest('hex').slice(0, 8)}`
 }
 
-/** Before a task's container starts. */
-export function granted(lineage: Lineage, writer: Lineage['writers'][number], at: string): Lineage {
-  const others = lineage.writers.filter(({ service, slot }) => service !== writer.service || slot !== writer.slot)
-  const writers = [writer, ...others].slice(0, MAX_WRITERS)
+/** Before a task's container starts. The task of a global service is no slot's: the scheduler has not chosen its node. */
+export function granted(
+  lineage: Lineage,
+  task: { readonly serviceName: string; readonly slot: number; readonly placement?: unknown },
+  at: string,
+): Lineage {
+  const { serviceName, slot, placement } = task
+  const others = lineage.writers.filter((one) => one.service !== serviceName || one.slot !== slot)
+  const writers = [...(slot > 0 || placement ? [{ service: serviceName, slot }] : []), ...others].slice(0, MAX_WRITERS)
   return { ...changed(lineage), grants: lineage.grants + 1, writers, writtenAt: at }
 }
 

@@ -30,8 +30,8 @@ export type VolumeOrder =
       readonly holders?: readonly string[]
       readonly history?: string
     }
-  /** Sends the note `changes`, then the files. `sinceMs` comes from the receiver's note `ready`. */
-  | { readonly kind: 'send'; readonly volume: SourceVolume; readonly sinceMs: number }
+  /** Sends the note `changes`, then the files. `sinceMs` comes from the receiver's note `ready`. `isMove`: only tasks may write to the volume. */
+  | { readonly kind: 'send'; readonly volume: SourceVolume; readonly sinceMs: number; readonly isMove?: boolean }
   /** Updates the node's unfinished copy. Generations before `keep` may be reused for it, if a later one covers them. `isLive`: the volume is not held. */
   | { readonly kind: 'receive'; readonly volume: SourceVolume; readonly keep: number; readonly isLive: boolean }
   /** Turns the unfinished copy into a whole one. */

@@ -5,8 +5,8 @@ import { addressesOfPort, isLoopback6 } from '../../api/publish-addresses.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../api/volumes/labels.ts'
-import { dataMounts } from '../../api/volumes/mounts.ts'
-import { updateSettings } from '../orchestrator/service-settings.ts'
+import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
+import { replicas, updateSettings } from '../orchestrator/service-settings.ts'
 
 /** Docker's default, if neither the spec nor the image sets an interval. */
 const DEFAULT_INTERVAL_NS = 30e9
@@ -15,7 +15,11 @@ const DEFAULT_RETRIES = 3
 /** Warnings for the client to show. An update does not repeat warnings that already applied to the spec `before`. */
 export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   const said = before ? allWarnings(before) : []
-  return [...allWarnings(spec).filter((warning) => !said.includes(warning)), ...lostOptionsWarning(spec, before)]
+  return [
+    ...allWarnings(spec).filter((warning) => !said.includes(warning)),
+    ...lostOptionsWarning(spec, before),
+    ...sharingWarning(spec, before),
+  ]
 }
 
 /**
@@ -45,21 +49,34 @@ function allWarnings(spec: ServiceSpec): readonly string[] {
   ]
 }
 
-function overlapWarning({
-  Name = '',
-  Labels = {},
-  TaskTemplate = {},
-  UpdateConfig,
-  RollbackConfig,
-}: ServiceSpec): readonly string[] {
-  if (UpdateConfig?.Order !== 'start-first' && RollbackConfig?.Order !== 'start-first') return []
+function overlapWarning(spec: ServiceSpec): readonly string[] {
+  if (spec.UpdateConfig?.Order !== 'start-first' && spec.RollbackConfig?.Order !== 'start-first') return []
+  return unguardedVolumes(spec)
+    .slice(0, 1)
+    .map(
+      ({ source }) =>
+        `with start-first, the old and the new task of ${spec.Name} write to the volume ${source} at the same time, which damages most databases. The volume's label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`,
+    )
+}
+
+/** A service that had one replica is more likely a database than a cache. */
+function sharingWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  if (before?.Mode?.Replicated?.Replicas !== 1 || replicas(spec) < 2) return []
+  return unguardedVolumes(spec)
+    .filter(({ isPerSlot }) => !isPerSlot)
+    .slice(0, 1)
+    .map(
+      ({ source }) =>
+        `replicas of ${spec.Name} that meet on a node write to one volume ${source}, also while the node of one is away, which damages most databases. The volume's label ${WRITERS_LABEL}=1 keeps them apart; ${WRITERS_LABEL}=any ends this warning`,
+    )
+}
+
+/** The volumes that the service writes to, and of which the user has not said how many writers they bear. */
+function unguardedVolumes({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): readonly DataMount[] {
   const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
   const written = dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)
-  const [unguarded] = written.filter(({ labels }) => labels[WRITERS_LABEL] === undefined)
-  if (!unguarded || written.some(({ labels }) => copySettings(labels).hasOneWriter)) return []
-  return [
-    `with start-first, the old and the new task of ${Name} write to the volume ${unguarded.source} at the same time, which damages most databases. The volume's label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`,
-  ]
+  if (written.some(({ labels }) => copySettings(labels).hasOneWriter)) return []
+  return written.filter(({ labels }) => labels[WRITERS_LABEL] === undefined)
 }
 
 function loopbackWarnings({ Labels, EndpointSpec }: ServiceSpec): readonly string[] {

@@ -38,7 +38,9 @@ export async function useVolume(context: UpkeepContext, input: string): Promise<
     },
   ] = choices
   const Used = choices.map(({ name }) => `${nodeName(view, nodeId)}/${name}`)
-  const Replaced = choices.flatMap(({ losers }) => losers.map((loser) => volumeReference(view, loser)))
+  const Replaced = choices.flatMap(({ losers }) =>
+    losers.filter(({ presence }) => presence !== 'missing').map((loser) => volumeReference(view, loser)),
+  )
   for (const { volume, name, losers } of choices) {
     const order = {
       kind: 'choose',

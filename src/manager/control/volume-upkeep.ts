@@ -103,6 +103,7 @@ export async function removeVolume(context: UpkeepContext, id: string, force: bo
     'in use': 'volume is in use',
     moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
     ...(!force && {
+      diverged: 'it has diverged, and may have writes that no other volume has: use --force to delete them',
       idle: 'a service keeps its data there: use --force to delete the data',
       missing: `the volume is gone from its node: ${giveUp}`,
       unreachable: `its node is down: ${giveUp}`,
@@ -171,7 +172,7 @@ export async function pruneVolumes(context: UpkeepContext): Promise<VolumePruneJ
       const found = needlessCopies(context, nodeId, copies, answers)
       if (found)
         await attempt(
-          `copy of ${found.name} on ${nodeName(view, nodeId)}`,
+          `${listerOf(view, nodeId, copies.id) ? '' : 'superseded '}copy of ${found.name} on ${nodeName(view, nodeId)}`,
           dropCopies(context, nodeId, copies.id, found.coveredBy),
         )
     }

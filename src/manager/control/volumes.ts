@@ -216,6 +216,7 @@ export function stateOf(view: StoreView, volume: Volume, isMounted: boolean): Vo
   if (volume.presence === 'missing') return 'missing'
   if (isDown(view.get('node', volume.nodeId))) return 'unreachable'
   if (isMounted) return 'in use'
+  if (volume.rivals) return 'diverged'
   if (usersOf(view, volume).length > 0) return 'idle'
   return isKept(volume) ? 'kept' : 'unused'
 }

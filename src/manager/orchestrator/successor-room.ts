@@ -6,8 +6,9 @@ import { networksOfTask } from '../allocator/wanted-networks.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import { explain, passes, refusalOf } from '../scheduler/filters.ts'
 import { hostPortsOf, NodeInfo } from '../scheduler/node-info.ts'
-import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
+import { filtersWithVolumes, volumeFilter } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
+import { volumeReference } from '../volumes/volume-texts.ts'
 import { newTask } from './new-task.ts'
 import { isLive, isStarting, mayRun } from './slots.ts'
 import { isPaused } from './update-run.ts'
@@ -45,7 +46,12 @@ export class SuccessorRoom {
     const detail =
       there?.detail && !filters.find(({ what }) => what === there.reason)?.dependsOnTasks ? ` (${there.detail})` : ''
     const name = `${old.serviceName}.${old.slot > 0 ? old.slot : hostname}`
-    return `no suitable node (${text}) for the successor of ${name}, which keeps running${there ? `; on its node ${hostname}: ${there.reason}${detail}` : ''}`
+    return `no suitable node (${text}) for the successor of ${name}, which keeps running${there ? `; on its node ${hostname}: ${there.reason}${detail}` : ''}${this.#moveAdvice(successor)}`
+  }
+
+  #moveAdvice(successor: Task): string {
+    const volume = volumeFilter(this.#view, successor, [])?.needed.find(({ storage }) => storage === 'plain')
+    return volume ? `; \`swarmctl volume move ${volumeReference(this.#view, volume)} NODE\` moves its data` : ''
   }
 
   /** Successors from earlier passes may still wait for the room of their predecessors. */

@@ -208,7 +208,7 @@ class Pass {
       this.#leaveAll([task], filters)
       return
     }
-    const claims = claimFoundData(this.#view, task, this.#nowMs)
+    const claims = claimFoundData(this.#view, task)
     if (claims.changes.length > 0 && this.#reserve(claims.places)) this.units.push(claims.changes)
     const home = this.#map.get(volume.nodeId)
     const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined

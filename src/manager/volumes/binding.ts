@@ -9,12 +9,14 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { stopAloneAfterMs } from './fence.ts'
+import { bySeniority } from './seniority.ts'
 import { slotData } from './slot-data.ts'
 import { startNotice } from './start-notice.ts'
 import {
   claimOf,
   hasLastingSlot,
   isImported,
+  isOfGlobalService,
   isSlotOf,
   lineageOf,
   mountSettings,
@@ -90,16 +92,23 @@ export function bindVolumes(view: StoreView, task: Task, nodeId: string, context
  * Gives a waiting task's slot its claims on the data that it has found, such as that of a renamed service. Copies, drains and the checks of
  * `node rm` go by claims.
  */
-export function claimFoundData(view: StoreView, task: Task, nowMs: number): Pick<Binding, 'changes' | 'places'> {
-  const own = { service: task.serviceName, serviceId: task.serviceId, slot: task.slot, since: formatTime(nowMs) }
+export function claimFoundData(view: StoreView, task: Task): Pick<Binding, 'changes' | 'places'> {
+  const own = { service: task.serviceName, serviceId: task.serviceId, slot: task.slot }
   const volumes = (hasLastingSlot(view, task) ? trackedMounts(view, task) : []).flatMap((mount) => {
     const data = slotData(view, task, mount)
     return mount.writes && data.kind === 'found' ? [data.volumes[0]] : []
   })
   return {
-    changes: volumes.map((volume) => updated(volume, { slots: [...volume.slots, own], isUnexplained: undefined })),
+    changes: volumes.map((volume) =>
+      updated(volume, { slots: [...volume.slots, { ...own, since: inUseSince(volume) }], isUnexplained: undefined }),
+    ),
     places: volumes.map(placeOf),
   }
+}
+
+/** A slot that finds data is as senior as that data. */
+function inUseSince({ slots, meta }: Volume): string {
+  return slots.toSorted(bySeniority)[0]?.since ?? meta.createdAt
 }
 
 function placeOf({ nodeId, spec }: Volume): string {
@@ -121,7 +130,7 @@ function bindMount(
 ): BoundMount {
   const { name, labels, storage, writes } = mount
   const here = view.volumeAt(nodeId, name)
-  const data = task.slot > 0 ? slotData(view, task, mount) : ({ kind: 'any' } as const)
+  const data = isOfGlobalService(view, task) ? ({ kind: 'any' } as const) : slotData(view, task, mount)
   const notice = startNotice(view, task, mount, data, nodeId)
   const usedAt = formatTime(context.nowMs)
   const create = (slots: Volume['slots']): Change => ({
@@ -135,7 +144,7 @@ function bindMount(
     return { changes, notice, required: isTied ? requirement(here) : undefined }
   }
   const before = volumeOfSlot(view, task, name)
-  const since = claimOf(view, task, name)?.since ?? usedAt
+  const since = claimOf(view, task, name)?.since ?? (data.kind === 'found' && here ? inUseSince(here) : usedAt)
   const own = { service: task.serviceName, serviceId: task.serviceId, slot: task.slot, since }
   const otherSlots = ({ slots }: Volume): Volume['slots'] => slots.filter((slot) => !isSlotOf(task, slot))
   const isRebalanced = task.origin?.kind === 'move' && !mayRun(task)

@@ -36,9 +36,10 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   if (!history || lineage?.history === history.id) return []
   const listed = volume.copies.map(({ nodeId }) => nodeId)
   const holders = [...new Set([volume.nodeId, ...listed, ...(lineage?.holders ?? [])])]
-  // A copy that is gone may have become a volume and moved on. A branch that nobody has used may be the rest of a failed move. An older
+  // A volume or copy that is gone may have become a volume and moved on. A branch that nobody has used may be the rest of a failed move. An older
   // swarmd does not know where its copies have gone.
   const isAnywhere =
+    volume.presence === 'missing' ||
     lineage?.state === 0 ||
     (!volume.lineage && settingsOf(view, [volume]).copies > 0) ||
     holders.some((id) => id !== volume.nodeId && !listed.includes(id) && !isUnheard(view, id))

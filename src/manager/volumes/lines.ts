@@ -106,7 +106,7 @@ function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side
   const isLater = writtenAt > claimed.lineage.writtenAt && lineage.history !== history
   if (!volume.isUnexplained && !isLater) return false
   const users = usersOf(view, claimed.volume)
-  if (writers.length + past.length === 0) return users.length > 0
+  if (writers.length + past.length === 0) return volume.isUnexplained === true && users.length > 0
   const isSameSlot = (service: string, slot: number): boolean =>
     users.some((user) => user.slot === slot && (user.service.spec.Name === service || !view.byName('service', service)))
   return writers.some(({ service, slot }) => isSameSlot(service, slot))

@@ -47,3 +47,15 @@ function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
   )
   return !isTiedHere && passes(filtersOfSlot(view, task), nodeInfoOf(node, view))
 }
+
+/** Whether a replica reads the volume, or waits for it. A volume that a job has filled has no claims, and must follow a drain all the same. */
+export function hasReaders(view: StoreView, volume: Volume): boolean {
+  const reads = (task: Task): boolean =>
+    dataMounts(task).some((mount) => {
+      const data = mount.name === volume.spec.Name && !mount.writes ? slotData(view, task, mount) : undefined
+      return data?.kind === 'found' && data.volumes.includes(volume)
+    })
+  return view
+    .servicesMounting(volume.spec.Name)
+    .some(({ id }) => view.tasksOfService(id).some((task) => isLive(task) && hasLastingSlot(view, task) && reads(task)))
+}

@@ -12,7 +12,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, unchanged, updated } from './binding.ts'
 import { isUnheard } from './history.ts'
 import { nodeName } from './volume-texts.ts'
-import type { VolumeGroup } from './volume-users.ts'
+import { isOfGlobalService, type VolumeGroup } from './volume-users.ts'
 
 export function isFromCopy({ cause }: VolumeMove): boolean {
   return cause === 'failover' || cause === 'recovery'
@@ -26,9 +26,10 @@ export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
 /** Stops a task that has to follow its volume. Its successor waits until it can. The restart policy does not apply, because nothing has failed. */
 export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, context: ReconcileContext): Transaction {
   const plan = new ServicePlan(view, view.get('service', task.serviceId)!, context)
+  const nodeId = isOfGlobalService(view, task) ? task.nodeId : ''
   const hasSuccessor = view
     .tasksOfSlot(task.serviceId, task.slot)
-    .some((other) => other.id !== task.id && isLive(other))
+    .some((other) => other.id !== task.id && isLive(other) && (nodeId === '' || other.nodeId === nodeId))
   const [
     {
       spec: { Name },
@@ -44,7 +45,7 @@ export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, con
   const isAwaited = isUnheard(view, task.nodeId) && view.get('node', task.nodeId)?.status.state !== 'ready'
   const successor = plan.create({
     slot: task.slot,
-    nodeId: '',
+    nodeId,
     desiredState: isAwaited ? 'running' : 'ready',
     failures: task.failures ?? 0,
     origin,

@@ -1,6 +1,7 @@
 // Decides the next step for a group of volumes from the store alone, so that a new leader continues where the last one has stopped.
 
 import type { Volume } from '../../api/objects.ts'
+import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
@@ -11,11 +12,10 @@ import { removed, updated } from './binding.ts'
 import { isUnheard } from './history.ts'
 import { lineStep } from './line-step.ts'
 import { isContested } from './lines.ts'
-import { misplacedTask } from './misplaced-tasks.ts'
+import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
 import { abandonMove, isFromCopy, replaceTask, withMove } from './moves.ts'
 import { type KeeperContext, newestUsableCopy, takeoverOf } from './recovery.ts'
 import {
-  isOfGlobalService,
   isTaken,
   moveObstacle,
   nodeObstacle,
@@ -27,6 +27,7 @@ import {
 import { nodeName } from './volume-texts.ts'
 import {
   isImported,
+  isOfGlobalService,
   namesOf,
   settingsOf,
   tasksMounting,
@@ -68,7 +69,8 @@ export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: Kee
   const node = view.get('node', nodeId)
   const renaming = renameLeft(view, group, context.nowMs)
   if (renaming.kind !== 'rest') return renaming
-  const isDrained = node?.spec.Availability === 'drain' && usersOf(view, group[0]).length > 0
+  const isDrained =
+    node?.spec.Availability === 'drain' && (usersOf(view, group[0]).length > 0 || hasReaders(view, group[0]))
   const decide = isDown(node) ? whileLost : isDrained ? whileDrained : whileAtHome
   const step = decide(view, group, context)
   return step.kind === 'rest' && (renaming.untilMs ?? Infinity) < (step.untilMs ?? Infinity) ? renaming : step
@@ -79,6 +81,10 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   const reason = reasonToAbandon(view, group, move)
   if (reason) return write(abandonMove(view, group, move, reason, context.nowMs))
   if (isDown(view.get('node', move.toNodeId)) || (move.phase === 'copying' && isUnreported(group))) return REST
+  // A reader on the new node would keep the directory that the move replaces.
+  const onTarget = move.phase === 'installing' ? tasksMounting(view, move.toNodeId, namesOf(group)) : []
+  const reader = onTarget.find((task) => isLive(task) && view.get('service', task.serviceId))
+  if (reader) return write(replaceTask(view, group, reader, context))
   if (move.phase !== 'copying' && !isDown(view.get('node', nodeId))) {
     const tasks = tasksMounting(view, nodeId, namesOf(group)).filter(
       (task) => !isLive(task) || !isOfGlobalService(view, task),
@@ -207,10 +213,18 @@ function withoutRemovedNodes(view: StoreView, volume: Volume): Transaction {
     (!exists(volume) && volume.awaits !== 'node') ||
     volume.presence === 'missing' ||
     (volume.spec.Name.startsWith('/') && volume.slots.length === 0)
-  if (hasNoData && copies.length + leftBehind.length === 0 && usersOf(view, volume).length === 0 && !isImported(volume))
-    return [removed(volume)]
+  const isClaimed = usersOf(view, volume).length > 0 || isImported(volume) || awaitsService(view, volume)
+  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed) return [removed(volume)]
   const isSame = copies.length === volume.copies.length && leftBehind.length === volume.leftBehind.length
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
+}
+
+/** Whether a removed service would return to the volume, whose node was removed since. The next deployment then waits and names it. */
+function awaitsService(view: StoreView, { slots, presence, storage, spec }: Volume): boolean {
+  const cluster = view.cluster()
+  const isDefault = (cluster?.spec.Labels?.[VOLUMES_LABEL] ?? (cluster?.volumesStay && 'stay')) === 'stay'
+  const hasData = presence === 'present' && storage !== 'shared' && !spec.Name.startsWith('/')
+  return isDefault && hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
 }
 
 export function failedCopy(

@@ -6,9 +6,11 @@ import type { VolumeCopy, VolumeMove } from '../../api/volumes/record.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { rivalsOf } from './lines.ts'
+import { hasReaders } from './misplaced-tasks.ts'
 import { isFromCopy } from './moves.ts'
 import { sourceObstacle, targetsOf } from './targets.ts'
-import { nodeName, volumeReference } from './volume-texts.ts'
+import { divergenceText, nodeName, volumeReference } from './volume-texts.ts'
 import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
 
 /** How long after a change of a node the managers may need to act on it, for example to hear from it after an election. */
@@ -51,6 +53,11 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
   const [first] = group
   const { move } = first
   if (group.every(({ presence }) => presence === 'missing')) return undefined
+  const diverged = group.find((volume) => rivalsOf(view, volume).length > 0)
+  if (diverged && !move) {
+    const Loss = 'the cluster loses the writes that only this side has'
+    return { Passes: false, State: 'it has diverged from other data', Loss, Advice: [divergenceText(view, diverged)] }
+  }
   if (!move && !isUsed(view, group)) return undefined
   const Loss = lossOf(view, group, node.id)
   if (move && isFromCopy(move)) return recovering(view, group, move, Loss)
@@ -155,7 +162,7 @@ function asFormerHolder(view: StoreView, group: VolumeGroup, node: Node): Findin
 }
 
 function isUsed(view: StoreView, group: VolumeGroup): boolean {
-  return group.some((volume) => usersOf(view, volume).length > 0)
+  return group.some((volume) => usersOf(view, volume).length > 0 || hasReaders(view, volume))
 }
 
 function isRecent({ meta }: Node, nowMs: number): boolean {

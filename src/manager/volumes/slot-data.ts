@@ -12,6 +12,7 @@ import { bySeniority, leftTo } from './seniority.ts'
 import {
   hasLastingSlot,
   isFilled,
+  isOfGlobalService,
   isSlotOf,
   lineageOf,
   mountSettings,
@@ -109,10 +110,9 @@ function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   const isInUse = ({ slots }: Volume): boolean =>
     slots.some(({ service, slot }) => isFilled(view, view.byName('service', service)?.id ?? '', slot))
   const claimed = namesakes.filter(({ slots }) => slots.length > 0).sort(byClaims)
-  const ofJobs = namesakes.filter(
-    (one) => one.presence === 'expected' || lineageOf(one)?.writers.some(({ slot }) => slot > 0),
-  )
-  const inUse = claimed.filter(isInUse)
+  const ofJobs = namesakes.filter((one) => one.presence === 'expected' || lineageOf(one)?.writers.length)
+  // A replica that has just been added has written nothing yet.
+  const inUse = claimed.filter(isInUse).filter(({ presence }, at) => at === 0 || presence !== 'expected')
   const written = inUse.length > 0 ? inUse : [...claimed, ...ofJobs.sort(byLastWriter)].slice(0, 1)
   const [first, ...rest] = written.filter((volume) => admits(view, task, volume))
   if (first) return found([first, ...rest])
@@ -154,7 +154,7 @@ function holdsData(view: StoreView, volume: Volume): boolean {
     mounting.length > 0 &&
     !lineageOf(volume)?.grants &&
     tasksMounting(view, volume.nodeId, [volume.spec.Name], 'writing').length === 0
-  return volume.sizeBytes !== 0 && !isOnlyRead && !mounting.some(({ slot }) => slot === 0)
+  return volume.sizeBytes !== 0 && !isOnlyRead && !mounting.some((task) => isOfGlobalService(view, task))
 }
 
 /** Where a reader has started before its writer. */
@@ -162,7 +162,7 @@ function nodeOfOtherUser(view: StoreView, task: Task, { source }: DataMount): st
   const tasks = view
     .servicesMounting(source)
     .flatMap(({ id }) => (id === task.serviceId ? [] : view.tasksOfService(id)))
-  return tasks.find((other) => other.slot > 0 && other.nodeId !== '' && isLive(other))?.nodeId
+  return tasks.find((other) => other.nodeId !== '' && isLive(other) && !isOfGlobalService(view, other))?.nodeId
 }
 
 function byClaims(a: Volume, b: Volume): number {

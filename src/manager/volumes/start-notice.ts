@@ -7,6 +7,7 @@ import type { StoreView } from '../store/types.ts'
 import { unheardNodes } from './history.ts'
 import { hasWriter, type SlotData } from './slot-data.ts'
 import { nodeName, recoveryText, volumeReference } from './volume-texts.ts'
+import { isOfGlobalService } from './volume-users.ts'
 
 export function startNotice(
   view: StoreView,
@@ -17,9 +18,12 @@ export function startNotice(
 ): string | undefined {
   const here = view.volumeAt(nodeId, name)
   if (data.kind === 'own' && data.volume !== here)
-    return `runs without its own data: that stays in ${volumeReference(view, data.volume)}`
-  if (here?.recovery && (task.meta.createdAt <= here.recovery.at || here.lineage?.grants === 0))
+    return `runs without its own data: that stays in ${volumeReference(view, data.volume)}${here?.slots.length ? `, and it writes to the volume of replica ${here.slots[0]!.slot}` : ''}`
+  if (here?.recovery && (task.meta.createdAt <= here.recovery.at || here.usedAt <= here.recovery.at))
     return recoveryText(name, here.recovery)
+  const former =
+    isOfGlobalService(view, task) && view.volumesOfService(task.serviceName).find((one) => one.spec.Name === name)
+  if (former && former !== here) return `runs without its earlier data: that stays in ${volumeReference(view, former)}`
   if (data.kind !== 'none') return undefined
   if (data.passedOver && data.passedOver !== here)
     return `runs without the data of ${volumeReference(view, data.passedOver)}, on a volume of its own node`

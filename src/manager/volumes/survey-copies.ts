@@ -102,7 +102,12 @@ function relatives(view: StoreView, lineage: Lineage): readonly (readonly [Volum
 
 /** A copy of another line counts only if the record lists it. */
 function isUsable(volume: Volume, nodeId: string, copy: FoundCopy): boolean {
-  return !copy.lineage || copy.lineage.line === lineageOf(volume)?.line || listing(volume, nodeId, copy) !== undefined
+  return (
+    !copy.lineage ||
+    volume.stamp === '' ||
+    copy.lineage.line === lineageOf(volume)?.line ||
+    listing(volume, nodeId, copy) !== undefined
+  )
 }
 
 function listing(volume: Volume, nodeId: string, { id, generation }: FoundCopy): VolumeCopy | undefined {

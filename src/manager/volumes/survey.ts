@@ -12,7 +12,7 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { newVolume, removed, updated } from './binding.ts'
-import { isUnheard } from './history.ts'
+import { historyOf, isUnheard } from './history.ts'
 import { hasLineages } from './lines.ts'
 import { asListed, type CopySurvey, type FoundCopy, surveyCopies } from './survey-copies.ts'
 import {
@@ -124,7 +124,7 @@ class SurveyPass {
     }
     for (const found of volumes) {
       if (
-        found.isEmpty ||
+        isShell(found) ||
         found.storage !== 'plain' ||
         view.volumeAt(nodeId, found.name) ||
         this.#touched.has(found.name)
@@ -210,7 +210,8 @@ function mended(
       return presence === 'missing' && volume.isReplaced === isReplaced
         ? undefined
         : updated(volume, { presence: 'missing', isReplaced })
-    if (!found) return (isExpected && tasks.some(mayRun)) || leftBehind.length > 0 ? undefined : removed(volume)
+    if (!found || (isShell(found) && !isExpected && volume.slots.length === 0))
+      return (isExpected && tasks.some(mayRun)) || leftBehind.length > 0 ? undefined : removed(volume)
   }
   const isResized =
     found.sizeBytes >= 0 && Math.abs(found.sizeBytes - volume.sizeBytes) > SIZE_TOLERANCE * volume.sizeBytes
@@ -225,17 +226,22 @@ function mended(
   const { lineage } = found
   const isKnown =
     Object.entries(next).every(([field, value]) => volume[field as keyof typeof next] === value) &&
-    (['stamp', 'branch', 'state'] as const).every((field) => lineage?.[field] === volume.lineage?.[field])
+    (['stamp', 'branch', 'state', 'writtenAt'] as const).every((field) => lineage?.[field] === volume.lineage?.[field])
   return isKnown
     ? undefined
     : updated(volume, { ...next, lineage, isReplaced: undefined, spec: { ...volume.spec, Labels: found.labels } })
+}
+
+/** An empty volume is no data, such as what a move leaves while ended containers refer to it. Unless it has moved here, and has been used. */
+function isShell({ isEmpty, lineage }: FoundVolume): boolean {
+  return isEmpty && !(lineage && lineage.past.length > 0 && lineage.grants > 0)
 }
 
 /** Whether the node has the record's data, or a later state of it. */
 function isSameData(volume: Volume, found: FoundVolume): boolean {
   const [known, { lineage }] = [lineageOf(volume), found]
   if (known && lineage && isSetBack(lineage, known)) return false
-  if (known && lineage && known.branch !== lineage.branch && !found.isEmpty) {
+  if (known && lineage && known.branch !== lineage.branch && !isShell(found)) {
     if (replaces(lineage, known)) return true
     if (replaces(known, lineage)) return false
   }
@@ -268,8 +274,13 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
     presence: 'present',
   } as const
   if (!lost) {
-    const isUnexplained = isUnheard(view, nodeId) && tasksMounting(view, nodeId, [name]).length === 0
-    return { kind: 'create', object: newVolume(random.id(), { ...known, ...(isUnexplained && { isUnexplained }) }) }
+    // A machine that has joined again is a new node, and only its data can say that it is from before the restore.
+    const isFromBefore = isUnheard(view, nodeId) || (lineage?.writers.length && lineage.history !== historyOf(view))
+    const isUnexplained = historyOf(view) !== '' && isFromBefore && tasksMounting(view, nodeId, [name]).length === 0
+    return {
+      kind: 'create',
+      object: newVolume(random.id(), { ...known, ...(isUnexplained ? { isUnexplained: true } : {}) }),
+    }
   }
   const left = { nodeId: lost.nodeId, stamp, keepAs: keptName(name, 'lost', formatTime(nowMs)) }
   const copies = lost.copies.filter((copy) => copy.nodeId !== nodeId)

@@ -4,7 +4,6 @@ import type { Node, Task, Volume } from '../../api/objects.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { newTask } from '../orchestrator/new-task.ts'
-import { isGlobal } from '../orchestrator/service-settings.ts'
 import { isDown, isLive, newest } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { filtersFor, refusalOf } from '../scheduler/filters.ts'
@@ -18,6 +17,7 @@ import {
   closedNodes,
   groupOfTask,
   isFilled,
+  isOfGlobalService,
   namesOf,
   tasksMounting,
   usersOf,
@@ -55,11 +55,6 @@ export function sourceObstacle(view: StoreView, group: VolumeGroup): string {
 /** Why the node cannot get a copy; empty if it can. */
 export function receiverObstacle(view: StoreView, nodeId: string): string {
   return nodeObstacle(view.get('node', nodeId)) || (isUnheard(view, nodeId) ? `it ${UNHEARD}` : '')
-}
-
-export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean {
-  const service = view.get('service', serviceId)
-  return service !== undefined && isGlobal(service.spec)
 }
 
 /** Why the node cannot take the volumes with their tasks; empty if it can. @param hasData its copy is to become the volume */

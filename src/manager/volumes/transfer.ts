@@ -112,19 +112,24 @@ export class Transfer {
     const startMs = clock.nowMs()
     const show = ({ bytes, percent }: Progress): void =>
       onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: Math.round(clock.nowMs() - startMs) })
-    return orders.during(volume.nodeId, { kind: 'send', volume: sourceOf(volume), sinceMs }, signal, async (sender) => {
-      const changes = await sender.expect('changes')
-      this.#lineages.set(volume.id, parseLineage(changes.lineage))
-      receiver.tunnel.sendNote(changes)
-      sender.tunnel.pipe(receiver.tunnel).pipe(sender.tunnel, { end: false })
-      const received = receiver.expect('done', show)
-      const sent = sender.expect('done').then(onSent, async (error: unknown) => {
-        // If one rsync fails, the other fails too, and the receiver's text has the cause.
-        if (errorCode(error) === 'PROGRAM_FAILED') await received
-        throw error
-      })
-      await Promise.all([sent, received])
-    })
+    return orders.during(
+      volume.nodeId,
+      { kind: 'send', volume: sourceOf(volume), sinceMs, isMove: volume.move !== undefined },
+      signal,
+      async (sender) => {
+        const changes = await sender.expect('changes')
+        this.#lineages.set(volume.id, parseLineage(changes.lineage))
+        receiver.tunnel.sendNote(changes)
+        sender.tunnel.pipe(receiver.tunnel).pipe(sender.tunnel, { end: false })
+        const received = receiver.expect('done', show)
+        const sent = sender.expect('done').then(onSent, async (error: unknown) => {
+          // If one rsync fails, the other fails too, and the receiver's text has the cause.
+          if (errorCode(error) === 'PROGRAM_FAILED') await received
+          throw error
+        })
+        await Promise.all([sent, received])
+      },
+    )
   }
 }
 

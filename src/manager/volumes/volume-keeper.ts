@@ -37,6 +37,7 @@ const INTERRUPTIONS = new Set([
   'STREAMS_EXHAUSTED',
   'ENGINE_UNAVAILABLE',
   'WRITERS_CHANGED',
+  'COPY_DROPPED',
 ])
 
 type KeeperOptions = VolumeLoopOptions & Pick<JobContext, 'surveyor'>

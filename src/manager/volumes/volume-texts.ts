@@ -6,7 +6,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import type { StoreView } from '../store/types.ts'
 import { rivalsOf } from './lines.ts'
-import { isLost, lineageOf, wholeCopies } from './volume-users.ts'
+import { isLost, lineageOf, tasksMounting, wholeCopies } from './volume-users.ts'
 
 const MAX_CHOICES = 5
 
@@ -39,12 +39,20 @@ export function divergenceText(view: StoreView, volume: Volume): string {
 
 export function choiceText(view: StoreView, volumes: readonly Volume[]): string {
   const choices = volumes.slice(0, MAX_CHOICES).map((volume) => {
-    const [reference, writtenAt] = [volumeReference(view, volume), lineageOf(volume)?.writtenAt]
+    const reference = volumeReference(view, volume)
+    const isInUse =
+      !isLost(view, volume) && tasksMounting(view, volume.nodeId, [volume.spec.Name], 'writing').length > 0
     const [copy] = isLost(view, volume) ? wholeCopies([volume]) : []
     const command = copy ? `move --from-copy ${reference} ${nodeName(view, copy.nodeId)}` : `use ${reference}`
-    return `\`swarmctl volume ${command}\` goes on with that data${writtenAt ? ` (a writer had it at ${writtenAt.slice(0, 19)}Z)` : ''}`
+    return `\`swarmctl volume ${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume)}`
   })
   return `${choices.sort().join('; ')}; the other data is then kept`
+}
+
+/** Empty if unknown. */
+export function writtenText(volume: Volume): string {
+  const writtenAt = lineageOf(volume)?.writtenAt
+  return writtenAt ? ` (last known write ${writtenAt.slice(0, 19)}Z)` : ''
 }
 
 /** The time whose writes the copy lacks, at most. */

@@ -7,7 +7,7 @@ import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
 import { VOLUME_FEATURE_LEVEL, type VolumeCopy, type VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { serviceKind } from '../orchestrator/service-settings.ts'
+import { isGlobal, serviceKind } from '../orchestrator/service-settings.ts'
 import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -65,6 +65,11 @@ export function slotOf({ id, spec }: Service, slot: number): SlotSpec {
   }
 }
 
+export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean {
+  const service = view.get('service', serviceId)
+  return service !== undefined && isGlobal(service.spec)
+}
+
 export function isSlotOf(task: SlotSpec, { service, slot }: VolumeSlot): boolean {
   return service === task.serviceName && slot === task.slot
 }
@@ -83,7 +88,7 @@ export function usersOf(view: StoreView, volume: Volume): readonly VolumeUser[] 
   if (volume.storage === 'shared') return []
   return volume.slots.flatMap(({ service: serviceName, slot }) => {
     const service = view.byName('service', serviceName)
-    if (!service) return []
+    if (!service || serviceKind(service.spec) !== 'replicated') return []
     const mount = dataMounts(slotOf(service, slot)).find(({ name }) => name === volume.spec.Name)
     return mount && stays(view, service.id, mount, volume) ? [{ service, slot, mount }] : []
   })

@@ -4,12 +4,12 @@ import type { Volume } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { isUnheard, nodesInDoubt } from './history.ts'
+import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { newestUsableCopy, takeoverOf } from './recovery.ts'
 import { targetObstacle } from './targets.ts'
-import { ago, choiceText, divergenceText, lastUsedAt, nodeName, volumeReference } from './volume-texts.ts'
-import { groupOf, isLost, lineageOf, recoveryGroup, tasksMounting, wholeCopies } from './volume-users.ts'
+import { ago, choiceText, divergenceText, lastUsedAt, nodeName, volumeReference, writtenText } from './volume-texts.ts'
+import { groupOf, isKept, isLost, lineageOf, recoveryGroup, tasksMounting, wholeCopies } from './volume-users.ts'
 
 /** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
 export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
@@ -18,9 +18,12 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
   const what = `the ${spec.Name.startsWith('/') ? 'directory' : 'volume'} ${spec.Name}`
   if (move) return `waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`
   if (rivalsOf(view, volume).length > 0) return `waiting for a choice: ${divergenceText(view, volume)}`
-  const [silent] = isLost(view, volume) ? [] : nodesInDoubt(view, volume).filter((id) => id !== nodeId)
-  if (silent && !isUnheard(view, nodeId))
-    return `${unheardText(view, silent, spec.Name)}; \`swarmctl volume use ${volumeReference(view, volume)}\` starts on this node's data`
+  const [silent] = nodesInDoubt(view, volume).filter((id) => id !== nodeId)
+  if (silent && !isUnheard(view, nodeId)) {
+    const own = `\`swarmctl volume use ${volumeReference(view, volume)}\` starts on this node's data`
+    const without = isLost(view, volume) ? waysOut(view, volume, nowMs) : [own]
+    return [unheardText(view, silent, spec.Name), ...without].join('; ')
+  }
   const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
   const cause =
     awaits === 'copies'
@@ -33,7 +36,7 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {
   const node = nodeName(view, nodeId)
-  const text = `waiting for node ${node}, which has not reported its volumes since the restore and may have newer data of ${name}`
+  const text = `waiting for node ${node}, which has not reported its volumes since the restore and may have newer data of ${name}: start it, or let it rejoin`
   return view.get('node', nodeId) ? `${text}; \`swarmctl node rm --force ${node}\` gives the node up` : text
 }
 
@@ -49,16 +52,18 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
   if (node?.status.state === 'ready' && volume.presence !== 'missing') {
     if (isUnheard(view, node.id)) return []
     const label = volume.spec.Name.startsWith('/') ? 'binds' : 'volumes'
-    return volume.storage === 'plain'
-      ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`]
-      : [`the service's label io.swarmctl.${label}=anywhere starts without the data`]
+    return [
+      ...(volume.storage === 'plain' ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`] : []),
+      `the service's label io.swarmctl.${label}=anywhere starts without the data`,
+    ]
   }
   const others = otherData(view, volume).map(
-    (other) => `\`swarmctl volume use ${volumeReference(view, other)}\` starts on the data there`,
+    (other) =>
+      `\`swarmctl volume use ${volumeReference(view, other)}\` starts on ${isKept(other) ? 'the older data that is kept' : 'the data'} there${writtenText(other)}`,
   )
   const group = recoveryGroup(view, volume)
   const copy = newestUsableCopy(view, group) ?? wholeCopies(group)[0]
-  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data`
+  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
   if (!copy) return [...others, giveUp]
   const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length

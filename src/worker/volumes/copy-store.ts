@@ -81,6 +81,8 @@ export class CopyStore {
 
   async seal({ id, generation }: Order<'seal'>): Promise<void> {
     const directory = this.#directory(id)
+    if (!existsSync(join(directory, 'incoming')))
+      throw new CodedError('COPY_DROPPED', 'the unfinished copy was deleted meanwhile')
     await rename(join(directory, 'incoming'), join(directory, String(generation)))
     await syncDisk(directory)
   }

@@ -109,9 +109,8 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   async beginWriting(task: Task): Promise<void> {
-    const writer = { service: task.serviceName, slot: task.slot }
     for (const { name } of dataMounts(task).filter(({ writes, storage }) => writes && storage === 'plain'))
-      await this.#catalog.update(name, (lineage) => granted(lineage, writer, this.#now()))
+      await this.#catalog.update(name, (lineage) => granted(lineage, task, this.#now()))
   }
 
   async list(order: Order<'list'>): Promise<Inventory> {
@@ -176,8 +175,10 @@ export class EngineVolumes implements NodeVolumes {
     )
   }
 
-  async send({ volume, sinceMs }: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
+  async send({ volume, sinceMs, isMove }: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
+    // Otherwise the move would stop the tasks first, and fail then.
+    if (isMove) await this.#containers.requireUnwritten([volume.name], 'except by tasks')
     const directory = await this.#catalog.directoryOf(volume)
     const { files, untilMs, lineage }: Held = this.#held.get(volume.id) ?? {
       files: directory,

@@ -17,3 +17,13 @@ function findNewer(directory: string, sinceMs: number, rest: readonly string[], 
   // find ends with 1 if a directory disappears while it is read.
   return runProgram('find', [`${directory}/`, ...tests, ...rest], { signal, tolerated: [1] })
 }
+
+/** When a file has last changed, in wall time; undefined if none has since `sinceMs`. */
+export async function lastChangeSince(
+  directory: string,
+  sinceMs: number,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  const times = await findNewer(directory, sinceMs, ['-printf', '%C@\\n'], signal)
+  return times === '' ? undefined : times.split('\n').reduce((latest, time) => Math.max(latest, 1000 * Number(time)), 0)
+}

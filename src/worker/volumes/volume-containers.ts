@@ -51,8 +51,8 @@ export class VolumeContainers {
   }
 
   /** @throws {CodedError} CONFLICT if a running container can write to one of the volumes */
-  async requireUnwritten(names: readonly string[]): Promise<void> {
-    const writer = (await this.#writers(names)).find(isAlive)
+  async requireUnwritten(names: readonly string[], except?: 'except by tasks'): Promise<void> {
+    const writer = (await this.#writers(names)).find((one) => isAlive(one) && !(except && one.Labels?.[TASK_ID_LABEL]))
     if (writer) throw new CodedError('CONFLICT', `the container ${nameOf(writer)} writes to the volume: stop it first`)
   }
 

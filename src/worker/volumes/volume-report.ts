@@ -1,10 +1,10 @@
 // Completes the list of a node's volumes for the leader: brings their lineages up to date, and measures them.
 
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { confirmed } from '../../api/volumes/lineage.ts'
+import { confirmed, type Lineage } from '../../api/volumes/lineage.ts'
 import type { FoundVolume, Order } from '../../api/volumes/orders.ts'
-import { type Clock, formatTime } from '../../lib/clock.ts'
-import { bytesChangedSince } from './recent-files.ts'
+import { type Clock, formatTime, parseTime } from '../../lib/clock.ts'
+import { bytesChangedSince, lastChangeSince } from './recent-files.ts'
 import type { CatalogVolume } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 import type { VolumeMarks } from './volume-marks.ts'
@@ -50,32 +50,45 @@ export class VolumeReport {
   async withSizes(found: readonly CatalogVolume[], maxAgeMs: number, signal: AbortSignal): Promise<FoundVolume[]> {
     const filled = found.filter(({ directory, isEmpty }) => directory !== '' && !isEmpty)
     await this.#sizes.refresh(new Set(filled.map(({ directory }) => directory)), maxAgeMs, signal)
-    const busy = maxAgeMs === 0 ? await this.#busyBytes(filled, signal) : undefined
+    const changes = maxAgeMs === 0 ? await this.#recentChanges(filled, signal) : undefined
     return found.map(({ directory, ...volume }) => ({
       ...volume,
       sizeBytes: volume.isEmpty ? 0 : this.#sizes.of(directory),
-      busyBytes: busy?.get(volume.name),
+      ...changes?.get(volume.name),
     }))
   }
 
-  /** By name, for the volumes in use that could be measured in time. */
-  async #busyBytes(volumes: readonly CatalogVolume[], signal: AbortSignal): Promise<ReadonlyMap<string, number>> {
+  /** By name, for the volumes that could be read in time: what changes in those in use, and when the others were last written to. */
+  async #recentChanges(
+    volumes: readonly CatalogVolume[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, Partial<FoundVolume>>> {
     const { containers, clock } = this.#options
     const written = await containers.written()
     const late = new AbortController()
     const timer = clock.setTimer(MEASURE_WITHIN_MS, () => late.abort())
-    const busy = new Map<string, number>()
+    const within = AbortSignal.any([signal, late.signal])
+    const found = new Map<string, Partial<FoundVolume>>()
     try {
       for (const { name, directory } of volumes.filter((volume) => written.has(volume.name)))
-        busy.set(
-          name,
-          await bytesChangedSince(directory, clock.wallMs() - BUSY_MS, AbortSignal.any([signal, late.signal])),
-        )
+        found.set(name, { busyBytes: await bytesChangedSince(directory, clock.wallMs() - BUSY_MS, within) })
+      for (const volume of volumes.filter(({ name, lineage }) => !written.has(name) && lineage?.grants))
+        found.set(volume.name, { lineage: await this.#withLastWrite(volume, within) })
     } catch (error) {
       if (!late.signal.aborted) throw error
     } finally {
       timer.cancel()
     }
-    return busy
+    return found
+  }
+
+  /** A writer that ends leaves no word of when, least of all in a power cut. A user who chooses between two volumes wants to know. */
+  async #withLastWrite({ directory, lineage }: CatalogVolume, signal: AbortSignal): Promise<Lineage | undefined> {
+    const lastMs = lineage && (await lastChangeSince(directory, parseTime(lineage.writtenAt) || 0, signal))
+    if (!lineage || lastMs === undefined) return lineage
+    const writtenAt = formatTime(Math.ceil(lastMs))
+    return this.#options.marks.update({ name: lineage.name, directory }, (own) =>
+      own.writtenAt < writtenAt ? { ...own, writtenAt } : own,
+    )
   }
 }

@@ -49,7 +49,8 @@ export async function move(context: Context, flags: Flags, [volume = '', node]: 
       `${ended.Problem?.Message ?? 'the move has ended early'}\nThe volume is still on node ${ended.Node}.`,
     )
   }
-  const kept = begun.Move
+  const hasData = begun.Move !== undefined && !flags.on('from-copy')
+  const kept = hasData
     ? ` The data on node ${begun.Node} is kept under another name: see \`${PROGRAM} volume ls\`.`
     : ''
   context.stdout.write(`${ended.Name} is on node ${ended.Node}.${kept}\n`)
