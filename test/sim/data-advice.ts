@@ -98,7 +98,8 @@ export class DataAdvice {
     const overrun = view.list('volume').find(({ problem }) => problem?.overrun)
     if (overrun && random.float() < 0.5) return commands.copy(overrun, '')
     const crowded = waiting.find((task) => isCrowded(view, task))
-    if (crowded && calmMs >= GIVE_UP_AFTER_MS / 2) return commands.scaleDown(crowded.serviceId)
+    if (crowded && (calmMs >= GIVE_UP_AFTER_MS / 2 || random.float() < 0.2))
+      return commands.scaleDown(crowded.serviceId)
     const text = pick([...waiting.map(({ status }) => status.error), ...choices]) ?? ''
     const [, lost, node] = /volume move --from-copy (\S+) ([\w.-]+)/.exec(text) ?? []
     const recovered = volumeAt(lost)
@@ -119,7 +120,9 @@ export class DataAdvice {
 function isCrowded(view: StoreView, task: Task): boolean {
   const { error } = task.status
   const hasOneWriter = dataMounts(task).some(({ labels }) => labels[WRITERS_LABEL] === '1')
-  const isInTheWay = error.includes('have their own volume') || (hasOneWriter && error.startsWith('no suitable node'))
+  const isInTheWay =
+    /have their own volume|constraints not satisfied \(/.test(error) ||
+    (hasOneWriter && error.startsWith('no suitable node'))
   if (hasOneWriter && error.includes(' writes to it') && !error.includes('still writes')) return true
   return isInTheWay && (view.get('service', task.serviceId)?.spec.Mode?.Replicated?.Replicas ?? 1) > 1
 }

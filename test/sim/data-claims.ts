@@ -27,6 +27,8 @@ export interface Claim extends Place {
   readonly since: Assignment
   /** A swarmd or a cluster that was not upgraded has written the data, so it cannot say what it is. */
   readonly isMute?: boolean
+  /** how many writes the data had when the slot first started on it */
+  readonly foundLength?: number
   /** other data on which the slot has started with a notice */
   readonly standIn?: Contents
 }
@@ -193,13 +195,19 @@ export class Claims {
     const sharers = this.named(name).filter(
       ({ writes }) => writes && writes === former?.writes && writes !== place.writes,
     )
+    const foundLength = (slot: number): number => {
+      const before = this.#claims.get(keyOf({ name, slot }))
+      return before?.writes && isSameLine(place.writes, before.writes)
+        ? Math.min(before.foundLength ?? 0, place.writes.length)
+        : place.writes.length
+    }
     for (const { slot } of [...sharers, task])
-      this.#set({ name, slot, ...place, service: task.serviceName, since: assignment })
+      this.#set({ name, slot, ...place, service: task.serviceName, since: assignment, foundLength: foundLength(slot) })
     return verdict
   }
 
   /** The part of the claim that the cluster can know of: after a rewind, only what lies on the nodes that it has to wait for. */
-  #knowable({ writes = [], since, nodeId, isMute }: Claim, view: StoreView): Contents {
+  #knowable({ writes = [], since, nodeId, isMute, slot, foundLength = 0 }: Claim, view: StoreView): Contents {
     const { machines, rewinds } = this.#cluster
     const disks = allDisks(machines).filter(({ kind }) => kind !== 'kept')
     if (since.rewinds === rewinds)
@@ -208,7 +216,9 @@ export class Claims {
     const lengths = disks
       .filter(({ machine: { files } }) => files && this.#awaited.has(files.nodeId) && view.get('node', files.nodeId))
       .map((disk) => commonLength(disk.writes, writes))
-    return writes.slice(0, Math.max(0, ...lengths))
+    const length = Math.max(0, ...lengths)
+    // What is left of the data may be from before a further replica came to share it.
+    return slot > 1 && length <= foundLength ? [] : writes.slice(0, length)
   }
 
   #isTold({ name, since }: Claim): boolean {

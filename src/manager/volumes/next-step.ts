@@ -15,15 +15,7 @@ import { isContested } from './lines.ts'
 import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
 import { abandonMove, isFromCopy, replaceTask, withMove } from './moves.ts'
 import { type KeeperContext, newestUsableCopy, takeoverOf } from './recovery.ts'
-import {
-  isTaken,
-  moveObstacle,
-  nodeObstacle,
-  receiverObstacle,
-  sourceObstacle,
-  targetObstacle,
-  targetsOf,
-} from './targets.ts'
+import { moveObstacle, nodeObstacle, receiverObstacle, sourceObstacle, targetObstacle, targetsOf } from './targets.ts'
 import { nodeName } from './volume-texts.ts'
 import {
   isImported,
@@ -108,7 +100,8 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   if (cause === 'drain' && phase === 'copying' && source?.spec.Availability !== 'drain')
     return 'its node is no longer drained'
   if (phase !== 'installing') return moveObstacle(view, group, toNodeId)
-  if (group.some((volume) => isTaken(view, volume, toNodeId))) return targetObstacle(view, group, toNodeId)
+  // The target's own volume may have made room already. So only a task that was assigned there as the move began counts now.
+  if (tasksMounting(view, toNodeId, namesOf(group), 'writing').length > 0) return targetObstacle(view, group, toNodeId)
   // The only copy is worth waiting for.
   const isLastHope = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
   return isDown(target) && !isLastHope ? nodeObstacle(target) : ''
@@ -196,8 +189,11 @@ function renameLeft(view: StoreView, group: VolumeGroup, nowMs: number): VolumeS
     for (const left of volume.leftBehind) {
       const { nodeId } = left
       const node = view.get('node', nodeId)
-      if (node?.status.state !== 'ready' || tasksMounting(view, nodeId, [volume.spec.Name], 'writing').length > 0)
-        continue
+      // A writer of another volume under that name is not in the way, because the node renames only the one with this stamp.
+      const isWritten =
+        !view.volumeAt(nodeId, volume.spec.Name)?.slots.length &&
+        tasksMounting(view, nodeId, [volume.spec.Name], 'writing').length > 0
+      if (node?.status.state !== 'ready' || isWritten) continue
       const untilMs = retryAtMs(volume, 'rename', RETRY_MS, nowMs)
       return untilMs > nowMs ? { kind: 'rest', untilMs } : { kind: 'rename', nodeId, volume, left }
     }

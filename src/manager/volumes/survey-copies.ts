@@ -48,7 +48,9 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
   for (const volume of new Set([...view.volumesCopiedTo(nodeId), ...owners.values()])) {
     if (!volume) continue
     const own =
-      volume.nodeId === nodeId ? [] : (owned.get(volume.id) ?? []).filter((copy) => isUsable(volume, nodeId, copy))
+      volume.nodeId === nodeId && volume.presence !== 'missing'
+        ? []
+        : (owned.get(volume.id) ?? []).filter((copy) => isUsable(volume, nodeId, copy))
     // A copy that was interrupted between two volumes of a group must not hide the last one that has them all.
     const isWhole = ({ generation }: FoundCopy): boolean =>
       groupOf(view, volume).every(({ id }) => owned.get(id)?.some((copy) => copy.generation === generation))

@@ -146,7 +146,10 @@ class SurveyPass {
       if (volume.move || volume.copies.find((one) => one.nodeId === nodeId) === copy) continue
       if (this.#isUnsettled(volume.spec.Name, copy !== undefined)) continue
       const others = volume.copies.filter((one) => one.nodeId !== nodeId)
-      this.#add(volume, updated(volume, { copies: copy ? [copy, ...others] : others }))
+      // The volume has moved on from here, in a history that a restore has ended.
+      const place =
+        copy && volume.nodeId === nodeId && ({ nodeId: lostNode(volume.stamp || volume.id), awaits: 'copies' } as const)
+      this.#add(volume, updated(volume, { copies: copy ? [copy, ...others] : others, ...place }))
     }
     if (!hasLineages(view)) return []
     for (const copy of orphans) {
@@ -298,7 +301,7 @@ function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: Reco
   const { lineage } = copy
   const volume = newVolume(random.id(), {
     spec: { Name: nameOf(copy), Labels: {} },
-    nodeId: `lost-${(lineage?.branch ?? copy.id).slice(0, 8)}`,
+    nodeId: lostNode(lineage?.branch ?? copy.id),
     awaits: 'copies',
     storage: 'plain',
     presence: 'missing',
@@ -307,6 +310,11 @@ function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: Reco
     lineage,
   })
   return { ...volume, copies: [asListed(volume, nodeId, { ...copy, takenAt: copy.takenAt || formatTime(nowMs) })] }
+}
+
+/** Stands for the unknown node of a volume of which only copies were found. */
+function lostNode(id: string): string {
+  return `lost-${id.slice(0, 8)}`
 }
 
 function nameOf({ lineage, id }: FoundCopy): string {

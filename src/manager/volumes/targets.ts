@@ -90,7 +90,7 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
 }
 
 /** Whether the node's own volume of that name has to stay. That of a junior replica that was scaled away makes room, and is kept. */
-export function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
+function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
   const there = view.volumeAt(nodeId, volume.spec.Name)
   if (!there) return false
   const givesWay = (claim: VolumeSlot): boolean => {
