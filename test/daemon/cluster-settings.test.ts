@@ -43,7 +43,7 @@ t.test('a setting is refused until every manager knows it', async (t) => {
   setLevel(4)
   for (const line of [
     'swarm join-token --rotate worker',
-    'service scale -d b=2',
+    'service scale -d b=0',
     'swarm update --label-rm io.swarmctl.http',
   ])
     t.has(await run(line), ACCEPTED, `stored settings do not block ${line}`)
