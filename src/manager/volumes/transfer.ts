@@ -121,6 +121,10 @@ export class Transfer {
         this.#lineages.set(volume.id, parseLineage(changes.lineage))
         receiver.tunnel.sendNote(changes)
         sender.tunnel.pipe(receiver.tunnel).pipe(sender.tunnel, { end: false })
+        // The sender's connection may break after its last note. The receiver would then wait for the end of the bytes for ever.
+        sender.tunnel.once('close', () => {
+          if (!sender.tunnel.readableEnded) receiver.tunnel.destroy(sender.tunnel.errored ?? undefined)
+        })
         const received = receiver.expect('done', show)
         const sent = sender.expect('done').then(onSent, async (error: unknown) => {
           // If one rsync fails, the other fails too, and the receiver's text has the cause.
