@@ -23,6 +23,8 @@ export class DataAdvice {
   #isBusy: () => boolean = () => false
   #actedMs: number | undefined
   #checkedMs = 0
+  /** the times of the failed copies that the operator has asked for again; a refusal leaves the problem as it is */
+  readonly #retried = new Set<string>()
 
   constructor(options: Formation & { readonly commands: DataCommands }) {
     this.#formation = options
@@ -96,7 +98,10 @@ export class DataAdvice {
     const volumeAt = (reference = '') => pick(matchingVolumes(view, reference))
     const choices = commands.problems.filter((problem) => choicesIn(problem).length > 0)
     const overrun = view.list('volume').find(({ problem }) => problem?.overrun)
-    if (overrun && random.float() < 0.5) return commands.copy(overrun, '')
+    if (overrun && !this.#retried.has(overrun.problem!.at) && random.float() < 0.5) {
+      this.#retried.add(overrun.problem!.at)
+      return commands.copy(overrun, '')
+    }
     const crowded = waiting.find((task) => isCrowded(view, task))
     if (crowded && (calmMs >= GIVE_UP_AFTER_MS / 2 || random.float() < 0.2))
       return commands.scaleDown(crowded.serviceId)

@@ -89,7 +89,10 @@ export class DataJudge {
     const machine = this.#cluster.machineOf(nodeId)
     const writes = contentsAt(machine, spec.Name)
     const names = this.#partners.get(name) ?? [name]
-    const ofLine = this.#claims.named(name).filter((claim) => isSameLine(claim.writes ?? [], writes))
+    // Data that an old swarmd has written cannot name the further replica that had it.
+    const ofLine = this.#claims
+      .named(name)
+      .filter((claim) => isSameLine(claim.writes ?? [], writes) && !(claim.isMute && claim.slot > 1))
     for (const one of names) this.#divergences.decided(one)
     const refused = this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)))
     return { refused, done: () => this.#claims.choose(ofLine, { writes, machine, nodeId }) }
@@ -164,9 +167,10 @@ export class DataJudge {
       if (!('from' in verdict)) continue
       const { writes = [], machine: holder, nodeId, since, isMute } = verdict.from
       if (verdict.kind === 'recovery') recovered.push([start, verdict.from])
-      // A node that was removed has only its id.
+      // A node that was removed has only its id, and the node of a copy that a restored store has found has no name at all.
+      const called = promiseOf(task)?.host ?? nodeId
       const isCalledLost =
-        verdict.kind === 'recovery' && [holder?.host, nodeId].includes(promiseOf(task)?.host ?? nodeId)
+        verdict.kind === 'recovery' && ([holder?.host, nodeId].includes(called) || called.startsWith('lost-'))
       if (!isCalledLost && !isMute && since.rewinds < cluster.rewinds && isSameLine(found, writes))
         this.#divergences.leftBehind(mount.name, writes)
     }

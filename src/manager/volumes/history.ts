@@ -37,8 +37,12 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   const listed = volume.copies.map(({ nodeId }) => nodeId)
   const holders = [...new Set([volume.nodeId, ...listed, ...(lineage?.holders ?? [])])]
   // A volume or copy that is gone may have become a volume and moved on. A branch that nobody has used may be the rest of a failed move. An older
-  // swarmd does not know where its copies have gone.
+  // swarmd does not know where its copies have gone. Data that only other slots have written may have taken the place of the claimed data.
+  const writers = lineage?.writers ?? []
+  const isOfOthers =
+    writers.length > 0 && !writers.some(({ slot }) => volume.slots.some((claim) => claim.slot === slot))
   const isAnywhere =
+    (isOfOthers && volume.slots.length > 0) ||
     volume.presence === 'missing' ||
     lineage?.state === 0 ||
     (!volume.lineage && settingsOf(view, [volume]).copies > 0) ||

@@ -105,9 +105,16 @@ function mayHaveGoneOn(view: StoreView, claimed: Side, { volume, lineage }: Side
   const { writers, past, writtenAt } = lineage
   const isLater = writtenAt > claimed.lineage.writtenAt && lineage.history !== history
   if (!volume.isUnexplained && !isLater) return false
-  const users = usersOf(view, claimed.volume)
-  if (writers.length + past.length === 0) return volume.isUnexplained === true && users.length > 0
+  const isRemoved = (service: string): boolean => !view.byName('service', service)
+  // Removing a stack decides nothing, so the claims of a removed service count too.
+  const claims = [
+    ...usersOf(view, claimed.volume).map(({ service, slot }) => ({ service: service.spec.Name ?? '', slot })),
+    ...claimed.volume.slots.filter(({ service }) => isRemoved(service)),
+  ]
+  if (writers.length + past.length === 0) return volume.isUnexplained === true && claims.length > 0
   const isSameSlot = (service: string, slot: number): boolean =>
-    users.some((user) => user.slot === slot && (user.service.spec.Name === service || !view.byName('service', service)))
+    claims.some(
+      (claim) => claim.slot === slot && (claim.service === service || isRemoved(service) || isRemoved(claim.service)),
+    )
   return writers.some(({ service, slot }) => isSameSlot(service, slot))
 }

@@ -1,7 +1,6 @@
 // Decides the next step for a group of volumes from the store alone, so that a new leader continues where the last one has stopped.
 
 import type { Volume } from '../../api/objects.ts'
-import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
@@ -215,12 +214,10 @@ function withoutRemovedNodes(view: StoreView, volume: Volume): Transaction {
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
 }
 
-/** Whether a removed service would return to the volume, whose node was removed since. The next deployment then waits and names it. */
+/** Whether a removed service may return to the volume, whose node was removed too. The labels of its next deployment decide that. */
 function awaitsService(view: StoreView, { slots, presence, storage, spec }: Volume): boolean {
-  const cluster = view.cluster()
-  const isDefault = (cluster?.spec.Labels?.[VOLUMES_LABEL] ?? (cluster?.volumesStay && 'stay')) === 'stay'
   const hasData = presence === 'present' && storage !== 'shared' && !spec.Name.startsWith('/')
-  return isDefault && hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
+  return hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
 }
 
 export function failedCopy(

@@ -8,6 +8,7 @@ import { replicas } from '../orchestrator/service-settings.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { StoreView } from '../store/types.ts'
+import { isContested } from './lines.ts'
 import { bySeniority, leftTo } from './seniority.ts'
 import {
   hasLastingSlot,
@@ -69,7 +70,8 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     .sort(byLastWriter)
   const written = unclaimed.filter((volume) => hasWriter(view, volume, task))
   const isOwn = (volume: Volume): boolean =>
-    lineageOf(volume)?.writers.some(({ service }) => service === task.serviceName) === true
+    lineageOf(volume)?.writers.some(({ service }) => service === task.serviceName) === true &&
+    !isContested(view, volume)
   const known = written.find(isOwn) ?? claimedByOthers(view, task, mount, namesakes, isFirst) ?? written[0]
   if (known) return found([known])
   if (!isFirst) return { kind: 'none', passedOver: namesakes.find((volume) => hasWriter(view, volume, task)) }

@@ -153,7 +153,11 @@ class SurveyPass {
     }
     if (!hasLineages(view)) return []
     for (const copy of orphans) {
-      if (this.#isUnsettled(nameOf(copy), true)) continue
+      if (this.#isUnsettled(nameOf(copy), true)) {
+        // The copy may be all that is left of a slot, so the node has not reported until it has a record.
+        this.isOutdated ||= isUnheard(view, nodeId)
+        continue
+      }
       const object = recordOfOrphan(nodeId, copy, this.#context)
       if (!view.volumeAt(object.nodeId, object.spec.Name)) this.#add(object, { kind: 'create', object })
     }
