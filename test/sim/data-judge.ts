@@ -165,12 +165,11 @@ export class DataJudge {
       const verdict = this.#claims.writerStarts(start)
       if (verdict.kind === 'left over') cluster.mark('a left-over task starts')
       if (!('from' in verdict)) continue
-      const { writes = [], machine: holder, nodeId, since, isMute } = verdict.from
+      const { writes = [], machine: holder, since, isMute } = verdict.from
       if (verdict.kind === 'recovery') recovered.push([start, verdict.from])
-      // A node that was removed has only its id, and the node of a copy that a restored store has found has no name at all.
-      const called = promiseOf(task)?.host ?? nodeId
-      const isCalledLost =
-        verdict.kind === 'recovery' && ([holder?.host, nodeId].includes(called) || called.startsWith('lost-'))
+      // A node that was removed has only an id, and the node of a copy that a restored store has found has no name at all.
+      const called = cluster.machines.find(({ host }) => host === promiseOf(task)?.host)
+      const isCalledLost = verdict.kind === 'recovery' && (!called || called === holder)
       if (!isCalledLost && !isMute && since.rewinds < cluster.rewinds && isSameLine(found, writes))
         this.#divergences.leftBehind(mount.name, writes)
     }

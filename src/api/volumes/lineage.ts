@@ -162,7 +162,7 @@ export function isSpareOf(one: Lineage, other: Lineage): boolean {
  * stem from before its upgrade, follow each other without a lineage.
  */
 export function covers(newer: Lineage | undefined, older: Lineage | undefined): boolean {
-  return !newer || !older || newer.line !== older.line || contains(newer, older)
+  return !newer || !older || contains(newer, older)
 }
 
 /** The generations before `keep` that a later one covers, so that the next copy may overwrite them. */

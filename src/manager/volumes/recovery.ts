@@ -14,8 +14,18 @@ import { awaitedNodes, nodesInDoubt } from './history.ts'
 import { isContested } from './lines.ts'
 import { slotsWithData } from './seniority.ts'
 import { targetObstacle } from './targets.ts'
-import { nodeName } from './volume-texts.ts'
-import { isFilled, namesOf, settingsOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
+import { nodeName, volumeReference } from './volume-texts.ts'
+import {
+  isFilled,
+  isLost,
+  lineageOf,
+  namesOf,
+  settingsOf,
+  tasksMounting,
+  usersOf,
+  type VolumeGroup,
+  wholeCopies,
+} from './volume-users.ts'
 
 export interface KeeperContext extends ReconcileContext {
   /** wall time; the records of nodes are from before it until the nodes have connected */
@@ -42,6 +52,9 @@ export function takeoverOf(
   const copy = newestUsableCopy(view, group)
   const target = copy && view.get('node', copy.nodeId)
   if (!copy || target?.status.state !== 'ready') return never('no node with a copy can run the service')
+  const kept = group.flatMap((volume) => keptAfter(view, volume, copy))[0]
+  if (kept)
+    return never(`\`swarmctl volume use ${volumeReference(view, kept)}\` starts on newer data than the copy has`)
   const holder = view.get('node', nodeId)
   const lostMs = holder ? parseTime(holder.downSince || holder.meta.updatedAt) : context.nowMs
   if (lostMs - parseTime(copy.takenAt) > maxAgeMs) return never(`the copy is older than ${COPY_MAX_AGE_LABEL} allows`)
@@ -57,6 +70,15 @@ export function takeoverOf(
 
 export function newestUsableCopy(view: StoreView, group: VolumeGroup): VolumeCopy | undefined {
   return wholeCopies(group).find(({ nodeId }) => !targetObstacle(view, group, nodeId, true))
+}
+
+/** A history that a restore has ended may have set the volume itself aside. */
+function keptAfter(view: StoreView, volume: Volume, { takenAt }: VolumeCopy): readonly Volume[] {
+  const branch = lineageOf(volume)?.branch
+  return view
+    .volumesKeptFrom(volume.spec.Name)
+    .filter((kept) => !isLost(view, kept))
+    .filter(({ lineage }) => lineage && lineage.branch === branch && lineage.writtenAt > takenAt)
 }
 
 /** Data that no replica needs now can wait for its node, which costs no write. */

@@ -91,8 +91,8 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
     .filter(([, own]) => contains(own, lineage))
     .sort(([a], [b]) => b.slots.length - a.slots.length)
   const owner = descendant?.[0].slots.length && !source?.[0].slots.length ? descendant : (source ?? descendant)
-  // A volume that an older swarmd has installed begins a new line, and keeps the copies of its record.
-  return owner?.[0] ?? (related.length === 0 ? named : undefined)
+  // A volume that an older swarmd has installed begins a new line, and keeps the copies that its record lists.
+  return owner?.[0] ?? (related.length === 0 && named && isUsable(named, nodeId, copy) ? named : undefined)
 }
 
 function relatives(view: StoreView, lineage: Lineage): readonly (readonly [Volume, Lineage])[] {
