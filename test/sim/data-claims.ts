@@ -130,7 +130,7 @@ export class Claims {
     const found = contentsAt(machine, mount.name)
     const claim = this.#claims.get(keyOf({ name: mount.name, slot: task.slot }))
     if (claim && assignment.atMs < claim.since.atMs) return { kind: 'left over' }
-    if (!claim?.writes && task.volumeNotice?.startsWith('runs without its own data')) return { kind: 'fine' }
+    if (!claim?.writes && isBorrowing(task)) return { kind: 'fine' }
     if (!claim?.writes || contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
     const inherited = this.#inherited(start, claim)
     if (inherited) {
@@ -181,7 +181,7 @@ export class Claims {
     const found = contentsAt(machine, mount.name)
     const beganMs = ({ writes }: Claim): number => writes?.[0]?.wallMs ?? 0
     const isLeft = (claim: Claim): boolean => claim.service !== task.serviceName
-    if (!isLeft(own)) return undefined
+    if (!isLeft(own) || isBorrowing(task)) return undefined
     return this.named(mount.name)
       .filter((other) => isLeft(other) && other.writes && contains(found, other.writes))
       .find((other) => task.slot > 1 || beganMs(other) < beganMs(own) + START_TAKES_MS)
@@ -232,6 +232,10 @@ export class Claims {
   #set(claim: Claim): void {
     this.#claims.set(keyOf(claim), claim)
   }
+}
+
+function isBorrowing({ volumeNotice = '' }: Task): boolean {
+  return volumeNotice.startsWith('runs without its own data')
 }
 
 function keyOf({ name, slot }: Place): string {

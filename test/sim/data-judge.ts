@@ -95,7 +95,14 @@ export class DataJudge {
       .filter((claim) => isSameLine(claim.writes ?? [], writes) && !(claim.isMute && claim.slot > 1))
     for (const one of names) this.#divergences.decided(one)
     const refused = this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)))
-    return { refused, done: () => this.#claims.choose(ofLine, { writes, machine, nodeId }) }
+    const done = (): void => {
+      // A task may have started on the replaced data while the command waited for a node.
+      const isReplaced = (claim: Claim): boolean =>
+        claim.machine === machine && claim.writes !== contentsAt(machine, claim.name)
+      this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)).filter(isReplaced))
+      this.#claims.choose(ofLine, { writes, machine, nodeId })
+    }
+    return { refused, done }
   }
 
   /** `volume move --from-copy`, which takes the volume's partners along. */
