@@ -128,7 +128,7 @@ function obstacleTo(view: StoreView, volume: Volume, name: string, losers: reado
   if (view.get('node', nodeId)?.status.state !== 'ready') return `node ${node} does not answer`
   if (storage !== 'plain') return 'it is not a volume of the driver local without options'
   if (presence === 'expected' || (presence === 'missing' && !isReplaced)) return `node ${node} does not have it`
-  if (!volume.lineage) return `the swarmd of node ${node} is too old for this`
+  if (!volume.lineage && !isReplaced) return `the swarmd of node ${node} is too old for this`
   const all = [volume, ...losers]
   if (all.some(({ move }) => move)) return `${name} is being moved: \`swarmctl volume move --stop\` ends that`
   if (all.some(({ leftBehind }) => leftBehind.some((left) => left.nodeId === nodeId)))

@@ -4,9 +4,10 @@
 import type { Volume } from '../../api/objects.ts'
 import type { VolumePruneJson } from '../../api/volumes/json.ts'
 import { contains, covers, type Lineage } from '../../api/volumes/lineage.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
 import type { FoundCopies, FoundVolume, Inventory } from '../../api/volumes/orders.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { isDown } from '../orchestrator/slots.ts'
+import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { removed, updated } from '../volumes/binding.ts'
 import { isContested, relativesOf } from '../volumes/lines.ts'
@@ -108,6 +109,7 @@ export async function removeVolume(context: UpkeepContext, id: string, force: bo
       missing: `the volume is gone from its node: ${giveUp}`,
       unreachable: `its node is down: ${giveUp}`,
       ...(answers && !isRedundant(volume, answers) && { kept: `${ONLY_HERE}: use --force to delete them` }),
+      ...(isAwaited(view, volume) && { unused: 'a task that waits has written to it: use --force to delete the data' }),
       ...(relativesOf(view, volume).length > 0 && {
         unused: 'it may have newer data than the volume that its service uses: use --force to delete the data',
       }),
@@ -115,6 +117,17 @@ export async function removeVolume(context: UpkeepContext, id: string, force: bo
   }
   if (refusals[state]) throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: ${refusals[state]}`)
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
+}
+
+/** After a restore, a slot gets its claim only once all nodes have reported. */
+function isAwaited(view: StoreView, volume: Volume): boolean {
+  return (volume.lineage?.writers ?? []).some(({ service, slot }) =>
+    view
+      .tasksOfSlot(view.byName('service', service)?.id ?? '', slot)
+      .some(
+        (task) => task.nodeId === '' && isLive(task) && dataMounts(task).some(({ name }) => name === volume.spec.Name),
+      ),
+  )
 }
 
 async function deleteVolume(context: UpkeepContext, volume: Volume, isOnNode: boolean): Promise<void> {
