@@ -144,7 +144,10 @@ export class Claims {
     if (contains(found, this.#knowable(claim, start.view)))
       return this.#adopt(start, claim, { kind: 'unknown', from: claim })
     const isReplaced = this.#isOn('kept', claim) && !this.#isOn('volume', claim)
-    if (isReplaced && (isTold || (claim.standIn && contains(found, claim.standIn)))) {
+    if (
+      isReplaced &&
+      (isTold || (claim.isMute && task.slot > 1) || (claim.standIn && contains(found, claim.standIn)))
+    ) {
       this.#cluster.mark('start after the data of a slot was replaced')
       return this.#adopt(start, undefined, { kind: 'fine' })
     }

@@ -100,7 +100,7 @@ export class DataJudge {
       const isReplaced = (claim: Claim): boolean =>
         claim.machine === machine && claim.writes !== contentsAt(machine, claim.name)
       this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)).filter(isReplaced))
-      this.#claims.choose(ofLine, { writes, machine, nodeId })
+      if (contentsAt(machine, name) === writes) this.#claims.choose(ofLine, { writes, machine, nodeId })
     }
     return { refused, done }
   }
