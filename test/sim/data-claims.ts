@@ -58,6 +58,8 @@ export class Claims {
   readonly #recoveredMs = new Map<string, number>()
   /** the nodes that the cluster knew at its last rewind, and therefore has to wait for */
   #awaited: ReadonlySet<string> = new Set()
+  /** wall time */
+  #rewoundMs = 0
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
@@ -85,6 +87,7 @@ export class Claims {
   }
 
   rewound(view: StoreView): void {
+    this.#rewoundMs = this.#cluster.clock.wallMs()
     this.#awaited = new Set(view.list('node').map(({ id }) => id))
   }
 
@@ -141,7 +144,7 @@ export class Claims {
     const isEmptyCopy = found.length === 0 && task.volumeNotice?.startsWith('runs on a copy') === true
     if (isTold && (isSameLine(found, claim.writes) || isEmptyCopy))
       return this.#adopt(start, claim, { kind: 'recovery', from: claim })
-    if (contains(found, this.#knowable(claim, start.view)))
+    if (contains(found, this.#knowable(claim, start.view)) || this.#hasGoneOn(found, claim, start.view))
       return this.#adopt(start, claim, { kind: 'unknown', from: claim })
     const isReplaced = this.#isOn('kept', claim) && !this.#isOn('volume', claim)
     if (
@@ -222,6 +225,13 @@ export class Claims {
     const length = Math.max(0, ...lengths)
     // What is left of the data may be from before a further replica came to share it.
     return slot > 1 && length <= foundLength ? [] : writes.slice(0, length)
+  }
+
+  /** Whether a task that was left over has written to this data since the rewind, while the node with the claim has not reported. */
+  #hasGoneOn(found: Contents, { writes = [], since, nodeId }: Claim, view: StoreView): boolean {
+    const isSilent = view.get('node', nodeId)?.surveyedIn !== view.cluster()?.history?.id
+    const isWritten = (found.at(-1)?.wallMs ?? 0) > this.#rewoundMs
+    return since.rewinds < this.#cluster.rewinds && isSilent && isWritten && isSameLine(found, writes)
   }
 
   #isTold({ name, since }: Claim): boolean {
