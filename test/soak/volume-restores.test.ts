@@ -100,7 +100,7 @@ t.test('diverged data is named and kept until a user chooses, and the choice out
   t.match(events, /volume diverge split .*volume use n3\/split/)
   t.equal(await db.rowsOn(n2), 11, 'the running task goes on')
   await lab.swarmctl('volume prune --force')
-  t.match(await lab.refusal('volume rm n3/split'), 'it may have newer data')
+  t.match(await lab.refusal('volume rm n3/split'), 'it has diverged')
   await lab.swarmctl('service update --detach --force split')
   await lab.swarmctl('volume use n3/split')
   t.equal(await db.rowsOn(n3), 101)

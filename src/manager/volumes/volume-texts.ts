@@ -43,7 +43,12 @@ export function choiceText(view: StoreView, volumes: readonly Volume[]): string 
     const isInUse =
       !isLost(view, volume) && tasksMounting(view, volume.nodeId, [volume.spec.Name], 'writing').length > 0
     const [copy] = isLost(view, volume) ? wholeCopies([volume]) : []
-    const command = copy ? `move --from-copy ${reference} ${nodeName(view, copy.nodeId)}` : `use ${reference}`
+    // A volume that is gone from its node can be chosen only as what the node has kept of it.
+    const isGone = volume.presence === 'missing' && !volume.isReplaced
+    const kept = view.volumesKeptFrom(volume.spec.Name).findLast(({ nodeId }) => isGone && nodeId === volume.nodeId)
+    const command = copy
+      ? `move --from-copy ${reference} ${nodeName(view, copy.nodeId)}`
+      : `use ${volumeReference(view, kept ?? volume)}`
     return `\`swarmctl volume ${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume)}`
   })
   return `${choices.sort().join('; ')}; the other data is then kept`
