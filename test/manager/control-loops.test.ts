@@ -332,6 +332,20 @@ t.test('drain of a start-first service starts the new task before it stops the o
   await cluster.stop()
 })
 
+t.test('a drain that begins and ends during a start-first update leaves one task in the slot', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1, { UpdateConfig: { Order: 'start-first', Parallelism: 1 } }))
+  await cluster.untilRunning('web', 1)
+  await cluster.setImage('web', 'ok:start=5000')
+  await cluster.clock.advance(1_000)
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.clock.advance(10_000)
+  await cluster.setAvailability('n1', 'active')
+  await cluster.clock.advance(60_000)
+  t.same(cluster.running('web').map(imageOf), ['ok:start=5000'])
+  await cluster.stop()
+})
+
 t.test('removing a node orphans its tasks, and they are replaced elsewhere', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.create('web', replicatedSpec(2))

@@ -356,7 +356,7 @@ class UpdateStep {
     if (clean.some((task) => task.nodeId !== '' && isInvalidNode(this.#plan.node(task.nodeId)))) return []
     const runs = newest(clean.filter(isRunning))
     if (runs) {
-      const others = slot.standing.filter((task) => task !== runs && !isUnrecorded(task, this.#runId))
+      const others = slot.standing.filter((task) => task !== runs && !isUnrecorded(task, slot, this.#runId))
       return this.#stop(others.filter((task) => !isMovingIn(this.#plan.service, task)))
     }
     const next = newest(clean)
@@ -421,9 +421,9 @@ function isMovingIn({ rebalance }: Service, task: Task): boolean {
  * Whether this pass records when the task has settled. A pass can write a task only once, so such a task can be stopped only in the next
  * pass.
  */
-function isUnrecorded(task: Task, runId: string): boolean {
+function isUnrecorded(task: Task, { tasks }: StandingSlot, runId: string): boolean {
   return (
-    task.origin?.updateId === runId &&
+    task === newest(tasks.filter(({ origin }) => origin?.updateId === runId)) &&
     task.settledAt === undefined &&
     compareTaskStates(task.status.state, 'running') >= 0
   )
