@@ -97,8 +97,7 @@ export class DataJudge {
     const refused = this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)))
     const done = (): void => {
       // A task may have started on the replaced data while the command waited for a node.
-      const isReplaced = (claim: Claim): boolean =>
-        claim.machine === machine && claim.writes !== contentsAt(machine, claim.name)
+      const isReplaced = (claim: Claim): boolean => claim.writes !== contentsAt(machine, claim.name)
       this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)).filter(isReplaced))
       if (contentsAt(machine, name) === writes) this.#claims.choose(ofLine, { writes, machine, nodeId })
     }
