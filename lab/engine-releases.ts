@@ -1,29 +1,51 @@
 /**
- * Engines of other Debian releases, unpacked without installing them: see lab/unpack-engine.sh. They are kept in .build and downloaded
- * again if missing.
+ * Engines other than the machine's own, for lab hosts. The engine of a Debian release is unpacked by lab/unpack-engine.sh into the user's
+ * cache, which all copies of the project share. Any other engine comes from a folder.
  */
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { homedir } from 'node:os'
+import { join, resolve } from 'node:path'
 import { projectRoot } from './layout.ts'
 import { run } from './run.ts'
 
-const FETCH_MS = 600_000
+/** The daemon.json that gives an older engine the image store that Engine 29 has by default. */
+export const CONTAINERD_STORE = { features: { 'containerd-snapshotter': true } } as const
 
-/** Returns the folder of the engine for each host name in `releases`. @throws with the script's error */
+const FETCH_MS = 600_000
+/** Where a folder may have `dockerd`: as Debian's packages unpack, as Docker's packages do, and as its static archive does. */
+const DOCKERD_PATHS = ['usr/sbin/dockerd', 'usr/bin/dockerd', 'dockerd']
+
+/**
+ * Returns the folder of the engine for each host name in `engines`, whose values are Debian releases, or folders if they contain a slash.
+ * @throws if a folder has no engine, or a release cannot be fetched
+ */
 export async function unpackedEngines(
-  releases: Readonly<Record<string, string>>,
+  engines: Readonly<Record<string, string>>,
   log: (line: string) => void,
 ): Promise<ReadonlyMap<string, string>> {
   const roots = new Map<string, string>()
-  for (const release of new Set(Object.values(releases))) roots.set(release, await unpackedEngine(release, log))
-  return new Map(Object.entries(releases).map(([host, release]) => [host, roots.get(release) ?? '']))
+  for (const [host, engine] of Object.entries(engines)) {
+    roots.set(host, engine.includes('/') ? engineFolder(engine) : await unpackedRelease(engine, log))
+  }
+  return roots
 }
 
-async function unpackedEngine(release: string, log: (line: string) => void): Promise<string> {
-  if (!/^[a-z]+$/.test(release)) throw new Error(`"${release}" is not a supported Debian release: trixie, sid`)
-  const root = join(projectRoot, '.build/tools/engines', release)
+function engineFolder(path: string): string {
+  const root = resolve(path)
+  if (/[:,]/.test(root)) throw new Error(`cannot mount the engine in ${root}: its path contains ":" or ","`)
+  if (!DOCKERD_PATHS.some((file) => existsSync(join(root, file)))) {
+    throw new Error(`there is no engine in ${root}: it has none of ${DOCKERD_PATHS.join(', ')}`)
+  }
+  return root
+}
+
+async function unpackedRelease(release: string, log: (line: string) => void): Promise<string> {
+  if (!/^[a-z]+$/.test(release)) {
+    throw new Error(`"${release}" is neither a Debian release (trixie, sid) nor a folder (./${release})`)
+  }
+  const root = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'swarmctl-lab/engines', release)
   if (existsSync(join(root, 'usr/sbin/dockerd'))) return root
-  log(`fetching the engine of Debian ${release} (nothing is installed)`)
+  log(`fetching the engine of Debian ${release} into ${root} (nothing is installed)`)
   const script = join(projectRoot, 'lab/unpack-engine.sh')
   const { code, stdout, stderr } = await run(['bash', script, release, root], { timeoutMs: FETCH_MS })
   if (code !== 0) throw new Error(`could not get the engine of Debian ${release}: ${stderr.trim()}`)

@@ -1,14 +1,14 @@
 #!/bin/bash
 # Runs a command in a copy of this project on a fresh Debian 12 that contains only make and this machine's Node.js. Its processes
 # and mounts end with the command.
-#   fresh-machine.sh DIR COMMAND...    DIR: the new system's root, which is created. MIRROR: another mirror of Debian
+#   fresh-machine.sh DIR COMMAND...    DIR: the new system's root, which is created.
 set -euo pipefail
 root=$1
 shift
 cd "$(dirname "$0")/.."
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 
-mmdebstrap --quiet --variant=minbase --include=make bookworm "$root" "${MIRROR:-http://deb.debian.org/debian}"
+mmdebstrap --quiet --variant=minbase --include=make bookworm "$root" "$(lab/debian-mirror.sh)"
 npm=$(dirname "$(dirname "$(readlink -f "$(command -v npm)")")")
 install -m 755 "$(readlink -f "$(command -v node)")" "$root/usr/local/bin/node"
 mkdir -p "$root/usr/local/lib/node_modules" "$root/project"

@@ -1,8 +1,8 @@
 #!/bin/bash
 # The first process of a lab host (pid 1 of its pid namespace). Gives the host its own /run, /sys and /etc, prints "ready", and
 # then only reaps orphaned processes. SIGKILL simulates a power loss, because it ends all processes of the host.
-#   host-init.sh DIR HOSTNAME [ENGINE]    DIR: the host's disk; ENGINE: a folder from unpack-engine.sh, for a host with the
-#                                         engine of another release
+#   host-init.sh DIR HOSTNAME [ENGINE]    DIR: the host's disk; ENGINE: a folder with another engine than the machine's
+#                                         (see engine-releases.ts)
 set -eu
 dir=$1
 hostname "$2"
@@ -54,9 +54,18 @@ mount --rbind /run/opt /opt
 # An overlay over /usr replaces only the engine's programs. A chroot would be simpler, but no container can be started
 # in it.
 if [ -n "${3-}" ]; then
+  layers=$3/usr
+  if [ ! -e "$3/usr/sbin/dockerd" ]; then
+    # The machine's own programs may lie in /usr/sbin, so these get links that come before them in PATH.
+    programs=$3/usr/bin
+    [ -e "$programs/dockerd" ] || programs=$3
+    mkdir -p /run/engine/local/sbin
+    ln -s "$programs"/* /run/engine/local/sbin/
+    if [ "$programs" = "$3" ]; then layers=/run/engine; else layers=/run/engine:$layers; fi
+  fi
   mkdir -p /run/usr
   mount --rbind /usr /run/usr
-  mount -t overlay overlay -o "ro,lowerdir=$3/usr:/run/usr" /usr
+  mount -t overlay overlay -o "ro,lowerdir=$layers:/run/usr" /usr
   for point in $(mounts_below /run/usr | sort); do
     mount --rbind "$point" "/usr${point#/run/usr}"
   done

@@ -169,9 +169,9 @@ export class LabHost {
       `--host=unix://${paths.engineSocket}`,
       `--cgroup-parent=${hostCgroup(this.#labName, this.name)}`,
       '--exec-opt=native.cgroupdriver=cgroupfs',
-      // A host with its own daemon.json chooses the storage driver there, because containerd's image store has other
-      // drivers.
-      ...(own?.engineConfig ? [] : ['--storage-driver=overlay2']),
+      // Naming a driver turns containerd's image store off. A host with its own daemon.json chooses there, and another engine keeps
+      // the default that its users get.
+      ...(own?.engineConfig || own?.engineRoot ? [] : ['--storage-driver=overlay2']),
       ...(record?.liveRestore ? ['--live-restore'] : []),
       ...(record?.engineArgs ?? []),
     ])

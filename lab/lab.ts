@@ -27,7 +27,7 @@ export interface LabOptions {
   readonly liveRestore?: boolean
   /** additional flags for all engines */
   readonly engineArgs?: readonly string[]
-  /** Debian release (`trixie`, `sid`) of a host's engine, by host name; default: the machine's own engine */
+  /** a host's engine, by host name: a Debian release (`trixie`, `sid`) or a folder with a slash; default: the machine's own engine */
   readonly engines?: Readonly<Record<string, string>>
   /** The daemon.json of a host's engine, by host name: `{ n2: { 'userns-remap': 'default' } }`. */
   readonly engineConfigs?: Readonly<Record<string, Readonly<Record<string, unknown>>>>
@@ -80,7 +80,9 @@ export class Lab {
       throw new Error(`a lab can have 1 to ${layout.HOSTS_MAX} hosts, not ${managers + workers}`)
     }
     const plans = layout.planHosts(name, managers, workers)
-    const unknown = Object.keys(options.engines ?? {}).find((host) => !plans.some((plan) => plan.name === host))
+    const unknown = Object.keys({ ...options.engines, ...options.engineConfigs }).find(
+      (host) => !plans.some((plan) => plan.name === host),
+    )
     if (unknown !== undefined)
       throw new Error(`cannot set the engine of host "${unknown}": the lab has only ${plans.length} hosts`)
     await preflight({ labDir: dir })

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { CONTAINERD_STORE } from './engine-releases.ts'
 import { isImageSet, tagsOf } from './images.ts'
 import { Lab } from './lab.ts'
 import { type LabHost, swarmdProgram, type Target } from './lab-host.ts'
@@ -34,6 +35,8 @@ options, before or after the command, but before HOST where arguments follow it:
   --no-images              load no images (up)
   --live-restore           engines keep containers running while they restart (up)
   --engine HOST=RELEASE    the engine of another Debian release on this host: --engine n2=sid; repeatable (up)
+  --engine HOST=FOLDER     the engine in a folder, unpacked from packages or Docker's static archive: --engine n2=./docker (up)
+  --containerd-store HOST  this host's engine keeps images in containerd, as Engine 29 does by default; repeatable (up)
   --one-way                (cut, heal)
 `
 
@@ -46,6 +49,7 @@ const OPTIONS = {
   'no-images': { type: 'boolean' },
   'live-restore': { type: 'boolean' },
   engine: { type: 'string', multiple: true },
+  'containerd-store': { type: 'string', multiple: true },
   'one-way': { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
 } as const
@@ -124,6 +128,7 @@ interface UpFlags {
   readonly 'no-images'?: boolean | undefined
   readonly 'live-restore'?: boolean | undefined
   readonly engine?: readonly string[] | undefined
+  readonly 'containerd-store'?: readonly string[] | undefined
 }
 
 async function up(name: string, dir: string, flags: UpFlags): Promise<number> {
@@ -148,7 +153,8 @@ async function up(name: string, dir: string, flags: UpFlags): Promise<number> {
     managers: count(flags.managers ?? '3', '--managers'),
     workers: count(flags.workers ?? '2', '--workers'),
     liveRestore: flags['live-restore'] ?? false,
-    engines: Object.fromEntries((flags.engine ?? []).map(hostAndRelease)),
+    engines: Object.fromEntries((flags.engine ?? []).map(hostAndEngine)),
+    engineConfigs: Object.fromEntries((flags['containerd-store'] ?? []).map((host) => [host, CONTAINERD_STORE])),
     ...(flags['no-images'] && { images: false as const }),
     ...(flags['no-swarmd'] && { swarmd: false as const }),
     log: say,
@@ -257,10 +263,10 @@ function need(word: string | undefined, what: string): string {
   return word
 }
 
-function hostAndRelease(text: string): readonly [string, string] {
-  const [, host, release] = /^(n\d{1,2})=([a-z]+)$/.exec(text) ?? []
-  if (!host || !release) throw new Error(`--engine needs a host and a release, for example n2=sid, not "${text}"`)
-  return [host, release]
+function hostAndEngine(text: string): readonly [string, string] {
+  const [, host, engine] = /^(n\d{1,2})=(.+)$/.exec(text) ?? []
+  if (!host || !engine) throw new Error(`--engine needs a host and a release or folder, like n2=sid, not "${text}"`)
+  return [host, engine]
 }
 
 function count(text: string, flag: string): number {

@@ -24,7 +24,7 @@ export interface HostRecord {
   /** name for `ip netns exec` */
   readonly netns: string
   readonly engineSocket: string
-  /** folder of an unpacked engine from another Debian release; undefined: the machine's own engine */
+  /** folder of another engine; undefined: the machine's own engine */
   readonly engineRoot?: string
   /** the engine's daemon.json, in addition to the lab's flags */
   readonly engineConfig?: Readonly<Record<string, unknown>>

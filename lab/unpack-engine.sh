@@ -1,10 +1,10 @@
 #!/bin/bash
-# Unpacks the Docker Engine of another Debian release into a folder, for lab hosts. Installs nothing and does not use apt, so it
-# checks Debian's signature and the checksum of each package itself.
-#   unpack-engine.sh SUITE DIR    SUITE: trixie, sid …; DIR is created, with the folder "usr". MIRROR: another mirror of Debian
+# Unpacks the Docker Engine of another Debian release into a folder, for lab hosts. Installs nothing and leaves apt's lists alone,
+# so it checks Debian's signature and the checksum of each package itself.
+#   unpack-engine.sh SUITE DIR    SUITE: trixie, sid …; DIR is created, with the folder "usr", unless it has an engine
 set -euo pipefail
 suite=$1 dir=$2
-mirror=${MIRROR:-http://deb.debian.org/debian}
+mirror=$(bash "$(dirname "$0")/debian-mirror.sh")
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 # runc of a newer release needs its newer C library, which also works for this machine's programs. docker-init is in tini or
 # tini-static, depending on the release.
@@ -12,12 +12,18 @@ packages=(docker.io containerd runc libc6 tini tini-static)
 arch=$(dpkg --print-architecture)
 
 mkdir -p "${dir%/*}"
+# Two labs may ask at once, and a folder must not be replaced while a host has it mounted.
+exec 9>"$dir.lock"
+flock 9
+if [ -x "$dir/usr/sbin/dockerd" ]; then exec cat "$dir/packages"; fi
 work=$(mktemp -d "$dir.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 fail() { echo "unpack-engine: $*" >&2; exit 1; }
 # get PATH FILE SHA256    downloads PATH from the mirror; with an empty SHA256, the caller checks the file
 get() {
-  curl -fsS --retry 2 --max-time 300 -o "$2" "$mirror/$1" || fail "$mirror/$1 cannot be fetched"
+  rm -f "$2"
+  # apt's own downloader, because it knows apt's proxies, logins and certificates
+  /usr/lib/apt/apt-helper -qq -o APT::Sandbox::User="$(id -un)" download-file "$mirror/$1" "$2" >&2 || fail "$mirror/$1 cannot be fetched"
   [ -z "$3" ] || echo "$3  $2" | sha256sum --check --status || fail "$mirror/$1 is not what the index of $suite says"
 }
 
