@@ -2,7 +2,7 @@
 // services without a task here, so this stands in only when no manager can be asked. Pure.
 
 import type { Task } from '../api/objects.ts'
-import { BINDS_LABEL, VOLUMES_LABEL } from '../api/volumes/labels.ts'
+import { labelledToStay } from '../api/volumes/labels.ts'
 import { dataMounts } from '../api/volumes/mounts.ts'
 import type { FoundVolume } from '../api/volumes/orders.ts'
 import { compareText } from '../lib/compare-text.ts'
@@ -34,8 +34,8 @@ export function ownData(
   const found = new Map<string, OwnData>()
   for (const task of lastOfSlot.values()) {
     const { serviceName, serviceLabels } = task
-    for (const { name, writes, isBind } of dataMounts(task)) {
-      const stays = isBind ? serviceLabels[BINDS_LABEL] === 'stay' : serviceLabels[VOLUMES_LABEL] !== 'anywhere'
+    for (const { name, writes, isBind, labels } of dataMounts(task)) {
+      const stays = labelledToStay(isBind, labels, serviceLabels) ?? !isBind
       if (writes && stays && isHere(name)) found.set(name, { name, serviceName })
     }
   }

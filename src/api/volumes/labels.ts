@@ -151,3 +151,16 @@ function brokenRule(rules: ReadonlyMap<string, Rule>, labels: Labels | undefined
   }
   return undefined
 }
+
+/** What the labels of a mount, its service and the cluster say about returning to the data; undefined if none says anything. */
+export function labelledToStay(
+  isBind: boolean,
+  mount: Labels,
+  service: Labels = {},
+  cluster: Labels = {},
+): boolean | undefined {
+  const label = isBind ? BINDS_LABEL : VOLUMES_LABEL
+  if (service[label] === undefined && copySettings(mount).copies > 0) return true
+  const chosen = service[label] ?? cluster[label]
+  return chosen === undefined ? undefined : chosen === 'stay'
+}

@@ -2,7 +2,7 @@
 
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
-import { BINDS_LABEL, type CopySettings, copySettings, KEPT_LABEL, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
 import { VOLUME_FEATURE_LEVEL, type VolumeCopy, type VolumeSlot } from '../../api/volumes/record.ts'
@@ -36,11 +36,11 @@ export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMou
 /** Whether the service's slots return to this mount's data. */
 export function stays(view: StoreView, serviceId: string, mount: DataMount, volume?: Volume): boolean {
   const cluster = view.cluster()
-  const label = mount.isBind ? BINDS_LABEL : VOLUMES_LABEL
-  const own = view.get('service', serviceId)?.spec.Labels?.[label]
-  if (own === undefined && copySettings(labelsOf(mount, volume)).copies > 0) return true
-  const chosen = own ?? cluster?.spec.Labels?.[label]
-  return chosen === undefined ? !mount.isBind && cluster?.volumesStay === true : chosen === 'stay'
+  const own = view.get('service', serviceId)?.spec.Labels
+  return (
+    labelledToStay(mount.isBind, labelsOf(mount, volume), own, cluster?.spec.Labels) ??
+    (!mount.isBind && cluster?.volumesStay === true)
+  )
 }
 
 /** An engine never changes the labels of a volume, so the mount's labels replace them. Otherwise a stack file could not change them. */

@@ -4,7 +4,7 @@
 import { dependenciesOf } from '../../../../api/depends-on.ts'
 import type { Labels, NodeSpec, ServiceSpec } from '../../../../api/spec.ts'
 import type { VolumeClaimJson, VolumeJson } from '../../../../api/volumes/json.ts'
-import { BINDS_LABEL, copySettings, VOLUMES_LABEL } from '../../../../api/volumes/labels.ts'
+import { BINDS_LABEL, labelledToStay, VOLUMES_LABEL } from '../../../../api/volumes/labels.ts'
 import type { DataMount } from '../../../../api/volumes/mounts.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
 import { CliError } from '../../../line/cli-error.ts'
@@ -128,9 +128,7 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
 
 /** The rule of the managers, for a cluster that was not upgraded from one without volumes. */
 function stays({ isBind, labels }: DataMount, { Labels: own }: ServiceSpec, cluster: Labels): boolean {
-  const label = isBind ? BINDS_LABEL : VOLUMES_LABEL
-  if (own?.[label] === undefined && copySettings(labels).copies > 0) return true
-  return (own?.[label] ?? cluster[label] ?? (isBind ? 'anywhere' : 'stay')) === 'stay'
+  return labelledToStay(isBind, labels, own, cluster) ?? !isBind
 }
 
 /** The hosts on which each volume was written, by its name. */
