@@ -135,6 +135,8 @@ export class Claims {
     if (claim && assignment.atMs < claim.since.atMs) return { kind: 'left over' }
     if (!claim?.writes && isBorrowing(task)) return { kind: 'fine' }
     if (!claim?.writes || contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
+    const isOfOtherService = claim.service !== task.serviceName && start.view.byName('service', claim.service)
+    if (isOfOtherService && task.slot > 1 && !mount.isPerSlot && this.#isOn('volume', claim)) return { kind: 'fine' }
     const inherited = this.#inherited(start, claim)
     if (inherited) {
       this.#set({ ...claim, slot: inherited.slot })
@@ -193,13 +195,14 @@ export class Claims {
       .find((other) => task.slot > 1 || beganMs(other) < beganMs(own) + START_TAKES_MS)
   }
 
-  /** Slots that have shared a disk share its successor too. */
+  /** Slots that have shared a disk share its successor too, if it has one. */
   #adopt({ machine, task, mount, assignment, view }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
     const { name } = mount
     const isMute = machine.volumes.isOld || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL
     const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, isMute }
+    const isGone = verdict.kind === 'unknown' && place.writes.length === 0
     const sharers = this.named(name).filter(
-      ({ writes }) => writes && writes === former?.writes && writes !== place.writes,
+      ({ writes }) => writes && writes === former?.writes && writes !== place.writes && !isGone,
     )
     const foundLength = (slot: number): number => {
       const before = this.#claims.get(keyOf({ name, slot }))

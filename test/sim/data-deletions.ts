@@ -12,8 +12,8 @@ const ORDER_TAKES_MS = 30_000
 /** What `volume rm` may delete. */
 export interface Removal {
   readonly contents: readonly Contents[]
-  /** the id of the volume, whose copies go with it; undefined for a kept volume */
-  readonly copiesOf: string | undefined
+  /** the ids under which the volume's copies lie, which go with it; undefined for a kept volume */
+  readonly copiesOf: readonly string[] | undefined
 }
 
 export class Deletions {
@@ -62,7 +62,7 @@ export class Deletions {
     if (this.#erased.some((erased) => erased.atMs > sinceMs && contains(erased.writes, writes))) return true
     return [...this.#removals].some(({ contents, copiesOf }) => {
       if (kind !== 'copy' || copiesOf === undefined) return contents.some((one) => contains(one, writes))
-      return name === copiesOf || contents.some((one) => isSameLine(one, writes))
+      return copiesOf.includes(name) || contents.some((one) => isSameLine(one, writes))
     })
   }
 }

@@ -19,6 +19,8 @@ export class Divergences {
   #unnamed: { readonly name: string; readonly writes: Contents }[] = []
   /** by `host/name`: since when `volume check` asks for a choice */
   readonly #namedMs = new Map<string, number>()
+  /** the writes that the operator has replaced by a copy */
+  readonly #givenUp: Contents[] = []
   #dissolvedMs = Number.NEGATIVE_INFINITY
 
   constructor(cluster: SimulatedCluster) {
@@ -27,7 +29,11 @@ export class Divergences {
 
   leftBehind(name: string, writes: Contents): void {
     this.#cluster.mark('start while newer data is out of sight')
-    this.#unnamed.push({ name, writes })
+    if (!this.#givenUp.some((one) => contains(one, writes))) this.#unnamed.push({ name, writes })
+  }
+
+  givenUp(writes: Contents): void {
+    this.#givenUp.push([...writes])
   }
 
   checked(problems: readonly string[]): void {

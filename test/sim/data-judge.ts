@@ -64,13 +64,16 @@ export class DataJudge {
 
   /** `volume rm`. Without force, it may not cost a running or waiting slot its data. */
   removing(volume: Volume, isForced: boolean): Outcomes {
-    const { id, spec, nodeId, slots } = volume
+    const { id, spec, nodeId, slots, copies } = volume
     const claims = this.#claims.meantBy(volume)
     const there = contentsAt(this.#cluster.machineOf(nodeId), spec.Name)
     if (!isForced && claims.some((claim) => claim.writes === there && this.#isNeeded(claim))) return {}
     const isKept = spec.Labels[KEPT_LABEL] !== undefined
     const contents = [there, ...claims.map(({ writes = [] }) => writes)]
-    const forbid = this.#deletions.allow({ contents, copiesOf: isKept ? undefined : id })
+    const forbid = this.#deletions.allow({
+      contents,
+      copiesOf: isKept ? undefined : [id, ...copies.flatMap(({ storedAs }) => storedAs ?? [])],
+    })
     const reclaim = this.#claims.giveUp([...claims, ...slots.map(({ slot }) => ({ name: spec.Name, slot }))])
     this.#divergences.decided(spec.Name)
     return {
@@ -105,11 +108,16 @@ export class DataJudge {
   }
 
   /** `volume move --from-copy`, which takes the volume's partners along. */
-  recovering({ spec }: Volume): Outcomes {
-    const done = (): void => {
+  recovering({ spec, nodeId }: Volume): Outcomes {
+    const tell = (): void => {
       for (const name of this.#partners.get(spec.Name) ?? [spec.Name]) this.#claims.told(name)
     }
-    done()
+    const writes = contentsAt(this.#cluster.machineOf(nodeId), spec.Name)
+    const done = (): void => {
+      tell()
+      this.#divergences.givenUp(writes)
+    }
+    tell()
     return { done }
   }
 
