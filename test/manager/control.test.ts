@@ -656,7 +656,7 @@ t.test('changes of the store become Docker’s events', async (t) => {
   const told: ClusterEvent[] = []
   cluster.store.subscribe((events) => {
     for (const event of events) {
-      const one = clusterEvent(event, 1_767_225_600_123)
+      const one = clusterEvent(cluster.store, event, 1_767_225_600_123)
       if (one !== undefined) told.push(one)
     }
   })

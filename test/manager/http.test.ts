@@ -262,7 +262,9 @@ t.test('a failing renewal keeps the certificate, is shown, backs off and respect
   })
   const { clock, certificate } = leader
   const errors: (string | undefined)[] = []
-  leader.store.subscribe((events) => errors.push(...events.map((event) => clusterEvent(event, 0)?.attributes.error)))
+  leader.store.subscribe((events) =>
+    errors.push(...events.map((event) => clusterEvent(leader.store, event, 0)?.attributes.error)),
+  )
   await leader.world.stopLeading()
   await leader.set(ACME)
   await leader.create('a', { [HTTP]: 'a.test' })

@@ -61,7 +61,9 @@ t.test('a node is refused until it is drained, waits for the move and the renami
   t.equal(verdicts(c), 'wait go go')
   await change(c, { move: MOVE })
   t.equal(verdicts(c), 'wait refuse go', 'the target stays too')
-  await c.write(completeMove(c.store, [record(c)], MOVE, new Map(), c.clock.wallMs()))
+  await c.write(
+    completeMove(c.store, [record(c)], MOVE, new Map(), { nowMs: c.clock.wallMs(), random: new SeededRandom(1) }),
+  )
   await c.clock.advance(60_000)
   t.equal(verdicts(c), 'wait refuse go')
   await change(c, { problem: { action: 'rename', nodeId: 'n1', message: 'in use', at: '' } })

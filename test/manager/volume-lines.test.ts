@@ -106,7 +106,9 @@ t.test('a copy or a kept volume of a later branch keeps the task from the old da
 t.test('diverged data is named everywhere, and stays until a user chooses', async (t) => {
   const c = await restored()
   const events: string[] = []
-  c.store.subscribe((all) => events.push(...all.flatMap((event) => clusterEvent(event, 0)?.attributes.choices ?? [])))
+  c.store.subscribe((all) =>
+    events.push(...all.flatMap((event) => clusterEvent(c.store, event, 0)?.attributes.choices ?? [])),
+  )
   const revived = write(OLD)
   await hear(c, 'n1', [{ lineage: revived }])
   await hear(c, 'n2', [{ lineage: RECOVERED }])
@@ -210,4 +212,23 @@ t.test('a volume that has moved since the backup waits for the silent node, and 
   await hear(other, 'n3', [{ lineage: RECOVERED }])
   await hear(other, 'n1', [kept, shell])
   t.equal(other.store.volumesNamed('data').length, 1)
+})
+
+t.test('data that has replaced a volume gets its record before a slot can start elsewhere', async (t) => {
+  const c = await restored()
+  const afresh = granted(firstLineage('data', 's9'), { serviceName: 'db', slot: 1 }, '2026-01-02T00:00:00Z')
+  await hear(c, 'n1', [{ stamp: 's9', lineage: afresh }])
+  await hear(c, 'n3', [])
+  await hear(c, 'n2', [{ lineage: RECOVERED }])
+  t.equal(await places(c), '')
+  t.match(waitText(c), 'n1/data and n2/data have diverged')
+})
+
+t.test('a volume that is replaced on a node that is down is not offered as a choice', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: OLD })
+  await report(c, 'n1', { lineage: first.own })
+  t.match(volumeProblems(c.store, record(c), 0), [/volume use n1\/data/])
+  await c.takeDown('n1')
+  t.notMatch(volumeProblems(c.store, record(c), 0).join(), /volume use/)
 })

@@ -18,6 +18,8 @@ export interface VolumeRecord {
   readonly stamp: string
   /** While the volume is missing: its node has other or older data under the name. */
   readonly isReplaced?: boolean | undefined
+  /** That data, if it has a lineage. It gets a record of its own when this one leaves the node. */
+  readonly replacement?: Lineage | undefined
   /** as the node has last reported it; undefined if the node's swarmd is too old */
   readonly lineage?: Lineage | undefined
   /**

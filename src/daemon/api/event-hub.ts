@@ -43,7 +43,7 @@ export class EventHub {
       this.close()
       const stop = state.subscribe((events) => {
         for (const event of events) {
-          const told = clusterEvent(event, this.#clock.wallMs())
+          const told = clusterEvent(state.view, event, this.#clock.wallMs())
           if (told !== undefined) this.#tell(told)
         }
       })

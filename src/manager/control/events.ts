@@ -3,8 +3,9 @@
 
 import type { Certificate, Node, Service, StoreObject, Volume } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
-import type { StoreEvent } from '../store/types.ts'
-import { lostSeconds } from '../volumes/volume-texts.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+import { rivalsOf } from '../volumes/lines.ts'
+import { choicesAmong, lostSeconds } from '../volumes/volume-texts.ts'
 import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
@@ -16,10 +17,10 @@ export interface ClusterEvent {
 }
 
 /** @param nowMs wall time of a removal, because the removed object does not contain it */
-export function clusterEvent(event: StoreEvent, nowMs: number): ClusterEvent | undefined {
+export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number): ClusterEvent | undefined {
   const object = event.new ?? event.old
   if (object === undefined || object.kind === 'task' || object.kind === 'cluster') return undefined
-  if (object.kind === 'volume') return event.old?.kind === 'volume' ? volumeEvent(event.old, object) : undefined
+  if (object.kind === 'volume') return event.old?.kind === 'volume' ? volumeEvent(view, event.old, object) : undefined
   const time = event.kind === 'create' ? object.meta.createdAt : object.meta.updatedAt
   const stored = event.kind === 'remove' ? nowMs : parseTime(time)
   return {
@@ -32,8 +33,8 @@ export function clusterEvent(event: StoreEvent, nowMs: number): ClusterEvent | u
 }
 
 /** Engines report the creation and removal of volumes themselves, so only a change of node and new trouble are events of the cluster. */
-function volumeEvent(old: Volume, next: Volume): ClusterEvent | undefined {
-  if (old.nodeId === next.nodeId) return troubleEvent(old, next)
+function volumeEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent | undefined {
+  if (old.nodeId === next.nodeId) return troubleEvent(view, old, next)
   const recovery = next.recovery?.at === old.recovery?.at ? undefined : next.recovery
   const copy = recovery && { 'copy.age': `${lostSeconds(recovery)}s`, 'copy.time': recovery.takenAt }
   return {
@@ -45,7 +46,8 @@ function volumeEvent(old: Volume, next: Volume): ClusterEvent | undefined {
   }
 }
 
-function troubleEvent(old: Volume, { spec, nodeId, rivals, problem, meta }: Volume): ClusterEvent | undefined {
+function troubleEvent(view: StoreView, old: Volume, next: Volume): ClusterEvent | undefined {
+  const { spec, nodeId, rivals, problem, meta } = next
   const event = (action: ClusterEvent['action'], more: ClusterEvent['attributes']): ClusterEvent => ({
     type: 'volume',
     action,
@@ -54,7 +56,7 @@ function troubleEvent(old: Volume, { spec, nodeId, rivals, problem, meta }: Volu
     wallMs: parseTime(meta.updatedAt),
   })
   if (rivals && rivals.join() !== old.rivals?.join()) {
-    const commands = [`${nodeId}/${spec.Name}`, ...rivals].map((one) => `swarmctl volume use ${one}`)
+    const commands = [...choicesAmong(view, [next, ...rivalsOf(view, next)]).keys()]
     return event('diverge', { from: rivals.join(' '), choices: commands.join('; ') })
   }
   return problem && problem.message !== old.problem?.message ? event('problem', { error: problem.message }) : undefined

@@ -60,9 +60,11 @@ function choicesFor(view: StoreView, volume: Volume): readonly [Choice, ...Choic
   const first = choiceOf(view, volume)
   const claimed = [volume, ...first.losers].find(({ slots }) => slots.length > 0)
   const partners = claimed ? groupOf(view, claimed).filter(({ spec }) => spec.Name !== first.name) : []
-  const counterparts = partners.map((partner) => {
+  const counterparts = partners.flatMap((partner) => {
     const found = counterpartOf(view, partner, volume)
     if (found) return choiceOf(view, found)
+    // No other choice would have this volume either. The task then waits for it, and says how to go on.
+    if (partner.presence === 'missing' || !view.get('node', partner.nodeId)) return []
     throw refused(
       view,
       volume,

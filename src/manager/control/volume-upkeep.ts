@@ -16,7 +16,7 @@ import { eachCopy, type FoundCopy } from '../volumes/survey-copies.ts'
 import type { Surveyor } from '../volumes/surveyor.ts'
 import { nodeObstacle } from '../volumes/targets.ts'
 import type { VolumeKeeper } from '../volumes/volume-keeper.ts'
-import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
+import { nodeName, toSecond, volumeReference } from '../volumes/volume-texts.ts'
 import {
   groupOf,
   isKept,
@@ -97,7 +97,7 @@ export async function removeVolume(context: UpkeepContext, id: string, force: bo
   const volume = findVolume(view, id)
   const state = currentState(view, volume)
   const copies = volume.copies.map(
-    ({ nodeId, takenAt }) => `on node ${nodeName(view, nodeId)} (of ${takenAt.slice(0, 19)}Z)`,
+    ({ nodeId, takenAt }) => `on node ${nodeName(view, nodeId)} (of ${toSecond(takenAt)})`,
   )
   const giveUp = `use --force to give ${state === 'missing' ? 'it' : 'the volume'} up${copies.length > 0 ? `, and to delete its copies ${copies.join(' and ')}` : ''}`
   const refusals: Partial<Record<typeof state, string>> = {

@@ -18,6 +18,11 @@ export function isUnheard(view: StoreView, nodeId: string): boolean {
   return node !== undefined && node.surveyedIn !== history?.id && history?.nodeIds.includes(nodeId) === true
 }
 
+/** Whether the node is unheard and has no session. It will not report the end of its tasks for a long time. */
+export function isSilent(view: StoreView, nodeId: string): boolean {
+  return isUnheard(view, nodeId) && view.get('node', nodeId)?.status.state !== 'ready'
+}
+
 export function unheardNodes(view: StoreView): readonly Node[] {
   const history = view.cluster()?.history
   if (!history) return []

@@ -9,6 +9,7 @@ import type { VolumeMove } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import type { Random } from '../../lib/random.ts'
 import { proposeCurrent } from '../control/context.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
 import { unchanged, updated } from './binding.ts'
@@ -30,6 +31,7 @@ export interface JobContext {
   readonly surveyor: Pick<Surveyor, 'survey'>
   readonly onProgress: (transfer: TransferJson) => void
   readonly clock: Clock
+  readonly random: Random
   readonly log: Log
   readonly signal: AbortSignal
 }
@@ -107,7 +109,7 @@ async function advanceMove(
 }
 
 async function install(move: VolumeMove, context: JobContext): Promise<void> {
-  const { group, view, orders, clock, log, signal } = context
+  const { group, view, orders, clock, random, log, signal } = context
   const { toNodeId, cause, copy: { generation = 0, takenAt = '' } = {} } = move
   const lineages = new Map<string, Lineage | undefined>()
   const idOf = (volume: Volume): string =>
@@ -126,7 +128,10 @@ async function install(move: VolumeMove, context: JobContext): Promise<void> {
     const order = { kind: 'install', volume, generation, labels, keepAs, replaces, history: historyOf(view) } as const
     lineages.set(record.id, parseLineage(await orders.call(toNodeId, order, signal)))
   }
-  await store(context, (current) => completeMove(view, current, move, lineages, clock.wallMs()))
+  // The data that has made room needs its record as kept data before its old record goes. Otherwise its slot could start unaware.
+  if (group.some(({ spec }) => view.volumeAt(toNodeId, spec.Name)))
+    await context.surveyor.survey(toNodeId, Number.MAX_SAFE_INTEGER, signal)
+  await store(context, (current) => completeMove(view, current, move, lineages, { nowMs: clock.wallMs(), random }))
   if (view.get('volume', group[0].id)?.stamp !== move.id) return
   const fields = { volumes: namesOf(group), from: group[0].nodeId, to: toNodeId, cause }
   if (isFromCopy(move)) log.warn({ ...fields, takenAt }, 'volumes replaced by their copies')

@@ -1,25 +1,41 @@
 // The steps that come before all others: the claims go to the valid data of a line, replaced data is set aside, and diverged data is named.
 
 import type { Volume } from '../../api/objects.ts'
+import type { Lineage } from '../../api/volumes/lineage.ts'
 import { keptName } from '../../api/volumes/orders.ts'
 import { formatTime } from '../../lib/clock.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, unchanged, updated } from './binding.ts'
+import { uncovered } from './found-data.ts'
 import { isUnheard } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { volumeReference } from './volume-texts.ts'
 import { lineageOf } from './volume-users.ts'
 
 /** Empty if the volume needs no change. */
-export function lineStep(view: StoreView, volume: Volume, nowMs: number): Transaction {
-  const valid = relativesOf(view, volume).find(({ other, standing }) => standing === 'replaced' && !other.move)?.other
-  if (valid) return giveWay(view, volume, valid, nowMs)
+export function lineStep(view: StoreView, volume: Volume, context: ReconcileContext): Transaction {
+  const valid =
+    relativesOf(view, volume).find(({ other, standing }) => standing === 'replaced' && !other.move)?.other ??
+    heirOf(view, volume)
+  if (valid) return giveWay(view, volume, valid, context)
   const rivals = rivalsOf(view, volume).map((rival) => volumeReference(view, rival))
   if (rivals.join() === (volume.rivals ?? []).join()) return []
   return [updated(volume, { rivals: rivals.length > 0 ? rivals : undefined })]
 }
 
-function giveWay(view: StoreView, volume: Volume, valid: Volume, nowMs: number): Transaction {
+/** A backup can be older than a volume's first report. If the volume's node is gone too, only the writers that data names lead to it. */
+function heirOf(view: StoreView, { stamp, nodeId, awaits, slots, spec, copies }: Volume): Volume | undefined {
+  if (stamp !== '' || awaits || copies.length > 0 || view.get('node', nodeId)) return undefined
+  const isClaimed = ({ service, slot }: Lineage['writers'][number]): boolean =>
+    slots.some((claim) => claim.service === service && claim.slot === slot)
+  const heirs = view
+    .volumesNamed(spec.Name)
+    .filter((other) => other.isUnexplained && !other.move && lineageOf(other)?.writers.some(isClaimed))
+  return heirs.length === 1 ? heirs[0] : undefined
+}
+
+function giveWay(view: StoreView, volume: Volume, valid: Volume, { nowMs, random }: ReconcileContext): Transaction {
   const { nodeId, stamp, spec, slots, presence, leftBehind } = volume
   const node = view.get('node', nodeId)
   const isOwn = ({ service, slot }: Volume['slots'][number]): boolean =>
@@ -32,7 +48,8 @@ function giveWay(view: StoreView, volume: Volume, valid: Volume, nowMs: number):
     (one) => one.nodeId !== valid.nodeId || one.stamp !== valid.stamp,
   )
   const isGone = !node || presence === 'missing' || lineageOf(volume)?.branch === lineageOf(valid)?.branch
-  if (isGone) return [removed(volume), updated(valid, { ...inherited, leftBehind: left })]
+  if (isGone)
+    return [removed(volume), updated(valid, { ...inherited, leftBehind: left }), ...uncovered(view, volume, random)]
   // The node may have given the data to a writer since it last reported. So the record stays until the node can say so.
   if (node.status.state !== 'ready' || isUnheard(view, nodeId)) {
     if (slots.length === 0 && !volume.rivals) return []

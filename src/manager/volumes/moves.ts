@@ -10,7 +10,8 @@ import { ServicePlan } from '../orchestrator/service-plan.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, unchanged, updated } from './binding.ts'
-import { isUnheard } from './history.ts'
+import { NOT_REPLACED, uncovered } from './found-data.ts'
+import { isSilent } from './history.ts'
 import { nodeName } from './volume-texts.ts'
 import { isOfGlobalService, type VolumeGroup } from './volume-users.ts'
 
@@ -41,12 +42,10 @@ export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, con
     predecessorId: task.id,
     detail: `the volume ${Name} ${move ? 'moves' : 'is on another node'}`,
   } as const
-  // A node that has not connected since a restore will not report the task's end for a long time.
-  const isAwaited = isUnheard(view, task.nodeId) && view.get('node', task.nodeId)?.status.state !== 'ready'
   const successor = plan.create({
     slot: task.slot,
     nodeId,
-    desiredState: isAwaited ? 'running' : 'ready',
+    desiredState: isSilent(view, task.nodeId) ? 'running' : 'ready',
     failures: task.failures ?? 0,
     origin,
   })
@@ -59,7 +58,7 @@ export function completeMove(
   group: VolumeGroup,
   move: VolumeMove,
   lineages: ReadonlyMap<string, Lineage | undefined>,
-  nowMs: number,
+  { nowMs, random }: ReconcileContext,
 ): Transaction {
   const at = formatTime(nowMs)
   return group.flatMap((volume) => {
@@ -74,7 +73,7 @@ export function completeMove(
       presence: 'present',
       lineage: lineages.get(volume.id),
       awaits: undefined,
-      isReplaced: undefined,
+      ...NOT_REPLACED,
       copies: volume.copies.filter((copy) => copy.nodeId !== move.toNodeId),
       copyRequests: [],
       leftBehind: [...volume.leftBehind, { nodeId, stamp, keepAs }, ...(replaced?.leftBehind ?? [])],
@@ -82,7 +81,7 @@ export function completeMove(
       problem: undefined,
       ...(isFromCopy(move) && { recovery }),
     })
-    return replaced ? [removed(replaced), change] : [change]
+    return [...(replaced ? [removed(replaced)] : []), change, ...uncovered(view, volume, random)]
   })
 }
 

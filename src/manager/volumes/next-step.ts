@@ -8,7 +8,8 @@ import { endOfWait } from '../loop/waits.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, updated } from './binding.ts'
-import { isUnheard } from './history.ts'
+import { uncovered } from './found-data.ts'
+import { isSilent } from './history.ts'
 import { lineStep } from './line-step.ts'
 import { isContested } from './lines.ts'
 import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
@@ -49,10 +50,10 @@ const MAX_REFUSALS = 3
 export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {
   const [{ move, nodeId }] = group
   if (move) return whileMoving(view, group, move, context)
-  const tidied = group.flatMap((volume) => withoutRemovedNodes(view, volume))
+  const tidied = group.flatMap((volume) => withoutRemovedNodes(view, volume, context))
   if (tidied.length > 0) return write(tidied)
   for (const volume of group) {
-    const settled = lineStep(view, volume, context.nowMs)
+    const settled = lineStep(view, volume, context)
     if (settled.length > 0) return write(settled)
     const misplaced = misplacedTask(view, volume)
     if (misplaced) return write(replaceTask(view, [volume], misplaced, context))
@@ -82,8 +83,7 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
     )
     const live = tasks.find((task) => isLive(task) && view.get('service', task.serviceId))
     if (live) return write(replaceTask(view, group, live, context))
-    const isAwaited = isFromCopy(move) && isUnheard(view, nodeId) && view.get('node', nodeId)?.status.state !== 'ready'
-    if (tasks.length > 0 && !isAwaited) return REST
+    if (tasks.length > 0 && !(isFromCopy(move) && isSilent(view, nodeId))) return REST
   }
   return { kind: 'move', nodeId: move.toNodeId, move }
 }
@@ -200,7 +200,7 @@ function renameLeft(view: StoreView, group: VolumeGroup, nowMs: number): VolumeS
   return REST
 }
 
-function withoutRemovedNodes(view: StoreView, volume: Volume): Transaction {
+function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: ReconcileContext): Transaction {
   const exists = ({ nodeId }: { readonly nodeId: string }): boolean => view.get('node', nodeId) !== undefined
   const copies = volume.copies.filter(exists)
   const leftBehind = volume.leftBehind.filter(exists)
@@ -209,7 +209,8 @@ function withoutRemovedNodes(view: StoreView, volume: Volume): Transaction {
     volume.presence === 'missing' ||
     (volume.spec.Name.startsWith('/') && volume.slots.length === 0)
   const isClaimed = usersOf(view, volume).length > 0 || isImported(volume) || awaitsService(view, volume)
-  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed) return [removed(volume)]
+  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed)
+    return [removed(volume), ...uncovered(view, volume, random)]
   const isSame = copies.length === volume.copies.length && leftBehind.length === volume.leftBehind.length
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
 }

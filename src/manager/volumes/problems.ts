@@ -5,7 +5,7 @@ import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
 import { parseTime } from '../../lib/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { rivalsOf } from './lines.ts'
-import { ago, divergenceText, nodeName, recoveryText } from './volume-texts.ts'
+import { ago, divergenceText, nodeName, recoveryText, toSecond } from './volume-texts.ts'
 import { groupOf, isLost, settingsOf, wholeCopies } from './volume-users.ts'
 import { waysOut } from './wait-texts.ts'
 
@@ -39,7 +39,7 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
   ]
   return [
     ...volumeProblems(view, volume, nowMs).map((text) => `volume ${spec.Name}: ${text}`),
-    ...(recovery ? [`since ${recovery.at.slice(0, 19)}Z it ${recoveryText(spec.Name, recovery)}`] : []),
+    ...(recovery ? [`since ${toSecond(recovery.at)} it ${recoveryText(spec.Name, recovery)}`] : []),
     facts.join('; '),
   ]
 }

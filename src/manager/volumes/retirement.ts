@@ -10,7 +10,7 @@ import { rivalsOf } from './lines.ts'
 import { hasReaders } from './misplaced-tasks.ts'
 import { isFromCopy } from './moves.ts'
 import { sourceObstacle, targetsOf } from './targets.ts'
-import { divergenceText, nodeName, volumeReference } from './volume-texts.ts'
+import { divergenceText, nodeName, toSecond, volumeReference } from './volume-texts.ts'
 import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
 
 /** How long after a change of a node the managers may need to act on it, for example to hear from it after an election. */
@@ -193,17 +193,13 @@ function lossOf(view: StoreView, group: VolumeGroup, nodeId: string): string {
   const loses = services.size === 0 ? 'the cluster loses' : `${[...services].join(' and ')} would lose`
   const [copy] = copiesWithout(view, group, nodeId)
   return copy
-    ? `${loses} the writes after ${copyTime(copy)}, the time of the copy on node ${nodeName(view, copy.nodeId)}`
+    ? `${loses} the writes after ${toSecond(copy.takenAt)}, the time of the copy on node ${nodeName(view, copy.nodeId)}`
     : `${loses} all of this data`
-}
-
-function copyTime({ takenAt }: VolumeCopy): string {
-  return `${takenAt.slice(0, 19)}Z`
 }
 
 function recoverAdvice(view: StoreView, [first]: VolumeGroup, copy: VolumeCopy): string {
   const command = `swarmctl volume move --from-copy ${volumeReference(view, first)} ${nodeName(view, copy.nodeId)}`
-  return `\`${command}\` starts from the copy of ${copyTime(copy)}`
+  return `\`${command}\` starts from the copy of ${toSecond(copy.takenAt)}`
 }
 
 function giveUpAdvice(view: StoreView, group: VolumeGroup): readonly string[] {

@@ -2,7 +2,7 @@
 // indexes, and line-step.ts decides what follows. Pure.
 
 import type { Task, Volume } from '../../api/objects.ts'
-import { isSetBack, replaces } from '../../api/volumes/lineage.ts'
+import { isSetBack, type Lineage, replaces } from '../../api/volumes/lineage.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { type FoundVolume, type Inventory, keptName } from '../../api/volumes/orders.ts'
 import { stampsMatch, type VolumeRecord } from '../../api/volumes/record.ts'
@@ -12,7 +12,8 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { newVolume, removed, updated } from './binding.ts'
-import { historyOf, isUnheard } from './history.ts'
+import { created, NOT_REPLACED } from './found-data.ts'
+import { isUnheard } from './history.ts'
 import { hasLineages } from './lines.ts'
 import { asListed, type CopySurvey, type FoundCopy, surveyCopies } from './survey-copies.ts'
 import {
@@ -22,7 +23,6 @@ import {
   isImported,
   isLost,
   lineageOf,
-  tasksMounting,
   trackedMounts,
   usersOf,
   type VolumeUser,
@@ -213,10 +213,11 @@ function mended(
     const isUsed =
       presence !== 'expected' && (isImported(volume) || usersOf(view, volume).some((user) => !isScaledAway(view, user)))
     const isReplaced = found?.isEmpty === false || undefined
+    const replacement = isReplaced && found?.lineage
     if (!isExpected && (copies.length > 0 || move !== undefined || isUsed))
-      return presence === 'missing' && volume.isReplaced === isReplaced
+      return presence === 'missing' && volume.isReplaced === isReplaced && isSameState(replacement, volume.replacement)
         ? undefined
-        : updated(volume, { presence: 'missing', isReplaced })
+        : updated(volume, { presence: 'missing', isReplaced, replacement })
     if (!found || (isShell(found) && !isExpected && volume.slots.length === 0))
       return (isExpected && tasks.some(mayRun)) || leftBehind.length > 0 ? undefined : removed(volume)
   }
@@ -233,10 +234,14 @@ function mended(
   const { lineage } = found
   const isKnown =
     Object.entries(next).every(([field, value]) => volume[field as keyof typeof next] === value) &&
-    (['stamp', 'branch', 'state', 'writtenAt'] as const).every((field) => lineage?.[field] === volume.lineage?.[field])
+    isSameState(lineage, volume.lineage)
   return isKnown
     ? undefined
-    : updated(volume, { ...next, lineage, isReplaced: undefined, spec: { ...volume.spec, Labels: found.labels } })
+    : updated(volume, { ...next, ...NOT_REPLACED, lineage, spec: { ...volume.spec, Labels: found.labels } })
+}
+
+function isSameState(one: Lineage | undefined, other: Lineage | undefined): boolean {
+  return (['stamp', 'branch', 'state', 'writtenAt'] as const).every((field) => one?.[field] === other?.[field])
 }
 
 /** An empty volume is no data, such as what a move leaves while ended containers refer to it. Unless it has moved here, and has been used. */
@@ -280,15 +285,7 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
     lineage,
     presence: 'present',
   } as const
-  if (!lost) {
-    // A machine that has joined again is a new node, and only its data can say that it is from before the restore.
-    const isFromBefore = isUnheard(view, nodeId) || (lineage?.writers.length && lineage.history !== historyOf(view))
-    const isUnexplained = historyOf(view) !== '' && isFromBefore && tasksMounting(view, nodeId, [name]).length === 0
-    return {
-      kind: 'create',
-      object: newVolume(random.id(), { ...known, ...(isUnexplained ? { isUnexplained: true } : {}) }),
-    }
-  }
+  if (!lost) return created(view, random.id(), known)
   const left = { nodeId: lost.nodeId, stamp, keepAs: keptName(name, 'lost', formatTime(nowMs)) }
   const copies = lost.copies.filter((copy) => copy.nodeId !== nodeId)
   return updated(lost, {
@@ -296,7 +293,7 @@ function discovered(view: StoreView, nodeId: string, found: FoundVolume, { nowMs
     copies,
     leftBehind: [...lost.leftBehind, left],
     awaits: undefined,
-    isReplaced: undefined,
+    ...NOT_REPLACED,
   })
 }
 

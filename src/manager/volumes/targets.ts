@@ -89,15 +89,17 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
   return ''
 }
 
-/** Whether the node's own volume of that name has to stay. That of a junior replica that was scaled away makes room, and is kept. */
+/** Whether the node's own volume of that name has to stay. That of a replica that was scaled away makes room for a senior or a running one, and is kept. */
 function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
   const there = view.volumeAt(nodeId, volume.spec.Name)
   if (!there) return false
-  const givesWay = (claim: VolumeSlot): boolean => {
-    const service = view.byName('service', claim.service)
-    const isJunior = volume.slots.some((own) => own.service === claim.service && bySeniority(own, claim) < 0)
-    return isJunior && !(service && isFilled(view, service.id, claim.slot))
-  }
+  const isRunning = ({ service, slot }: VolumeSlot): boolean =>
+    isFilled(view, view.byName('service', service)?.id ?? '', slot)
+  const rivals = volume.slots.some(isRunning) ? view.volumesNamed(volume.spec.Name) : [volume]
+  const others = rivals.flatMap((other) => (other === there ? [] : other.slots))
+  const givesWay = (claim: VolumeSlot): boolean =>
+    !isRunning(claim) &&
+    others.some((other) => other.service === claim.service && (bySeniority(other, claim) < 0 || isRunning(other)))
   return there.storage !== 'plain' || there.move !== undefined || !there.slots.every(givesWay)
 }
 

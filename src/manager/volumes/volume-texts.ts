@@ -38,26 +38,36 @@ export function divergenceText(view: StoreView, volume: Volume): string {
 }
 
 export function choiceText(view: StoreView, volumes: readonly Volume[]): string {
-  const choices = volumes.slice(0, MAX_CHOICES).map((volume) => {
-    const reference = volumeReference(view, volume)
+  const choices = [...choicesAmong(view, volumes)].map(([command, volume]) => {
     const isInUse =
       !isLost(view, volume) && tasksMounting(view, volume.nodeId, [volume.spec.Name], 'writing').length > 0
+    return `\`${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume)}`
+  })
+  return `${choices.sort().join('; ')}; the other data is then kept`
+}
+
+/** The volumes by the command that chooses them. */
+export function choicesAmong(view: StoreView, volumes: readonly Volume[]): ReadonlyMap<string, Volume> {
+  const commandFor = (volume: Volume): string => {
     const [copy] = isLost(view, volume) ? wholeCopies([volume]) : []
+    if (copy) return `move --from-copy ${volumeReference(view, volume)} ${nodeName(view, copy.nodeId)}`
     // A volume that is gone from its node can be chosen only as what the node has kept of it.
     const isGone = volume.presence === 'missing' && !volume.isReplaced
     const kept = view.volumesKeptFrom(volume.spec.Name).findLast(({ nodeId }) => isGone && nodeId === volume.nodeId)
-    const command = copy
-      ? `move --from-copy ${reference} ${nodeName(view, copy.nodeId)}`
-      : `use ${volumeReference(view, kept ?? volume)}`
-    return `\`swarmctl volume ${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume)}`
-  })
-  return `${choices.sort().join('; ')}; the other data is then kept`
+    return `use ${volumeReference(view, kept ?? volume)}`
+  }
+  return new Map(volumes.slice(0, MAX_CHOICES).map((volume) => [`swarmctl volume ${commandFor(volume)}`, volume]))
+}
+
+/** An RFC 3339 time without its fraction. */
+export function toSecond(time: string): string {
+  return `${time.slice(0, 19)}Z`
 }
 
 /** Empty if unknown. */
 export function writtenText(volume: Volume): string {
   const writtenAt = lineageOf(volume)?.writtenAt
-  return writtenAt ? ` (last known write ${writtenAt.slice(0, 19)}Z)` : ''
+  return writtenAt ? ` (last known write ${toSecond(writtenAt)})` : ''
 }
 
 /** The time whose writes the copy lacks, at most. */
@@ -68,5 +78,5 @@ export function lostSeconds({ takenAt, lostAt }: VolumeRecovery): number {
 /** The age comes first, because `service ps` shows only 30 characters. */
 export function recoveryText(name: string, recovery: VolumeRecovery): string {
   const { fromHostname, takenAt } = recovery
-  return `runs on a copy ${lostSeconds(recovery)}s old: the volume ${name} on node ${fromHostname} was lost, with all writes after ${takenAt.slice(0, 19)}Z`
+  return `runs on a copy ${lostSeconds(recovery)}s old: the volume ${name} on node ${fromHostname} was lost, with all writes after ${toSecond(takenAt)}`
 }

@@ -3,12 +3,22 @@
 import type { Volume } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { newestUsableCopy, takeoverOf } from './recovery.ts'
 import { targetObstacle } from './targets.ts'
-import { ago, choiceText, divergenceText, lastUsedAt, nodeName, volumeReference, writtenText } from './volume-texts.ts'
+import {
+  ago,
+  choiceText,
+  divergenceText,
+  lastUsedAt,
+  nodeName,
+  toSecond,
+  volumeReference,
+  writtenText,
+} from './volume-texts.ts'
 import { groupOf, isKept, isLost, lineageOf, recoveryGroup, tasksMounting, wholeCopies } from './volume-users.ts'
 
 /** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
@@ -70,7 +80,7 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
   const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
   return [
     ...(takeover?.kind === 'due' && takeover.atMs > nowMs
-      ? [`a copy takes over at ${formatTime(takeover.atMs).slice(0, 19)}Z`]
+      ? [`a copy takes over at ${toSecond(formatTime(takeover.atMs))}`]
       : []),
     ...(takeover?.kind === 'never' && takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []),
     `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}${obstacle && `, but that node cannot take it yet: ${obstacle}`}`,
@@ -87,5 +97,6 @@ function otherData(view: StoreView, volume: Volume): readonly Volume[] {
     .filter((one) => line !== undefined && lineageOf(one)?.line === line)
     .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
   const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]
-  return [...(volume.isReplaced ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
+  const isInReach = volume.isReplaced && !isDown(view.get('node', volume.nodeId))
+  return [...(isInReach ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
 }

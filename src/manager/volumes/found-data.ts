@@ -1,0 +1,36 @@
+// Records for data that a node has and the store did not know.
+
+import type { Volume } from '../../api/objects.ts'
+import type { VolumeRecord } from '../../api/volumes/record.ts'
+import type { Random } from '../../lib/random.ts'
+import type { Change, StoreView, Transaction } from '../store/types.ts'
+import { newVolume } from './binding.ts'
+import { historyOf, isUnheard } from './history.ts'
+import { tasksMounting } from './volume-users.ts'
+
+export const NOT_REPLACED = { isReplaced: undefined, replacement: undefined } as const
+
+export function created(
+  view: StoreView,
+  id: string,
+  data: Pick<VolumeRecord, 'spec' | 'nodeId' | 'storage'> & Partial<VolumeRecord>,
+): Change {
+  const { nodeId, spec, lineage } = data
+  // A machine that has joined again is a new node, and only its data can say that it is from before the restore.
+  const isFromBefore = isUnheard(view, nodeId) || (lineage?.writers.length && lineage.history !== historyOf(view))
+  const isUnexplained = historyOf(view) !== '' && isFromBefore && tasksMounting(view, nodeId, [spec.Name]).length === 0
+  return {
+    kind: 'create',
+    object: newVolume(id, { ...data, presence: 'present', ...(isUnexplained ? { isUnexplained: true } : {}) }),
+  }
+}
+
+/**
+ * Follows the change that takes a missing volume's record from its node. A slot could start elsewhere before the next survey has found
+ * the data that lies under the name.
+ */
+export function uncovered(view: StoreView, volume: Volume, random: Random): Transaction {
+  const { spec, nodeId, isReplaced, replacement: lineage } = volume
+  if (!isReplaced || !lineage || !view.get('node', nodeId)) return []
+  return [created(view, random.id(), { spec, nodeId, storage: 'plain', stamp: lineage.stamp, lineage })]
+}
