@@ -84,71 +84,70 @@ const SPEC = {
   EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] },
 }
 
-if (!existsSync(DESCRIPTION)) t.pass('the description of the API is not here: nothing to compare with')
-else {
-  t.test('responses match Docker’s description', async (t) => {
-    const description = asObject(parse(readFileSync(DESCRIPTION, 'utf8')))
-    const { socket, cluster } = await serveApi(t)
+const skip = !existsSync(DESCRIPTION) && 'the description of the API is not beside the project'
 
-    const ajv = new Ajv({ strict: false, allErrors: true })
-    const check = async (method: string, template: string, path = template, body?: unknown) => {
-      const answer = await ask(socket, method, path, body === undefined ? {} : { body })
-      t.ok(answer.status < 300, `${method} ${path}: ${answer.status} ${answer.message}`)
-      const validate = ajv.compile(
-        asObject(responseSchema(description, method, template.replace(/\?.*/, ''), answer.status)),
-      )
-      const problems = validate(answer.json)
-        ? []
-        : (validate.errors ?? [])
-            .filter(
-              ({ instancePath, params }) =>
-                !FORGOTTEN_FIELDS.has(String(params.additionalProperty)) && !MISDESCRIBED.test(instancePath),
-            )
-            .map(({ instancePath, message, params }) => `${instancePath} ${message} ${JSON.stringify(params)}`)
-      t.same(problems, [], `${method} ${path}`)
-      return asObject(answer.json)
-    }
+t.test('responses match Docker’s description', { skip }, async (t) => {
+  const description = asObject(parse(readFileSync(DESCRIPTION, 'utf8')))
+  const { socket, cluster } = await serveApi(t)
 
-    await check('POST', '/swarm/init', '/swarm/init', { ListenAddr: '0.0.0.0:2377' })
-    cluster.addIngress()
-    await check('GET', '/swarm')
-    const { ID: id } = await check('POST', '/services/create', '/services/create', SPEC)
-    const service = await check('GET', '/services/{id}', '/services/web?insertDefaults=true')
-    const version = asObject(service.Version).Index
-    await check('POST', '/services/{id}/update', `/services/web/update?version=${version}`, SPEC)
-    await check('GET', '/services/{id}', '/services/web')
-    await check('GET', '/services', '/services?status=true')
-    const network = await check('POST', '/networks/create', '/networks/create', { Name: 'over', Driver: 'overlay' })
-    await check('GET', '/networks')
-    await check('GET', '/networks/{id}', '/networks/over')
-    cluster.apply([
-      { kind: 'create', object: aNode('w1') },
-      {
-        kind: 'create',
-        object: aTask('t1', String(id), {
-          nodeId: NODE_ID,
-          status: statusOf('running', {
-            container: { ContainerID: 'c', PID: 1 },
-            error: 'x',
-            ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }],
-          }),
-          attachments: [{ networkId: String(network.Id), addresses: ['10.0.0.3/24'], aliases: [] }],
+  const ajv = new Ajv({ strict: false, allErrors: true })
+  const check = async (method: string, template: string, path = template, body?: unknown) => {
+    const answer = await ask(socket, method, path, body === undefined ? {} : { body })
+    t.ok(answer.status < 300, `${method} ${path}: ${answer.status} ${answer.message}`)
+    const validate = ajv.compile(
+      asObject(responseSchema(description, method, template.replace(/\?.*/, ''), answer.status)),
+    )
+    const problems = validate(answer.json)
+      ? []
+      : (validate.errors ?? [])
+          .filter(
+            ({ instancePath, params }) =>
+              !FORGOTTEN_FIELDS.has(String(params.additionalProperty)) && !MISDESCRIBED.test(instancePath),
+          )
+          .map(({ instancePath, message, params }) => `${instancePath} ${message} ${JSON.stringify(params)}`)
+    t.same(problems, [], `${method} ${path}`)
+    return asObject(answer.json)
+  }
+
+  await check('POST', '/swarm/init', '/swarm/init', { ListenAddr: '0.0.0.0:2377' })
+  cluster.addIngress()
+  await check('GET', '/swarm')
+  const { ID: id } = await check('POST', '/services/create', '/services/create', SPEC)
+  const service = await check('GET', '/services/{id}', '/services/web?insertDefaults=true')
+  const version = asObject(service.Version).Index
+  await check('POST', '/services/{id}/update', `/services/web/update?version=${version}`, SPEC)
+  await check('GET', '/services/{id}', '/services/web')
+  await check('GET', '/services', '/services?status=true')
+  const network = await check('POST', '/networks/create', '/networks/create', { Name: 'over', Driver: 'overlay' })
+  await check('GET', '/networks')
+  await check('GET', '/networks/{id}', '/networks/over')
+  cluster.apply([
+    { kind: 'create', object: aNode('w1') },
+    {
+      kind: 'create',
+      object: aTask('t1', String(id), {
+        nodeId: NODE_ID,
+        status: statusOf('running', {
+          container: { ContainerID: 'c', PID: 1 },
+          error: 'x',
+          ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }],
         }),
-      },
-    ])
-    await check('GET', '/tasks')
-    await check('GET', '/tasks/{id}', '/tasks/t1')
-    await check('GET', '/nodes')
-    await check('GET', '/nodes/{id}', `/nodes/${NODE_ID}`)
-    const file = { Name: 'one', Data: 'aGk=', Labels: { a: 'b' } }
-    await check('POST', '/secrets/create', '/secrets/create', file)
-    await check('GET', '/secrets')
-    await check('GET', '/secrets/{id}', '/secrets/one')
-    await check('POST', '/configs/create', '/configs/create', file)
-    await check('GET', '/configs')
-    await check('GET', '/configs/{id}', '/configs/one')
-    await check('GET', '/info')
-    await check('GET', '/version')
-    await check('GET', '/swarm/unlockkey')
-  })
-}
+        attachments: [{ networkId: String(network.Id), addresses: ['10.0.0.3/24'], aliases: [] }],
+      }),
+    },
+  ])
+  await check('GET', '/tasks')
+  await check('GET', '/tasks/{id}', '/tasks/t1')
+  await check('GET', '/nodes')
+  await check('GET', '/nodes/{id}', `/nodes/${NODE_ID}`)
+  const file = { Name: 'one', Data: 'aGk=', Labels: { a: 'b' } }
+  await check('POST', '/secrets/create', '/secrets/create', file)
+  await check('GET', '/secrets')
+  await check('GET', '/secrets/{id}', '/secrets/one')
+  await check('POST', '/configs/create', '/configs/create', file)
+  await check('GET', '/configs')
+  await check('GET', '/configs/{id}', '/configs/one')
+  await check('GET', '/info')
+  await check('GET', '/version')
+  await check('GET', '/swarm/unlockkey')
+})
