@@ -236,7 +236,7 @@ t.test('a container has all options of its service', async (t) => {
 t.test('secrets and configs are files in memory with the requested owner and mode', async (t) => {
   const task = taskOf(
     shell(
-      'cd /run/secrets; stat -c "%n %u:%g %a" * /etc/app.conf /plain; cat password /etc/app.conf /plain; touch password 2>/dev/null || echo read-only',
+      'cd /run/secrets; stat -c "%n %u:%g %a" * /etc/app.conf /plain; cat password /etc/app.conf /plain; touch password 2>/dev/null || echo read-only; grep /run/secrets /proc/mounts | cut -d " " -f 1-3',
       {
         Env: ['COLOUR=blue'],
         Secrets: [
@@ -276,6 +276,7 @@ t.test('secrets and configs are files in memory with the requested owner and mod
     'first',
     'as {{it}} is',
     'read-only',
+    'tmpfs /run/secrets/password tmpfs',
   ])
   t.strictSame(readdirSync(join(engine.execRoot, 'task-files')), [])
 })
