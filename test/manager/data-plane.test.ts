@@ -678,7 +678,7 @@ t.test('a plain container can be attached to an attachable network and detached 
   })
   t.same(listTasks(cluster.store, new Map()), [], 'it is no task of anybody’s')
   t.match(networkDetails(cluster.store, cluster.store.get('network', 'front')!, true), {
-    Services: { '': { VIP: '<nil>', Tasks: [{ Name: 'probe', EndpointIP: '10.0.1.2' }] } },
+    Services: { '': { VIP: /^$/, Tasks: [{ Name: 'probe', EndpointIP: '10.0.1.2' }] } },
   })
 
   t.match(await attach('front', ['10.0.1.77']), { kind: 'attached', addresses: ['10.0.1.77/24', 'fd00:1::3/64'] })

@@ -71,8 +71,8 @@ function serviceInfo(
 ): ServiceInfo {
   const vip = service?.endpoint?.virtualIps.find(({ networkId }) => networkId === network.id)
   return {
-    // Docker shows `<nil>` if there is no address.
-    VIP: addressOnly(vip?.address) || '<nil>',
+    // Engines before 29 show `<nil>` if there is no address, but docker 29 cannot parse that.
+    VIP: addressOnly(vip?.address),
     Ports: (service?.endpoint?.ports ?? []).filter(isIngress).map(portText),
     LocalLBIndex: 0,
     Tasks: tasks
