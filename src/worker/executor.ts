@@ -58,7 +58,10 @@ export interface Executor {
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
   /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */
   prepare(order: TaskOrder, signal: AbortSignal): Promise<ObservedContainer>
-  /** Starts a created container, without waiting until it is healthy. Does nothing if the container was started before. */
+  /**
+   * Starts a created container, without waiting until it is healthy. Does nothing if the container was started before. If the engine
+   * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.
+   */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /** Waits a moment for the started container to listen on one of these TCP ports. Never throws. */
   listens?(container: ObservedContainer, ports: readonly number[], signal: AbortSignal): Promise<void>

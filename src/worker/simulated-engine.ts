@@ -176,6 +176,12 @@ export class SimulatedEngine {
     return container.view
   }
 
+  /** As in Docker, a container whose command is missing stays `created`, with the exit code of a shell. */
+  refuseStart(containerId: string): void {
+    const container = this.#containers.get(containerId)
+    if (container) this.#change(container, { exitCode: 127 })
+  }
+
   /** Resolves when the container has ended. */
   async stop(containerId: string): Promise<ObservedContainer | undefined> {
     const container = this.#containers.get(containerId)

@@ -63,7 +63,10 @@ export class SimulatedExecutor implements Executor {
     const behaviour = this.#engine.behaviourAt(container.containerId)
     await this.#wait(behaviour?.startMs ?? DEFAULT_MS.start)
     this.#check()
-    if (behaviour?.startError) throw taskFailed(`starting container failed: ${behaviour.startError}`)
+    if (behaviour?.startError) {
+      this.#engine.refuseStart(container.containerId)
+      throw taskFailed(`starting container failed: ${behaviour.startError}`)
+    }
     const started = this.#engine.start(container.containerId)
     if (!started) throw taskFailed('starting container failed: the container is gone')
     return started

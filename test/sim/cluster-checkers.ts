@@ -99,10 +99,16 @@ export class ClusterCheckers {
     }
     if (next?.kind === 'service' || next?.kind === 'task') checkAddresses(next, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'move') checkMove(next, store)
+    if (next?.kind === 'task') checkExitCode(next)
     if (next?.kind === 'node') checkNode(next, store)
     if (next?.kind === 'task' && next.nodeId !== '' && old?.kind === 'task' && old.nodeId === '')
       checkAssignment(next, store)
   }
+}
+
+function checkExitCode({ id, status }: Task): void {
+  if (!status.error.includes('executable file not found') || status.container?.ExitCode === 127) return
+  throw new ClusterViolation('a task that cannot start has an exit code', `${id}: ${status.container?.ExitCode}`)
 }
 
 function ingressPorts(service: Service): readonly string[] {

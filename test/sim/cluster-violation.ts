@@ -24,6 +24,8 @@ export type ClusterProperty =
   | 'nothing fails unseen'
   | 'nothing stops that is served'
   | 'an address is free when nobody has it'
+  | 'a task that cannot start has an exit code'
+  | 'a removed service holds no network'
   | 'convergence'
 
 export class ClusterViolation extends Error {

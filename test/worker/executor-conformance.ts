@@ -234,6 +234,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     const unstarted = assign('start-fails')
     await reached(unstarted, 'failed')
     t.match(last(unstarted), { message: 'starting', error: /^starting container failed: / })
+    t.equal(last(unstarted)?.container?.ExitCode, 127, 'a script must not take it for a success')
 
     const healthy = assign('turns-healthy')
     await reached(healthy, 'starting')

@@ -106,7 +106,7 @@ export class DockerExecutor implements Executor {
   readonly #tracker: ContainerTracker
   readonly #networks: LocalNetworks
   #sweepTimer: Timer | undefined
-  #watching = false
+  #watcher: ContainerWatcher | undefined
 
   constructor(options: DockerExecutorOptions) {
     this.#options = options
@@ -150,11 +150,11 @@ export class DockerExecutor implements Executor {
       },
       onLost: (error) => watcher.onLost(error),
     }
-    this.#watching = true
+    this.#watcher = watcher
     try {
       await this.#tracker.watch(watching, signal)
     } finally {
-      this.#watching = false
+      this.#watcher = undefined
       this.#sweepTimer?.cancel()
       this.#sweepTimer = undefined
     }
@@ -294,7 +294,7 @@ export class DockerExecutor implements Executor {
 
   async #sweepNetworks(): Promise<void> {
     const waiting = await this.#networks.sweep()
-    if (waiting && this.#watching) this.#sweepNetworksSoon()
+    if (waiting && this.#watcher) this.#sweepNetworksSoon()
   }
 
   async start(container: ObservedContainer): Promise<ObservedContainer> {
@@ -313,6 +313,9 @@ export class DockerExecutor implements Executor {
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       this.#networks.forget() // somebody may have removed a network, so check all networks before the next use
+      // No event announces the exit code that the engine gives such a container.
+      const refused = await this.#tracker.inspect(containerId).catch(() => undefined)
+      if (refused) this.#watcher?.onChange(refused)
       throw taskFailed(`starting container failed: ${errorMessage(error)}`, error)
     } finally {
       started()
