@@ -221,6 +221,21 @@ t.test('services, tasks and networks show their addresses', async (t) => {
     message: `rpc error: code = FailedPrecondition desc = ingress network cannot be removed because service ${id} depends on it`,
   })
   t.equal((await call('DELETE', '/services/web')).status, 200)
+  t.equal(cluster.store.get('task', 't1')?.desiredState, 'running', 'the orchestrator has not seen the removal yet')
+  t.equal((await call('DELETE', '/networks/front')).status, 204, 'as `docker stack rm` expects')
+})
+
+t.test('a task keeps a network that its service has left', async (t) => {
+  const { call, create, cluster, allocate } = await serveSwarm(t)
+  await create('front')
+  const { ID: id } = (await call('POST', '/services/create', publishing)).json as { ID: string }
+  const spec = cluster.store.get('service', id)?.spec.TaskTemplate ?? {}
+  cluster.apply([{ kind: 'create', object: aTask('t1', id, { spec, nodeId: NODE_ID }) }])
+  allocate()
+  const version = cluster.store.get('service', id)?.meta.version
+  const without = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } }
+  t.equal((await call('POST', `/services/web/update?version=${version}`, without)).status, 200)
+  allocate()
   t.match(await call('DELETE', '/networks/front'), { status: 400, message: /is in use by task t1/ })
 })
 

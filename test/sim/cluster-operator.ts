@@ -22,6 +22,7 @@ import { ClusterMap } from '../../src/manager/scheduler/cluster-map.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
 import { PROGRAMS, type Registry } from './cluster-programs.ts'
+import { ClusterViolation } from './cluster-violation.ts'
 
 const NANOS_PER_MS = 1e6
 
@@ -54,6 +55,19 @@ const ROOT_ROTATION: Operation = {
     const newToken = (digest: string) => makeJoinToken(digest, context.random)
     await updateCluster(context, cluster.meta.version, spec, rotate, newToken, noExternalCa)
   },
+}
+
+/** As `docker stack rm`, which does not wait between a service and its networks. */
+async function removeAsStack(context: OperatorContext, { id, spec }: Service): Promise<void> {
+  await removeService(context, id)
+  for (const { Target = '' } of spec.TaskTemplate?.Networks ?? []) {
+    await removeNetwork(context, Target).catch((error: unknown) => {
+      if (!(error instanceof CodedError)) throw error
+      const [, taskId = ''] = /in use by task (\S+)/.exec(error.message) ?? []
+      if (context.view.get('task', taskId)?.serviceId !== id) return
+      throw new ClusterViolation('a removed service holds no network', error.message)
+    })
+  }
 }
 
 interface Named {
@@ -299,6 +313,9 @@ export class Operator {
     }
     if (kind < 0.8 && service.previousSpec)
       return { text: `roll back ${name}`, scope, perform: update(spec, 'previous') }
+    if (kind < 0.84 && spec.TaskTemplate?.Networks) {
+      return { text: `remove ${name} and its networks`, scope, perform: (context) => removeAsStack(context, service) }
+    }
     if (kind < 0.88) {
       return { text: `remove ${name}`, scope, perform: (context) => removeService(context, service.id) }
     }

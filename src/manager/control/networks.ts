@@ -10,6 +10,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { reportedRoutes } from '../allocator/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../allocator/subnets.ts'
+import { isAttachment } from '../store/indexes.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
 import { equalsOne, type Filters, hasLabels } from './filters.ts'
@@ -136,6 +137,8 @@ function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<str
   const task = view
     .tasksUsingNetwork(network.id)
     .filter(({ id }) => !stopped.has(id))
+    // `docker stack rm` removes a network right after its services, before the orchestrator has told their tasks to stop.
+    .filter((each) => isAttachment(each) || view.get('service', each.serviceId) !== undefined)
     .find((each) => isToRun(each.desiredState) && compareTaskStates(each.status.state, 'running') <= 0)
   if (task !== undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `network ${network.id} is in use by task ${task.id}`)
