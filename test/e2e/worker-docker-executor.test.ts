@@ -158,7 +158,7 @@ t.test('a container has all options of its service', async (t) => {
     {
       Resources: {
         Limits: { NanoCPUs: 500_000_000, MemoryBytes: 64 << 20, Pids: 50 },
-        Reservations: { MemoryBytes: 32 << 20 },
+        Reservations: { MemoryBytes: 1 << 20 },
         SwapBytes: 16 << 20,
         MemorySwappiness: 10,
       },
@@ -212,7 +212,7 @@ t.test('a container has all options of its service', async (t) => {
       SecurityOpt: ['seccomp=unconfined', 'no-new-privileges=true'],
       NanoCpus: 500_000_000,
       Memory: 64 << 20,
-      MemoryReservation: 32 << 20,
+      MemoryReservation: 0,
       MemorySwap: 80 << 20,
       MemorySwappiness: 10,
       PidsLimit: 50,

@@ -172,18 +172,13 @@ function genericEnv(resourcesGiven: readonly GenericResource[]): readonly string
 }
 
 function resources(taskSpec: TaskSpec, spec: ContainerSpec): Record<string, unknown> {
-  const {
-    Limits: limits,
-    Reservations: reservations,
-    SwapBytes: swapBytes,
-    MemorySwappiness: swappiness,
-  } = taskSpec.Resources ?? {}
+  // Reservations are only for the scheduler: the engine refuses one below 6 MB or above the limit.
+  const { Limits: limits, SwapBytes: swapBytes, MemorySwappiness: swappiness } = taskSpec.Resources ?? {}
   const memoryBytes = limits?.MemoryBytes ?? 0
   return {
     Memory: memoryBytes > 0 ? memoryBytes : undefined,
     NanoCpus: (limits?.NanoCPUs ?? 0) > 0 ? limits?.NanoCPUs : undefined,
     PidsLimit: (limits?.Pids ?? 0) > 0 ? limits?.Pids : undefined,
-    MemoryReservation: (reservations?.MemoryBytes ?? 0) > 0 ? reservations?.MemoryBytes : undefined,
     // The engine expects the sum of memory and swap. -1 means unlimited swap, both here and in the spec.
     MemorySwap:
       swapBytes === undefined || swapBytes === null ? undefined : swapBytes < 0 ? -1 : memoryBytes + swapBytes,
