@@ -25,9 +25,10 @@ export async function findBusybox(): Promise<string> {
 }
 
 /** A server that scripts/deps.sh has unpacked, or else the installed one. `CADDY=FILE` tries another version of Caddy. */
-export function findServer(name: 'caddy' | 'pebble'): string {
+export function findServer(name: 'caddy' | 'docker-registry' | 'pebble'): string {
   const folders = [join(projectRoot, '.build/tools', name, 'usr/bin'), ...(process.env.PATH ?? '').split(':')]
-  const file = process.env[name.toUpperCase()] ?? folders.map((folder) => join(folder, name)).find(existsSync)
+  const file =
+    process.env[name.toUpperCase().replace('-', '_')] ?? folders.map((folder) => join(folder, name)).find(existsSync)
   if (!file) throw new Error(`there is no ${name}: run "scripts/deps.sh --tests"`)
   return file
 }

@@ -119,6 +119,7 @@ lab_programs() {
     need socat socat
     need sysctl procps
     need tcpdump tcpdump
+    have docker-registry || need_unpacked docker-registry docker-registry
     have pebble || need_unpacked pebble pebble # an ACME server for tests
   fi
   if ! have dockerd; then

@@ -223,13 +223,14 @@ async function checkVersions(command: Command, flags: Flags, context: Context): 
 }
 
 function makeContext(commandPath: string, globals: Flags, environment: Environment, streams: Streams): Context {
-  const config: DockerConfig = readDockerConfig(configDirectory(environment, globals.maybe('config')))
+  const warn = (text: string): void => void streams.stderr.write(`${text}\n`)
+  const config: DockerConfig = readDockerConfig(configDirectory(environment, globals.maybe('config')), warn)
   const address = resolveAddress(globals, environment, config)
   let client: ReturnType<Context['client']> | undefined
   let engine: ReturnType<Context['engine']> | undefined
   const connect = async (to: Address) => {
     const { ApiClient } = await import('./docker/client.ts')
-    return new ApiClient(to, environment.DOCKER_API_VERSION, (text) => void streams.stderr.write(`${text}\n`))
+    return new ApiClient(to, environment.DOCKER_API_VERSION, warn)
   }
   let abort: AbortController | undefined
   return {

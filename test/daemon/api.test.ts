@@ -415,7 +415,7 @@ t.test('all other requests reach the engine, in a version that it supports', asy
   t.match(await call('GET', '/v1.30/containers/json'), { status: 200 })
   t.same(engine.seen, ['GET /v1.41/containers/json?all=1', 'GET /v1.41/containers/json', 'GET /v1.30/containers/json'])
   const echoed = await call('POST', '/echo', { a: 1 }, { 'x-registry-auth': 'abc', expect: '100-continue' })
-  t.match(echoed.json, { body: '{"a":1}', headers: { 'x-registry-auth': 'abc' } })
+  t.match(echoed.json, { body: '{"a":1}', headers: { 'x-registry-auth': 'abc=' } }, 'a login gets its padding')
   const large = Buffer.alloc(2 * 1024 * 1024, 'x')
   const streamed = await ask(socket, 'POST', '/echo', { raw: large, headers: { 'transfer-encoding': 'chunked' } })
   t.equal((streamed.json as { readonly body: string }).body.length, large.length)

@@ -4,6 +4,7 @@
 import t from 'tap'
 import { httpStatus } from '../../src/api/error-status.ts'
 import type { Service, Task } from '../../src/api/objects.ts'
+import { encodeLogin } from '../../src/api/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
@@ -27,6 +28,9 @@ import { listTasks } from '../../src/manager/control/tasks.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
+
+const FIRST_LOGIN = encodeLogin({ username: 'ann', password: 'first' })
+const SECOND_LOGIN = encodeLogin({ username: 'ann', password: 'second' })
 
 async function newCluster(): Promise<{ readonly cluster: ApiCluster; readonly control: ControlContext }> {
   const cluster = await ApiCluster.inSwarm()
@@ -78,9 +82,9 @@ function serviceOf(cluster: ApiCluster, name: string): Service {
 
 t.test('a service is created with its defaults, and its name is unique', async (t) => {
   const { cluster, control } = await newCluster()
-  const { id } = await createService(control, aSpec('web'), 'auth1')
+  const { id } = await createService(control, aSpec('web'), FIRST_LOGIN)
   const service = cluster.store.get('service', id)
-  t.match(service, { specVersion: cluster.store.index, registryAuth: 'auth1', jobStatus: undefined })
+  t.match(service, { specVersion: cluster.store.index, registryAuth: FIRST_LOGIN, jobStatus: undefined })
   t.match(service?.spec, { Mode: { Replicated: { Replicas: 1 } }, TaskTemplate: { Runtime: 'container' } })
   t.same(await refusalOf(createService(control, aSpec('web'), '')), {
     status: 409,
@@ -299,7 +303,7 @@ t.test('labels with addresses are checked when they are set', async (t) => {
 
 t.test('an update needs a version that includes the last change of the spec', async (t) => {
   const { cluster, control } = await newCluster()
-  await createService(control, aSpec('web'), 'auth1')
+  await createService(control, aSpec('web'), FIRST_LOGIN)
   const created = serviceOf(cluster, 'web')
   // a manager writes the status in the meantime, which does not change the spec
   cluster.apply([
@@ -314,8 +318,8 @@ t.test('an update needs a version that includes the last change of the spec', as
   t.match(updated, {
     spec: { Labels: { a: 'b' } },
     updateStatus: undefined,
-    registryAuth: 'auth1',
-    previousRegistryAuth: 'auth1',
+    registryAuth: FIRST_LOGIN,
+    previousRegistryAuth: FIRST_LOGIN,
   })
   t.equal(updated.specVersion, updated.meta.version)
   t.same(updated.previousSpec, created.spec)
@@ -368,7 +372,7 @@ t.test('the name and mode of a service cannot change', async (t) => {
 
 t.test('a rollback swaps the spec and its credentials with the previous ones', async (t) => {
   const { cluster, control } = await newCluster()
-  await createService(control, aSpec('web', { Labels: { v: '1' } }), 'auth1')
+  await createService(control, aSpec('web', { Labels: { v: '1' } }), FIRST_LOGIN)
   const first = serviceOf(cluster, 'web')
   t.same(
     await refusalOf(updateService(control, change('web', first.meta.version, aSpec('web'), { rollback: 'previous' }))),
@@ -379,7 +383,7 @@ t.test('a rollback swaps the spec and its credentials with the previous ones', a
   )
   await updateService(
     control,
-    change('web', first.meta.version, aSpec('web', { Labels: { v: '2' } }), { registryAuth: 'auth2' }),
+    change('web', first.meta.version, aSpec('web', { Labels: { v: '2' } }), { registryAuth: SECOND_LOGIN }),
   )
   const second = serviceOf(cluster, 'web')
   await updateService(control, change('web', second.meta.version, second.spec, { rollback: 'previous' }))
@@ -387,13 +391,13 @@ t.test('a rollback swaps the spec and its credentials with the previous ones', a
   t.match(third, {
     spec: { Labels: { v: '1' } },
     previousSpec: { Labels: { v: '2' } },
-    registryAuth: 'auth1',
-    previousRegistryAuth: 'auth2',
+    registryAuth: FIRST_LOGIN,
+    previousRegistryAuth: SECOND_LOGIN,
     updateStatus: { State: 'rollback_started', Message: 'manually requested rollback' },
   })
   t.ok(third.specVersion > second.specVersion)
   await updateService(control, change('web', third.meta.version, third.spec, { registryAuthFrom: 'previous-spec' }))
-  t.equal(serviceOf(cluster, 'web').registryAuth, 'auth2')
+  t.equal(serviceOf(cluster, 'web').registryAuth, SECOND_LOGIN)
 })
 
 t.test('an update of a job starts its next iteration', async (t) => {

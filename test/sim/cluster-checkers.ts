@@ -5,6 +5,7 @@ import { compareTaskStates, isTerminal } from '../../src/api/spec.ts'
 import type { Store } from '../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../src/manager/store/types.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
+import { checkLogin } from './cluster-logins.ts'
 import { versionOf } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
@@ -93,6 +94,7 @@ export class ClusterCheckers {
     this.#dependencies.observe(event, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'replica') checkSlot(next, store)
     if (next?.kind === 'service') checkService(next, store)
+    if (next?.kind === 'service' && old?.kind === 'service') checkLogin(old, next)
     if (next?.kind === 'service' && old?.kind === 'service' && !isCompleted(old)) {
       const text = leftBehind(next, store)
       if (text) throw new ClusterViolation('what is completed is so', text)

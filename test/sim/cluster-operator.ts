@@ -20,6 +20,7 @@ import { createService, removeService, updateService } from '../../src/manager/c
 import type { UpkeepContext } from '../../src/manager/control/volume-upkeep.ts'
 import { ClusterMap } from '../../src/manager/scheduler/cluster-map.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
+import { loginAt } from './cluster-logins.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
 import { PROGRAMS, type Registry } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
@@ -284,7 +285,7 @@ export class Operator {
           service: service.id,
           version,
           spec: next,
-          registryAuth: '',
+          registryAuth: loginAt(version),
           registryAuthFrom: '',
           rollback,
         })

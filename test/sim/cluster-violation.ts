@@ -7,6 +7,7 @@ export type ClusterProperty =
   | 'no task moves'
   | 'unique names, ports and numbers'
   | 'unique addresses'
+  | 'a login is not lost'
   | 'placement'
   | 'depends_on'
   | 'no flapping'

@@ -127,11 +127,11 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     await watch.end()
   })
 
-  await t.test('a missing image fails the task with the image’s name', async (t) => {
+  await t.test('a missing image fails the task with the pull’s error, and then the image’s name', async (t) => {
     const task = bench.task('no-image')
     const { code, message } = await rejection(prepare(task))
     t.equal(code, 'TASK_FAILED')
-    t.ok(message.startsWith(`No such image: ${task.spec.ContainerSpec?.Image}`), message)
+    t.ok(message.indexOf(` (No such image: ${task.spec.ContainerSpec?.Image}`) > 0, message)
   })
 
   await t.test('a failed start has a reason', async (t) => {
@@ -230,7 +230,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     t.match(last(failed), { error: 'task: non-zero exit (3)', container: { ExitCode: 3 } })
     const rejected = assign('no-image')
     await reached(rejected, 'rejected')
-    t.match(last(rejected), { message: 'preparing', error: /^No such image: / })
+    t.match(last(rejected), { message: 'preparing', error: /^.+ \(No such image: / })
     const unstarted = assign('start-fails')
     await reached(unstarted, 'failed')
     t.match(last(unstarted), { message: 'starting', error: /^starting container failed: / })

@@ -1,4 +1,5 @@
-// Pulls of images. A small server implements this part of the engine's API, because the tests cannot use a registry.
+// Pulls of images. A small server implements this part of the engine's API, so that the tests decide when a pull ends. test/soak/registry.test.ts
+// uses a real registry.
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
@@ -58,12 +59,12 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 t.test('tasks that want the same image share one pull with the credentials of their service', async (t) => {
-  const first = puller.pull('registry:5000/app:2', 'QVVUSA==', never)
-  const second = puller.pull('registry:5000/app:2', 'QVVUSA==', never)
+  const first = puller.pull('registry:5000/app:2', 'QVVUSA', never)
+  const second = puller.pull('registry:5000/app:2', 'QVVUSA', never)
   const others = puller.pull('registry:5000/app:2', '', never)
   await until(() => pulls.length === 2)
   const [shared, anonymous] = pulls[0]?.auth ? pulls : pulls.toReversed()
-  t.equal(shared?.auth, 'QVVUSA==')
+  t.equal(shared?.auth, 'QVVUSA==', 'with the padding that an old leader leaves out')
   t.equal(anonymous?.auth, undefined, 'other credentials see other images')
   t.equal(shared?.url.searchParams.get('fromImage'), 'registry:5000/app')
   t.equal(shared?.url.searchParams.get('tag'), '2')

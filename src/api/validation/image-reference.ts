@@ -17,9 +17,19 @@ export function isImageReference(image: string): boolean {
   if (tagged && !TAG.test(named.slice(colon + 1))) return false
   const name = tagged ? named.slice(0, colon) : named
   if (name.length > LONGEST_NAME) return false
-  const slash = name.indexOf('/')
-  const first = slash < 0 ? '' : name.slice(0, slash)
-  const hasDomain = /[.:]/.test(first) || first === 'localhost' || first !== first.toLowerCase()
-  if (hasDomain && !DOMAIN.test(first)) return false
-  return (hasDomain ? name.slice(slash + 1) : name).split('/').every((part) => COMPONENT.test(part))
+  const domain = domainOf(name)
+  if (domain !== undefined && !DOMAIN.test(domain)) return false
+  const path = domain === undefined ? name : name.slice(domain.length + 1)
+  return path.split('/').every((part) => COMPONENT.test(part))
+}
+
+/** The host of the image's registry, with its port; `docker.io` for Docker Hub. */
+export function registryOfImage(image: string): string {
+  const domain = domainOf(image)
+  return domain === undefined || domain === 'index.docker.io' ? 'docker.io' : domain
+}
+
+function domainOf(name: string): string | undefined {
+  const first = name.slice(0, Math.max(0, name.indexOf('/')))
+  return /[.:]/.test(first) || first === 'localhost' || first !== first.toLowerCase() ? first : undefined
 }

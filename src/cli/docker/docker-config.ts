@@ -1,113 +1,104 @@
-// The user's ~/.docker/config.json: registry credentials, default formats of tables, the current context.
+// The user's ~/.docker/config.json: registry logins, default formats of tables, the current context.
 
-import { spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { statSync } from 'node:fs'
+import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { CliError } from '../line/cli-error.ts'
+import type { RegistryLogin } from '../../api/registry-login.ts'
+import { errorCode } from '../../lib/errors.ts'
+import { corruptBase64At } from '../../lib/go-text/base64.ts'
+import { ValueError } from '../../lib/go-text/strconv.ts'
 import type { Environment } from '../line/flag.ts'
-import { decodeText } from '../line/text-file.ts'
-import { parseReference } from './reference.ts'
+import { readText } from '../line/text-file.ts'
+import { firstJsonValue, JsonFields } from './go-json.ts'
 
-export interface DockerConfig {
+const TEXT_SETTINGS = [
+  'currentContext',
+  'credsStore',
+  'servicesFormat',
+  'serviceInspectFormat',
+  'tasksFormat',
+  'nodesFormat',
+  'networksFormat',
+  'secretFormat',
+  'configFormat',
+  'detachKeys',
+] as const
+
+export interface DockerConfig extends Readonly<Partial<Record<(typeof TEXT_SETTINGS)[number], string>>> {
   readonly directory: string
-  readonly currentContext?: string
-  readonly auths?: Readonly<Record<string, AuthEntry>>
-  readonly credsStore?: string
-  readonly credHelpers?: Readonly<Record<string, string>>
-  readonly servicesFormat?: string
-  readonly serviceInspectFormat?: string
-  readonly tasksFormat?: string
-  readonly nodesFormat?: string
-  readonly networksFormat?: string
-  readonly secretFormat?: string
-  readonly configFormat?: string
-  readonly detachKeys?: string
+  /** by the registry's name or URL */
+  readonly auths?: ReadonlyMap<string, RegistryLogin>
+  /** by the registry's name; '' turns `credsStore` off for this registry */
+  readonly credHelpers?: ReadonlyMap<string, string>
 }
-
-interface AuthEntry {
-  readonly auth?: string
-  readonly username?: string
-  readonly password?: string
-  readonly identitytoken?: string
-}
-
-const DOCKER_HUB = 'https://index.docker.io/v1/'
 
 export function configDirectory(environment: Environment, flag: string | undefined): string {
-  return flag ?? environment.DOCKER_CONFIG ?? join(environment.HOME ?? '/root', '.docker')
+  return flag || environment.DOCKER_CONFIG || join(environment.HOME || homedir(), '.docker')
 }
 
-/** An absent file is an empty configuration. @throws {CliError} if the file cannot be read or is not JSON */
-export function readDockerConfig(directory: string): DockerConfig {
+/** An absent or empty file is an empty configuration. A broken one gives a warning and what can be read of it, as in the docker CLI. */
+export function readDockerConfig(directory: string, warn: (text: string) => void): DockerConfig {
   const path = join(directory, 'config.json')
+  if (isAbsent(path)) return { directory }
+  let step = 'loading config file'
   try {
-    const json: unknown = JSON.parse(decodeText(readFileSync(path), path))
-    return { ...(json as DockerConfig), directory }
+    const text = readText(path)
+    step = `parsing config file (${path})`
+    const problems: string[] = []
+    const config = settingsOf(new JsonFields(firstJsonValue(text).value, 'the file', problems), problems)
+    if (problems.length > 0) warn(`WARNING: Error ${step}: ${problems[0]}`)
+    return { ...config, directory }
   } catch (error) {
-    if (errorCode(error) === 'ENOENT' || errorCode(error) === 'ENOTDIR') return { directory }
-    throw new CliError(`WARNING: Error loading config file: ${path}: ${errorMessage(error)}`)
+    if (!(error instanceof ValueError)) throw error
+    warn(`WARNING: Error ${step}: ${error.message}`)
+    return { directory }
   }
 }
 
-/**
- * The X-Registry-Auth header for pulling `image`: base64url of JSON, `{}` without credentials. The credentials come
- * from Docker's credential helper if the configuration names one, else from the configuration.
- */
-export async function registryAuth(config: DockerConfig, environment: Environment, image: string): Promise<string> {
-  const domain = parseReference(image)?.domain ?? 'docker.io'
-  const server = domain === 'docker.io' ? DOCKER_HUB : domain
-  const helper = config.credHelpers?.[server] ?? config.credsStore
-  const entry = helper ? await askHelper(helper, server, environment) : fromFile(config, server)
-  return Buffer.from(JSON.stringify(entry)).toString('base64url')
+/** Reads the field `auth` of an entry: `user:password` in base64. If it is malformed, it adds a line to `problems`. */
+export function userAndPassword(auth: string, problems: string[]): RegistryLogin {
+  const corruptAt = corruptBase64At(auth)
+  const decoded = Buffer.from(auth, 'base64').toString('utf8')
+  const colon = decoded.indexOf(':')
+  if (corruptAt === undefined && colon > 0) {
+    return { username: decoded.slice(0, colon), password: withoutNuls(decoded.slice(colon + 1)) }
+  }
+  problems.push(
+    corruptAt === undefined ? 'invalid auth configuration file' : `illegal base64 data at input byte ${corruptAt}`,
+  )
+  return {}
 }
 
-function fromFile(config: DockerConfig, server: string): Readonly<Record<string, string>> {
-  const auths = config.auths ?? {}
-  const host = (key: string) => key.replace(/^https?:\/\//, '').split('/')[0]
-  const key = server in auths ? server : Object.keys(auths).find((name) => host(name) === host(server))
-  if (key === undefined) return {}
-  const entry = auths[key]!
-  const [user = '', ...rest] = Buffer.from(entry.auth ?? '', 'base64')
-    .toString()
-    .split(':')
-  const password = rest.join(':').replace(/\0+$/, '')
+function withoutNuls(text: string): string {
+  let [start, end] = [0, text.length]
+  while (text[start] === '\0') start++
+  while (end > start && text[end - 1] === '\0') end--
+  return text.slice(start, end)
+}
+
+function isAbsent(path: string): boolean {
+  try {
+    statSync(path)
+    return false
+  } catch (error) {
+    return errorCode(error) === 'ENOENT'
+  }
+}
+
+function settingsOf(file: JsonFields, problems: string[]): Omit<DockerConfig, 'directory'> {
+  const texts = TEXT_SETTINGS.map((name) => [name, file.text(name)] as const).filter(([, text]) => text !== '')
+  const auths = [...file.objects('auths')].map(([server, entry]) => [server, loginOf(server, entry, problems)] as const)
+  return { ...Object.fromEntries(texts), auths: new Map(auths), credHelpers: file.texts('credHelpers') }
+}
+
+function loginOf(serveraddress: string, entry: JsonFields, problems: string[]): RegistryLogin {
+  const auth = entry.text('auth')
   return {
-    ...(entry.username || user ? { username: entry.username || user } : {}),
-    ...(entry.password || password ? { password: entry.password || password } : {}),
-    ...(entry.identitytoken ? { identitytoken: entry.identitytoken } : {}),
-    serveraddress: server,
+    ...(auth === ''
+      ? { username: entry.text('username'), password: entry.text('password') }
+      : userAndPassword(auth, problems)),
+    serveraddress,
+    identitytoken: entry.text('identitytoken'),
+    registrytoken: entry.text('registrytoken'),
   }
-}
-
-function askHelper(
-  helper: string,
-  server: string,
-  environment: Environment,
-): Promise<Readonly<Record<string, string>>> {
-  const program = `docker-credential-${helper}`
-  return new Promise((resolve, reject) => {
-    const child = spawn(program, ['get'], { env: { ...environment }, stdio: ['pipe', 'pipe', 'ignore'] })
-    let output = ''
-    child.on('error', (error) => reject(new CliError(`error getting credentials - err: ${error.message}`)))
-    child.stdout.on('data', (chunk: Buffer) => {
-      output += chunk.toString()
-    })
-    child.on('close', (code) => {
-      if (code !== 0) {
-        // the helper has no credentials for this server
-        if (output.includes('credentials not found')) resolve({})
-        else reject(new CliError(`error getting credentials - err: exit status ${code}, out: \`${output.trim()}\``))
-        return
-      }
-      const { Username, Secret } = JSON.parse(output) as { Username?: string; Secret?: string }
-      const token = Username === '<token>'
-      resolve({
-        ...(token ? { identitytoken: Secret ?? '' } : { username: Username ?? '', password: Secret ?? '' }),
-        serveraddress: server,
-      })
-    })
-    child.stdin.on('error', () => {}) // a helper may exit without reading: its exit code is handled above
-    child.stdin.end(server)
-  })
 }

@@ -4,6 +4,7 @@
 import { type IncomingHttpHeaders, type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { httpStatus } from '../../api/error-status.ts'
+import { LOGIN_HEADER, paddedLogin } from '../../api/registry-login.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { acceptedMinor, parseTarget } from './api-version.ts'
 import { readBody } from './call.ts'
@@ -55,6 +56,8 @@ export async function passThrough(
   if (response.destroyed) return // the client has gone
   await new Promise<void>((resolve, reject) => {
     const headers = endToEndHeaders(request.headers)
+    const login = headers[LOGIN_HEADER]
+    if (typeof login === 'string') headers[LOGIN_HEADER] = paddedLogin(login)
     const chunked = request.headers['transfer-encoding'] !== undefined
     const outgoing = engine.request({
       method: request.method ?? 'GET',

@@ -2,10 +2,12 @@
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Service } from '../../api/objects.ts'
+import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import type { ServiceMode, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
 import { formatTime } from '../../lib/clock.ts'
+import { nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { checkAddressLabels } from './address-labels.ts'
@@ -69,7 +71,7 @@ export async function createService(
       updateStatus: undefined,
       jobStatus: isJob(stored.Mode) ? { iteration: 0, lastExecution: now } : undefined,
       updateProgress: undefined,
-      registryAuth,
+      registryAuth: paddedLogin(registryAuth),
       previousRegistryAuth: '',
     }
     return [...checks, { kind: 'create', object: withRoutesChecked(view, service) }]
@@ -114,13 +116,24 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (rollback) checkContainerOptions(view, next.spec)
     checkPorts(view, next.spec, current.id)
     checkIngress(view, next.spec)
-    warnings = [...serviceWarnings(next.spec, current.spec), ...routeWarnings(view, next.spec)]
+    warnings = [
+      ...serviceWarnings(next.spec, current.spec),
+      ...routeWarnings(view, next.spec),
+      ...loginWarnings(request, next),
+    ]
     return [
       ...referenceChecks(view, next.spec),
       { kind: 'update', object: withRoutesChecked(view, next), expectedVersion: current.meta.version },
     ]
   })
   return warnings
+}
+
+function loginWarnings({ registryAuth }: ServiceUpdate, next: Service): readonly string[] {
+  const isKept = registryAuth !== '' && !hasCredentials(registryAuth) && hasCredentials(next.registryAuth)
+  return isKept
+    ? [`no login for the image's registry was sent: service ${next.spec.Name} keeps the one that it has`]
+    : []
 }
 
 function modeName(mode: ServiceMode | undefined): string {
@@ -146,7 +159,7 @@ function updated(context: ControlContext, current: Service, spec: ServiceSpec, r
     updateStatus: undefined,
     updateProgress: undefined,
     jobStatus: nextJob(context, current),
-    registryAuth: request.registryAuth || kept,
+    registryAuth: nextLogin(current, spec, request.registryAuth || kept),
     previousRegistryAuth: current.registryAuth,
   }
 }
@@ -168,7 +181,7 @@ function rolledBack(context: ControlContext, current: Service): Service {
     },
     updateProgress: undefined,
     jobStatus: nextJob(context, current),
-    registryAuth: current.previousRegistryAuth,
+    registryAuth: nextLogin(current, current.previousSpec, current.previousRegistryAuth),
     previousRegistryAuth: current.registryAuth,
   }
 }

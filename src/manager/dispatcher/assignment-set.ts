@@ -4,6 +4,7 @@
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import type { Task } from '../../api/objects.ts'
 import { addressesOfPort, PUBLISH_ADDRESS_FEATURE_LEVEL } from '../../api/publish-addresses.ts'
+import { paddedLogin } from '../../api/registry-login.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
 import { awaitsAddresses } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
@@ -93,7 +94,8 @@ function load(
       return network && { assigned: { kind: 'network', network }, version: String(network.meta.version) }
     }
     case 'registry-auth': {
-      const auth = view.get('service', key.id)?.registryAuth
+      // also here, because an old worker passes the header on as it is
+      const auth = paddedLogin(view.get('service', key.id)?.registryAuth ?? '')
       return auth ? { assigned: { kind: 'registry-auth', serviceId: key.id, auth }, version: auth } : undefined
     }
     case 'peer':

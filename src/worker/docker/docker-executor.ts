@@ -184,7 +184,7 @@ export class DockerExecutor implements Executor {
       await this.#files.remove(task.id)
       const message = errorMessage(error)
       const isMissing = pullProblem !== '' && message.startsWith('No such image')
-      throw taskFailed(isMissing ? `${message} (${pullProblem})` : message, error)
+      throw taskFailed(isMissing ? `${pullProblem} (${message})` : message, error)
     } finally {
       made()
     }

@@ -3,6 +3,7 @@
 // already has. Tasks that need the same image at the same time share one pull.
 
 import type { Readable } from 'node:stream'
+import { paddedLogin } from '../../api/registry-login.ts'
 import type { PullPolicy } from '../../api/service-labels.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -38,11 +39,12 @@ export class ImagePuller {
   async pull(image: string, registryAuth: string, signal: AbortSignal, policy: PullPolicy = 'always'): Promise<void> {
     if (policy === 'never' || isImageId(image)) return
     if ((policy === 'missing' || image.includes('@')) && (await this.#present(image, signal))) return
-    const key = `${image}\n${registryAuth}`
+    const login = paddedLogin(registryAuth)
+    const key = `${image}\n${login}`
     let pull = this.#pulls.get(key)
     const ageMs = pull?.endedMs === undefined ? 0 : this.#clock.nowMs() - pull.endedMs
     if (!pull || pull.abort.signal.aborted || ageMs > SHARED_FOR_MS) {
-      pull = this.#begin(image, registryAuth)
+      pull = this.#begin(image, login)
       this.#forgetOld()
       this.#pulls.set(key, pull)
     }

@@ -6,7 +6,7 @@ import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { cut, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
 import type { NetworkJson, ServiceJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
-import { registryAuth } from '../../docker/docker-config.ts'
+import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
 import {
@@ -67,9 +67,7 @@ async function create(context: Context, flags: Flags, operands: readonly string[
   const client = await context.client()
   const resolved = await resolveNames(client, flags)
   const wanted = orExplain(() => createSpec(flags, operands, resolved, variables))
-  const auth = flags.on('with-registry-auth')
-    ? await registryAuth(context.config, context.environment, operands[0]!)
-    : ''
+  const auth = flags.on('with-registry-auth') ? await registryAuth(context, operands[0]!) : ''
   const { spec, warning } = await resolveImage(client, wanted, {
     query: !flags.on('no-resolve-image'),
     registryAuth: auth,
@@ -130,7 +128,7 @@ async function update(context: Context, flags: Flags, operands: readonly string[
   const changed = orExplain(() => updateSpec(service.Spec, flags, resolved, removals))
   printWarnings(context, removals.check())
   const image = changed.TaskTemplate?.ContainerSpec?.Image ?? ''
-  const auth = flags.on('with-registry-auth') ? await registryAuth(context.config, context.environment, image) : ''
+  const auth = flags.on('with-registry-auth') ? await registryAuth(context, image) : ''
   const { spec, warning } = flags.changed('image')
     ? await resolveImage(client, changed, { query: !flags.on('no-resolve-image'), registryAuth: auth })
     : { spec: changed, warning: undefined }

@@ -9,7 +9,7 @@ import { convertService } from '../../compose/convert-service.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import type { ServiceJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { registryAuth } from '../../docker/docker-config.ts'
+import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { closest } from '../../line/suggest.ts'
@@ -94,10 +94,10 @@ export async function pinImages(
   return { desired: { ...desired, services }, warnings }
 }
 
-/** The X-Registry-Auth header for the service's image, or '' if the user has no credentials. */
+/** The X-Registry-Auth header for the service's image. */
 export function authOf(context: Context, { Spec }: WantedService): Promise<string> {
   const image = Spec.Labels?.[STACK_IMAGE_LABEL] ?? Spec.TaskTemplate?.ContainerSpec?.Image ?? ''
-  return registryAuth(context.config, context.environment, image)
+  return registryAuth(context, image)
 }
 
 /** A secret with the digest of its contents instead of the contents. */

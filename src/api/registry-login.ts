@@ -1,0 +1,52 @@
+// A login for a registry, as the header X-Registry-Auth carries it: JSON in base64url with padding.
+
+export const LOGIN_HEADER = 'x-registry-auth'
+
+export interface RegistryLogin {
+  readonly username?: string
+  readonly password?: string
+  readonly serveraddress?: string
+  readonly identitytoken?: string
+  readonly registrytoken?: string
+}
+
+const LOGIN_FIELDS = ['username', 'password', 'serveraddress', 'identitytoken', 'registrytoken'] as const
+
+/** Leaves out empty fields, so that no login is `{}`, as from the docker CLI. */
+export function encodeLogin(login: RegistryLogin): string {
+  const fields = LOGIN_FIELDS.flatMap((name) => (login[name] ? [[name, login[name]]] : []))
+  return paddedLogin(Buffer.from(JSON.stringify(Object.fromEntries(fields))).toString('base64url'))
+}
+
+/**
+ * The header in the only form that an engine reads; it takes any other form for no login, in silence. Released versions of swarmctl left
+ * the padding out, and services still store such headers.
+ */
+export function paddedLogin(header: string): string {
+  const urlSafe = header.replaceAll('+', '-').replaceAll('/', '_')
+  return urlSafe.padEnd(Math.ceil(urlSafe.length / 4) * 4, '=')
+}
+
+/** Reads the names of fields in any case, as Go does. A header that is not a login gives an empty one. */
+export function decodeLogin(header: string): RegistryLogin {
+  try {
+    const fields = Object.entries(JSON.parse(Buffer.from(header, 'base64url').toString('utf8')) as object)
+    const texts = new Map(
+      fields.flatMap(([name, value]) => (typeof value === 'string' ? [[name.toLowerCase(), value]] : [])),
+    )
+    return Object.fromEntries(LOGIN_FIELDS.flatMap((name) => (texts.get(name) ? [[name, texts.get(name)]] : [])))
+  } catch {
+    return {}
+  }
+}
+
+/** Whether the header has a password or a token. With a credential helper, a logout leaves an entry with only the registry's name. */
+export function hasCredentials(header: string): boolean {
+  const { password, identitytoken, registrytoken } = decodeLogin(header)
+  return (password ?? identitytoken ?? registrytoken) !== undefined
+}
+
+/** The host, with its port, in the name of a registry: `https://host:5000/v1/` is `host:5000`. */
+export function registryHost(address: string): string {
+  return address.replace(/^[a-z][a-z0-9+.-]*:\/\/(?:[^/]*@)?/i, '').split('/')[0] ?? ''
+}
