@@ -37,12 +37,23 @@ const INNER_BRIDGE: Settings = {
 }
 
 /**
+ * By default, conntrack forgets a connection a minute after one side has stopped sending, although the other side may still answer.
+ * kube-proxy uses the same hour.
+ */
+const HALF_CLOSED = 'net.netfilter.nf_conntrack_tcp_timeout_close_wait'
+const HALF_CLOSED_SECONDS = '3600'
+const HALF_CLOSED_KERNEL_SECONDS = '60'
+
+/**
  * Without `be_liberal`, packets outside a connection's TCP window would not be translated, and the peer would
  * reset the connection. Closed connections are deleted early, since all containers share one conntrack table.
  */
 const INNER_CONNECTIONS: Settings = {
   'net.netfilter.nf_conntrack_tcp_be_liberal': '1',
   'net.netfilter.nf_conntrack_tcp_timeout_time_wait': '30',
+  [HALF_CLOSED]: HALF_CLOSED_SECONDS,
+  // with this, ../rules/balanced-replies.ts takes the client's FIN for a packet of a lasting connection
+  'net.netfilter.nf_conntrack_tcp_timeout_fin_wait': HALF_CLOSED_SECONDS,
 }
 
 type Namespace = 'host' | 'dataPlane'
@@ -82,7 +93,7 @@ export class KernelSettings {
 
   /** Names of the host's settings that matter to the data plane. */
   get hostNames(): readonly string[] {
-    return [...Object.keys(hostSettings(this.#config)), HOST_FORWARDING_V6, IPV6_OFF]
+    return [...Object.keys(hostSettings(this.#config)), HOST_FORWARDING_V6, IPV6_OFF, HALF_CLOSED]
   }
 
   /** Reads the current values. The other methods change only settings whose value is wrong. */
@@ -117,7 +128,12 @@ export class KernelSettings {
 
   async host(): Promise<readonly string[]> {
     if (this.#seen.host.get(HOST_FORWARDING_V4) === '0') await this.#forwardNothingElse('iptables')
-    const changed = await this.#set('host', hostSettings(this.#config))
+    // a time that the administrator has chosen stays
+    const isUntouched = this.#seen.host.get(HALF_CLOSED) === HALF_CLOSED_KERNEL_SECONDS
+    const changed = await this.#set('host', {
+      ...hostSettings(this.#config),
+      ...(isUntouched && { [HALF_CLOSED]: HALF_CLOSED_SECONDS }),
+    })
     return [...changed, ...(await this.#hostIpv6Forwarding())]
   }
 

@@ -16,8 +16,8 @@ export const BALANCED_TABLE = `${DATA_PLANE_TABLE}_balanced`
 export const GATEWAY_MACS = 'gateways'
 
 /**
- * Marks tell the bridge table how long to note the packet's connection: LASTING_MARK for established TCP connections,
- * PASSING_MARK for UDP and for TCP connections that are opening or closing. They are set after routing and cleared
+ * Marks tell the bridge table how long to note the packet's connection: LASTING_MARK for established and half-closed TCP
+ * connections, PASSING_MARK for UDP and for TCP connections that are opening or closed. They are set after routing and cleared
  * before the packet leaves, so no routing rule or tunnel sees them.
  */
 const LASTING_MARK = 0x40001
@@ -27,8 +27,10 @@ const PASSING_MARK = 0x40000
  * timeout.
  */
 const LASTING = '5d'
-/** In conntrack, only established TCP connections have a longer timeout than this. The rules recognise them by it. */
+/** In conntrack, only established connections have a longer timeout than this. The rules recognise them by it. */
 const LASTS_LONGER_THAN = '10m'
+/** The same for TCP, where conntrack lowers the timeout to 5 minutes from a packet with data or FIN until its acknowledgement. */
+const TCP_LASTS_LONGER_THAN = '4m'
 /**
  * How long other connections stay in the set of noted connections after the client's last packet. This must exceed the 2 minutes for which
  * conntrack keeps a closed connection, but not by much: a full set refuses new connections.
@@ -47,6 +49,7 @@ const MOST_KEYS = { 4: 524_288, 6: 131_072 } as const
 export function noteBalanced(): string {
   return [
     `ct direction original ct status dnat ct expiration > ${LASTS_LONGER_THAN} meta mark set ${LASTING_MARK} accept`,
+    `ct direction original ct status dnat meta l4proto tcp ct expiration > ${TCP_LASTS_LONGER_THAN} meta mark set ${LASTING_MARK} accept`,
     `ct direction original ct status dnat meta mark set ${PASSING_MARK}`,
     'accept',
   ].join('\n    ')
