@@ -24,6 +24,7 @@ import { Agent, type ClusterMessage } from '../worker/agent.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
+import { keepGatewayBridge } from '../worker/docker/gateway-bridge.ts'
 import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import { hostOf, localAddress } from './addresses.ts'
@@ -283,13 +284,16 @@ export class ClusterNode {
    * @throws {CodedError} NODE_REMOVED; LISTEN_FAILED; other errors that a manager or worker can not recover from
    */
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
-    const { directory, disk } = this.#options
+    const { directory, disk, engine, clock, log } = this.#options
     await mkdir(directory, { recursive: true, mode: 0o700 })
     const scope = new Scope(signal)
     scope.spawn('agent', (running) => this.#agent.run({ signal: running }))
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('volumes', (running) => this.volumes.run(running))
     scope.spawn('clean-up', (running) => this.#cleanUp.run(running))
+    scope.spawn('gateway bridge', (running) =>
+      keepGatewayBridge({ engine: new EngineClient(engine), clock, log }, running),
+    )
     scope.spawn('certificate', (running) => this.#renewer.run({ signal: running }))
     scope.spawn('manager', (running) => this.#managerRole.run(running))
     const unsubscribeDisk = disk.subscribe(() => {

@@ -56,12 +56,15 @@ const inspect = (host: LabHost, id: string) =>
   cluster.api<ShownContainer>(host, 'GET', `/containers/${encodeURIComponent(id)}/json`)
 const inspectNetwork = (host: LabHost, id: string) => cluster.api<ShownNetwork>(host, 'GET', `/networks/${id}`)
 
-/** Names of the networks that swarmd created in the engine. */
+/** Names of the engine's parts of cluster networks. */
 async function parts(host: LabHost): Promise<readonly string[]> {
   const listed = await host.docker(['network', 'ls', '-f', 'label=io.swarmctl.network.id', '--format', '{{.Name}}'], {
     to: 'engine',
   })
-  return listed.stdout.split('\n').filter(Boolean).sort()
+  return listed.stdout
+    .split('\n')
+    .filter((name) => name !== '' && name !== 'docker_gwbridge')
+    .sort()
 }
 
 /** Waits until the container's program listens. */
@@ -388,6 +391,7 @@ t.test('a network that is removed and created again with its name works at once'
   await cluster.docker(n1, 'network', 'connect', 'oa-twice', 'oa-stays')
   await cluster.docker(n1, 'rm', '-f', 'oa-stays')
   t.match(await cluster.docker(n1, 'network', 'prune', '-f'), /oa-twice/)
+  t.match(await cluster.docker(n1, 'network', 'ls'), /docker_gwbridge +bridge +local/, 'the gateway bridge stays')
   t.equal(await failure(n1, 'network', 'create', 'oa-twice'), 'it succeeded', 'a local network can have the name')
   await removed()
 })

@@ -40,6 +40,10 @@ t.test('containers on two nodes reach each other over an overlay with IPv4 and I
   t.ok(await pings(one.container, 'fd00:1::6'), 'IPv6 to the other node')
   t.ok(await pings(one.container, 'fd00:1::77'), 'IPv6 on one node')
   t.ok(await pings(one.container, 'fd00:1::1'), 'IPv6 gateway')
+  for (const namespace of [one.host.namespace, one.host.config.namespace]) {
+    const seconds = inNamespace(namespace, 'sysctl', '-n', 'net.netfilter.nf_conntrack_tcp_timeout_close_wait')
+    t.equal(seconds, '3600\n', 'a half-closed connection stays for an hour')
+  }
   for (const { dataPlane } of [one, two]) t.same(await dataPlane.audit(), [], 'nothing to repair')
   await one.dataPlane.detach(neighbour.endpointId)
   await one.dataPlane.detach(neighbour.endpointId)
@@ -53,6 +57,22 @@ t.test('containers on two nodes reach each other over an overlay with IPv4 and I
     'mtu 1450',
     'a bridge without ports keeps its MTU',
   )
+})
+
+t.test('a node behind a 1:1 NAT reaches the others', async (t) => {
+  const lab = new KernelLab('n', [1, 2])
+  t.teardown(() => lab.down())
+  const [one, two] = await lab.overlay(front, addresses)
+  if (!one || !two) throw new Error('no hosts')
+  lab.putBehindNat(two.host, '10.78.0.52')
+  await two.dataPlane.audit()
+  t.ok(await pings(two.container, '10.0.1.5'), 'on an overlay')
+  t.ok(await pings(one.host.config.namespace, '100.64.4.1'), 'on the ingress network')
+  await two.dataPlane.close()
+  const again = two.host.dataPlane()
+  const before = ip('-n', two.host.config.namespace, '-o', 'link', 'show', 'vxg')
+  await again.open(two.store.state, [two.local])
+  t.equal(ip('-n', two.host.config.namespace, '-o', 'link', 'show', 'vxg'), before, 'a restart keeps the tunnels')
 })
 
 t.test('a node with a smaller MTU changes the MTU everywhere, also in running containers', async (t) => {

@@ -13,6 +13,7 @@ import {
   drainingPackets,
   hasConnections,
 } from '../../src/overlay/rules/draining.ts'
+import { NO_HOST_LINKS } from '../../src/overlay/rules/host-link-rules.ts'
 import { CONTROL_PORT, endpoint, ingress, type Place, service } from './support/plain-node.ts'
 import {
   back,
@@ -356,6 +357,45 @@ t.test('UDP packets reach a port as soon as it is published, also from a client 
   t.equal(await early(), 'ECONNREFUSED', 'refused again when it is no longer published')
 })
 
+t.test('a UDP sender to a host-mode port reaches the container that replaces the first', async (t) => {
+  const ports = [{ protocol: 'udp', published: 5142, target: 80 }] as const
+  for (const web of [web2, web3]) {
+    const local = two.locals.find(({ addresses }) => addresses.includes(web.gateway))!
+    two.run(two.rules.attach(two.store.state, { ...local, ports }))
+    for (const address of [two.address, two.addressV6]) {
+      t.match(await client.ask(address, 5142, { protocol: 'udp', localPort: 7142 }), web.taskId, `at ${address}`)
+    }
+    two.run(two.rules.attach(two.store.state, local))
+  }
+})
+
+t.test("a container's default gateway is its host", async (t) => {
+  await one.host.request({ op: 'serve', name: 'host', port: 9323 })
+  for (const gateway of [one.block.address, one.block.addressV6]) {
+    for (const protocol of ['tcp', 'udp'] as const) {
+      t.match(await asker.place.ask(gateway, 9323, { protocol }), /^host /, `${protocol} to ${gateway}`)
+    }
+    t.match(await asker.place.ask(gateway, 8080), /^web/, 'with its published ports')
+  }
+  await asker.place.request({ op: 'hold', key: 'host', host: one.block.address, port: 9323 })
+  one.load()
+  t.match(
+    one.dataPlane.exec('conntrack', '-L', '-p', 'tcp', '--dport', '9323'),
+    'ESTABLISHED',
+    'a restart keeps the connection',
+  )
+  one.host.ip(
+    'link add docker_gwbridge type bridge',
+    'addr add 172.30.0.1/16 dev docker_gwbridge',
+    'link set docker_gwbridge up',
+  )
+  one.run(one.rules.setHostLinks(one.store.state, { ...NO_HOST_LINKS, gatewayBridgeAddress: '172.30.0.1' }))
+  await one.host.request({ op: 'serve', name: 'bridge', port: 9324, host: '172.30.0.1' })
+  for (const address of [one.block.address, '172.30.0.1']) {
+    t.match(await asker.place.ask(address, 9324), /^bridge /, `a program on docker_gwbridge answers at ${address}`)
+  }
+})
+
 t.test('with affinity a client reaches one task through all nodes', async (t) => {
   world.change([serviceRecord({ ...onFront, affinity: true }), serviceRecord({ ...onIngress, affinity: true })])
   t.equal(new Set(await asker.place.answerers('10.0.1.2', 80, 9)).size, 1)
@@ -467,7 +507,7 @@ t.test(
       return made
     })
     await Promise.all(neighbours.map((made, at) => made.request({ op: 'serve', name: bridges[at] ?? '', port: 80 })))
-    one.run(one.rules.setEngineBridges(one.store.state, ['br-0123456789ab']))
+    one.run(one.rules.setHostLinks(one.store.state, { ...NO_HOST_LINKS, engineBridges: ['br-0123456789ab'] }))
     const answers = await Promise.all(['172.17.0.2', '172.18.0.2'].map((host) => asker.place.probe(host, 80)))
     t.same(answers, ['TIMEOUT', 'TIMEOUT'])
     t.match(
@@ -527,6 +567,8 @@ t.test('tunnels accept packets from nodes only', async (t) => {
     'EPERM',
     'a node sends encrypted VXLAN packets over WireGuard only',
   )
+  one.host.ip('addr add 100.97.5.5/32 dev lo')
+  t.equal(await two.host.ask('100.97.5.5', 9), 'ECONNREFUSED', "the host's own peers at such addresses stay reachable")
   t.equal(counted(one.host, 'guarded') - before, 4, 'encrypted VXLAN packets are accepted over WireGuard only')
   t.match(await client.ask(one.address, 8080), /^web/)
 })
@@ -630,6 +672,16 @@ t.test('ICMP errors, fragments and echo replies come back through a virtual addr
     t.match(await asker.place.ask(address, 80, { protocol: 'udp', bytes: 9000 }), / 9000$/, 'in fragments')
     t.equal(asker.place.attempt('busybox', 'ping', '-c', '2', '-w', '4', address).status, 0)
   }
+})
+
+t.test('the answer to a request through a virtual address may take longer than some minutes', async (t) => {
+  await asker.place.request({ op: 'hold', key: 'slow', host: '10.0.1.2', port: 80, localPort: 7333 })
+  const answer = asker.place.request({ op: 'later', key: 'slow' })
+  const kept = () => Promise.all(webs.map(({ place }) => place.request({ op: 'kept' })))
+  await waitFor('a task has the request', async () => (await kept()).includes('1'), FILE_TIMEOUT_MS)
+  t.match(one.dataPlane.exec('nft', 'list', 'set', 'bridge', BALANCED_TABLE, 'balanced4'), /\. 7333 [^,]*expires [45]d/)
+  await Promise.all(webs.map(({ place }) => place.request({ op: 'answer' })))
+  t.match(await answer, /^web/)
 })
 
 t.test('a connection through a virtual address survives the loss of all rules', async (t) => {

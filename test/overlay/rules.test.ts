@@ -15,6 +15,7 @@ import { bridgePort, dataPlaneConfig } from '../../src/overlay/records/data-plan
 import { DesiredStore, EGRESS_NETWORK_ID, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
 import { noteKnown } from '../../src/overlay/rules/balanced-replies.ts'
 import { drainingPackets, hasConnections } from '../../src/overlay/rules/draining.ts'
+import { NO_HOST_LINKS } from '../../src/overlay/rules/host-link-rules.ts'
 import { hostTable } from '../../src/overlay/rules/host-table.ts'
 import { hostTableDamage, rulesByChain } from '../../src/overlay/rules/host-table-damage.ts'
 import { type RuleChange, RuleSet } from '../../src/overlay/rules/rule-set.ts'
@@ -428,8 +429,13 @@ t.test('the rules contain tunnel address, port and MAC of each node', async (t) 
 t.test("the rules contain the bridges of the engine's own networks", async (t) => {
   const node = new Node(base)
   const bridges = () => [...node.kernel.set('host inet swarmctl engine_bridges').keys()]
-  node.run(node.rules.setEngineBridges(node.store.state, ['br-0123456789ab', 'br-0123456789ac']))
-  node.run(node.rules.setEngineBridges(node.store.state, ['br-0123456789ac']))
+  node.run(
+    node.rules.setHostLinks(node.store.state, {
+      ...NO_HOST_LINKS,
+      engineBridges: ['br-0123456789ab', 'br-0123456789ac'],
+    }),
+  )
+  node.run(node.rules.setHostLinks(node.store.state, { ...NO_HOST_LINKS, engineBridges: ['br-0123456789ac'] }))
   t.same(bridges(), ['"br-0123456789ac"'])
   node.run(node.rules.full(node.store.state, []))
   t.same(bridges(), ['"br-0123456789ac"'], 'also after a full load')
@@ -463,28 +469,46 @@ t.test('UDP flows to withdrawn end points and changed ports are deleted', async 
     'udp      17 29 src=fd00:1:0:0::9 dst=fd00:1::2 sport=4 dport=80 src=fd00:1:0::12 dst=fd00:1::9 sport=80 dport=4 use=1',
   ].join('\n')
   const args = (flows: RuleChange['flows']) =>
-    flowDeletions(flows, listing).map((one) => `${one.namespace} ${one.args.join(' ')}`)
+    flowDeletions(flows, { host: '', dataPlane: listing }, []).map((one) => `${one.namespace} ${one.args.join(' ')}`)
   const expected = [
     'dataPlane -D -f ipv4 -p udp --orig-dst 10.0.1.2 --reply-src 10.0.1.12',
     'dataPlane -D -f ipv6 -p udp --orig-dst fd00:1::2 --reply-src fd00:1::12',
   ]
   t.same(args(off.flows), expected, 'not flows that clients sent directly to the task')
-  const listed = (flows: RuleChange['flows']) => flowListings(flows).map((one) => one.join(' '))
+  const listed = (flows: RuleChange['flows']) => flowListings(flows).map((one) => one.args.join(' '))
   t.same(listed(off.flows), ['-L -f ipv4 -p udp', '-L -f ipv6 -p udp'])
   t.same(
     listed([{ kind: 'gone', address: '10.0.1.12' }]),
     ['-L -f ipv4 -p tcp'],
     'one listing, since each reads the whole table',
   )
-  t.same(listed([{ kind: 'port', port: 53 }]), [])
   t.same(
     args([{ kind: 'others', addresses: ['10.0.1.11'], known: [], virtualIps: [] }]),
     expected,
     'also after a start',
   )
-  t.same(args([{ kind: 'port', port: 53 }]), [
-    'host -D -f ipv4 -p udp --orig-port-dst 53',
-    'host -D -f ipv6 -p udp --orig-port-dst 53',
+})
+
+t.test('the calls that delete the flows of UDP ports are few, however many ports change', async (t) => {
+  const [node, entry, task] = ['10.78.0.1', '172.31.254.77', '100.64.2.9']
+  const line = (to: string, port: number, from: string) =>
+    `udp      17 29 src=10.78.0.9 dst=${to} sport=4 dport=${port} src=${from} dst=10.78.0.9 sport=80 dport=4 mark=0 use=1`
+  const ports = Array.from({ length: 501 }, (_, at) => 10_000 + at)
+  const flushes = ports.map((port) => ({ kind: 'port', port }) as const)
+  const calls = (used: readonly number[]) => {
+    const host = used.map((port) => line(node, port, entry)).join('\n')
+    const dataPlane = used.flatMap((port) => [line(entry, port, task), line('10.78.0.7', port, '10.78.0.7')]).join('\n')
+    return flowDeletions(flushes, { host, dataPlane }, [entry]).map((one) => `${one.namespace} ${one.args.join(' ')}`)
+  }
+  t.equal(flowListings(flushes).length, 4, 'one listing for each namespace and family')
+  t.same(calls([53]), [], 'ports without flows need no call')
+  t.same(calls([53, 10_007]), [
+    'host -D -f ipv4 -p udp --orig-port-dst 10007',
+    `dataPlane -D -f ipv4 -p udp --orig-dst ${entry} --orig-port-dst 10007`,
+  ])
+  t.same(calls(ports), [
+    `host -D -f ipv4 -p udp --orig-dst ${node} --reply-src ${entry}`,
+    `dataPlane -D -f ipv4 -p udp --orig-dst ${entry} --reply-src ${task}`,
   ])
 })
 
@@ -519,7 +543,8 @@ t.test('connections to a removed end point are deleted, except closing ones', as
     line('ESTABLISHED', 'fd00:1::9', 'fd00:1::2', 'fd00:1::12'),
     'udp      17 29 src=10.0.1.21 dst=10.0.1.2 sport=4 dport=80 src=10.0.1.12 dst=10.0.1.21 sport=80 dport=4 mark=0 use=1',
   ].join('\n')
-  const args = (flushes: RuleChange['flows']) => flowDeletions(flushes, listing).map((one) => one.args.join(' '))
+  const args = (flushes: RuleChange['flows']) =>
+    flowDeletions(flushes, { host: '', dataPlane: listing }, []).map((one) => one.args.join(' '))
   const expected = [
     '-D -f ipv4 -p tcp --state ESTABLISHED --orig-dst 10.0.1.2 --reply-src 10.0.1.12',
     '-D -f ipv4 -p tcp --state SYN_SENT --orig-dst 10.0.1.2 --reply-src 10.0.1.12',

@@ -46,6 +46,8 @@ export interface Surroundings {
   readonly config: DataPlaneConfig
   readonly ipv6: boolean
   readonly self: Self | undefined
+  /** Whether a link of the host has `self.address`. Behind a NAT none has it. */
+  readonly hasAddress: boolean
   readonly networks: ReadonlyMap<string, OverlayNetwork>
   readonly peersByNumber: ReadonlyMap<number, Peer>
   readonly gateway: OverlayNetwork | undefined
@@ -110,7 +112,7 @@ export function deriveBase(around: Surroundings): readonly KernelEntry[] {
   entries.push(
     { kind: 'address', device: GATEWAY_BRIDGE, address: `${block.address}/${block.prefix}` },
     { kind: 'address', device: GATEWAY_BRIDGE, address: `${block.addressV6}/${block.prefixV6}` },
-    ...gatewayTunnel(GATEWAY_TUNNEL, gateway.vni, self.address, config.dataPathPort, block, mtu),
+    ...gatewayTunnel(GATEWAY_TUNNEL, gateway.vni, tunnelSource(self, around), config.dataPathPort, block, mtu),
   )
   if (around.encryptedGateway) {
     const encryptedMtu = overlayMtu({ ...gateway, encrypted: true }, around.underlayMtu, self.address)
@@ -122,6 +124,12 @@ export function deriveBase(around: Surroundings): readonly KernelEntry[] {
   return entries
 }
 
+/** The kernel sends nothing from an address that the host lacks. With the unspecified address, the route to the peer chooses the source. */
+function tunnelSource({ address }: Self, { hasAddress }: Surroundings): string {
+  if (hasAddress) return normal(address)
+  return address.includes(':') ? '::' : '0.0.0.0'
+}
+
 function gatewayTunnel(
   device: string,
   vni: number,
@@ -131,7 +139,7 @@ function gatewayTunnel(
   mtu: number,
 ): readonly KernelEntry[] {
   return [
-    { kind: 'link', device, make: { kind: 'vxlan', vni, local: normal(local), port, proxy: false, mac: block.mac } },
+    { kind: 'link', device, make: { kind: 'vxlan', vni, local, port, proxy: false, mac: block.mac } },
     deviceEntry(device, mtu),
     { kind: 'address', device, address: `${block.address}/32` },
     { kind: 'address', device, address: `${block.addressV6}/128` },
@@ -190,7 +198,7 @@ export function deriveNetwork(network: OverlayNetwork, around: Surroundings): re
   const bridge = bridgeName(network)
   const tunnel = tunnelName(network)
   const mtu = networkMtu(network, around)
-  const local = network.encrypted ? wireguardAddress(self.number) : normal(self.address)
+  const local = network.encrypted ? wireguardAddress(self.number) : tunnelSource(self, around)
   const port = network.encrypted ? config.encryptedPort : config.dataPathPort
   return [
     { kind: 'link', device: bridge, make: { kind: 'bridge', mac: bridgeMac(network) } },

@@ -53,6 +53,7 @@ export class DesiredKernel {
   readonly #groupsOf = new Map<string, readonly string[]>()
   readonly #locals = new Map<string, LocalAttachment>()
   #state: DesiredState = EMPTY_STATE
+  #hasAddress = true
   #around: Surroundings
   #encryptedEndpoints = new Set<string>()
 
@@ -120,6 +121,12 @@ export class DesiredKernel {
     return yield* this.#difference()
   }
 
+  /** Sets `Surroundings.hasAddress`, in steps like `applySteps`. */
+  hasAddressSteps(hasAddress: boolean): Steps<KernelChange> {
+    this.#hasAddress = hasAddress
+    return this.applySteps(this.#state, undefined)
+  }
+
   attach(local: LocalAttachment): KernelChange {
     return this.#collect(() => {
       this.#locals.set(local.endpointId, local)
@@ -159,6 +166,7 @@ export class DesiredKernel {
       config: this.#config,
       ipv6: this.#ipv6,
       self,
+      hasAddress: this.#hasAddress,
       networks,
       peersByNumber: new Map([...peers.values()].map((peer): [number, Peer] => [peer.number, peer])),
       gateway,

@@ -128,8 +128,11 @@ function makeText(make: LinkMake): string {
   switch (make.kind) {
     case 'bridge':
       return `type bridge address ${make.mac}`
-    case 'vxlan':
-      return `type vxlan id ${make.vni} local ${make.local} dstport ${make.port}${make.proxy ? ' proxy' : ''} ${make.mac}`
+    case 'vxlan': {
+      // the kernel does not list an unspecified address
+      const local = /^[0.:]*$/.test(make.local) ? 'any' : make.local
+      return `type vxlan id ${make.vni} local ${local} dstport ${make.port}${make.proxy ? ' proxy' : ''} ${make.mac}`
+    }
     case 'container-port':
       return 'type veth'
   }

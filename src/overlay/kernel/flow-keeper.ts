@@ -6,8 +6,9 @@
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { type DataPlaneConfig, entryAddresses } from '../records/data-plane-config.ts'
 import { noteKnown } from '../rules/balanced-replies.ts'
-import { type FlowFlush, flowDeletions, flowListings } from '../rules/stale-flows.ts'
+import { type FlowFlush, type FlowNamespace, flowDeletions, flowListings } from '../rules/stale-flows.ts'
 import type { Commands } from './commands.ts'
 
 /** Delay before a listing, so that several changes in quick succession share one listing. */
@@ -17,6 +18,7 @@ const isOfStart = ({ kind }: FlowFlush): boolean => kind === 'others'
 
 export class FlowKeeper {
   readonly #commands: Commands
+  readonly #entries: readonly string[]
   readonly #clock: Clock
   readonly #log: Log
   readonly #load: (script: string) => Promise<unknown>
@@ -24,8 +26,15 @@ export class FlowKeeper {
   #running: Promise<void> | undefined
 
   /** @param load runs an `nft` script in the data plane's namespace */
-  constructor(commands: Commands, load: (script: string) => Promise<unknown>, clock: Clock, log: Log) {
+  constructor(
+    commands: Commands,
+    config: DataPlaneConfig,
+    load: (script: string) => Promise<unknown>,
+    clock: Clock,
+    log: Log,
+  ) {
     this.#commands = commands
+    this.#entries = entryAddresses(config)
     this.#load = load
     this.#clock = clock
     this.#log = log
@@ -56,12 +65,16 @@ export class FlowKeeper {
 
   async #flush(flows: readonly FlowFlush[]): Promise<void> {
     try {
-      const listings = await Promise.all(flowListings(flows).map((args) => this.#commands.dataPlane('conntrack', args)))
-      const listing = listings.map(({ stdout }) => stdout).join('\n')
+      const list = async (where: FlowNamespace): Promise<string> => {
+        const calls = flowListings(flows).filter(({ namespace }) => namespace === where)
+        const results = await Promise.all(calls.map(({ args }) => this.#commands[where]('conntrack', args)))
+        return results.map(({ stdout }) => stdout).join('\n')
+      }
+      const [host, dataPlane] = await Promise.all([list('host'), list('dataPlane')])
       const virtualIps = flows.flatMap((flow) => (flow.kind === 'others' ? flow.virtualIps : []))
-      const known = noteKnown(listing, new Set(virtualIps))
+      const known = noteKnown(dataPlane, new Set(virtualIps))
       if (known !== '') await this.#load(known)
-      const deletions = flowDeletions(flows, listing)
+      const deletions = flowDeletions(flows, { host, dataPlane }, this.#entries)
       await Promise.all(deletions.map(({ namespace, args }) => this.#commands[namespace]('conntrack', args)))
     } catch (error) {
       // the deletion is not tried again: a UDP flow ends 30 s after its last packet, a TCP connection when

@@ -2,6 +2,7 @@
 // waits for a disk. It is needed because the Watcher's monitors do not report the host's kernel settings, links and routes.
 
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
+import { networkInterfaces } from 'node:os'
 
 /** Only this much of a file is read, since a router may have a million routes. Audits find changes in the rest. */
 const buffer = Buffer.alloc(256 * 1024)
@@ -30,6 +31,10 @@ export function hostSigns(settings: readonly string[]): string | undefined {
     links,
     links.map((name) => textOf(`/proc/sys/net/ipv6/conf/${name}/mtu`)),
     addresses,
+    // the routes do not show a new address in the same subnet
+    Object.values(networkInterfaces()).flatMap((all = []) =>
+      all.flatMap(({ family, address }) => (family === 'IPv4' ? [address] : [])),
+    ),
     textOf('/proc/net/route'),
   ])
 }

@@ -11,7 +11,7 @@ import { Turns } from '../../lib/turns.ts'
 import { bridgeName, containerPort, type DataPlaneConfig, tunnelName } from '../records/data-plane-config.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../records/desired-state.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
-import { Commands } from './commands.ts'
+import { Commands, succeed } from './commands.ts'
 import { bridgeOfLocal, localMtu } from './derive.ts'
 import { DesiredKernel } from './desired-kernel.ts'
 import type { Drift } from './drift.ts'
@@ -19,6 +19,7 @@ import { EntryKeeper } from './entry-keeper.ts'
 import { type Command, onHost } from './host-command.ts'
 import { HostLink } from './host-link.ts'
 import { hostSigns } from './host-signs.ts'
+import { deviceWith, hostSurvey, SURVEY_ARGS } from './host-survey.ts'
 import { DataPlaneNamespace } from './namespace.ts'
 import { RuleKeeper, type Traffic } from './rule-keeper.ts'
 import { KernelSettings } from './settings.ts'
@@ -83,6 +84,7 @@ export class KernelDataPlane {
   #auditedAtMs = Number.NEGATIVE_INFINITY
   /** Result of `hostSigns` after the last audit. */
   #hostSigns: string | undefined
+  #survey = hostSurvey('')
   #suspicious = true
   #watching = false
   #repairs = 0
@@ -378,7 +380,7 @@ export class KernelDataPlane {
     const base = async () => {
       renamed = await this.#namespace.ensure()
       if (renamed) notes.push(`namespace ${this.#config.namespace}`)
-      const [damage] = await Promise.all([load ? [] : this.#damage(), this.#settings.look()])
+      const [damage] = await Promise.all([load ? [] : this.#damage(), this.#settings.look(), this.#lookAtHost()])
       notes.push(...(await this.#settings.dataPlane()), ...damage)
       if (load) await this.#hostLink.renew()
       // the rules are loaded before the links exist, so that no packet passes unfiltered
@@ -398,7 +400,7 @@ export class KernelDataPlane {
     const host = async () => {
       const [settings, opened] = await Promise.all([this.#settings.host(), this.#hostLink.openFirewalls()])
       notes.push(...settings, ...opened)
-      await this.#rules.guardEngineBridges(this.#state, this.#locals, this.#hostLink.engineBridges)
+      await this.#rules.followHostLinks(this.#state, this.#locals, this.#hostLink.engineBridges, this.#survey)
       notes.push(...(await this.#settings.forwarding()))
       // restarts the watcher, whose monitors are still in the old namespace
       if (renamed && this.#watching) await this.#watcher.start()
@@ -409,6 +411,17 @@ export class KernelDataPlane {
       return all
     }
     return { parts: [base, entries, host], host, found }
+  }
+
+  /** Reads the host's links and addresses. If the tunnels need another source address now, the next repair creates them again. */
+  async #lookAtHost(): Promise<void> {
+    this.#survey = hostSurvey(succeed(await this.#commands.host('ip', SURVEY_ARGS), "cannot read the host's addresses"))
+    const { self } = this.#state
+    const hasAddress = !self || deviceWith(this.#survey.addresses, self.address) !== undefined
+    if (hasAddress === this.#desired.surroundings.hasAddress) return
+    this.#log.info({ address: self?.address, hasAddress }, "the tunnels' source address changes")
+    await inSlices(this.#desired.hasAddressSteps(hasAddress), this.#clock)
+    this.#suspicious = true
   }
 
   #logRepairs(drift: readonly Drift[]): void {

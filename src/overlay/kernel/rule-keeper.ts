@@ -1,6 +1,7 @@
 // Loads the nftables rules of ../rules into the namespaces of the host and the data plane, and deletes stale
 // connections from conntrack. Also checks whether other programs have changed the rules.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
@@ -10,6 +11,7 @@ import { DATA_PLANE_TABLE, type DataPlaneConfig } from '../records/data-plane-co
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { PRESENCE_QUERIES } from '../rules/data-plane-tables.ts'
 import { connectionListing, DRAINING_QUERIES, drainingPackets, hasConnections } from '../rules/draining.ts'
+import { NO_HOST_LINKS } from '../rules/host-link-rules.ts'
 import { hostTable } from '../rules/host-table.ts'
 import { hostTableDamage, rulesByChain } from '../rules/host-table-damage.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
@@ -17,6 +19,7 @@ import { type RuleChange, RuleSet, type TaskAddresses } from '../rules/rule-set.
 import { type Commands, succeed } from './commands.ts'
 import { inboundOf, socketListing } from './container-sockets.ts'
 import { FlowKeeper } from './flow-keeper.ts'
+import type { HostSurvey } from './host-survey.ts'
 import type { CommandResult } from './launcher.ts'
 
 /** A task that is about to stop. Its packets are counted to find out when its connections are idle. */
@@ -63,8 +66,8 @@ export class RuleKeeper {
    * generations of its ruleset. If it counts more than this process, another program has changed the rules.
    */
   #generations = 0
-  /** Names of the engine's bridges that the loaded rules contain. */
-  #guarded = ''
+  /** The host's links as the loaded rules know them. */
+  #hostLinks = NO_HOST_LINKS
   /** Number of rules that each chain of the host's table should have. */
   readonly #hostRules: ReadonlyMap<string, number>
   #counting: Promise<ReadonlyMap<string, number>> | undefined
@@ -77,7 +80,7 @@ export class RuleKeeper {
     this.#clock = clock
     this.#log = log
     this.#rules = new RuleSet({ config, controlPorts, servedPorts })
-    this.#flows = new FlowKeeper(commands, (script) => this.#innerScript(script), clock, log)
+    this.#flows = new FlowKeeper(commands, config, (script) => this.#innerScript(script), clock, log)
     this.#hostRules = rulesByChain(hostTable(config))
   }
 
@@ -138,21 +141,24 @@ export class RuleKeeper {
   }
 
   /**
-   * Updates the list of the engine's bridges in the rules, which drop packets from tasks to
-   * containers on these bridges.
+   * Adapts the rules to the host's other links.
    * @param named bridges in the engine's iptables rules. They count as the engine's, whatever their names look like.
    */
-  async guardEngineBridges(
+  async followHostLinks(
     state: DesiredState,
     locals: () => Iterable<LocalAttachment>,
     named: ReadonlySet<string>,
+    { gatewayBridgeAddress, hasTailscale }: HostSurvey,
   ): Promise<void> {
     const { stdout } = await this.#commands.host('ip', ['-j', 'link', 'show', 'type', 'bridge'])
-    const links = JSON.parse(stdout.trim() || '[]') as readonly { readonly ifname?: string }[]
-    const names = links.flatMap(({ ifname = '' }) => (ENGINE_BRIDGE.test(ifname) || named.has(ifname) ? [ifname] : []))
-    if (names.join() === this.#guarded) return
-    await this.#runOrLoad(this.#rules.setEngineBridges(state, names), state, locals)
-    this.#guarded = names.join()
+    const bridges = JSON.parse(stdout.trim() || '[]') as readonly { readonly ifname?: string }[]
+    const engineBridges = bridges.flatMap(({ ifname = '' }) =>
+      ENGINE_BRIDGE.test(ifname) || named.has(ifname) ? [ifname] : [],
+    )
+    const links = { engineBridges, gatewayBridgeAddress, hasTailscale }
+    if (isDeepStrictEqual(links, this.#hostLinks)) return
+    await this.#runOrLoad(this.#rules.setHostLinks(state, links), state, locals)
+    this.#hostLinks = links
   }
 
   /** Starts counting the task's packets, unless they are already counted. */

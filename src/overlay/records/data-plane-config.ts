@@ -57,6 +57,11 @@ const INSTANCE_MAX = 62
 export const EGRESS_SUBNET = '100.96.0.0/16'
 export const EGRESS_GATEWAY = '100.96.0.1'
 
+/** The engine's network, and its bridge, that is the containers' gateway in Docker's Swarm. */
+export const ENGINE_GATEWAY_BRIDGE = 'docker_gwbridge'
+/** Matches the names of Tailscale's links. */
+export const TAILSCALE_LINK = /^tailscale\d+$/
+
 /** Bridge of the gateway network, to which containers' default routes lead. */
 export const GATEWAY_BRIDGE = 'brg'
 /** VXLAN device of the gateway network, through which packets are routed to other nodes. */
@@ -109,6 +114,11 @@ export function dataPlaneConfig(options: DataPlaneConfigOptions): DataPlaneConfi
     encryptedPort: encryptedPortOf(options.dataPathPort),
     hostTable: `swarmctl${suffix}`,
   }
+}
+
+/** The addresses to which the host redirects published ports. */
+export function entryAddresses({ entryAddress, dataPlaneLinkAddressV6 }: DataPlaneConfig): readonly string[] {
+  return [entryAddress, dataPlaneLinkAddressV6]
 }
 
 /** UDP port of a node's VXLANs over WireGuard. @param plainPort the node's port for unencrypted VXLANs (`Peer.port`) */

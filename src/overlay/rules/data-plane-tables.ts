@@ -44,6 +44,8 @@ function inetTable({
   dataPlaneLink: up,
   dataPlaneLinkAddress,
   dataPlaneLinkAddressV6,
+  hostLinkAddress,
+  hostLinkAddressV6,
   linkSubnet,
   linkSubnetV6,
 }: DataPlaneConfig): string {
@@ -81,6 +83,9 @@ ${memberMaps()}
   # this node's address on the gateway network; empty while there is no such network
   map own4 { type ifname : ipv4_addr; }
   map own6 { type ifname : ipv6_addr; }
+  # the containers' default gateways on this node
+  set gateways4 { type ipv4_addr; }
+  set gateways6 { type ipv6_addr; }
   # gateway addresses of this node's HTTP proxies, and of their back ends by virtual address
   set proxies { type ipv4_addr; }
   map backends { type ipv4_addr : ipv4_addr; }
@@ -121,6 +126,9 @@ ${memberMaps()}
     iifname . ip6 daddr vmap @vips6
     iifname "${up}" ip daddr { ${dataPlaneLinkAddress}, ${entryAddress} } meta l4proto . th dport vmap @ports4
     iifname "${up}" ip6 daddr ${dataPlaneLinkAddressV6} meta l4proto . th dport vmap @ports6
+    # As in Docker, a container's default gateway is its host.
+    iifname "${GATEWAY_BRIDGE}" ip daddr @gateways4 meta l4proto { tcp, udp, sctp } dnat ip to ${hostLinkAddress}
+    iifname "${GATEWAY_BRIDGE}" ip6 daddr @gateways6 meta l4proto { tcp, udp, sctp } dnat ip6 to ${hostLinkAddressV6}
     iifname "${GATEWAY_BRIDGE}" ip saddr @proxies dnat ip to ip daddr map @backends
   }
 

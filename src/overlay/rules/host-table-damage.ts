@@ -33,7 +33,7 @@ export function hostTableDamage(
 
 function elementsBySet(listing: string): ReadonlyMap<string, number> {
   return new Map(
-    [...listing.matchAll(/^\s+set (\S+) \{\n([\s\S]*?)^\s\}$/gm)].map(([, name = '', body = '']) => {
+    [...listing.matchAll(/^\s+(?:set|map) (\S+) \{\n([\s\S]*?)^\s\}$/gm)].map(([, name = '', body = '']) => {
       const list = /elements = \{([^}]*)\}/.exec(body)?.[1] ?? ''
       return [name, list.trim() === '' ? 0 : list.split(',').length]
     }),

@@ -1,7 +1,7 @@
 // The fixed part of the nftables table in the host's namespace. It redirects published ports to the data plane's namespace, accepts tunnel
 // packets from other nodes only, and lets containers reach the outside but not the host's protected ports and networks.
 
-import { type DataPlaneConfig, WIREGUARD_SUBNET } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE, WIREGUARD_SUBNET } from '../records/data-plane-config.ts'
 
 /** Counter for connections that are masqueraded because the client has an address of a cluster network. */
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
@@ -50,6 +50,10 @@ table inet ${name} {
   set control { type inet_proto . inet_service; }
   # bridges of the engine's other networks
   set engine_bridges { type ifname; }
+  # the address of docker_gwbridge, by the host's address on the link
+  map gateway_bridge { type ipv4_addr : ipv4_addr; }
+  # WireGuard addresses of the nodes, if this host has Tailscale
+  set renamed_sources { type ipv4_addr; flags interval; }
   set subnets4 { type ipv4_addr; flags interval; }
   set subnets6 { type ipv6_addr; flags interval; }
 
@@ -66,7 +70,8 @@ table inet ${name} {
 
   chain raw_output {
     type filter hook output priority raw; policy accept;
-    oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${WIREGUARD_SUBNET} drop
+    # only tunnel packets: the host may have other peers at such addresses
+    oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${WIREGUARD_SUBNET} udp dport @tunnels_sealed drop
     # tunnels to other nodes on this host (besideAddress in derive.ts): translation would leave a wrong checksum, so it is omitted
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels udp checksum set 0
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels_sealed udp checksum set 0
@@ -80,6 +85,19 @@ table inet ${name} {
     ${published} dnat ip6 to ${dataPlaneLinkAddressV6}
     ip daddr != 127.0.0.0/8 ${publishedAt4} dnat ip to ${entryAddress}
     ${publishedAt6} dnat ip6 to ${dataPlaneLinkAddressV6}
+  }
+
+  # Programs may listen on docker_gwbridge only. Published ports, also those of the engine, come first. UDP stays at the link's address,
+  # because a program that listens on all addresses answers from there.
+  chain to_gateway_bridge {
+    type nat hook prerouting priority dstnat + 10; policy accept;
+    iifname "${link}" meta l4proto tcp dnat ip to ip daddr map @gateway_bridge
+  }
+
+  # Tailscale drops input from 100.64.0.0/10 on other links than its own. No rule can overrule that, but VXLAN ignores a packet's source.
+  chain before_tailscale {
+    type filter hook input priority mangle; policy accept;
+    ip saddr @renamed_sources udp dport ${config.encryptedPort} ip saddr set ${dataPlaneLinkAddress}
   }
 
   chain output {
@@ -98,11 +116,7 @@ table inet ${name} {
     iifname "lo" ip6 daddr ::1 meta l4proto tcp meta l4proto . th dport @ports reject with tcp reset
     iifname != "${link}" accept
     ct state established,related accept
-    icmp type echo-request accept
-    icmpv6 type { echo-request, nd-neighbor-solicit, nd-neighbor-advert } accept
     meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
-    ip daddr ${linkSubnet} counter name "${GUARDED_COUNTER}" drop
-    ip6 daddr ${linkSubnetV6} counter name "${GUARDED_COUNTER}" drop
   }
 
   chain forward {
@@ -114,7 +128,7 @@ table inet ${name} {
     ct status dnat accept
     # containers on the engine's own networks
     oifname "docker0" counter name "${GUARDED_COUNTER}" drop
-    oifname "docker_gwbridge" counter name "${GUARDED_COUNTER}" drop
+    oifname "${ENGINE_GATEWAY_BRIDGE}" counter name "${GUARDED_COUNTER}" drop
     oifname @engine_bridges counter name "${GUARDED_COUNTER}" drop
   }
 

@@ -5,12 +5,14 @@ import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../api/data-plane
 import { formatAddress, parseAddress } from '../../lib/cidr.ts'
 import {
   type DataPlaneConfig,
+  EGRESS_GATEWAY,
   encryptedPeerMark,
   encryptedPeerZone,
   encryptedPortOf,
   GATEWAY_TUNNEL,
   GATEWAY_TUNNEL_ENCRYPTED,
   gatewayBlock,
+  gatewayIpv6,
   peerMark,
   peerZone,
 } from '../records/data-plane-config.ts'
@@ -61,6 +63,10 @@ export function peersFragment(view: PeersView): Fragment {
   for (const tunnel of own ? [GATEWAY_TUNNEL, GATEWAY_TUNNEL_ENCRYPTED] : []) {
     elements.push({ table: 'dataPlane', set: 'own4', key: `"${tunnel}"`, value: own?.address ?? '' })
     elements.push({ table: 'dataPlane', set: 'own6', key: `"${tunnel}"`, value: own?.addressV6 ?? '' })
+  }
+  for (const address of own ? [EGRESS_GATEWAY, own.address] : [EGRESS_GATEWAY]) {
+    elements.push({ table: 'dataPlane', set: 'gateways4', key: address, value: '' })
+    elements.push({ table: 'dataPlane', set: 'gateways6', key: gatewayIpv6(address), value: '' })
   }
   return elementFragment(elements)
 }

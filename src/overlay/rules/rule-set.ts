@@ -8,7 +8,8 @@ import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/da
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'
 import { drainingFragment } from './draining.ts'
-import { additions, difference, EMPTY_FRAGMENT, elementFragment, type Fragment, type Scripts } from './fragment.ts'
+import { additions, difference, EMPTY_FRAGMENT, type Fragment, type Scripts } from './fragment.ts'
+import { type HostLinks, hostLinksFragment, NO_HOST_LINKS } from './host-link-rules.ts'
 import { hostPortsFragment } from './host-ports.ts'
 import { hostTable } from './host-table.ts'
 import { MemberNumbers } from './members.ts'
@@ -79,7 +80,7 @@ export class RuleSet {
   readonly #draining = new Map<string, readonly string[]>()
   readonly #numbers = new MemberNumbers()
   #served: ServedPorts
-  #engineBridges: readonly string[] = []
+  #hostLinks = NO_HOST_LINKS
   /** The records as of the last call. When a record was removed, its old version shows which fragments depended on it. */
   readonly #endpoints = new Map<string, OverlayEndpoint>()
   readonly #services = new Map<string, OverlayService>()
@@ -107,7 +108,7 @@ export class RuleSet {
     this.#reset(locals)
     for (const [key, endpoint] of state.endpoints) this.#indexEndpoint(state, key, endpoint)
     for (const [key, service] of state.services) this.#indexService(key, service)
-    const ids = new Set(['peers', 'networks', 'bridges'])
+    const ids = new Set(['peers', 'networks', 'links'])
     for (const key of state.services.keys()) ids.add(serviceId(key))
     for (const key of state.endpoints.keys()) for (const id of this.#idsOfEndpoint(state, key)) ids.add(id)
     for (const key of this.#locals.keys()) ids.add(localId(key))
@@ -118,14 +119,16 @@ export class RuleSet {
     }
     const fragments = [...this.#fragments.values()]
     const added = yield* additions(config, fragments)
+    // Connections to a container's gateway are translated too, and must stay.
+    const host = [config.hostLinkAddress, config.hostLinkAddressV6]
     return {
       host: `${hostTable(config)}${added.host}`,
       dataPlane: `${dataPlaneTables(config)}${added.dataPlane}`,
       flows: [
         {
           kind: 'others',
-          addresses: [...targets(fragments)],
-          known: this.#knownAddresses(state),
+          addresses: [...targets(fragments), ...host],
+          known: [...this.#knownAddresses(state), ...host],
           virtualIps: [...state.services.values()].flatMap(({ virtualIps }) => virtualIps),
         },
       ],
@@ -168,13 +171,9 @@ export class RuleSet {
     ])
   }
 
-  /**
-   * Sets the names of the engine's other bridges. Containers on cluster networks reach containers on these bridges only through published
-   * ports. `docker0` is always protected.
-   */
-  setEngineBridges(state: DesiredState, names: readonly string[]): RuleChange {
-    this.#engineBridges = names
-    return this.#update(state, ['bridges'])
+  setHostLinks(state: DesiredState, links: HostLinks): RuleChange {
+    this.#hostLinks = links
+    return this.#update(state, ['links'])
   }
 
   /** Counts the packets of connections to the task's addresses on the gateway network, until `undrain`. */
@@ -337,10 +336,8 @@ export class RuleSet {
         })
       case 'networks':
         return networksFragment(state.networks.values())
-      case 'bridges':
-        return elementFragment(
-          this.#engineBridges.map((name) => ({ table: 'host', set: 'engine_bridges', key: `"${name}"`, value: '' })),
-        )
+      case 'links':
+        return hostLinksFragment(this.#options.config, this.#hostLinks)
       case 'service':
         return this.#deriveService(state, key)
       case 'sealed': {

@@ -20,37 +20,78 @@ export type FlowFlush =
       readonly known: readonly string[]
       readonly virtualIps: readonly string[]
     }
-  /** Deletes UDP flows to this port in the host's namespace, because the port is newly published or not published any more. */
+  /** Deletes UDP flows to this port in both namespaces, because the port is newly published or not published any more. */
   | { readonly kind: 'port'; readonly port: number }
 
 export type FlowNamespace = 'host' | 'dataPlane'
 
-/**
- * Arguments of the `conntrack` calls, in the data plane's namespace, that list the connections. `flowDeletions` reads their joined output.
- */
-export function flowListings(flushes: readonly FlowFlush[]): readonly (readonly string[])[] {
+/** A call of `conntrack`. */
+export interface FlowCall {
+  readonly namespace: FlowNamespace
+  readonly args: readonly string[]
+}
+
+/** The joined output of the calls of `flowListings` in each namespace. */
+export type FlowListings = Readonly<Record<FlowNamespace, string>>
+
+const FAMILIES = ['ipv4', 'ipv6'] as const
+/** Each call reads the whole connection table. So flows to more ports than this are deleted by their addresses instead. */
+const PORT_CALLS_MAX = 16
+
+/** The calls that list the connections. */
+export function flowListings(flushes: readonly FlowFlush[]): readonly FlowCall[] {
   const kinds = new Set(flushes.map(({ kind }) => kind))
   const protocols = [
-    ...(kinds.has('back-end') || kinds.has('others') ? ['udp'] : []),
+    ...(kinds.has('back-end') || kinds.has('others') || kinds.has('port') ? ['udp'] : []),
     ...(kinds.has('gone') || kinds.has('others') ? ['tcp'] : []),
   ]
   // Each call reads the whole connection table, so list only the IP families of the given addresses.
   const addresses = flushes.flatMap((flush) => ('address' in flush ? [flush.address] : []))
-  const families = ['ipv4', 'ipv6'].filter(
-    (family) => kinds.has('others') || addresses.some((address) => address.includes(':') === (family === 'ipv6')),
+  const families = FAMILIES.filter(
+    (family) => kinds.has('others') || kinds.has('port') || addresses.some((address) => familyOf(address) === family),
   )
-  return protocols.flatMap((protocol) => families.map((family) => ['-L', '-f', family, '-p', protocol]))
+  const listings = (namespace: FlowNamespace, protocol: string) =>
+    families.map((family): FlowCall => ({ namespace, args: ['-L', '-f', family, '-p', protocol] }))
+  return [
+    ...protocols.flatMap((protocol) => listings('dataPlane', protocol)),
+    ...(kinds.has('port') ? listings('host', 'udp') : []),
+  ]
 }
 
 /**
- * Arguments of the `conntrack` calls that delete the stale connections, with the namespace of each call. A call ends with status 1 if it
- * finds no connection.
+ * The calls that delete the stale connections. A call ends with status 1 if it finds no connection.
+ * @param entries addresses at which published ports enter the data plane
  */
 export function flowDeletions(
   flushes: readonly FlowFlush[],
-  listing: string,
-): readonly { readonly namespace: FlowNamespace; readonly args: readonly string[] }[] {
-  const ports = flushes.flatMap((flush) => (flush.kind === 'port' ? [String(flush.port)] : []))
+  listings: FlowListings,
+  entries: readonly string[],
+): readonly FlowCall[] {
+  const ports = new Set(flushes.flatMap((flush) => (flush.kind === 'port' ? [flush.port] : [])))
+  const toPorts = (listing: string) =>
+    flowsIn(listing).filter(({ protocol, port }) => protocol === 'udp' && ports.has(port))
+  const entering = toPorts(listings.dataPlane).filter(({ to }) => entries.includes(to))
+  return [
+    ...portDeletions('host', toPorts(listings.host)),
+    ...portDeletions('dataPlane', entering),
+    ...endPointDeletions(flushes, flowsIn(listings.dataPlane)),
+  ]
+}
+
+function portDeletions(namespace: FlowNamespace, flows: readonly Flow[]): readonly FlowCall[] {
+  const byPort = distinctCalls(namespace, flows, ({ to, port }) => [
+    // containers have flows to the same port of other machines
+    ...(namespace === 'dataPlane' ? ['--orig-dst', to] : []),
+    '--orig-port-dst',
+    String(port),
+  ])
+  if (byPort.length <= PORT_CALLS_MAX) return byPort
+  // This also deletes flows between the same addresses to other ports. Their next packet creates them again.
+  const byAddresses = distinctCalls(namespace, flows, ({ to, from }) => ['--orig-dst', to, '--reply-src', from])
+  return byAddresses.length < byPort.length ? byAddresses : byPort
+}
+
+function endPointDeletions(flushes: readonly FlowFlush[], flows: readonly Flow[]): readonly FlowCall[] {
   const addressesOf = (wanted: 'back-end' | 'gone') =>
     new Set(flushes.flatMap((flush) => (flush.kind === wanted ? [flush.address] : [])))
   const others = flushes.find((flush) => flush.kind === 'others')
@@ -58,38 +99,54 @@ export function flowDeletions(
     udp: staleness(addressesOf('back-end'), others?.addresses),
     tcp: staleness(addressesOf('gone'), others?.known),
   }
-  const flows = new Set<string>()
-  for (const line of listing.split('\n')) {
-    const flow = FLOW.exec(line)
-    const [, protocol, state = '', to = '', from = ''] = flow ?? []
-    if (protocol !== 'tcp' && protocol !== 'udp') continue
+  const doomed = flows.filter(({ protocol, state, to, from }) => {
     // Skip connections that are already closing: a reset could discard data that the client has not read yet.
-    if (protocol === 'tcp' && !LASTING_STATES.has(state)) continue
-    const [originalTo, replyFrom] = [plain(to), plain(from)]
+    if (protocol === 'tcp' && !LASTING_STATES.has(state)) return false
     // Skip connections whose destination was not translated: they were not balanced, so no other end point can take them.
-    if (originalTo !== replyFrom && stale[protocol](replyFrom))
-      flows.add(`${protocol} ${state} ${originalTo} ${replyFrom}`)
-  }
-  return [
-    ...[...new Set(ports)].flatMap((port) =>
-      ['ipv4', 'ipv6'].map(
-        (family) => ({ namespace: 'host', args: ['-D', '-f', family, '-p', 'udp', '--orig-port-dst', port] }) as const,
-      ),
-    ),
-    ...[...flows].map((flow) => {
-      const [protocol = '', state = '', to = '', from = ''] = flow.split(' ')
-      const family = from.includes(':') ? 'ipv6' : 'ipv4'
-      const ofState = state === '' ? [] : ['--state', state]
-      const args = ['-D', '-f', family, '-p', protocol, ...ofState, '--orig-dst', to, '--reply-src', from]
-      return { namespace: 'dataPlane', args } as const
-    }),
-  ]
+    return to !== from && stale[protocol](from)
+  })
+  return distinctCalls('dataPlane', doomed, ({ state, to, from }) => [
+    ...(state === '' ? [] : ['--state', state]),
+    ...['--orig-dst', to, '--reply-src', from],
+  ])
+}
+
+function distinctCalls(
+  namespace: FlowNamespace,
+  flows: readonly Flow[],
+  filterOf: (flow: Flow) => readonly string[],
+): readonly FlowCall[] {
+  const all = flows.map((flow) => ['-D', '-f', familyOf(flow.to), '-p', flow.protocol, ...filterOf(flow)])
+  return [...new Map(all.map((args) => [args.join(' '), { namespace, args }])).values()]
 }
 
 const LASTING_STATES: ReadonlySet<string> = new Set(['SYN_SENT', 'ESTABLISHED'])
 
-/** A line of `conntrack -L`. Groups: protocol, state (TCP only), original destination, and source of the replies. */
-const FLOW = /^(\w+) +\d+ +\d+ (?:([A-Z_0-9]+) )?src=\S+ dst=(\S+) .*?src=(\S+) /
+interface Flow {
+  readonly protocol: 'tcp' | 'udp'
+  /** Empty for UDP. */
+  readonly state: string
+  /** The original destination and its port. */
+  readonly to: string
+  readonly port: number
+  /** The source of the replies. */
+  readonly from: string
+}
+
+/** A line of `conntrack -L`, with a group for each field of Flow. */
+const FLOW = /^(\w+) +\d+ +\d+ (?:([A-Z_0-9]+) )?src=\S+ dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+) /
+
+function flowsIn(listing: string): readonly Flow[] {
+  return listing.split('\n').flatMap((line): readonly Flow[] => {
+    const [, protocol, state = '', to = '', port, from = ''] = FLOW.exec(line) ?? []
+    if (protocol !== 'tcp' && protocol !== 'udp') return []
+    return [{ protocol, state, to: plain(to), port: Number(port), from: plain(from) }]
+  })
+}
+
+function familyOf(address: string): (typeof FAMILIES)[number] {
+  return address.includes(':') ? 'ipv6' : 'ipv4'
+}
 
 function staleness(gone: ReadonlySet<string>, kept: readonly string[] | undefined): (address: string) => boolean {
   const stay = kept && new Set(kept)

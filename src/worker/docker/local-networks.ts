@@ -139,9 +139,15 @@ export class LocalNetworks {
     return new Map((await this.#ours()).map((network) => [network.Name, clusterIdOf(network)]))
   }
 
-  #ours(id?: string): Promise<readonly EngineNetwork[]> {
+  async #ours(id?: string): Promise<readonly EngineNetwork[]> {
     const label = [id === undefined ? NETWORK_ID_KEY : `${NETWORK_ID_KEY}=${id}`]
-    return this.#engine.json({ method: 'GET', path: '/networks', query: { filters: { label } } })
+    const all = await this.#engine.json<readonly EngineNetwork[]>({
+      method: 'GET',
+      path: '/networks',
+      query: { filters: { label } },
+    })
+    // docker_gwbridge has the label without an id
+    return all.filter((network) => clusterIdOf(network) !== '')
   }
 
   /** Runs operations on the same network one after another. */

@@ -170,6 +170,20 @@ export class KernelLab {
     return running
   }
 
+  /** The host loses its address and gets `inner` instead. The switch translates between both, like a cloud's 1:1 NAT. */
+  putBehindNat({ namespace, address }: KernelHost, inner: string): void {
+    ip('-n', namespace, 'addr', 'flush', 'dev', 'eth0', 'scope', 'global')
+    ip('-n', namespace, 'addr', 'add', `${inner}/24`, 'dev', 'eth0')
+    const mac = /link\/ether (\S+)/.exec(ip('-n', namespace, 'link', 'show', 'eth0'))?.[1] ?? ''
+    for (const other of this.hosts) ip('-n', other.namespace, 'neigh', 'replace', address, 'lladdr', mac, 'dev', 'eth0')
+    const rules = `ip saddr ${inner} ip saddr set ${address}; ip daddr ${address} ip daddr set ${inner};`
+    inNamespace(
+      `${this.#prefix}-sw`,
+      'nft',
+      `table bridge nat { chain both { type filter hook forward priority 0; ${rules} }; }`,
+    )
+  }
+
   /** Sets the MTU of the wires between the hosts. */
   setUnderlayMtu(mtu: number): void {
     for (const [at, { namespace }] of this.hosts.entries()) {

@@ -12,7 +12,7 @@ export type AgentRequest =
    * Serves TCP and UDP on both families: each line or packet is answered with `NAME ADDRESS PORT` of the client, and a long one with its
    * length.
    */
-  | { readonly op: 'serve'; readonly name: string; readonly port: number }
+  | { readonly op: 'serve'; readonly name: string; readonly port: number; readonly host?: string }
   | {
       readonly op: 'ask'
       readonly protocol: 'tcp' | 'udp'
@@ -64,7 +64,7 @@ function codeOf(error: Error): string {
 function perform(request: AgentRequest): Promise<string> {
   switch (request.op) {
     case 'serve':
-      return serve(request.name, request.port)
+      return serve(request.name, request.port, request.host)
     case 'ask':
       return (request.protocol === 'udp' ? askUdp : askTcp)({ localPort: nextPort++, ...request })
     case 'hold':
@@ -94,7 +94,8 @@ function plain(address: string | undefined): string {
   return (address ?? '').replace(/^::ffff:/, '')
 }
 
-function serve(name: string, port: number): Promise<string> {
+/** @param host the address of the TCP server */
+function serve(name: string, port: number, host = '::'): Promise<string> {
   const tcp = createServer((socket) => {
     socket.on('error', () => socket.destroy())
     let bytes = 0
@@ -113,7 +114,7 @@ function serve(name: string, port: number): Promise<string> {
     udp.send(`${name} ${plain(from.address)} ${from.port}${long}`, from.port, from.address)
   })
   return new Promise((resolve) => {
-    udp.bind(port, '::', () => tcp.listen(port, '::', () => resolve('serving')))
+    udp.bind(port, '::', () => tcp.listen(port, host, () => resolve('serving')))
   })
 }
 

@@ -21,6 +21,7 @@ import {
   containerPort,
   type DataPlaneConfig,
   dataPlaneConfig,
+  entryAddresses,
   GATEWAY_BRIDGE,
   GATEWAY_TUNNEL,
   type GatewayBlock,
@@ -34,7 +35,12 @@ import {
 import { DesiredStore, type LocalAttachment } from '../../../src/overlay/records/desired-state.ts'
 import { noteKnown } from '../../../src/overlay/rules/balanced-replies.ts'
 import { type RuleChange, RuleSet } from '../../../src/overlay/rules/rule-set.ts'
-import { flowDeletions, flowListings } from '../../../src/overlay/rules/stale-flows.ts'
+import {
+  type FlowCall,
+  type FlowNamespace,
+  flowDeletions,
+  flowListings,
+} from '../../../src/overlay/rules/stale-flows.ts'
 import type { AgentRequest } from './net-agent.ts'
 
 const PORT = 4789
@@ -391,15 +397,16 @@ export class PlainNode {
     this.host.nft(change.host)
     this.dataPlane.nft(change.dataPlane)
     if (change.flows.length === 0) return
-    const listing = flowListings(change.flows)
-      .map((args) => this.dataPlane.attempt('conntrack', ...args).output)
-      .join('\n')
+    const conntrack = ({ namespace, args }: FlowCall) => this[namespace].attempt('conntrack', ...args).output
+    const list = (where: FlowNamespace) =>
+      flowListings(change.flows)
+        .flatMap((call) => (call.namespace === where ? [conntrack(call)] : []))
+        .join('\n')
+    const listings = { host: list('host'), dataPlane: list('dataPlane') }
     for (const flow of change.flows) {
-      if (flow.kind === 'others') this.dataPlane.nft(noteKnown(listing, new Set(flow.virtualIps)))
+      if (flow.kind === 'others') this.dataPlane.nft(noteKnown(listings.dataPlane, new Set(flow.virtualIps)))
     }
-    for (const { namespace, args } of flowDeletions(change.flows, listing)) {
-      ;(namespace === 'host' ? this.host : this.dataPlane).attempt('conntrack', ...args)
-    }
+    for (const call of flowDeletions(change.flows, listings, entryAddresses(this.config))) conntrack(call)
   }
 
   close(): void {

@@ -1,0 +1,55 @@
+// What the data plane must know about the links and addresses of its host: they decide the tunnels' source address, where the
+// containers' gateway leads, and whether Tailscale filters the host's input.
+
+import { formatAddress, parseAddress } from '../../lib/cidr.ts'
+import { ENGINE_GATEWAY_BRIDGE, TAILSCALE_LINK } from '../records/data-plane-config.ts'
+
+export interface HostSurvey {
+  /** The addresses of all links, also of those without a carrier. */
+  readonly addresses: readonly HostAddress[]
+  /** IPv4 address of `docker_gwbridge`; empty: the host has none. */
+  readonly gatewayBridgeAddress: string
+  readonly hasTailscale: boolean
+}
+
+export interface HostAddress {
+  readonly device: string
+  readonly address: string
+  /** false: other machines cannot rely on it, because it is valid on this host or link only, or for a short time. */
+  readonly isLasting: boolean
+}
+
+interface RawLink {
+  readonly ifname?: string
+  readonly addr_info?: readonly {
+    readonly local?: string
+    readonly scope?: string
+    readonly temporary?: boolean
+    readonly deprecated?: boolean
+  }[]
+}
+
+export const SURVEY_ARGS: readonly string[] = ['-json', 'addr', 'show']
+
+/** @param listing output of `ip` with SURVEY_ARGS */
+export function hostSurvey(listing: string): HostSurvey {
+  const links = JSON.parse(listing.trim() || '[]') as readonly RawLink[]
+  const addresses = links.flatMap(({ ifname = '', addr_info = [] }) =>
+    addr_info.flatMap(({ local, scope, temporary, deprecated }): readonly HostAddress[] =>
+      local ? [{ device: ifname, address: local, isLasting: scope === 'global' && !temporary && !deprecated }] : [],
+    ),
+  )
+  const bridge = addresses.find(({ device, address }) => device === ENGINE_GATEWAY_BRIDGE && !address.includes(':'))
+  return {
+    addresses,
+    gatewayBridgeAddress: bridge?.address ?? '',
+    hasTailscale: links.some(({ ifname = '' }) => TAILSCALE_LINK.test(ifname)),
+  }
+}
+
+/** The link that has this address, in any notation; `undefined`: none has it. */
+export function deviceWith(addresses: readonly HostAddress[], text: string): string | undefined {
+  const wanted = parseAddress(text)
+  const normal = wanted && formatAddress(wanted)
+  return addresses.find(({ address }) => address === normal)?.device
+}

@@ -1,0 +1,24 @@
+// Creates the nftables set elements that depend on other links of the host: the engine's bridges, and Tailscale.
+
+import { type DataPlaneConfig, WIREGUARD_SUBNET } from '../records/data-plane-config.ts'
+import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
+
+export interface HostLinks {
+  /** Containers on cluster networks reach containers on these bridges only through published ports. `docker0` is always protected. */
+  readonly engineBridges: readonly string[]
+  /** IPv4 address of `docker_gwbridge`; empty: the host has none. */
+  readonly gatewayBridgeAddress: string
+  readonly hasTailscale: boolean
+}
+
+export const NO_HOST_LINKS: HostLinks = { engineBridges: [], gatewayBridgeAddress: '', hasTailscale: false }
+
+export function hostLinksFragment(config: DataPlaneConfig, links: HostLinks): Fragment {
+  const { engineBridges, gatewayBridgeAddress, hasTailscale } = links
+  const element = (set: string, key: string, value = ''): SetElement => ({ table: 'host', set, key, value })
+  return elementFragment([
+    ...engineBridges.map((name) => element('engine_bridges', `"${name}"`)),
+    ...(gatewayBridgeAddress === '' ? [] : [element('gateway_bridge', config.hostLinkAddress, gatewayBridgeAddress)]),
+    ...(hasTailscale ? [element('renamed_sources', WIREGUARD_SUBNET)] : []),
+  ])
+}
