@@ -1,4 +1,4 @@
-// Docker's JSON types, with the names of the Engine API (Swarm paths, v1.51). Specs are stored and shown in this form,
+// Docker's JSON types, with the names of the Engine API (Swarm paths, v1.55). Specs are stored and shown in this form,
 // which every Docker client relies on: durations are in nanoseconds, memory is in bytes, and CPU is in nano-CPUs. Go
 // omits empty fields and sends null for nil; readers treat both as absent.
 

@@ -11,7 +11,7 @@ import { NODE_ID } from '../support/api-cluster.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 
-const DESCRIPTION = join(process.cwd(), '../shared/specs/docker-engine-api-v1.51.yaml')
+const DESCRIPTION = join(process.cwd(), '../shared/specs/docker-engine-api-v1.55.yaml')
 
 type Json = { readonly [key: string]: unknown }
 
@@ -31,7 +31,7 @@ function jsonSchema(schema: Json, definitions: Json, depth = 0): unknown {
     })
     const [only] = parts
     if (parts.length === 1 && only !== undefined && only.properties === undefined) return inner(only)
-    const properties = Object.assign({}, ...parts.map((part) => asObject(part.properties)))
+    const properties = Object.assign({}, ...[...parts, schema].map((part) => asObject(part.properties)))
     return inner({ type: 'object', properties })
   }
   const nullable = typeof schema.type === 'string' ? { type: [schema.type, 'null'] } : {}
@@ -70,7 +70,9 @@ const SPEC = {
       Ulimits: [{ Name: 'nofile', Soft: 1, Hard: 2 }],
     },
     Resources: {
-      Limits: { NanoCPUs: 1e9, Pids: 5 },
+      Limits: { NanoCPUs: 1e9, MemoryBytes: 1e8, Pids: 5 },
+      SwapBytes: 1e6,
+      MemorySwappiness: 10,
       Reservations: { GenericResources: [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }] },
     },
     Placement: {
@@ -88,7 +90,7 @@ const skip = !existsSync(DESCRIPTION) && 'the description of the API is not besi
 
 t.test('responses match Docker’s description', { skip }, async (t) => {
   const description = asObject(parse(readFileSync(DESCRIPTION, 'utf8')))
-  const { socket, cluster } = await serveApi(t)
+  const { socket, cluster } = await serveApi(t, '1.55')
 
   const ajv = new Ajv({ strict: false, allErrors: true })
   const check = async (method: string, template: string, path = template, body?: unknown) => {
@@ -120,7 +122,7 @@ t.test('responses match Docker’s description', { skip }, async (t) => {
   await check('GET', '/services', '/services?status=true')
   const network = await check('POST', '/networks/create', '/networks/create', { Name: 'over', Driver: 'overlay' })
   await check('GET', '/networks')
-  await check('GET', '/networks/{id}', '/networks/over')
+  await check('GET', '/networks/{id}', '/networks/over?verbose=true')
   cluster.apply([
     { kind: 'create', object: aNode('w1') },
     {

@@ -65,7 +65,7 @@ function rowsOf(heading: string, document = 'docs/compatibility.md'): readonly (
 
 const sorted = (names: Iterable<string>) => [...new Set(names)].sort()
 
-const api = JSON.parse(read('test/conformance/api-1.51.json')) as {
+const api = JSON.parse(read('test/conformance/api-1.55.json')) as {
   readonly requests: readonly { readonly request: string; readonly query: string[]; readonly headers: string[] }[]
   readonly objects: Readonly<Record<string, readonly string[]>>
 }

@@ -110,7 +110,7 @@ t.test('a worker answers that it is not a manager', async (t) => {
   t.match(await call('POST', '/swarm/init', {}), { status: 503, message: /already part of a swarm/ })
 })
 
-t.test('ping and version return the lower of 1.51 and the engine’s newest version', async (t) => {
+t.test('ping and version return the engine’s newest version', async (t) => {
   const { call } = await serve(t)
   const ping = await call('GET', '/_ping')
   t.match(ping, {
@@ -133,17 +133,17 @@ t.test('ping and version return the lower of 1.51 and the engine’s newest vers
   })
 })
 
-t.test('swarm paths accept versions 1.24 to 1.51', async (t) => {
+t.test('swarm paths accept versions 1.24 to 1.55', async (t) => {
   const { call } = await serveSwarm(t)
   t.equal((await call('GET', '/v1.24/services')).status, 200)
-  t.equal((await call('GET', '/v1.51/services')).status, 200)
+  t.equal((await call('GET', '/v1.55/services')).status, 200)
   t.match(await call('GET', '/v1.23/services'), {
     status: 400,
     message: /^client version 1\.23 is too old\. Minimum supported API version is 1\.24/,
   })
-  t.match(await call('GET', '/v1.52/services'), {
+  t.match(await call('GET', '/v1.56/services'), {
     status: 400,
-    message: 'client version 1.52 is too new. Maximum supported API version is 1.51',
+    message: 'client version 1.56 is too new. Maximum supported API version is 1.55',
   })
   t.match(await call('GET', '/services/a/b/c'), { status: 404, message: 'page not found' })
   t.match(await call('PATCH', '/services'), { status: 404, message: 'page not found' })
@@ -490,7 +490,11 @@ t.test('two requests on one connection are answered in order', async (t) => {
 /** A second manager that follows the first; its control port passes forwarded requests to the first. */
 async function serveFollower(test: Test) {
   const leader = await serveSwarm(test)
-  const control = createServer((request, response) => leader.server.handleForwarded(request, response))
+  const forwarded: string[] = []
+  const control = createServer((request, response) => {
+    forwarded.push(request.url ?? '')
+    leader.server.handleForwarded(request, response)
+  })
   const controlSocket = join(leader.folder, 'control.sock')
   control.listen(controlSocket)
   await once(control, 'listening')
@@ -512,6 +516,7 @@ async function serveFollower(test: Test) {
   })
   return {
     leader,
+    forwarded,
     follower: {
       cluster,
       server,
@@ -538,6 +543,13 @@ t.test('a follower forwards writes and answers reads', async (t) => {
   const headers = { 'X-Swarmd-Removal': 'a'.repeat(25) }
   t.equal((await ask(follower.socket, 'DELETE', '/services/web', { headers })).status, 200)
   t.equal(leader.cluster.store.count('service'), 0)
+})
+
+t.test('a follower forwards in a version that an older leader accepts', async (t) => {
+  const { follower, forwarded } = await serveFollower(t)
+  await follower.call('POST', '/v1.55/services/create', SERVICE)
+  await follower.call('DELETE', '/v1.41/services/web')
+  t.same(forwarded, ['/forwarded/v1.51/services/create', '/forwarded/v1.41/services/web'])
 })
 
 t.test('a request waits for a leader, and follows a change of leader', async (t) => {

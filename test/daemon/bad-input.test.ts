@@ -7,7 +7,7 @@ import t from 'tap'
 import { ask } from '../support/api-client.ts'
 import { serveApi } from '../support/served-api.ts'
 
-const description = JSON.parse(readFileSync(join(process.cwd(), 'test/conformance/api-1.51.json'), 'utf8')) as {
+const description = JSON.parse(readFileSync(join(process.cwd(), 'test/conformance/api-1.55.json'), 'utf8')) as {
   readonly objects: Readonly<Record<string, readonly string[]>>
 }
 

@@ -152,6 +152,9 @@ t.test("host-mode ports of the data plane look like the engine's own", async (t)
     ],
   })
   t.match(shownContainer({ ...listed, Labels, Ports: [], State: 'exited' }, names), { Ports: [] })
+  const limited = { ...TASK_LABELS, 'io.swarmctl.ports': 'tcp/8080/80@127.0.0.2;127.0.0.0/8' }
+  const { Ports } = shownContainer({ ...listed, Labels: limited, Ports: [], State: 'running' }, names)
+  t.match(Ports, [{ IP: '127.0.0.2' }, { IP: '127.0.0.1' }], 'docker 29 takes addresses only')
 })
 
 t.test("a filter with a cluster network's id reaches the engine with the engine's id", async (t) => {

@@ -89,14 +89,14 @@ export interface StandInEngine {
 }
 
 /**
- * Implements enough of an engine with API 1.41 to see what swarmd passes on: it returns the requests, keeps streams open, and takes over
+ * Implements enough of an engine to see what swarmd passes on: it returns the requests, keeps streams open, and takes over
  * connections for exec.
  */
-export async function standInEngine(path: string): Promise<StandInEngine> {
+export async function standInEngine(path: string, apiVersion = '1.41'): Promise<StandInEngine> {
   const seen: string[] = []
   const answers = new Map<string, unknown>()
   const sockets = new Set<Socket>()
-  const server = createServer((incoming, response) => void answer(incoming, response, seen, answers))
+  const server = createServer((incoming, response) => void answer(incoming, response, { seen, answers, apiVersion }))
   server.on('connection', (socket: Socket) => {
     sockets.add(socket)
     socket.on('close', () => sockets.delete(socket))
@@ -141,8 +141,7 @@ const EVENT =
 async function answer(
   incoming: IncomingMessage,
   response: ServerResponse,
-  seen: string[],
-  answers: ReadonlyMap<string, unknown>,
+  { seen, answers, apiVersion }: Pick<StandInEngine, 'seen' | 'answers'> & { readonly apiVersion: string },
 ): Promise<void> {
   const url = incoming.url ?? ''
   const json = (status: number, value: unknown) => {
@@ -150,18 +149,18 @@ async function answer(
     response.end(JSON.stringify(value))
   }
   if (url === '/_ping') {
-    response.writeHead(200, { 'Api-Version': '1.41', 'Builder-Version': '2' }).end('OK')
+    response.writeHead(200, { 'Api-Version': apiVersion, 'Builder-Version': '2' }).end('OK')
     return
   }
   if (url === '/version') {
-    json(200, { ApiVersion: '1.41', MinAPIVersion: '1.12', Version: '20.10.24', Components: [{ Name: 'Engine' }] })
+    json(200, { ApiVersion: apiVersion, MinAPIVersion: '1.12', Version: '20.10.24', Components: [{ Name: 'Engine' }] })
     return
   }
   seen.push(`${incoming.method} ${url}`)
   const path = url.replace(/^\/v1\.\d+/, '').replace(/\?.*$/, '')
   if (answers.has(path)) json(200, answers.get(path))
   else if (path === '/version')
-    json(200, { ApiVersion: '1.41', MinAPIVersion: '1.12', Version: '20.10.24', Components: [{ Name: 'Engine' }] })
+    json(200, { ApiVersion: apiVersion, MinAPIVersion: '1.12', Version: '20.10.24', Components: [{ Name: 'Engine' }] })
   else if (path === '/info')
     json(200, { Name: 'host', Swarm: { LocalNodeState: 'inactive' }, Labels: ['a=b'], Warnings: null })
   else if (path === '/networks' || path === '/containers/json')

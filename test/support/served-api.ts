@@ -15,9 +15,13 @@ export interface ServedApi {
   readonly cluster: ApiCluster
 }
 
-export async function serveApi(test: { teardown(handler: () => Promise<void>): void }): Promise<ServedApi> {
+/** @param apiVersion the newest that the engine has */
+export async function serveApi(
+  test: { teardown(handler: () => Promise<void>): void },
+  apiVersion?: string,
+): Promise<ServedApi> {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-api-'))
-  const engine = await standInEngine(join(folder, 'engine.sock'))
+  const engine = await standInEngine(join(folder, 'engine.sock'), apiVersion)
   const cluster = new ApiCluster()
   const server = new ApiServer({
     cluster,

@@ -13,7 +13,7 @@ import { type RequestTarget, requestTarget } from './dial.ts'
 import { changesSwarm, engineSwarmNote, isDockerEngine } from './engine-swarm.ts'
 
 /** The highest API version that swarmctl supports. */
-export const API_VERSION = '1.51'
+export const API_VERSION = '1.55'
 
 /** The daemon answered with an error: `Error response from daemon: …`. */
 export class DaemonError extends CliError {

@@ -11,7 +11,7 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
 import { apiRoutes } from './api-routes.ts'
-import { acceptedMinor, NEWEST_MINOR, parseTarget, type Target, versionText } from './api-version.ts'
+import { acceptedMinor, parseTarget, type Target, versionText } from './api-version.ts'
 import { asksForRetry, Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './call.ts'
 import { type ClusterAccess, FORWARD_PREFIX } from './cluster-access.ts'
 import { ClusterView, VIEW_HEADER } from './cluster-view.ts'
@@ -152,13 +152,13 @@ export class ApiServer {
       const text = head.toString('latin1')
       const [, url = '/', rest = ''] = /^POST (\S+)([\s\S]*)$/.exec(text) ?? []
       const target = parseTarget(url)
+      await this.#checkVersion(target)
       if (this.#viewers.has(socket) || ASKS_FOR_CLUSTER.test(text)) {
         await this.#clusterView.takeOver(target, socket, rest)
         return
       }
-      const { minor, path, search } = target
-      const versioned = await this.#engine.versionedPath(acceptedMinor(minor), path)
-      await passRaw(this.#engine, socket, Buffer.from(`POST ${versioned}${search}${rest}`, 'latin1'))
+      const versioned = await this.#engine.versionedUrl(url)
+      await passRaw(this.#engine, socket, Buffer.from(`POST ${versioned}${rest}`, 'latin1'))
     } catch (error) {
       refuseRaw(socket, error)
     }
@@ -166,8 +166,10 @@ export class ApiServer {
 
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     try {
-      const { path } = parseTarget(request.url ?? '/')
+      const target = parseTarget(request.url ?? '/')
+      const { path } = target
       if (this.#router.isOwn(path)) throw pageNotFound()
+      await this.#checkVersion(target)
       if (this.#seesCluster(request) && this.#clusterView.concerns(request.method ?? 'GET', path)) {
         await this.#clusterView.upgrade(request, socket, head)
       } else await passUpgrade(this.#engine, request, socket, head)
@@ -179,14 +181,16 @@ export class ApiServer {
   async #serve(request: IncomingMessage, response: ServerResponse, forwarded: boolean): Promise<void> {
     const target = parseTarget(request.url ?? '/')
     try {
-      await this.#setHeaders(response, target)
-      const version = acceptedMinor(target.minor)
+      // Clients choose their API version from the answer to a ping, so only that one must show an engine that was just replaced.
+      const { newestMinor } = await (target.path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
+      this.#setHeaders(response, newestMinor)
+      const version = acceptedMinor(target.minor, newestMinor)
       if (
         !forwarded &&
         this.#seesCluster(request) &&
         this.#clusterView.concerns(request.method ?? 'GET', target.path)
       ) {
-        await this.#clusterView.serve(request, response)
+        await this.#clusterView.serve(request, response, version)
         return
       }
       const match = this.#router.match(request.method ?? 'GET', target.path)
@@ -199,14 +203,17 @@ export class ApiServer {
     }
   }
 
+  /** @throws {CodedError} CLIENT_VERSION */
+  async #checkVersion({ minor }: Target): Promise<void> {
+    acceptedMinor(minor, (await this.#engine.knownLimits()).newestMinor)
+  }
+
   #seesCluster(request: IncomingMessage): boolean {
     return this.#viewers.has(request.socket) || request.headers[VIEW_HEADER] === 'cluster'
   }
 
-  async #setHeaders(response: ServerResponse, { path }: Target): Promise<void> {
-    // Clients choose their API version from the answer to a ping, so only that one must show an engine that was just replaced.
-    const { newestMinor } = await (path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
-    response.setHeader('Api-Version', versionText(Math.min(NEWEST_MINOR, newestMinor)))
+  #setHeaders(response: ServerResponse, newestMinor: number): void {
+    response.setHeader('Api-Version', versionText(newestMinor))
     response.setHeader('Docker-Experimental', 'false')
     response.setHeader('Ostype', 'linux')
     response.setHeader('Server', `swarmd/${this.#options.version} (linux)`)

@@ -3,7 +3,10 @@
 import { CodedError } from '../../lib/errors.ts'
 
 export const OLDEST_MINOR = 24
-export const NEWEST_MINOR = 51
+/** The newest version whose requests about the cluster swarmd knows. An engine's newer versions are accepted too. */
+export const NEWEST_MINOR = 55
+/** The newest version that every released swarmd accepts. */
+export const PEER_MINOR = 51
 
 export interface Target {
   /** undefined if the path has no version */
@@ -26,27 +29,34 @@ export function parseTarget(url: string): Target {
   return { minor: Number(major) === 1 ? Number(minor) : Number(major) * 1000, path, query, search }
 }
 
+/** `/v1.41`; '' for a request without a version */
+export function versionPrefix(minor: number | undefined): string {
+  return minor === undefined ? '' : `/v${versionText(minor)}`
+}
+
 export function versionText(minor: number): string {
   return minor >= 1000 ? `${Math.floor(minor / 1000)}.0` : `1.${minor}`
 }
 
 /**
  * @param minor the version in the request's path, if any
+ * @param enginesMinor the newest version of this node's engine
  * @returns the minor version to answer in
- * @throws {CodedError} CLIENT_VERSION if swarmd does not support the version
+ * @throws {CodedError} CLIENT_VERSION if neither swarmd nor the engine supports the version
  */
-export function acceptedMinor(minor: number | undefined): number {
-  if (minor === undefined) return NEWEST_MINOR
+export function acceptedMinor(minor: number | undefined, enginesMinor: number): number {
+  if (minor === undefined) return Math.max(PEER_MINOR, enginesMinor)
+  const newest = Math.max(NEWEST_MINOR, enginesMinor)
   if (minor < OLDEST_MINOR) {
     throw new CodedError(
       'CLIENT_VERSION',
       `client version ${versionText(minor)} is too old. Minimum supported API version is ${versionText(OLDEST_MINOR)}, please upgrade your client to a newer version`,
     )
   }
-  if (minor > NEWEST_MINOR) {
+  if (minor > newest) {
     throw new CodedError(
       'CLIENT_VERSION',
-      `client version ${versionText(minor)} is too new. Maximum supported API version is ${versionText(NEWEST_MINOR)}`,
+      `client version ${versionText(minor)} is too new. Maximum supported API version is ${versionText(newest)}`,
     )
   }
   return minor

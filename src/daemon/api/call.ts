@@ -164,8 +164,8 @@ export function parameter(call: Call, name: string): string {
 }
 
 /** Reads a flag as dockerd does: false if empty, `0`, `no`, `false` or `none`, otherwise true. */
-export function flagParameter(call: Call, name: string): boolean {
-  return !['', '0', 'no', 'false', 'none'].includes(parameter(call, name).trim().toLowerCase())
+export function flagParameter({ query }: Pick<Target, 'query'>, name: string): boolean {
+  return !['', '0', 'no', 'false', 'none'].includes((query.get(name) ?? '').trim().toLowerCase())
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Node } from '../../api/objects.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { filterText, parseFilters } from '../../manager/control/filters.ts'
-import { acceptedMinor, type Target } from './api-version.ts'
+import { type Target, versionPrefix } from './api-version.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { Engine } from './engine.ts'
 
@@ -16,6 +16,7 @@ export const MISSING_HEADER = 'X-Swarmd-Missing-Nodes'
 export const NODE_LABEL = 'io.swarmctl.node'
 
 const ANSWER_MS = 5_000
+const ENGINES_KEPT = 10_000
 
 export interface NodeAnswer {
   readonly node: Node
@@ -28,6 +29,8 @@ export interface NodeAnswer {
 export class ClusterEngines {
   readonly #cluster: ClusterAccess
   readonly #clock: Clock
+  /** By node id. They are kept, because each remembers the API versions of its node. */
+  readonly #engines = new Map<string, Engine>()
 
   constructor(cluster: ClusterAccess, clock: Clock) {
     this.#cluster = cluster
@@ -35,11 +38,16 @@ export class ClusterEngines {
   }
 
   of(node: Pick<Node, 'id' | 'description'>): Engine {
-    const dial = () => this.#cluster.dialNode(node.id)
-    return new Engine({ kind: 'dialed', name: `node ${nameOf(node)}`, dial }, this.#clock)
+    const name = `node ${nameOf(node)}`
+    const known = this.#engines.get(node.id)
+    if (known?.name === name) return known
+    if (this.#engines.size >= ENGINES_KEPT) this.#engines.clear()
+    const engine = new Engine({ kind: 'dialed', name, dial: () => this.#cluster.dialNode(node.id) }, this.#clock)
+    this.#engines.set(node.id, engine)
+    return engine
   }
 
-  /** Sends a GET request to all these nodes. @param path with the API version */
+  /** Sends a GET request to all these nodes. @param path with the API version; a node that lacks it gets its newest */
   async ask(nodes: readonly Node[], path: string, withinMs = ANSWER_MS): Promise<readonly NodeAnswer[]> {
     return await Promise.all(
       nodes.map(async (node) => {
@@ -47,7 +55,8 @@ export class ClusterEngines {
         const over = new AbortController()
         try {
           const late = sleep(this.#clock, withinMs, over.signal).then(() => ({ status: 0, body: '' }))
-          const { status, body } = await Promise.race([engine.get(path, 'GET', over.signal), late])
+          const asked = engine.versionedUrl(path).then((url) => engine.get(url, 'GET', over.signal))
+          const { status, body } = await Promise.race([asked, late])
           return { node, engine, status, body }
         } catch {
           return { node, engine, status: 0, body: '' }
@@ -101,7 +110,7 @@ export function nodeQuery(
   over: Readonly<Record<string, readonly string[]>> = {},
   parameters: Readonly<Record<string, string>> = {},
 ): NodeQuery {
-  const version = `/v1.${acceptedMinor(target.minor)}`
+  const version = versionPrefix(target.minor)
   const filters = new Map(parseFilters(target.query.get('filters') ?? ''))
   const labels = filters.get('label') ?? []
   const chosen = labels.flatMap((label) =>

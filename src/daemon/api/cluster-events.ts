@@ -18,6 +18,7 @@ import {
   requireAnswer,
   tellMissing,
 } from './cluster-engines.ts'
+import type { EventFormat } from './event-format.ts'
 import type { EventHub } from './event-hub.ts'
 import { eventSpan, inOrder, MAX_BUFFERED_BYTES, opened, passLines, recorded, timeOf } from './events-route.ts'
 import type { ManagerState } from './node-state.ts'
@@ -38,7 +39,7 @@ export async function streamClusterEvents(
   context: ClusterEventsContext,
   state: ManagerState,
   target: Target,
-  response: ServerResponse,
+  { response, format }: { readonly response: ServerResponse; readonly format: EventFormat },
 ): Promise<void> {
   const { engines, hub, clock } = context
   const filters = parseFilters(target.query.get('filters') ?? '')
@@ -58,7 +59,7 @@ export async function streamClusterEvents(
   requireAnswer(answers)
   const refused = refusalOf(answers)
   if (isWanted) tellMissing(response, answers)
-  response.writeHead(refused?.status ?? 200, { 'Content-Type': 'application/json' })
+  response.writeHead(refused?.status ?? 200, { 'Content-Type': refused ? 'application/json' : format.contentType })
   if (refused) {
     response.end(refused.body)
     return
@@ -66,7 +67,7 @@ export async function streamClusterEvents(
   response.flushHeaders()
   const write = (line: string) => {
     if (response.writableLength > MAX_BUFFERED_BYTES) response.destroy()
-    else if (!response.writableEnded) response.write(`${line}\n`)
+    else if (!response.writableEnded) response.write(format.encode(`${line}\n`))
   }
   const own = recorded(hub, filters, span).map((event) => encodeEvent(event).trimEnd())
   const theirs = answers
@@ -155,7 +156,9 @@ class NodeStreams {
     const since = this.#since.get(node.id) ?? ''
     const { path } = nodeQuery(NOBODY, target, LOCAL, { since, until: '' })
     const engine = engines.of(node)
-    const outgoing = engine.request({ method: 'GET', path, headers: { host: 'docker' } })
+    const url = await engine.versionedUrl(path)
+    if (signal.aborted) return
+    const outgoing = engine.request({ method: 'GET', path: url, headers: { host: 'docker' } })
     const stop = () => outgoing.destroy()
     signal.addEventListener('abort', stop, { once: true })
     try {

@@ -4,7 +4,8 @@
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../api/objects.ts'
 import type { StoreView } from '../../manager/store/types.ts'
-import type { Target } from './api-version.ts'
+import { PEER_MINOR, type Target } from './api-version.ts'
+import { flagParameter } from './call.ts'
 import {
   type ClusterEngines,
   NODE_LABEL,
@@ -15,6 +16,7 @@ import {
   requireAnswer,
   tellMissing,
 } from './cluster-engines.ts'
+import { DISK_LISTS_MINOR, diskUsage } from './disk-usage.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
 
 /** Time limit for /system/df. It is long, because the engine reads every file of its containers and volumes to measure them. */
@@ -35,7 +37,8 @@ export async function sendListing(
   target: Target,
   response: ServerResponse,
 ): Promise<void> {
-  const { nodes, path } = nodeQuery(view, target)
+  const lists = { ...target, minor: Math.min(target.minor ?? PEER_MINOR, DISK_LISTS_MINOR) }
+  const { nodes, path } = nodeQuery(view, kind === '/system/df' ? lists : target)
   const answers = await engines.ask(nodes, path, kind === '/system/df' ? MEASURED_MS : undefined)
   requireAnswer(answers)
   tellMissing(response, answers)
@@ -68,8 +71,8 @@ function listingOf(kind: ListingPath, answers: readonly ParsedAnswer[], self: st
         Volumes: itemsOf(answers, (each, node) => shownVolume(each, node, self), part('Volumes')),
         Warnings: joined(answers, 'Warnings'),
       }
-    case '/system/df':
-      return {
+    case '/system/df': {
+      const lists = {
         LayersSize: sum(answers, 'LayersSize'),
         Images: itemsOf(answers, labelled, part('Images')),
         Containers: itemsOf(answers, (each, node) => shownContainer(each, node, self), part('Containers')),
@@ -78,6 +81,8 @@ function listingOf(kind: ListingPath, answers: readonly ParsedAnswer[], self: st
         BuildCache: itemsOf(answers, (each, node) => ({ ...each, Node: nameOf(node) }), part('BuildCache')),
         BuilderSize: sum(answers, 'BuilderSize'),
       }
+      return diskUsage(lists, target.minor ?? PEER_MINOR, flagParameter(target, 'verbose'))
+    }
     case '/info': {
       const own = answers.find(({ node, status }) => node.id === self && status === 200)
       const base = own ?? answers.find(({ status }) => status === 200)

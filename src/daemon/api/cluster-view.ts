@@ -12,7 +12,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { isDown, isLive, newest, slotsOf } from '../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../manager/store/types.ts'
-import { acceptedMinor, NEWEST_MINOR, parseTarget, type Target } from './api-version.ts'
+import { PEER_MINOR, parseTarget, type Target, versionPrefix } from './api-version.ts'
 import { readBody } from './call.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { ClusterEngines, isNamed, nameOf, readyNodes } from './cluster-engines.ts'
@@ -20,6 +20,7 @@ import { streamClusterEvents } from './cluster-events.ts'
 import { listingPath, sendListing } from './cluster-listings.ts'
 import type { Engine } from './engine.ts'
 import { asObject, asText, parseJson } from './engine-json.ts'
+import { eventFormat } from './event-format.ts'
 import type { EventHub } from './event-hub.ts'
 import { type ManagerState, requireManager } from './node-state.ts'
 import { passRaw, passThrough, passUpgrade } from './pass-through.ts'
@@ -33,7 +34,8 @@ const EXECS_KEPT = 4096
 const ACTIONS =
   'json|top|logs|changes|export|stats|resize|start|stop|restart|kill|update|rename|pause|unpause|attach|attach/ws|wait|archive|exec'
 const ONE_CONTAINER = new RegExp(`^/containers/(?!(?:create|prune|json)$)(.+?)(?:/(${ACTIONS}))?$`)
-const ONE_IMAGE = /^\/images\/(?!(?:create|get|json|load|prune|search)$)(.+?)(?:\/(json|history|get|tag|push))?$/
+const ONE_IMAGE =
+  /^\/images\/(?!(?:create|get|json|load|prune|search)$)(.+?)(?:\/(json|history|get|tag|push|attestations))?$/
 const ONE_VOLUME = /^\/volumes\/(?!(?:create|prune)$)(.+)$/
 /**
  * Requests that are refused in this view, because they do not say which machine is meant: `prune`, and `commit`, whose path does not
@@ -83,16 +85,20 @@ export class ClusterView {
     )
   }
 
-  async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  /** @param minor the API version to answer in */
+  async serve(request: IncomingMessage, response: ServerResponse, minor: number): Promise<void> {
     const { cluster, clock, events: hub, ownSocket } = this.#options
-    const target = parseTarget(request.url ?? '/')
+    const target = { ...parseTarget(request.url ?? '/'), minor }
     const state = requireManager(cluster.state())
     const listing = listingPath(request.method ?? 'GET', target.path)
     if (listing !== undefined)
       return sendListing(this.#engines, { view: state.view, self: state.nodeId }, listing, target, response)
     if (target.path === '/events') {
       const isManager = () => cluster.state().kind === 'manager'
-      return streamClusterEvents({ engines: this.#engines, hub, clock, isManager }, state, target, response)
+      return streamClusterEvents({ engines: this.#engines, hub, clock, isManager }, state, target, {
+        response,
+        format: eventFormat(request, minor),
+      })
     }
     if (OF_ONE_MACHINE.test(target.path)) {
       throw new CodedError(
@@ -120,7 +126,8 @@ export class ClusterView {
    */
   async takeOver(target: Target, client: Duplex, rest: string): Promise<void> {
     const { engine, url } = await this.#find(target, 'POST')
-    await passRaw(engine, client, Buffer.from(`POST ${url}${rest.replace(VIEW_LINE, '')}`, 'latin1'))
+    const versioned = await engine.versionedUrl(url)
+    await passRaw(engine, client, Buffer.from(`POST ${versioned}${rest.replace(VIEW_LINE, '')}`, 'latin1'))
   }
 
   // ---- finding the node of an object ----
@@ -134,7 +141,7 @@ export class ClusterView {
     method: string,
   ): Promise<{ readonly engine: Engine; readonly url: string; readonly place?: { readonly nodeId: string } }> {
     const state = requireManager(this.#options.cluster.state())
-    const version = `/v1.${acceptedMinor(target.minor)}`
+    const version = versionPrefix(target.minor)
     const exec = ONE_EXEC.exec(target.path)?.[1]
     if (exec !== undefined) {
       const node = state.view.get('node', this.#execs.get(exec) ?? '')
@@ -201,7 +208,7 @@ export class ClusterView {
     { what, reference, path }: { readonly what: string; readonly reference: string; readonly path: string },
     image?: { readonly isRead: boolean },
   ): Promise<Pick<Place, 'engine' | 'nodeId'>> {
-    const answers = await this.#engines.ask(readyNodes(view), `/v1.${NEWEST_MINOR}${path}`)
+    const answers = await this.#engines.ask(readyNodes(view), `${versionPrefix(PEER_MINOR)}${path}`)
     const known = answers.filter(({ status }) => status === 200)
     const [first] = known
     const own = known.find(({ node }) => node.id === self)
@@ -226,7 +233,8 @@ export class ClusterView {
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
-    const answer = await engine.post(url, parseJson((await readBody(request)).toString('utf8')))
+    const body = parseJson((await readBody(request)).toString('utf8'))
+    const answer = await engine.post(await engine.versionedUrl(url), body)
     const id = asText(asObject(parseJson(answer.body)).Id)
     if (answer.status === 201 && id !== '') {
       this.#execs.set(id, nodeId)

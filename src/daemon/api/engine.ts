@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { NEWEST_MINOR, OLDEST_MINOR, parseMinor } from './api-version.ts'
+import { OLDEST_MINOR, PEER_MINOR, parseMinor, parseTarget } from './api-version.ts'
 
 export type EngineAddress =
   | { readonly kind: 'unix'; readonly path: string }
@@ -32,7 +32,7 @@ export interface EngineAnswer {
 
 const UNKNOWN_ENGINE: EngineLimits = {
   oldestMinor: OLDEST_MINOR,
-  newestMinor: NEWEST_MINOR,
+  newestMinor: PEER_MINOR,
   version: '',
   builderVersion: '',
 }
@@ -164,7 +164,6 @@ export class Engine {
    * used, so that requests about the cluster do not wait for the engine.
    */
   async limits(): Promise<EngineLimits> {
-    if (this.#address.kind === 'dialed') return UNKNOWN_ENGINE
     const known = this.#limits
     const nowMs = this.#clock.nowMs()
     if (known !== undefined && nowMs - known.readMs < LIMITS_AGE_MS) return known.value
@@ -196,7 +195,7 @@ export class Engine {
       const builder = ping.headers['builder-version']
       const value: EngineLimits = {
         oldestMinor: parseMinor(fields.get('MinAPIVersion')) ?? OLDEST_MINOR,
-        newestMinor: parseMinor(fields.get('ApiVersion')) ?? NEWEST_MINOR,
+        newestMinor: parseMinor(fields.get('ApiVersion')) ?? PEER_MINOR,
         version: String(fields.get('Version') ?? ''),
         builderVersion: typeof builder === 'string' ? builder : '',
       }
@@ -210,9 +209,17 @@ export class Engine {
 
   /** The path with the requested API version, or with the nearest version that the engine supports. */
   async versionedPath(minor: number, path: string): Promise<string> {
-    const { oldestMinor, newestMinor } = await this.limits()
+    // Another node's swarmd adapts these versions to its engine, so it need not be asked first.
+    const isCommon = this.#address.kind === 'dialed' && minor <= PEER_MINOR
+    const { oldestMinor, newestMinor } = isCommon ? UNKNOWN_ENGINE : await this.limits()
     const taken = Math.max(oldestMinor, Math.min(minor, newestMinor))
     return `/v1.${taken}${path}`
+  }
+
+  /** As `versionedPath`, for a client's URL. One without a version gets the engine's newest. */
+  async versionedUrl(url: string): Promise<string> {
+    const { minor = Number.POSITIVE_INFINITY, path, search } = parseTarget(url)
+    return `${await this.versionedPath(minor, path)}${search}`
   }
 }
 

@@ -10,6 +10,7 @@ import { type Call, parameter, sendText } from './call.ts'
 import { engineSearch } from './container-routes.ts'
 import type { Engine } from './engine.ts'
 import { asObject, asText, parseJson } from './engine-json.ts'
+import { eventFormat } from './event-format.ts'
 import type { EventHub } from './event-hub.ts'
 import { namesOf } from './network-names.ts'
 import { shownEvent } from './network-view.ts'
@@ -89,7 +90,8 @@ async function past(server: ServerContext, call: Call, path: string, filters: Fi
   )
   const own = recorded(hub, filters, span).map((event) => encodeEvent(event).trimEnd())
   const lines = inOrder([...shown, ...own])
-  sendText(call, 200, 'application/json', lines.map((line) => `${line}\n`).join(''))
+  const { contentType, encode } = eventFormat(call.request, call.version)
+  sendText(call, 200, contentType, encode(lines.map((line) => `${line}\n`).join('')))
 }
 
 async function live(server: ServerContext, call: Call, path: string, filters: Filters, span: Span): Promise<void> {
@@ -103,11 +105,12 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
     incoming.pipe(response)
     return
   }
-  response.writeHead(200, { 'Content-Type': 'application/json' })
+  const { contentType, encode } = eventFormat(call.request, call.version)
+  response.writeHead(200, { 'Content-Type': contentType })
   response.flushHeaders()
   const write = (text: string) => {
     if (response.writableLength > MAX_BUFFERED_BYTES) response.destroy()
-    else if (!response.writableEnded) response.write(text)
+    else if (!response.writableEnded) response.write(encode(text))
   }
   for (const event of recorded(hub, filters, span)) write(encodeEvent(event))
   const stop = hub.subscribe((event) => {

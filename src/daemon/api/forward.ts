@@ -5,6 +5,7 @@ import type { ManagerAddress } from '../../api/dispatcher.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { findOptional } from '../../manager/control/lookup.ts'
+import { PEER_MINOR, parseTarget, versionPrefix } from './api-version.ts'
 import { type Call, isRepeatable, OBJECT_ID_HEADER, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
 import { type ClusterAccess, FORWARD_PREFIX } from './cluster-access.ts'
 import { endToEndHeaders } from './pass-through.ts'
@@ -37,9 +38,12 @@ export function forward(
     const meant = meantBy(cluster, call)
     // A client must not set this header, so its value is dropped.
     const { [REMOVAL_HEADER]: _, ...headers } = endToEndHeaders(call.request.headers)
+    // An older leader refuses newer versions, and they change none of the answers that a leader gives.
+    const { path, search } = parseTarget(url)
+    const version = versionPrefix(Math.min(call.version, PEER_MINOR))
     const outgoing = cluster.requestLeader(leader, {
       method: call.method,
-      path: `${FORWARD_PREFIX}${url}`,
+      path: `${FORWARD_PREFIX}${version}${path}${search}`,
       headers: {
         ...headers,
         [OBJECT_ID_HEADER]: call.objectId,

@@ -8,6 +8,7 @@ import { CodedError, errorCode } from '../../lib/errors.ts'
 import { equalsOne, type Filters, parseFilters } from '../../manager/control/filters.ts'
 import { findOptional } from '../../manager/control/lookup.ts'
 import { type NetworkDetails, networkDetails } from '../../manager/control/network-details.ts'
+import { networkStatus } from '../../manager/control/network-status.ts'
 import {
   createNetwork,
   listNetworks,
@@ -19,10 +20,9 @@ import {
   pruneNetworks,
   removeNetwork,
 } from '../../manager/control/networks.ts'
-import { encodeNetwork } from '../../manager/control/render.ts'
+import { encodeNetwork, encodeNetworkSummary } from '../../manager/control/render.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../overlay/records/driver-options.ts'
 import { unlessAbsent } from './absent-engine.ts'
-import { versionText } from './api-version.ts'
 import {
   booleanParameter,
   type Call,
@@ -129,7 +129,7 @@ async function list(server: ServerContext, call: Call): Promise<void> {
   // The engine's list also contains this node's parts of cluster networks. They are skipped in `local`, because the
   // lines before it already show the cluster networks.
   const shown = [
-    ...cluster.map(encodeNetwork),
+    ...cluster.map(call.version < 52 ? encodeNetwork : encodeNetworkSummary),
     ...(state === undefined ? await partsHere(server, filters) : []).map((each) => JSON.stringify(each)),
     ...local.filter((each) => networkPartOf(each) === undefined).map((each) => JSON.stringify(each)),
   ]
@@ -186,7 +186,8 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
     const state = await managerState(server)
     const verbose = booleanParameter(call, 'verbose')
     const details = state === undefined ? {} : networkDetails(state.view, cluster, verbose)
-    const shown = { ...asObject(parseJson(merged(cluster, local))), ...withEndpoints(details, local) }
+    const status = state !== undefined && call.version >= 52 && { Status: networkStatus(state.view, cluster) }
+    const shown = { ...asObject(parseJson(merged(cluster, local))), ...withEndpoints(details, local), ...status }
     sendJsonText(call, 200, JSON.stringify(shown))
     return
   }
@@ -297,7 +298,7 @@ async function prune(server: ServerContext, call: Call): Promise<void> {
       const pruned = [...(await pruneNetworks(controlOf(server, leader, call), { ...options, stopped })), ...own]
       sendJson(call, 200, { NetworksDeleted: pruned.length === 0 ? null : pruned })
     },
-    `/v${versionText(call.version)}/networks/prune${call.search}${separator}${forwarded}`,
+    `/networks/prune${call.search}${separator}${forwarded}`,
   )
 }
 
@@ -328,6 +329,6 @@ async function remove(server: ServerContext, call: Call): Promise<void> {
       await removeNetwork(controlOf(server, leader, call), id, await stoppedAttachments(server, leader.view, [id]))
       sendEmpty(call, 204)
     },
-    `/v${versionText(call.version)}/networks/${id}`,
+    `/networks/${id}`,
   )
 }

@@ -1,6 +1,8 @@
 // Rewrites the engine's containers, networks and events as Docker would show them in a swarm: cluster networks get their cluster id and
 // driver, and internal networks and swarmd's own settings are left out.
 
+import { addressesHere } from '../../api/publish-addresses.ts'
+import { parseAddress } from '../../lib/cidr.ts'
 import type { HostModePort } from '../../overlay/records/desired-state.ts'
 import {
   EGRESS_NETWORK_NAME,
@@ -13,6 +15,7 @@ import {
   portsOf,
   upstreamsOf,
 } from '../../overlay/records/driver-options.ts'
+import { hostAddresses } from '../../overlay/report/host-facts.ts'
 import { NETWORK_COUNT_LABEL } from '../../worker/docker/container-body.ts'
 import { asList, asObject, asText, type JsonObject } from './engine-json.ts'
 import type { NetworkPart } from './network-parts.ts'
@@ -97,9 +100,13 @@ function listedPort({ protocol, published, target, addresses }: HostModePort): r
   return shownAddresses(addresses).map((IP) => ({ IP, PrivatePort: target, PublicPort: published, Type: protocol }))
 }
 
-/** The addresses, subnets or interfaces on which the user published a port; 0.0.0.0 stands for all addresses. */
-function shownAddresses(addresses: readonly string[] | undefined): readonly string[] {
-  return addresses && addresses.length > 0 ? addresses : ['0.0.0.0']
+/**
+ * The addresses on which a port is published; 0.0.0.0 stands for all. A subnet or interface is shown as this node's addresses in it,
+ * because docker 29 refuses the whole answer for anything but an address.
+ */
+function shownAddresses(wanted: readonly string[] = []): readonly string[] {
+  if (wanted.length === 0) return ['0.0.0.0']
+  return wanted.flatMap((one) => (parseAddress(one) ? [one] : addressesHere([one], hostAddresses())))
 }
 
 /** Adds host-mode ports in the format of an inspected container. */

@@ -6,7 +6,6 @@ import type { Duplex } from 'node:stream'
 import { httpStatus } from '../../api/error-status.ts'
 import { LOGIN_HEADER, paddedLogin } from '../../api/registry-login.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { acceptedMinor, parseTarget } from './api-version.ts'
 import { readBody } from './call.ts'
 import type { Engine } from './engine.ts'
 
@@ -50,8 +49,7 @@ export async function passThrough(
   response: ServerResponse,
   body?: Buffer,
 ): Promise<void> {
-  const { minor, path, search } = parseTarget(request.url ?? '/')
-  const versioned = await engine.versionedPath(acceptedMinor(minor), path)
+  const path = await engine.versionedUrl(request.url ?? '/')
   const whole = body ?? (await readSmallBody(request))
   if (response.destroyed) return // the client has gone
   await new Promise<void>((resolve, reject) => {
@@ -61,7 +59,7 @@ export async function passThrough(
     const chunked = request.headers['transfer-encoding'] !== undefined
     const outgoing = engine.request({
       method: request.method ?? 'GET',
-      path: `${versioned}${search}`,
+      path,
       headers: chunked && whole === undefined ? { ...headers, 'transfer-encoding': 'chunked' } : headers,
     })
     outgoing.on('error', (error) => {
@@ -159,14 +157,8 @@ export async function passUpgrade(
   client: Duplex,
   head: Buffer,
 ): Promise<void> {
-  const { minor, path, search } = parseTarget(request.url ?? '/')
-  const versioned = await engine.versionedPath(acceptedMinor(minor), path)
-  await passRaw(
-    engine,
-    client,
-    Buffer.concat([Buffer.from(headBytes(request, `${versioned}${search}`), 'latin1'), head]),
-    request,
-  )
+  const path = await engine.versionedUrl(request.url ?? '/')
+  await passRaw(engine, client, Buffer.concat([Buffer.from(headBytes(request, path), 'latin1'), head]), request)
 }
 
 /**

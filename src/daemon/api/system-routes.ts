@@ -72,7 +72,7 @@ async function version(server: ServerContext, call: Call): Promise<void> {
     ...platform,
     ...own,
     Components: [...asList(own.Components), component],
-    ApiVersion: versionText(Math.min(NEWEST_MINOR, newestMinor)),
+    ApiVersion: versionText(newestMinor),
     MinAPIVersion: versionText(Math.max(OLDEST_MINOR, oldestMinor)),
   })
 }

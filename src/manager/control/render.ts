@@ -314,7 +314,12 @@ function ipamOptions(given: Readonly<Record<string, string>> = {}): Readonly<Rec
 }
 
 /** In the format of /networks. `Containers` is empty here; each engine adds its own. */
-export const encodeNetwork = encodedOnce((stored: Network) => {
+export const encodeNetwork = encodedOnce(network)
+
+/** For listings since API 1.52, which have no `Containers`. */
+export const encodeNetworkSummary = encodedOnce((stored: Network) => ({ ...network(stored), Containers: undefined }))
+
+function network(stored: Network) {
   const given = stored.spec.IPAMOptions
   const configs =
     stored.allocated?.subnets.map(({ subnet, gateway, ipRange, auxiliary }) => ({
@@ -343,4 +348,4 @@ export const encodeNetwork = encodedOnce((stored: Network) => {
     Options: networkOptions(stored),
     Labels: stored.spec.Labels ?? {},
   }
-})
+}

@@ -1,4 +1,4 @@
-// The structs of docker's swarm objects, from the Go client for API 1.51.
+// The structs of docker's swarm objects, from the Go client for API 1.55.
 
 import {
   any,
@@ -321,6 +321,13 @@ export const networkShape = struct('network.Inspect', {
       Ports: strings,
       LocalLBIndex: int,
       Tasks: list(struct('network.Task', { Name: string, EndpointID: string, EndpointIP: string, Info: stringMap })),
+    }),
+  ),
+  'Status?': pointer(
+    struct('network.Status', {
+      IPAM: struct('network.IPAMStatus', {
+        'Subnets?': map(struct('network.SubnetStatus', { IPsInUse: int, DynamicIPsAvailable: int })),
+      }),
     }),
   ),
 })

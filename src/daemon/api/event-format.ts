@@ -1,0 +1,31 @@
+// The media type of a stream of events. Since API 1.52, a client can choose it with the header `Accept`.
+
+import type { IncomingMessage } from 'node:http'
+
+export interface EventFormat {
+  readonly contentType: string
+  /** @param lines whole events, each with its line break */
+  readonly encode: (lines: string) => string
+}
+
+const JSON_LINES = 'application/jsonl'
+/** RFC 7464: each event begins with a record separator. */
+const JSON_SEQUENCE = 'application/json-seq'
+/** Of types that a client likes equally, Docker takes the first of these. */
+const OFFERED = [JSON_LINES, 'application/x-ndjson', JSON_SEQUENCE]
+
+export function eventFormat({ headers }: Pick<IncomingMessage, 'headers'>, minor: number): EventFormat {
+  const weights = new Map((headers.accept ?? '').split(',').map(weighted))
+  const weightOf = (type: string): number => weights.get(type) ?? 0
+  const [liked] = OFFERED.filter((type) => weightOf(type) > 0).sort((a, b) => weightOf(b) - weightOf(a))
+  return {
+    contentType: liked ?? (minor < 52 ? 'application/json' : JSON_LINES),
+    encode: (lines) => (liked === JSON_SEQUENCE ? lines.replace(/[^\n]+/g, '\x1e$&') : lines),
+  }
+}
+
+/** `application/jsonl; q=0.5` as its type and weight */
+function weighted(entry: string): readonly [string, number] {
+  const [type = '', ...parameters] = entry.split(';').map((part) => part.trim())
+  return [type, Number(parameters.find((parameter) => parameter.startsWith('q='))?.slice(2) ?? 1)]
+}
