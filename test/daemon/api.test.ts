@@ -748,6 +748,19 @@ t.test('the logs of a service are those of its tasks, in the requested style', a
   t.match(await ask(socket, 'GET', '/services/nope/logs?stdout=1'), { status: 404, message: 'service nope not found' })
 })
 
+t.test('the logs of a service are sorted by time', async (t) => {
+  const { socket, cluster, add } = await serveLogs(t, true)
+  add('t2', 2)
+  const lines: Readonly<Record<string, readonly string[]>> = {
+    t1: ['2026-01-01T00:00:00.000002000Z second', '2026-01-01T00:00:01.5Z fourth'],
+    t2: ['2026-01-01T00:00:00.000001000Z first', '2026-01-01T02:00:01.250000000+02:00 third'],
+  }
+  cluster.logs = async function* ({ id }: Task) {
+    for (const line of lines[id] ?? []) yield encodeFrame(STREAM.stdout, Buffer.from(`${line}\n`))
+  }
+  t.equal((await ask(socket, 'GET', '/services/web/logs?stdout=1')).text, 'first\nsecond\nthird\nfourth\n')
+})
+
 t.test('the logs of a terminal are raw, and an unreachable node is reported at the end', async (t) => {
   const { socket, cluster } = await serveLogs(t, true)
   cluster.logs = async function* () {

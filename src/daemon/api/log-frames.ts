@@ -1,12 +1,16 @@
 // The engine's multiplexed log stream. A frame has an 8-byte header (number of the stream, three zeros, length) and contains one line.
 // Workers send each line with the engine's timestamp; clients get the line with the timestamp and details that they asked for.
 
+import { parseTime } from '../../lib/clock.ts'
+
 /**
  * Numbers of the streams. A worker sends an empty frame of stream 0 (DETAILS_FRAME) to announce that each later line
  * has details after its timestamp.
  */
 export const STREAM = { details: 0, stdout: 1, stderr: 2, systemError: 3 } as const
 
+const STAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[+-]\d\d:\d\d) /
+const STAMP_BYTES_MAX = 36
 const HEADER_BYTES = 8
 const MAX_FRAME_BYTES = 16 * 1024 * 1024
 
@@ -61,6 +65,12 @@ export function styleLine(payload: Buffer, { timestamps, details, hasDetails }: 
     details === undefined ? '' : `${encodeDetails({ ...decodeDetails(engines), ...details })} `,
   ]
   return Buffer.concat([Buffer.from(prefix.join(''), 'utf8'), line])
+}
+
+/** The timestamp of a worker's line, in microseconds since 1970; NaN if it has none. */
+export function timeOfLine(payload: Buffer): number {
+  const [, seconds, fraction = '', zone] = STAMP.exec(payload.toString('latin1', 0, STAMP_BYTES_MAX)) ?? []
+  return parseTime(`${seconds}${zone}`) * 1000 + Number(fraction.padEnd(6, '0').slice(0, 6))
 }
 
 function splitAtSpace(bytes: Buffer): readonly [string, Buffer] {

@@ -1,19 +1,27 @@
-// GET /services/{id}/logs and /tasks/{id}/logs: one stream with the logs of all matching tasks. The leader answers, because workers are
+// GET /services/{id}/logs and /tasks/{id}/logs: one stream with the logs of all matching tasks, sorted by time. The leader answers, because workers are
 // connected to the leader.
 
 import type { LogOptions } from '../../api/dispatcher.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { refusal } from '../../api/validation/refusal.ts'
+import { compareText } from '../../lib/compare-text.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { type Call, flagParameter, parameter, writeChunk } from './call.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { parseUnixTime } from './events-route.ts'
-import { encodeFrame, FrameReader, STREAM, styleLine } from './log-frames.ts'
+import { encodeFrame, FrameReader, STREAM, styleLine, timeOfLine } from './log-frames.ts'
+import { type Log, mergeLogs, type TimedLine } from './merge-logs.ts'
 import type { ManagerState } from './node-state.ts'
+import type { ServerContext } from './server-context.ts'
 
-/** Without `follow`, this many tasks are read at once. */
-const PARALLEL_TASKS = 8
+/** Without `follow`, this many logs are being opened at a time. */
+const OPENING_MAX = 16
+/** Without `follow`, the logs of this many tasks are sorted together, because each may hold a connection and its buffer. */
+const SORTED_TASKS_MAX = 500
+const PATIENCE_MS = 5_000
+/** A followed log does not end, so only its silence shows that its old lines are through. */
+const FOLLOW_PATIENCE_MS = 1_000
 
 export interface LogSource {
   /** the id of the service; undefined for the logs of one task */
@@ -47,7 +55,7 @@ function hasLogs(task: Task): boolean {
 
 export async function streamLogs(
   call: Call,
-  cluster: ClusterAccess,
+  { cluster, clock }: Pick<ServerContext, 'cluster' | 'clock'>,
   state: ManagerState,
   source: LogSource,
 ): Promise<void> {
@@ -61,23 +69,23 @@ export async function streamLogs(
   })
   call.response.flushHeaders()
   const problems: string[] = []
-  const relay = async (task: Task) => {
-    try {
-      await relayTask(call, cluster, task, options, multiplexed)
-    } catch (error) {
-      if (!call.signal.aborted) problems.push(`task ${task.id} on node ${task.nodeId}: ${errorMessage(error)}`)
+  const logOf = (task: Task): Log =>
+    async function* () {
+      try {
+        yield* linesOf(call, cluster, task, options, multiplexed)
+      } catch (error) {
+        if (!call.signal.aborted) problems.push(`task ${task.id} on node ${task.nodeId}: ${errorMessage(error)}`)
+      }
     }
+  const pace = options.follow
+    ? { patienceMs: FOLLOW_PATIENCE_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
+    : { patienceMs: PATIENCE_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
+  const relay = async (tasks: readonly Task[]) => {
+    for await (const chunk of mergeLogs(tasks.map(logOf), { clock, ...pace })) await writeChunk(call, chunk)
   }
-  const known = new Set(source.tasks.filter(hasLogs).map((task) => task.id))
-  const waiting = source.tasks.filter(hasLogs)
-  if (options.follow && source.serviceId !== undefined) {
-    await followService(call, state, source.serviceId, waiting, known, relay)
-  } else {
-    const workers = Array.from({ length: options.follow ? waiting.length : PARALLEL_TASKS }, async () => {
-      for (let task = waiting.shift(); task !== undefined; task = waiting.shift()) await relay(task)
-    })
-    await Promise.all(workers)
-  }
+  const tasks = source.tasks.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
+  if (options.follow && source.serviceId !== undefined) await followService(call, state, source.serviceId, tasks, relay)
+  else for (let at = 0; at < tasks.length; at += SORTED_TASKS_MAX) await relay(tasks.slice(at, at + SORTED_TASKS_MAX))
   if (problems.length > 0 && multiplexed && !call.signal.aborted) {
     const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.join(', ')}\n`
     call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
@@ -94,9 +102,9 @@ function followService(
   state: ManagerState,
   serviceId: string,
   tasks: readonly Task[],
-  known: Set<string>,
-  relay: (task: Task) => Promise<void>,
+  relay: (tasks: readonly Task[]) => Promise<void>,
 ): Promise<void> {
+  const known = new Set(tasks.map(({ id }) => id))
   return new Promise((resolve) => {
     let running = 0
     const finish = () => {
@@ -106,12 +114,12 @@ function followService(
     const settle = () => {
       if (running === 0 && state.view.get('service', serviceId) === undefined) finish()
     }
-    const start = (task: Task) => {
+    const start = (more: readonly Task[]) => {
       running++
-      void relay(task).then(() => {
+      relay(more).then(() => {
         running--
         settle()
-      })
+      }, finish)
     }
     const stop = state.subscribe((events) => {
       for (const { new: next, id, objectKind } of events) {
@@ -119,22 +127,22 @@ function followService(
         if (next?.kind !== 'task' || next.serviceId !== serviceId || known.has(next.id)) continue
         if (!hasLogs(next) || compareTaskStates(next.status.state, 'starting') < 0) continue
         known.add(next.id)
-        start(next)
+        start([next])
       }
     })
     call.signal.addEventListener('abort', finish, { once: true })
-    for (const task of tasks) start(task)
+    start(tasks)
     if (call.signal.aborted) finish()
   })
 }
 
-async function relayTask(
+async function* linesOf(
   call: Call,
   cluster: ClusterAccess,
   task: Task,
   options: LogOptions,
   multiplexed: boolean,
-): Promise<void> {
+): AsyncIterable<readonly TimedLine[]> {
   const timestamps = flagParameter(call, 'timestamps')
   const details = options.details
     ? {
@@ -148,15 +156,14 @@ async function relayTask(
   for await (const chunk of cluster.taskLogs(task, options, call.signal)) {
     const frames = reader.push(chunk)
     if (frames === undefined) throw new Error('the node sent a malformed log stream')
-    const lines = frames.map(({ stream, payload }) => {
+    yield frames.flatMap(({ stream, payload }) => {
       if (stream === STREAM.details) {
         hasDetails = true
-        return payload
+        return []
       }
       const line = styleLine(payload, { timestamps, details, hasDetails })
-      return multiplexed ? encodeFrame(stream, line) : line
+      return [{ timeUs: timeOfLine(payload), bytes: multiplexed ? encodeFrame(stream, line) : line }]
     })
-    if (lines.length > 0) await writeChunk(call, Buffer.concat(lines))
     if (call.signal.aborted) return
   }
 }

@@ -137,7 +137,7 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       handle: async (call, state) => {
         const service = find(state.view, 'service', call.id)
         requireContainerService(service)
-        await streamLogs(call, server.cluster, state, {
+        await streamLogs(call, server, state, {
           serviceId: service.id,
           tasks: state.view.tasksOfService(service.id),
           tty: service.spec.TaskTemplate?.ContainerSpec?.TTY ?? false,
@@ -171,7 +171,7 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       path: '/tasks/{id}/logs',
       handle: async (call, state) => {
         const task = find(state.view, 'task', call.id)
-        await streamLogs(call, server.cluster, state, {
+        await streamLogs(call, server, state, {
           serviceId: undefined,
           tasks: [task],
           tty: task.spec.ContainerSpec?.TTY ?? false,
