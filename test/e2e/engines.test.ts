@@ -1,11 +1,12 @@
 // A node with a special engine configuration (user namespaces, another host gateway) and with own objects whose names services use too:
-// its tasks must get the same as elsewhere.
+// its tasks must get the same as elsewhere. The engines of this lab also trust a registry with a password.
 
 import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { Cluster } from './support/cluster.ts'
+import { Registry, trustRegistry } from './support/registry.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 
 const WAIT_MS = 180_000
@@ -14,7 +15,15 @@ const dir = defaultLabDir(name)
 t.setTimeout(FILE_TIMEOUT_MS)
 t.teardown(() => Lab.down({ name, dir }))
 const engineConfigs = { n2: { 'userns-remap': 'default', 'host-gateway-ip': '192.0.2.7' } }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engineConfigs, log: (line) => t.comment(line) })
+const lab = await Lab.up({
+  name,
+  dir,
+  managers: 1,
+  workers: 1,
+  engineConfigs,
+  engineArgs: trustRegistry(name),
+  log: (line) => t.comment(line),
+})
 const cluster = await Cluster.form(lab)
 const [n1, n2] = lab.hosts
 if (!n1 || !n2) throw new Error('the test needs two hosts')
@@ -96,3 +105,16 @@ t.test(
     t.match(stdout, /^\S+Z ZONE=east,com\.docker\.swarm\.node\.id=\S+ three\r\n$/)
   },
 )
+
+t.test('a node pulls with the login of its service, also after an update from a user without one', async (t) => {
+  const registry = await Registry.start(lab, 'padded')
+  const image = await registry.publish(n1, 'eng-private:1', 'from the registry')
+  const logs = async (): Promise<string> => (await n1.swarmctl(['service', 'logs', '--raw', 'eng-c'])).stdout
+  const flags = ['-d', '--with-registry-auth']
+  const create = ['service', 'create', ...flags, '--name', 'eng-c', '--constraint', 'node.hostname==n2', image]
+  t.match(await n1.swarmctl(create, { env: registry.loggedIn() }), { code: 0, stderr: /^$/ }, 'the digest is found')
+  await cluster.waitFor('the task runs', async () => (await logs()).includes('from the registry'), WAIT_MS)
+  const next = await registry.publish(n1, 'eng-private:2', 'the next version')
+  t.match(await n1.swarmctl(['service', 'update', ...flags, '--image', next, 'eng-c']), { stderr: /keeps the one/ })
+  await cluster.waitFor('the next task runs', async () => (await logs()).includes('the next version'), WAIT_MS)
+})

@@ -5,6 +5,7 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { type Flags, listType, quietFlag } from '../line/flags.ts'
+import { rivalWarnings } from './image-rivals.ts'
 
 interface PushLine {
   readonly Node: string
@@ -29,6 +30,7 @@ async function push(context: Context, flags: Flags, operands: readonly string[])
       else if (!flags.on('quiet')) context.stdout.write(`${name}: ${line.Node}: ${told(line)}\n`)
     }
     if (nodes === 0 && !flags.on('quiet')) context.stdout.write(`${name}: there is no other node\n`)
+    for (const warning of await rivalWarnings(context, client, name)) context.stderr.write(`WARNING: ${warning}\n`)
   }
   if (failed.length > 0) throw new CliError(failed.join('\n'))
 }
@@ -48,7 +50,7 @@ export const imageCommands: readonly Command[] = [
   swarmctl image push --node worker1 --node worker2 shop:7`,
     flags: [
       { name: 'node', type: listType, help: 'Only to this node (id or hostname; repeatable)', complete: 'node' },
-      quietFlag('Print nothing but errors'),
+      quietFlag('Print nothing but errors and warnings'),
     ],
     operands: { min: 1, max: undefined },
     run: push,

@@ -1,69 +1,75 @@
-// Removes layers from a `docker save` archive before it is sent to an engine that already has them. `docker load` skips the contents of
-// layers that it has, so only missing layers need to be sent, and no registry is necessary.
+// Makes a `docker save` archive into one for a certain node: with the node's platform, and without the layers that it has. The classic
+// store reads manifest.json and skips the layers that it has. containerd's store does that only for an archive with an index.json.
 
+import { createHash } from 'node:crypto'
 import type { Readable } from 'node:stream'
 import { extract, pack } from 'tar-stream'
-import { CodedError } from '../../lib/errors.ts'
-import { asList, asObject, asText, parseJson } from './engine-json.ts'
+import { blobPath, type ImageContents, type ImageVariant } from './image-contents.ts'
 
-/** Paths of an image's layers in the archive, lowest layer first. */
-export type LayerPaths = readonly string[]
+const OCI = 'application/vnd.oci.image'
 
-const MAX_MANIFEST_BYTES = 4 * 1024 * 1024
-
-/** Reads the whole archive of one image and returns the paths of its layers. @throws {CodedError} if the archive has no manifest */
-export async function layerPaths(archive: Readable): Promise<LayerPaths> {
-  const entries = extract()
-  const found = new Promise<LayerPaths>((resolve, reject) => {
-    let paths: LayerPaths | undefined
-    entries.on('entry', (header, body, next) => {
-      if (header.name !== 'manifest.json') {
-        body.on('end', next)
-        body.resume()
-        return
-      }
-      readSmall(body).then((bytes) => {
-        paths = asList(asObject(asList(parseJson(bytes.toString('utf8')))[0]).Layers).map(asText)
-        next()
-      }, next)
-    })
-    entries.on('finish', () => {
-      if (paths) resolve(paths)
-      else reject(new CodedError('UNKNOWN', "the engine's image archive has no manifest"))
-    })
-    entries.on('error', reject)
-    archive.on('error', reject)
-  })
-  archive.pipe(entries)
-  return await found
+export interface ArchivePlan {
+  /** paths that are left out */
+  readonly omitted: ReadonlySet<string>
+  /** texts by path, which replace files of the same path */
+  readonly added: ReadonlyMap<string, string>
+  /** the number of layers that are sent */
+  readonly layers: number
 }
 
-async function readSmall(body: AsyncIterable<unknown>): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let size = 0
-  for await (const chunk of body) {
-    size += (chunk as Buffer).length
-    if (size > MAX_MANIFEST_BYTES)
-      throw new CodedError('UNKNOWN', "the manifest in the engine's image archive is too large")
-    chunks.push(chunk as Buffer)
+/** @param common how many of the variant's layers, counted from the lowest, the node has */
+export function planArchive(contents: ImageContents, variant: ImageVariant, common: number): ArchivePlan {
+  const paths = variant.layerFiles.map(({ path }) => path)
+  const needed = new Set(paths.slice(common))
+  const all = contents.variants.flatMap(({ layerFiles }) => layerFiles.map(({ path }) => path))
+  // Without a name: the image gets it when it is known to be complete.
+  const manifest = JSON.stringify([{ Config: variant.configFile.path, RepoTags: null, Layers: paths }])
+  return {
+    omitted: new Set(all.filter((path) => !needed.has(path))),
+    added: new Map([['manifest.json', manifest], ...(contents.isIndexed ? [] : indexFiles(variant))]),
+    layers: paths.length - common,
   }
-  return Buffer.concat(chunks)
 }
 
-/** Returns the archive without these layers. If `archive` fails, the result fails with the same error. */
-export function withoutLayers(archive: Readable, left: ReadonlySet<string>): Readable {
+/**
+ * The classic store exports layers uncompressed, so their digests are their DiffIDs, and it names the configuration by its digest.
+ * containerd finds both by their contents, wherever they lie in the archive.
+ */
+function indexFiles({ configFile, layerFiles, layers }: ImageVariant): readonly (readonly [string, string])[] {
+  const configDigest = `sha256:${/[0-9a-f]{64}/.exec(configFile.path)?.[0]}`
+  const manifest = JSON.stringify({
+    schemaVersion: 2,
+    mediaType: `${OCI}.manifest.v1+json`,
+    config: { mediaType: `${OCI}.config.v1+json`, digest: configDigest, size: configFile.sizeBytes },
+    layers: layers.map((digest, at) => ({ mediaType: `${OCI}.layer.v1.tar`, digest, size: layerFiles[at]?.sizeBytes })),
+  })
+  const digest = `sha256:${createHash('sha256').update(manifest).digest('hex')}`
+  const manifests = [{ mediaType: `${OCI}.manifest.v1+json`, digest, size: manifest.length }]
+  return [
+    [blobPath(digest), manifest],
+    ['index.json', JSON.stringify({ schemaVersion: 2, manifests })],
+    ['oci-layout', JSON.stringify({ imageLayoutVersion: '1.0.0' })],
+  ]
+}
+
+/** If `archive` fails, the result fails with the same error. */
+export function rewriteArchive(archive: Readable, { omitted, added }: ArchivePlan): Readable {
   const entries = extract()
   const rest = pack()
   const fail = (error: Error): void => void rest.destroy(error)
   entries.on('entry', (header, body, next) => {
-    if (left.has(header.name)) {
+    // manifest.json names the files themselves, and a link to an omitted layer would fail the load.
+    if (header.type === 'symlink' || omitted.has(header.name) || added.has(header.name)) {
       body.on('end', next)
       body.resume()
       return
     }
     body.pipe(rest.entry(header, (error) => (error ? next(error) : next())))
   })
-  entries.on('finish', () => rest.finalize())
+  entries.on('finish', () => {
+    for (const [name, text] of added) rest.entry({ name }, text)
+    rest.finalize()
+  })
   entries.on('error', fail)
   archive.on('error', fail)
   rest.on('close', () => archive.destroy())

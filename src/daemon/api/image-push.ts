@@ -7,12 +7,14 @@ import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { Node } from '../../api/objects.ts'
 import { refusal } from '../../api/validation/refusal.ts'
-import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Call, parameter } from './call.ts'
 import { Engine } from './engine.ts'
-import { type EngineImage, engineImage, hasContainerdStore, isSameImage } from './engine-image.ts'
+import { type EngineImage, engineImage, hasContainerdStore, type ImageContent, isSameImage } from './engine-image.ts'
 import { asList, asObject, asText, parseJson } from './engine-json.ts'
-import { type LayerPaths, layerPaths, withoutLayers } from './image-archive.ts'
+import { planArchive, rewriteArchive } from './image-archive.ts'
+import { type ImageContents, type ImageVariant, imageContents } from './image-contents.ts'
+import { isNative, variantFor } from './image-platform.ts'
 import { requireManager } from './node-state.ts'
 import type { Route } from './router.ts'
 import type { ServerContext } from './server-context.ts'
@@ -24,6 +26,8 @@ const NODES_AT_ONCE = 2
 /** Maximum number of images on the other node that are searched for common layers. */
 const IMAGES_LOOKED_AT = 200
 const MAX_ANSWER_BYTES = 1024 * 1024
+/** The code of the error if the node's engine got the whole archive and made no image of it. */
+const NOT_LOADED = 'IMAGE_NOT_LOADED'
 
 export interface PushLine {
   readonly Node: string
@@ -35,9 +39,17 @@ export interface PushLine {
   readonly Message?: string
 }
 
+type Progress = Omit<PushLine, 'Node'>
+
 /** The image on this machine's engine. */
 interface Image extends EngineImage {
   readonly name: string
+}
+
+interface Source {
+  readonly image: Image
+  /** reads the image at the first call */
+  readonly contents: () => Promise<ImageContents>
 }
 
 export function imagePushRoutes(server: ServerContext): readonly Route[] {
@@ -68,20 +80,20 @@ async function push(server: ServerContext, call: Call): Promise<void> {
   const image = { ...found, name }
   call.response.writeHead(200, { 'Content-Type': 'application/json' })
   call.response.flushHeaders()
-  const say = (line: PushLine): void => void call.response.write(`${JSON.stringify(line)}\n`)
-  let paths: Promise<LayerPaths> | undefined
-  const readPaths = () => {
-    paths ??= save(server.engine, image).then(layerPaths)
-    return paths
+  let read: Promise<ImageContents> | undefined
+  const contents = (): Promise<ImageContents> => {
+    read ??= save(server.engine, image).then((archive) => imageContents(archive, image.id))
+    return read
   }
   const waiting = [...nodes]
   const next = async (): Promise<void> => {
     for (let node = waiting.shift(); node && !call.signal.aborted; node = waiting.shift()) {
-      const hostname = node.description.Hostname ?? node.id
+      const Node = nameOf(node)
+      const say = (line: Progress): void => void call.response.write(`${JSON.stringify({ Node, ...line })}\n`)
       try {
-        await pushTo(server, node, hostname, image, readPaths, say)
+        await pushTo(server, node, { image, contents }, say)
       } catch (error) {
-        say({ Node: hostname, State: 'failed', Message: errorMessage(error) })
+        say({ State: 'failed', Message: errorMessage(error) })
       }
     }
   }
@@ -98,65 +110,82 @@ function chosen(all: readonly Node[], wanted: readonly string[]): readonly Node[
   })
 }
 
-async function pushTo(
-  server: ServerContext,
-  { id }: Node,
-  hostname: string,
-  image: Image,
-  readPaths: () => Promise<LayerPaths>,
-  say: (line: PushLine) => void,
-): Promise<void> {
-  const dial = () => server.cluster.dialNode(id)
-  const engine = new Engine({ kind: 'dialed', name: `node ${hostname}`, dial }, server.clock)
-  const there = await findThere(engine, image, [image.id, image.name])
-  const isTag = !image.name.startsWith('sha256:') && !image.name.includes('@')
-  if (there) {
-    if (isTag) await tag(engine, there.id, image.name)
-    say({ Node: hostname, State: 'present' })
-    return
+async function pushTo(server: ServerContext, node: Node, source: Source, say: (line: Progress) => void): Promise<void> {
+  const { image } = source
+  const platform = node.description.Platform ?? {}
+  const variant = async (): Promise<ImageVariant> => variantFor((await source.contents()).variants, platform)
+  // The engine describes only one platform of an image; to see the others, the whole image must be read.
+  const wanted: ImageContent = isNative(image, platform) ? image : await variant()
+  const dial = () => server.cluster.dialNode(node.id)
+  const engine = new Engine({ kind: 'dialed', name: `node ${nameOf(node)}`, dial }, server.clock)
+  const find = async (names: readonly string[]): Promise<EngineImage | undefined> => {
+    for (const name of names) {
+      const found = await engineImage(engine, name)
+      if (found && isSameImage(found, wanted, image.id)) return found
+    }
+    return undefined
   }
-  const common = (await hasContainerdStore(engine)) ? 0 : await commonLayers(engine, image)
-  const paths = await readPaths()
-  const left = new Set(paths.length === image.layers.length ? paths.slice(0, common) : [])
-  const Total = image.layers.length
-  say({ Node: hostname, State: 'sending', Layers: Total - left.size, Total })
-  const archive = withoutLayers(await save(server.engine, image), left)
+  const giveName = async ({ id }: EngineImage): Promise<void> => {
+    if (isTag(image)) await tag(engine, id, image.name)
+    if (await find([image.name])) return
+    throw new CodedError('UNKNOWN', `the node has the image as ${id}, but not by this name: push it with a tag`)
+  }
+  const present = await find([image.id, image.name])
+  if (present) {
+    await giveName(present)
+    return say({ State: 'present' })
+  }
+  const Total = wanted.layers.length
   let Bytes = 0
-  archive.on('data', (chunk: Buffer) => {
-    Bytes += chunk.length
+  const send = async (common: number): Promise<{ readonly loaded: EngineImage; readonly Layers: number }> => {
+    const plan = planArchive(await source.contents(), await variant(), common)
+    say({ State: 'sending', Layers: plan.layers, Total })
+    const archive = rewriteArchive(await save(server.engine, image), plan)
+    archive.on('data', (chunk: Buffer) => {
+      Bytes += chunk.length
+    })
+    const loaded = await find([image.id, ...(await load(engine, archive))])
+    if (loaded) return { loaded, Layers: plan.layers }
+    throw new CodedError(NOT_LOADED, `the engine loaded the archive, but does not have image ${image.id}`)
+  }
+  const common = await commonLayers(engine, wanted)
+  // containerd's store may have a layer only in another compression, and no request shows that before the load.
+  const { loaded, Layers } = await send(common).catch((error: unknown) => {
+    if (common > 0 && errorCode(error) === NOT_LOADED) return send(0)
+    throw error
   })
-  const names = await load(engine, archive)
-  const loaded = await findThere(engine, image, [image.id, ...names])
-  if (!loaded) throw new CodedError('UNKNOWN', `the engine loaded the archive, but does not have image ${image.id}`)
-  if (isTag) await tag(engine, loaded.id, image.name)
-  say({ Node: hostname, State: 'loaded', Layers: Total - left.size, Total, Bytes })
+  await giveName(loaded)
+  say({ State: 'loaded', Layers, Total, Bytes })
 }
 
-/** Finds the image on the other node's engine under one of these names. */
-async function findThere(engine: Engine, image: Image, names: readonly string[]): Promise<EngineImage | undefined> {
-  for (const name of names) {
-    const found = await engineImage(engine, name)
-    if (found && isSameImage(found, image)) return found
-  }
-  return undefined
+const nameOf = ({ id, description }: Node): string => description.Hostname ?? id
+
+/** Otherwise the name is a digest, an id or the beginning of an id. */
+function isTag({ id, name, tags }: Image): boolean {
+  if (tags.includes(`${name}:latest`)) return true
+  return !name.includes('@') && !name.startsWith('sha256:') && !id.startsWith(`sha256:${name}`)
 }
 
 /** How many layers, counted from the lowest, the node already has in one of its other images. */
-async function commonLayers(engine: Engine, { layers }: Image): Promise<number> {
-  const images = asList(parseJson((await engine.get(await engine.versionedPath(41, '/images/json'))).body)).map(
-    asObject,
-  )
+async function commonLayers(engine: Engine, { layers }: ImageContent): Promise<number> {
+  // containerd's store also loads an image whose layers it lacks, so it must be able to say afterwards whether one is complete.
+  const needsProof = await hasContainerdStore(engine)
+  const images = asList(parseJson((await engine.get(await engine.versionedPath(41, '/images/json'))).body))
   let most = 0
-  for (const { Id } of images.slice(0, IMAGES_LOOKED_AT)) {
+  for (const { Id } of images.slice(0, IMAGES_LOOKED_AT).map(asObject)) {
     const other = await engineImage(engine, asText(Id))
-    const same = layers.findIndex((layer, at) => other?.layers[at] !== layer)
-    most = Math.max(most, same === -1 ? layers.length : same)
+    if (!other || (needsProof && !other.isComplete)) continue
+    const same = layers.findIndex((layer, at) => other.layers[at] !== layer)
+    if (same === -1) return layers.length
+    most = Math.max(most, same)
   }
   return most
 }
 
 /** Reads the whole image from the engine, as a `docker save` archive. */
-async function save(engine: Engine, { name }: Image): Promise<Readable> {
+async function save(engine: Engine, image: Image): Promise<Readable> {
+  // By its id, because a build may move the tag between two exports. A digest can reach the node only in the archive.
+  const name = image.name.includes('@') ? image.name : image.id
   const outgoing = engine.request({
     method: 'GET',
     path: await engine.versionedPath(41, `/images/${encodeURIComponent(name)}/get`),
@@ -181,11 +210,14 @@ async function load(engine: Engine, archive: Readable): Promise<readonly string[
   const [incoming] = await answered
   const text = await textOf(incoming)
   const lines = text.split('\n').map((line) => asObject(parseJson(line)))
-  const problem = lines.map(({ error }) => asText(error)).find((error) => error !== '')
+  const problem = lines
+    // containerd's store reports a layer that it could not unpack, on a full disk for example, only as progress.
+    .map(({ error, stream }) => asText(error) || (/^Error unpacking .*/.exec(asText(stream))?.[0] ?? ''))
+    .find((error) => error !== '')
   if (incoming.statusCode === 200 && problem === undefined) {
     return lines.flatMap(({ stream }) => /^Loaded image(?: ID)?: (\S+)/.exec(asText(stream))?.[1] ?? [])
   }
-  throw new CodedError('UNKNOWN', `the node's engine could not load the image: ${problem ?? text}`)
+  throw new CodedError(NOT_LOADED, `the node's engine could not load the image: ${problem ?? text}`)
 }
 
 async function tag(engine: Engine, id: string, name: string): Promise<void> {
@@ -195,7 +227,9 @@ async function tag(engine: Engine, id: string, name: string): Promise<void> {
     repo: hasTag ? name.slice(0, at) : name,
     tag: hasTag ? name.slice(at + 1) : 'latest',
   })
-  await engine.get(await engine.versionedPath(41, `/images/${encodeURIComponent(id)}/tag?${query.toString()}`), 'POST')
+  const path = await engine.versionedPath(41, `/images/${encodeURIComponent(id)}/tag?${query.toString()}`)
+  const { status, body } = await engine.get(path, 'POST')
+  if (status >= 300) throw new CodedError('UNKNOWN', `the node's engine could not tag the image: ${body.trim()}`)
 }
 
 async function textOf(incoming: IncomingMessage): Promise<string> {

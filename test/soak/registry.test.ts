@@ -1,0 +1,154 @@
+// Logins and digests with a real registry that wants a password: on the machine's engine, and on Debian sid's with containerd's image
+// store. The cluster begins with a released build, whose logins lack their padding.
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { CONTAINERD_STORE } from '../../lab/engine-releases.ts'
+import { Lab } from '../../lab/lab.ts'
+import type { LabHost } from '../../lab/lab-host.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
+import { run } from '../../lab/run.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { makeImage, Registry, trustRegistry } from '../e2e/support/registry.ts'
+import { releasedBuild } from '../support/released-build.ts'
+
+const WAIT_MS = 120_000
+/** One of each length that base64 treats differently. */
+const PASSWORDS = ['a?', 'ab>', 'ab:ü']
+const REFUSED = /unauthorized|no basic auth credentials|authorization failed/i
+
+const name = 'e2eregistry'
+const dir = defaultLabDir(name)
+t.setTimeout(1_200_000)
+t.teardown(() => Lab.down({ name, dir }))
+const released = await releasedBuild(t, '57b85b2')
+const old = { program: join(released, 'swarmd.mjs') }
+const lab = await Lab.up({
+  ...{ name, dir, managers: 1, workers: 1, swarmd: old, engineArgs: trustRegistry(name) },
+  engines: { n2: 'sid' },
+  engineConfigs: { n2: CONTAINERD_STORE },
+})
+const [n1, n2] = lab.hosts as [LabHost, LabHost]
+const cluster = await Cluster.form(lab)
+const registry = await Registry.start(lab, 'first')
+
+const AUTH = '--with-registry-auth'
+const EVERYWHERE = ['-d', '--mode', 'global', '--restart-delay', '1s']
+const asUser = (...args: string[]) => n1.swarmctl(args, { env: registry.loggedIn() })
+const imageOf = async (service: string): Promise<string> =>
+  (await cluster.swarmctl(n1, 'service', 'inspect', '-f', '{{.Spec.TaskTemplate.ContainerSpec.Image}}', service)).trim()
+const runningIds = (service: string): Promise<string> =>
+  cluster.swarmctl(n1, 'service', 'ps', '-q', '-f', 'desired-state=running', service)
+
+function says(service: string, text: string, hosts: readonly LabHost[] = lab.hosts): Promise<unknown> {
+  const saysIt = async (): Promise<boolean> => {
+    const lines = (await n1.swarmctl(['service', 'logs', service])).stdout.split('\n')
+    return hosts.every((host) => lines.some((line) => line.includes(`@${host.name} `) && line.endsWith(`| ${text}`)))
+  }
+  return cluster.waitFor(`${service} says "${text}"`, saysIt, WAIT_MS)
+}
+
+/** The errors of rejected tasks, one for each node. */
+function rejections(service: string): Promise<readonly string[]> {
+  const errors = async () => {
+    const table = await cluster.swarmctl(n1, 'service', 'ps', '--no-trunc', '--format', '{{.Node}} {{.Error}}', service)
+    const found = lab.hosts.flatMap((host) => new RegExp(`^${host.name} "(.+)"$`, 'm').exec(table)?.[1] ?? [])
+    return found.length === lab.hosts.length && found
+  }
+  return cluster.waitFor(`each node rejects a task of ${service}`, errors, WAIT_MS)
+}
+
+t.test('a login that a released build has stored works as soon as the node or the leader is upgraded', async (t) => {
+  t.setTimeout(600_000)
+  const asOldUser = (...args: string[]) =>
+    run([process.execPath, join(released, 'swarmctl.mjs'), ...args], {
+      env: { ...n1.clientEnv('swarmd'), ...registry.loggedIn() },
+    })
+  const header = (password: string) => JSON.stringify({ username: 'ann', password, serveraddress: registry.address })
+  await registry.changePassword(PASSWORDS.find((password) => Buffer.byteLength(header(password)) % 3 !== 0)!)
+  const stored = async (service: string): Promise<void> => {
+    const image = await registry.publish(n1, `${service}:1`, service)
+    await asOldUser('service', 'create', ...EVERYWHERE, AUTH, '--name', service, image)
+    for (const error of await rejections(service)) t.match(error, /^No such image/, 'the released build fails')
+  }
+  await stored('new-worker')
+  await n2.restartSwarmd({})
+  await says('new-worker', 'new-worker', [n2])
+  await cluster.swarmctl(n1, 'service', 'rm', 'new-worker')
+  await n2.restartSwarmd(old)
+  await stored('new-leader')
+  await n1.restartSwarmd({})
+  await says('new-leader', 'new-leader')
+  await n2.restartSwarmd({})
+  const image = await registry.publish(n1, 'new-leader:2', 'old client')
+  await asOldUser('service', 'update', '-d', AUTH, '--image', image, 'new-leader')
+  t.match(await imageOf('new-leader'), '@sha256:', 'a released client gets its digest too')
+  await says('new-leader', 'old client')
+  await cluster.swarmctl(n1, 'service', 'rm', 'new-leader')
+})
+
+t.test('each password works for the digest and the pull, in a service and in a stack', async (t) => {
+  t.setTimeout(600_000)
+  const file = join(n1.paths.dir, 'stack.json')
+  for (const [at, password] of PASSWORDS.entries()) {
+    await registry.changePassword(password)
+    const image = await registry.publish(n1, `each:${at}`, `service ${at}`)
+    const command =
+      at === 0
+        ? ['create', ...EVERYWHERE, AUTH, '--name', 'each', image]
+        : ['update', '-d', AUTH, '--image', image, 'each']
+    t.match(await asUser('service', ...command), { code: 0, stderr: /^$/ })
+    t.match(await imageOf('each'), new RegExp(`^${image}@sha256:[0-9a-f]{64}$`))
+    await says('each', `service ${at}`)
+    const web = { image: await registry.publish(n1, `stack:${at}`, `stack ${at}`), deploy: { mode: 'global' } }
+    writeFileSync(file, JSON.stringify({ services: { web } }))
+    t.match(await asUser('stack', 'deploy', '--detach', AUTH, '-c', file, 'shop'), { code: 0, stderr: /^$/ })
+    t.match(await imageOf('shop_web'), '@sha256:')
+    await says('shop_web', `stack ${at}`)
+  }
+  const web = { image: await registry.publish(n1, 'stack:9', 'no login'), deploy: { mode: 'global' } }
+  writeFileSync(file, JSON.stringify({ services: { web } }))
+  const anonymous = await cluster.tryDocker(n1, ['stack', 'deploy', '--detach', AUTH, '-c', file, 'shop'])
+  t.match(anonymous, { code: 0, stderr: /keeps the one that it has/ }, 'from a docker CLI that is not logged in')
+  await says('shop_web', 'no login')
+  await cluster.swarmctl(n1, 'service', 'rm', 'each', 'shop_web')
+})
+
+t.test("an expired login shows the registry's refusal, and a renewed one starts the tasks", async (t) => {
+  t.setTimeout(600_000)
+  const image = await registry.publish(n1, 'renewed:1', 'renewed')
+  const paused = ['--constraint', 'node.labels.open==yes', '--restart-condition', 'none']
+  await asUser('service', 'create', ...EVERYWHERE, ...paused, AUTH, '--name', 'renewed', image)
+  await registry.changePassword('second')
+  await cluster.swarmctl(n1, 'service', 'update', '-d', '--constraint-rm', 'node.labels.open==yes', 'renewed')
+  for (const error of await rejections('renewed')) {
+    t.comment(error)
+    t.match(error.split(' (No such image')[0], REFUSED)
+  }
+  await asUser('service', 'update', '-d', AUTH, 'renewed')
+  await says('renewed', 'renewed')
+  const before = await runningIds('renewed')
+  await registry.changePassword('third')
+  t.equal((await asUser('service', 'update', '-q', AUTH, 'renewed')).code, 0)
+  t.equal(await runningIds('renewed'), before, 'running tasks stay')
+  await cluster.swarmctl(n1, 'service', 'rm', 'renewed')
+})
+
+t.test('image push says why a service would not run the pushed image, and its advice works', async (t) => {
+  t.setTimeout(600_000)
+  const image = await registry.publish(n1, 'rival:1', 'from the registry')
+  await asUser('service', 'create', ...EVERYWHERE, AUTH, '--name', 'rival', image)
+  await says('rival', 'from the registry')
+  await n1.docker(['pull', image], { env: registry.loggedIn() })
+  t.match(await asUser('image', 'push', image), { code: 0, stderr: /^$/ }, "the registry's own image has no rival")
+  await makeImage(n1, image, 'pushed')
+  const { code, stderr } = await asUser('image', 'push', image)
+  t.equal(code, 0)
+  t.match(stderr, `WARNING: the registry has another image with the name ${image}. A service runs that one`)
+  const advice = /^WARNING: service rival is pinned .*: swarmctl (.*)$/m.exec(stderr)?.[1] ?? ''
+  t.equal((await asUser(...advice.split(' '))).code, 0, advice)
+  await says('rival', 'pushed')
+  await makeImage(n1, `${image}-local`, 'only here')
+  t.match(await asUser('image', 'push', `${image}-local`), { code: 0, stderr: /^$/ })
+})

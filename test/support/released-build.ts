@@ -1,0 +1,17 @@
+// Builds the programs of a released commit, for tests of upgrades and mixed clusters.
+
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { projectRoot } from '../../lab/layout.ts'
+import { must } from '../../lab/run.ts'
+
+/** Returns the folder with `swarmd.mjs` and `swarmctl.mjs`. It is removed after the test. */
+export async function releasedBuild(test: { teardown(handler: () => void): void }, commit: string): Promise<string> {
+  mkdirSync(join(projectRoot, '.build'), { recursive: true })
+  // below the project, whose node_modules the sources import
+  const folder = mkdtempSync(join(projectRoot, '.build/older-'))
+  test.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const build = 'git archive "$2" src scripts package.json | tar -x -C "$1"; cd "$1"; node scripts/bundle.mjs'
+  await must(['bash', '-euo', 'pipefail', '-c', build, 'bash', folder, commit], { cwd: projectRoot })
+  return join(folder, 'dist')
+}
