@@ -185,7 +185,7 @@ export function planStack(stack: string, wanted: WantedStack, current: CurrentSt
       ...planRemovals('config', stack, wanted, current.configs, configs.kept, used),
       ...surplusNetworks(stack, wanted, current),
     ],
-    Missing: wanted.Services.flatMap((service) => missingOf(service, wanted, current)),
+    Missing: missingOf(wanted, current),
     Base: [
       ...current.networks.map((each) => baseOf('network', each.Name, each.Id, each.Version)),
       ...current.secrets.map((each) => baseOf('secret', each.Name, each.ID, each.Version)),
@@ -409,23 +409,17 @@ function referTo(name = '', own: PlannedPayloads['ids'], current: readonly Curre
   return own.get(name) ?? { name, id: current.find(({ Name }) => Name === name)?.ID ?? NEW_ID }
 }
 
-function missingOf({ Spec, Secrets, Configs }: WantedService, wanted: WantedStack, current: CurrentStack) {
-  const missing = (kind: string, names: readonly string[], known: readonly { readonly Name: string }[]) =>
-    names
-      .filter((name) => !known.some(({ Name }) => Name === name))
-      .map((name) => `service ${Spec.Name}: ${kind} not found: ${name}`)
-  return [
-    ...missing(
-      'secret',
-      Secrets.map(({ SecretName = '' }) => SecretName),
-      [...wanted.Secrets, ...current.secrets],
-    ),
-    ...missing(
-      'config',
-      Configs.map(({ ConfigName = '' }) => ConfigName),
-      [...wanted.Configs, ...current.configs],
-    ),
-  ]
+function missingOf(wanted: WantedStack, current: CurrentStack): readonly string[] {
+  const secrets = new Set([...wanted.Secrets, ...current.secrets].map(({ Name }) => Name))
+  const configs = new Set([...wanted.Configs, ...current.configs].map(({ Name }) => Name))
+  return wanted.Services.flatMap(({ Spec, Secrets, Configs }) => {
+    const missing = (kind: string, name: string, known: ReadonlySet<string>) =>
+      known.has(name) ? [] : [`service ${Spec.Name}: ${kind} not found: ${name}`]
+    return [
+      ...Secrets.flatMap(({ SecretName = '' }) => missing('secret', SecretName, secrets)),
+      ...Configs.flatMap(({ ConfigName = '' }) => missing('config', ConfigName, configs)),
+    ]
+  })
 }
 
 /** Adds references to secrets and configs to a spec, sorted by name, as Docker's client sends them. */

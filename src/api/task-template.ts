@@ -7,6 +7,7 @@ import { quote } from '../lib/go-text/fmt.ts'
 import { executeTemplate } from '../lib/go-text/template/execute.ts'
 import { type FunctionTable, goFunctions, type TemplateFunction } from '../lib/go-text/template/functions.ts'
 import { parseTemplate } from '../lib/go-text/template/parse.ts'
+import type { TemplateBudget } from '../lib/go-text/template/template-budget.ts'
 import { GoStruct, type Value } from '../lib/go-text/template/value.ts'
 import { type Task, taskName } from './objects.ts'
 import type { ContainerSpec, Labels, MountSpec, Platform } from './spec.ts'
@@ -17,6 +18,8 @@ export interface TemplateContext {
   readonly node: TemplateNode
   /** for tasks of global services, which have no slot, `slot` is the node's id */
   readonly task: { readonly id: string; readonly name: string; readonly slot: string }
+  /** shared by all templates that are expanded with this context; undefined: each has its own */
+  readonly budget?: TemplateBudget
 }
 
 export interface TemplateNode {
@@ -37,6 +40,7 @@ export function templateContext(task: Task, node: TemplateNode): TemplateContext
 const join: TemplateFunction = {
   parameters: ['string'],
   more: 'string',
+  addedSize: ([separator, ...texts]) => String(separator).length * texts.length,
   call: ([separator, ...texts]) => texts.join(String(separator)),
 }
 const FUNCTIONS: FunctionTable = new Map([...goFunctions, ['join', join]])
@@ -44,6 +48,9 @@ const FUNCTIONS: FunctionTable = new Map([...goFunctions, ['join', join]])
 function struct(typeName: string, fields: Readonly<Record<string, Value>>): GoStruct {
   return new GoStruct(typeName, new Map(Object.entries(fields)))
 }
+
+/** A service can have thousands of labels and of templates, so the labels are converted once. */
+const DATA = new WeakMap<TemplateContext, GoStruct>()
 
 function dataOf({ service, node, task }: TemplateContext): GoStruct {
   const { Architecture = '', OS = '' } = node.platform
@@ -75,7 +82,9 @@ export function expandText(text: string, context: TemplateContext, functions: Fu
   if (!text.includes('{{')) return text
   const known = new Map([...FUNCTIONS, ...functions])
   const template = parseTemplate(text, new Set(known.keys()), 'expansion')
-  return executeTemplate(template, dataOf(context), known, { missingKeyIsError: true })
+  const data = DATA.get(context) ?? dataOf(context)
+  DATA.set(context, data)
+  return executeTemplate(template, data, known, { missingKeyIsError: true, budget: context.budget })
 }
 
 /**

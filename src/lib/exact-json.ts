@@ -4,11 +4,14 @@
 // 9007199254740993, it becomes 9007199254740992, and `Digits.Index` becomes '9007199254740993'. `Digits` is stored,
 // sent and compared like any other field. Code that does not know `Digits` uses the rounded number.
 
+import { outlineJson } from './json-outline.ts'
+
 type Digits = Readonly<Record<string, string>>
 
 /** Matches texts that may contain integers that a number cannot represent. */
 const LONG_INTEGER = /\d{16}/
-const STRING_OR_INTEGER = /"(?:[^"\\]|\\.)*"|-?\d{16,}(?![\d.eE])/g
+/** Longer integers fit none of Docker's types, and converting millions of digits would take seconds. */
+const LARGE_INTEGER = /^-?[1-9]\d{15,29}$/
 /** Prefix of strings that replace integers during parsing. If the JSON text already contains this prefix, no integers are replaced. */
 const MARK = '\u0000#'
 const ESCAPED_MARK = '\\u0000#'
@@ -19,14 +22,25 @@ const ESCAPED_MARK = '\\u0000#'
  */
 export function parseExactJson(text: string): unknown {
   if (!LONG_INTEGER.test(text) || text.includes(ESCAPED_MARK)) return JSON.parse(text)
-  const marked = text.replace(STRING_OR_INTEGER, (found) =>
-    found.startsWith('"') || isExact(found) ? found : `"${ESCAPED_MARK}${found}"`,
-  )
-  if (marked === text) return JSON.parse(text)
-  return JSON.parse(marked, function (this: Record<string, unknown>, key, value: unknown) {
-    if (typeof value !== 'string' || !value.startsWith(MARK)) return value
+  let marked = ''
+  let copied = 0
+  outlineJson(text, (start, end) => {
+    const digits = text.slice(start, end)
+    if (!LARGE_INTEGER.test(digits) || isExact(digits)) return
+    marked += `${text.slice(copied, start)}"${ESCAPED_MARK}${digits}"`
+    copied = end
+  })
+  if (copied === 0) return JSON.parse(text)
+  const found = new Map<object, [string, string][]>()
+  return JSON.parse(marked + text.slice(copied), function (this: object, key, value: unknown) {
+    if (typeof value !== 'string' || !value.startsWith(MARK)) {
+      const own = found.get(value as object)
+      return own && !Array.isArray(value) ? { ...(value as object), Digits: Object.fromEntries(own) } : value
+    }
     const digits = value.slice(MARK.length)
-    if (!Array.isArray(this)) this.Digits = { ...digitsOf(this), [key]: digits }
+    const own = found.get(this) ?? []
+    own.push([key, digits])
+    found.set(this, own)
     return numberWithin(BigInt(digits))
   })
 }
@@ -47,8 +61,9 @@ export function writeExactJson(value: unknown): string {
 
 /** Returns the exact value of a field whose number is rounded; undefined if the number is already exact. */
 export function exactInteger(object: object, name: string): bigint | undefined {
-  const digits = digitsOf(object)?.[name]
-  return digits === undefined ? undefined : BigInt(digits)
+  const { Digits: all, [name]: value } = object as { readonly Digits?: Digits } & Readonly<Record<string, unknown>>
+  const digits = all?.[name]
+  return belongsTo(digits, value) ? BigInt(digits) : undefined
 }
 
 /** Returns the object with a counter increased by one. After the maximum, the counter continues with 0, as in Go. */
@@ -98,11 +113,12 @@ function digitsOf(object: unknown): Digits | undefined {
   const { Digits: digits } = object
   if (typeof digits !== 'object' || digits === null || Array.isArray(digits)) return undefined
   const fields = object as Readonly<Record<string, unknown>>
-  const known = Object.entries(digits).filter(
-    (entry): entry is [string, string] =>
-      typeof entry[1] === 'string' &&
-      /^-?\d{16,}$/.test(entry[1]) &&
-      numberWithin(BigInt(entry[1])) === fields[entry[0]],
+  const known = Object.entries(digits).filter((entry): entry is [string, string] =>
+    belongsTo(entry[1], fields[entry[0]]),
   )
   return known.length === 0 ? undefined : Object.fromEntries(known)
+}
+
+function belongsTo(digits: unknown, value: unknown): digits is string {
+  return typeof digits === 'string' && LARGE_INTEGER.test(digits) && numberWithin(BigInt(digits)) === value
 }

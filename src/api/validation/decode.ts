@@ -5,6 +5,8 @@
 import { compareText } from '../../lib/compare-text.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { exactInteger, numberWithin, parseExactJson } from '../../lib/exact-json.ts'
+import { outlineJson } from '../../lib/json-outline.ts'
+import { LIMITS } from '../limits.ts'
 import { isRecord } from '../spec-equality.ts'
 
 /**
@@ -157,6 +159,7 @@ export const presence: Decoder<Readonly<Record<string, never>>> = (value, path) 
 
 /** Decodes the body of a request; an empty body counts as an empty object. */
 export function decodeBody<T>(decoder: Decoder<T>, body: string): T {
+  checkOutline(body)
   let parsed: unknown
   try {
     parsed = body.trim() === '' ? {} : parseExactJson(body)
@@ -166,4 +169,13 @@ export function decodeBody<T>(decoder: Decoder<T>, body: string): T {
   const decoded = decoder(parsed ?? {}, '')
   if (decoded === undefined) throw malformed('', 'expected an object')
   return decoded
+}
+
+function checkOutline(body: string): void {
+  const { depth, collections, values, longestNumber } = outlineJson(body)
+  if (longestNumber > LIMITS.numberDigits) throw malformed('', `a number has more than ${LIMITS.numberDigits} digits`)
+  if (depth > LIMITS.nesting) throw malformed('', `more than ${LIMITS.nesting} levels of nesting`)
+  if (collections > LIMITS.requestCollections)
+    throw malformed('', `more than ${LIMITS.requestCollections} objects and arrays`)
+  if (values > LIMITS.requestValues) throw malformed('', `more than ${LIMITS.requestValues} values`)
 }

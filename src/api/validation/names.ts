@@ -3,19 +3,16 @@
 import { quote } from '../../lib/go-text/fmt.ts'
 import { invalidArgument } from './refusal.ts'
 
-const DNS_NAME = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9]+)*$/
+const DNS_NAME = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/
 const FILE_NAME = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/
 const LONGEST_DNS_NAME = 63
 const LONGEST_FILE_NAME = 64
 
-/** For names of services and networks. The length is checked first, because the pattern is slow on long texts. */
+/** For names of services and networks. */
 export function validateDnsName(name: string | undefined): void {
   if (!name) throw invalidArgument('meta: name must be provided')
-  if (name.length <= LONGEST_DNS_NAME && DNS_NAME.test(name)) return
-  if (!/^[a-zA-Z0-9_-]*[a-zA-Z0-9]$/.test(name) || !/^[a-zA-Z0-9]/.test(name)) {
-    throw invalidArgument('name must be valid as a DNS name component')
-  }
-  throw invalidArgument('name must be 63 characters or fewer')
+  if (!DNS_NAME.test(name)) throw invalidArgument('name must be valid as a DNS name component')
+  if (name.length > LONGEST_DNS_NAME) throw invalidArgument('name must be 63 characters or fewer')
 }
 
 /** For names of secrets and configs. */

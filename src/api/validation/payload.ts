@@ -4,9 +4,11 @@ import { containsAddress, containsCidr, overlaps, parseAddress, parseCidr } from
 import { quote } from '../../lib/go-text/fmt.ts'
 import { clusterSettingProblem } from '../cluster-settings.ts'
 import { DEFAULT_SUBNET_SIZE, MINIMUM_CERTIFICATE_EXPIRY_NS } from '../defaults.ts'
+import { LIMITS } from '../limits.ts'
 import type { ConfigSpec, IpamConfig, NetworkSpec, SecretSpec, SwarmSpec } from '../spec.ts'
 import { validateDnsName, validateFileName } from './names.ts'
 import { invalidArgument, managerRefusal, refusal } from './refusal.ts'
+import { checkCount, validateLabelSize } from './sizes.ts'
 
 export const MAX_SECRET_BYTES = 500 * 1024
 export const MAX_CONFIG_BYTES = 1000 * 1024
@@ -17,6 +19,7 @@ function sizeOf(data: string | undefined): number {
 
 export function validateSecretSpec(spec: SecretSpec): void {
   validateFileName(spec.Name)
+  validateLabelSize(spec.Labels)
   if (spec.Driver !== undefined) {
     if (!spec.Driver.Name) throw invalidArgument('secret driver must have a name')
     if (sizeOf(spec.Data) > 0) throw invalidArgument(`secret data must be empty: driver ${spec.Driver.Name} gives it`)
@@ -30,6 +33,7 @@ export function validateSecretSpec(spec: SecretSpec): void {
 
 export function validateConfigSpec(spec: ConfigSpec): void {
   validateFileName(spec.Name)
+  validateLabelSize(spec.Labels)
   const size = sizeOf(spec.Data)
   if (size < 1 || size >= MAX_CONFIG_BYTES) {
     throw invalidArgument(`config data must be larger than 0 and less than ${MAX_CONFIG_BYTES} bytes`)
@@ -44,7 +48,9 @@ export function validateNetworkSpec(spec: NetworkSpec): void {
   }
   if (spec.Attachable && spec.Ingress) throw invalidArgument('ingress network cannot be attachable')
   validateDnsName(spec.Name)
+  validateLabelSize(spec.Labels)
   const configs = spec.IPAMOptions?.Configs ?? []
+  checkCount('subnets', LIMITS.networkSubnets, configs.length)
   for (const config of configs) validateIpamConfig(config)
   const subnets = configs.map((config) => parseCidr(config.Subnet ?? ''))
   for (const [at, subnet] of subnets.entries()) {
@@ -125,6 +131,7 @@ export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {
   if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
     throw invalidArgument('heartbeat time period cannot be a negative duration')
   }
+  validateLabelSize(spec.Labels, stored?.Labels)
   const setting = clusterSettingProblem(spec.Labels, stored && (stored.Labels ?? {}))
   if (setting !== undefined) throw invalidArgument(setting)
 }
@@ -151,6 +158,7 @@ export function validateInit(request: {
 }): void {
   const { ListenAddr, DataPathPort: port, DefaultAddrPool: pools, SubnetSize } = request
   validateListenAddress(ListenAddr)
+  checkCount('address pools', LIMITS.networkSubnets, pools.length)
   const subnetSize = SubnetSize || DEFAULT_SUBNET_SIZE
   if (subnetSize > LONGEST_SUBNET_PREFIX) throw refusal(`subnet size is out of range: ${subnetSize}`)
   for (const pool of pools) {

@@ -8,7 +8,7 @@ import { parseConstraint } from './constraint.ts'
 import { isImageReference } from './image-reference.ts'
 import { validateDnsName } from './names.ts'
 import { invalidArgument, managerRefusal, refusal } from './refusal.ts'
-import { triedContainerSpec } from './tried-templates.ts'
+import { type Trial, triedContainerSpec } from './tried-templates.ts'
 
 const LEAST_NANO_CPUS = 1_000_000
 const LEAST_MEMORY_BYTES = 4 * 1024 * 1024
@@ -70,11 +70,11 @@ function validateCredentialSpec(task: TaskSpec): void {
  * The checks that a Swarm manager makes.
  * @param spec as it will be stored
  */
-export function validateServiceSpec(spec: ServiceSpec): void {
+export function validateServiceSpec(spec: ServiceSpec, trial: Trial = {}): void {
   validateDnsName(spec.Name)
   const problem = serviceLabelProblem(spec.Labels) ?? volumeLabelProblem(spec)
   if (problem !== undefined) throw invalidArgument(problem)
-  validateTask(spec)
+  validateTask(spec, trial)
   const isJob = spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined
   if (isJob && spec.UpdateConfig !== undefined) throw invalidArgument('Jobs may not have an update config')
   validateUpdate(spec.UpdateConfig, 'update')
@@ -82,7 +82,7 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateEndpoint(spec)
 }
 
-function validateTask(spec: ServiceSpec): void {
+function validateTask(spec: ServiceSpec, trial: Trial): void {
   const task = spec.TaskTemplate ?? {}
   validateResources(task.Resources?.Limits)
   validateResources(task.Resources?.Reservations)
@@ -94,7 +94,7 @@ function validateTask(spec: ServiceSpec): void {
   }
   validateSecretReferences(task)
   validateConfigReferences(task)
-  validateContainer(triedContainerSpec(spec))
+  validateContainer(triedContainerSpec(spec, trial))
 }
 
 /** Formats a number as Go does: exponents have two digits. */

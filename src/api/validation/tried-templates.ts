@@ -2,6 +2,8 @@
 // the service. So the API refuses the service, before an update stops a running task.
 
 import { errorMessage } from '../../lib/errors.ts'
+import { TemplateBudget } from '../../lib/go-text/template/template-budget.ts'
+import { LIMITS } from '../limits.ts'
 import type { ContainerSpec, ServiceSpec } from '../spec.ts'
 import { expandContainerSpec, expandText, type TemplateContext } from '../task-template.ts'
 import { hostnameProblem } from './names.ts'
@@ -18,30 +20,49 @@ function exampleTask({ Name: name = '', Labels: labels = {} }: ServiceSpec, node
   }
 }
 
+export interface Trial {
+  /** The spec before an update. It may be older than the limit for all templates of a service together. */
+  readonly before?: ServiceSpec | undefined
+  /** Shared with other services. When it is spent, their templates are no longer tried. */
+  readonly budget?: TemplateBudget
+}
+
 /**
  * @returns the container's spec with expanded templates, for the other checks
  * @throws {CodedError} INVALID_ARGUMENT with Go's text, or if the host name would be too long for every task
  */
-export function triedContainerSpec(spec: ServiceSpec): ContainerSpec {
+export function triedContainerSpec(spec: ServiceSpec, trial: Trial = {}): ContainerSpec {
+  const { budget = new TemplateBudget(LIMITS.serviceTemplateCharacters), before } = trial
   const container = spec.TaskTemplate?.ContainerSpec ?? {}
+  if (budget.isSpent) return container
   let expanded: ContainerSpec
   try {
-    expanded = expandContainerSpec(container, exampleTask(spec, 'nodeHostname'))
+    expanded = expandContainerSpec(container, { ...exampleTask(spec, 'nodeHostname'), budget })
   } catch (error) {
+    if (budget.isSpent && (trial.budget || (before && hasSameTemplates(spec, before)))) return container
     throw invalidArgument(errorMessage(error))
   }
-  const problem = hostnameProblem(shortestHostname(spec))
+  const problem = hostnameProblem(shortestHostname(spec, budget))
   if (problem !== undefined) throw invalidArgument(`ContainerSpec: ${problem}`)
   return expanded
+}
+
+function hasSameTemplates(spec: ServiceSpec, before: ServiceSpec): boolean {
+  const templatesOf = ({ TaskTemplate }: ServiceSpec): readonly string[] => {
+    const { Env = [], Mounts = [], Hostname = '' } = TaskTemplate?.ContainerSpec ?? {}
+    return [...Env, ...Mounts.map((mount) => JSON.stringify(mount)), Hostname].filter((text) => text.includes('{{'))
+  }
+  const known = new Set(templatesOf(before))
+  return templatesOf(spec).every((text) => known.delete(text))
 }
 
 /**
  * The shortest host name that a container of the service can get: if its template contains the node's name, that name
  * counts as empty. Returns '' if the template fails for an empty name.
  */
-function shortestHostname(spec: ServiceSpec): string {
+function shortestHostname(spec: ServiceSpec, budget: TemplateBudget): string {
   try {
-    return expandText(spec.TaskTemplate?.ContainerSpec?.Hostname ?? '', exampleTask(spec, ''))
+    return expandText(spec.TaskTemplate?.ContainerSpec?.Hostname ?? '', { ...exampleTask(spec, ''), budget })
   } catch {
     return ''
   }

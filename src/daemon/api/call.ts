@@ -3,11 +3,13 @@
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatus } from '../../api/error-status.ts'
+import { LIMITS } from '../../api/limits.ts'
 import { type Decoder, decodeBody } from '../../api/validation/decode.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
+import { shortMessage } from '../../lib/short-message.ts'
 import type { Removal } from '../../manager/control/context.ts'
 import type { Target } from './api-version.ts'
 
@@ -88,8 +90,7 @@ function idHeader(request: IncomingMessage, name: string): string | undefined {
   return typeof given === 'string' && OBJECT_ID.test(given) ? given : undefined
 }
 
-/** About three times the largest valid body: a config of 1000 KiB, which base64 makes a third larger. */
-export const MAX_BODY_BYTES = 4 * 1024 * 1024
+export const MAX_BODY_BYTES: number = LIMITS.requestBytes
 
 /** Header of a forwarded request: id for the object that it creates. */
 export const OBJECT_ID_HEADER = 'x-swarmd-object-id'
@@ -284,5 +285,5 @@ export function sendError(response: ServerResponse, error: unknown): void {
     return
   }
   if (asksForRetry(error)) response.setHeader(RETRY_HEADER, '1')
-  sendJson({ response }, httpStatus(error), { message: errorMessage(error) })
+  sendJson({ response }, httpStatus(error), { message: shortMessage(errorMessage(error)) })
 }

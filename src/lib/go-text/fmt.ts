@@ -1,18 +1,19 @@
 // Formats values like Go's fmt package, because users know these texts from Docker.
 
+const ESCAPES: Readonly<Record<string, string>> = { '"': '\\"', '\\': '\\\\', '\n': '\\n', '\t': '\\t', '\r': '\\r' }
+
 /** Quotes a string like Go's `%q`: with double quotes and Go's escapes. */
 export function quote(text: string): string {
-  let out = '"'
-  for (const char of text) {
-    const code = char.codePointAt(0)!
-    if (char === '"' || char === '\\') out += `\\${char}`
-    else if (char === '\n') out += '\\n'
-    else if (char === '\t') out += '\\t'
-    else if (char === '\r') out += '\\r'
-    else if (code < 0x20 || code === 0x7f) out += `\\x${code.toString(16).padStart(2, '0')}`
-    else out += char
-  }
-  return `${out}"`
+  const escaped = text.replace(
+    /[^ !#-[\]-~\u0080-\uffff]/g,
+    (char) => ESCAPES[char] ?? `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  )
+  return `"${escaped}"`
+}
+
+/** The character with this code, or U+FFFD if there is none, like Go's `%c`. */
+export function letterOf(code: number): string {
+  return Number.isInteger(code) && code >= 0 && code <= 0x10ffff ? String.fromCodePoint(code) : '\ufffd'
 }
 
 /** Formats a duration like Go: "1m30s", "1.5s", "100ms", "0s". */

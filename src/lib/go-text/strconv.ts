@@ -24,7 +24,8 @@ function parseInteger(text: string, func: string, base: 10 | 0): bigint {
     throw syntax()
   }
   if (base === 0 && /^0[0-9]/.test(digits)) throw syntax()
-  const value = BigInt(digits)
+  // Converting millions of digits would take seconds. No 64-bit integer has more than 64, even in binary.
+  const value = digits.replace(/^(?:0[xbo])?0*/, '').length > 64 ? MAX_UINT64 + 1n : BigInt(digits)
   return sign === '-' ? -value : value
 }
 
@@ -58,7 +59,7 @@ export function parseBool(text: string): boolean {
 }
 
 export function parseFloat64(text: string): number {
-  if (!/^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?$/.test(text)) {
+  if (!/^[+-]?([0-9]+(?:\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?$/.test(text)) {
     throw new ValueError(`strconv.ParseFloat: parsing ${quote(text)}: invalid syntax`)
   }
   return Number(text)

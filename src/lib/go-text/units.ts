@@ -14,6 +14,8 @@ const NANOSECONDS: Readonly<Record<string, bigint>> = {
   m: 60_000_000_000n,
   h: 3_600_000_000_000n,
 }
+/** Digits of a number, and the largest exponent. Converting millions of digits would take seconds. */
+const LONGEST_NUMBER = 100
 const MAX_INT64 = 2n ** 63n - 1n
 
 /** Parses a Go duration ("1h30m", "-1.5s", "0") into nanoseconds. @throws {ValueError} with Go's text */
@@ -27,8 +29,8 @@ export function parseDuration(text: string): number {
   while (rest !== '') {
     const number = /^([0-9]*)(?:\.([0-9]*))?/.exec(rest)!
     const whole = number[1] ?? ''
-    const fraction = number[2] ?? ''
-    if (whole === '' && fraction === '') throw invalid()
+    const fraction = (number[2] ?? '').slice(0, LONGEST_NUMBER)
+    if ((whole === '' && fraction === '') || whole.length > LONGEST_NUMBER) throw invalid()
     rest = rest.slice(number[0].length)
     const unit = /^[^0-9.]*/.exec(rest)![0]
     if (unit === '') throw new ValueError(`time: missing unit in duration ${quote(text)}`)
@@ -93,12 +95,12 @@ const BINARY_SUFFIXES: Readonly<Record<string, number>> = {
 
 /** Parses "64m", "1.5g", "512KiB" or "100" into bytes. @throws {ValueError} with Docker's text */
 export function parseBytes(text: string): number {
-  let end = -1
-  for (let i = 0; i < text.length; i++) if (/[0-9. ]/.test(text[i]!)) end = i
+  let end = text.length - 1
+  while (end >= 0 && !'0123456789. '.includes(text[end]!)) end--
   if (end === -1) throw new ValueError(`invalid size: '${text}'`)
   const number = text[end] === ' ' ? text.slice(0, end) : text.slice(0, end + 1)
   const suffix = text.slice(end + 1).toLowerCase()
-  if (!/^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?$/.test(number)) {
+  if (!/^[+-]?([0-9]+(?:\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?$/.test(number)) {
     throw new ValueError(`strconv.ParseFloat: parsing ${quote(number)}: invalid syntax`)
   }
   const size = Number(number)
@@ -117,8 +119,11 @@ export function parseBytes(text: string): number {
 export function parseCpus(text: string): number {
   const match = /^([+-]?)(?:([0-9]+)\/([0-9]+)|([0-9]*)(?:\.([0-9]*))?(?:[eE]([+-]?[0-9]+))?)$/.exec(text)
   const [, sign = '', over, under, whole = '', fraction = '', power = '0'] = match ?? []
-  if (!match || (over === undefined && whole === '' && fraction === '') || under === '0') {
+  if (!match || (over === undefined && whole === '' && fraction === '') || /^0+$/.test(under ?? '')) {
     throw new ValueError(`failed to parse ${text} as a rational number`)
+  }
+  if (text.length > LONGEST_NUMBER || Math.abs(Number(power)) > LONGEST_NUMBER) {
+    throw new ValueError(`a number has at most ${LONGEST_NUMBER} digits`)
   }
   let numerator = over === undefined ? BigInt(whole + fraction || '0') : BigInt(over)
   let denominator = under === undefined ? 10n ** BigInt(fraction.length) : BigInt(under)

@@ -4,6 +4,7 @@ import type { Node, Task } from '../../api/objects.ts'
 import { type HoldJson, retirementRefusal } from '../../api/retirement.ts'
 import { compareTaskStates, type NodeSpec } from '../../api/spec.ts'
 import { managerRefusal, refusal } from '../../api/validation/refusal.ts'
+import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { CodedError } from '../../lib/errors.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
@@ -40,6 +41,7 @@ export async function updateNode(
 ): Promise<void> {
   await proposeCurrent(context, (view) => {
     const current = find(view, 'node', input)
+    validateLabelSize(spec.Labels, current.spec.Labels)
     if (current.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(view, sight, current)
     // The node's own reports also raise its version, often just after it has joined. They conflict with no spec.
     if (version < view.specUnchangedSince(current) || version > current.meta.version) throw outOfSequence()

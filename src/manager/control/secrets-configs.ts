@@ -4,6 +4,7 @@ import type { Config, ObjectsByKind, Secret } from '../../api/objects.ts'
 import type { ConfigSpec, SecretSpec } from '../../api/spec.ts'
 import { validateConfigSpec, validateSecretSpec } from '../../api/validation/payload.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
+import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
@@ -52,6 +53,7 @@ export async function updateLabels(
     if (spec.Name !== current.spec.Name || (spec.Data !== undefined && spec.Data !== current.spec.Data)) {
       throw invalidArgument('only updates to Labels are allowed')
     }
+    validateLabelSize(spec.Labels, current.spec.Labels)
     if (version !== current.meta.version) throw outOfSequence()
     const object = { ...current, spec: { ...current.spec, Labels: spec.Labels ?? {} } }
     return [{ kind: 'update', object, expectedVersion: version }]

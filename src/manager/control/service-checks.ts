@@ -3,18 +3,11 @@
 import type { Service } from '../../api/objects.ts'
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
-import { encodeTransient } from '../../lib/codec.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { find, findOptional } from './lookup.ts'
 
 /** Networks that every engine has. Tasks can use them, but the store has no objects for them. */
 const PREDEFINED = new Set(['host', 'none', 'bridge'])
-
-/**
- * A transaction has at most 1 MiB. An update writes the old and the new spec in one transaction, and a restart writes
- * two tasks with the spec. So a spec may have a little less than half of that size.
- */
-const MAX_SPEC_BYTES = 480 * 1024
 
 /**
  * The spec with network names replaced by ids.
@@ -83,16 +76,6 @@ function checksOf(
 
 function portKey(port: PortConfig): string {
   return `${port.Protocol ?? 'tcp'}/${port.PublishedPort}`
-}
-
-/**
- * @throws {CodedError} INVALID_ARGUMENT if the spec is so large that the service could be created, but not updated or
- *   restarted
- */
-export function checkSize(spec: ServiceSpec): void {
-  const sizeBytes = encodeTransient(spec).byteLength
-  if (sizeBytes <= MAX_SPEC_BYTES) return
-  throw invalidArgument(`service spec is too large: ${sizeBytes} bytes, ${MAX_SPEC_BYTES} at most`)
 }
 
 /** @throws {CodedError} FAILED_PRECONDITION if the spec publishes ports and there is no ingress network */

@@ -1,6 +1,6 @@
 // Warnings about valid service specs that may not do what the user expects.
 
-import { CONTAINER_LABEL_PREFIX } from '../../api/container-labels.ts'
+import { CONTAINER_LABEL_PREFIX, powerfulLabel } from '../../api/container-labels.ts'
 import { addressesOfPort, isLoopback6 } from '../../api/publish-addresses.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
@@ -14,9 +14,9 @@ const DEFAULT_RETRIES = 3
 
 /** Warnings for the client to show. An update does not repeat warnings that already applied to the spec `before`. */
 export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
-  const said = before ? allWarnings(before) : []
+  const said = new Set(before ? allWarnings(before) : [])
   return [
-    ...allWarnings(spec).filter((warning) => !said.includes(warning)),
+    ...allWarnings(spec).filter((warning) => !said.has(warning)),
     ...lostOptionsWarning(spec, before),
     ...sharingWarning(spec, before),
   ]
@@ -31,7 +31,12 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
   const lost = Object.keys(before?.Labels ?? {}).filter(
     (label) => label.startsWith(CONTAINER_LABEL_PREFIX) && Labels[label] === undefined,
   )
-  if (lost.length === 0 || Labels[STACK_LABEL] === undefined) return []
+  if (Labels[STACK_LABEL] === undefined) {
+    // A client that sends the whole spec again, as Terraform does, may not know the label either.
+    const powers = lost.filter((label) => powerfulLabel({ [label]: before?.Labels?.[label] ?? '' }))
+    return powers.length === 0 ? [] : [`service ${Name} loses ${powers.join(', ')}, so its tasks are replaced`]
+  }
+  if (lost.length === 0) return []
   return [
     `service ${Name} loses ${lost.join(', ')}, so its tasks are replaced. To keep such a setting with "docker stack deploy", write the label below deploy.labels`,
   ]

@@ -6,6 +6,7 @@ import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import type { ServiceMode, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
+import { validateServiceSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
@@ -18,7 +19,7 @@ import { find } from './lookup.ts'
 import { randomName } from './random-name.ts'
 import { requireServiceLabelLevels } from './required-level.ts'
 import { routeWarnings, withRoutesChecked } from './route-checks.ts'
-import { checkIngress, checkPorts, checkSize, referenceChecks, withNetworkIds } from './service-checks.ts'
+import { checkIngress, checkPorts, referenceChecks, withNetworkIds } from './service-checks.ts'
 import { serviceWarnings } from './service-warnings.ts'
 
 function isJob(mode: ServiceMode | undefined): boolean {
@@ -29,11 +30,11 @@ function isJob(mode: ServiceMode | undefined): boolean {
 function accepted(view: StoreView, spec: ServiceSpec, name: string, current?: Service): ServiceSpec {
   validateServiceRequest(spec)
   const stored = withNetworkIds(view, storedServiceSpec(spec, name))
-  validateServiceSpec(stored)
+  validateServiceSize(stored, current?.spec)
+  validateServiceSpec(stored, { before: current?.spec })
   checkContainerOptions(view, stored)
   checkAddressLabels(view, stored, current)
   requireServiceLabelLevels(view, stored, current?.spec)
-  checkSize(stored)
   return stored
 }
 

@@ -27,6 +27,7 @@ import { addressLabelsProblem } from './address-labels.ts'
 import { containerOptionsProblem } from './container-options.ts'
 import { findOptional } from './lookup.ts'
 import { type RouteOwner, routeClash } from './route-checks.ts'
+import { checkStackSize, checkSteps } from './stack-checks.ts'
 
 /**
  * @param stack a stack's name, or ANY_STACK for all objects with one of the wanted names; ANY_STACK cannot be pruned
@@ -34,6 +35,7 @@ import { type RouteOwner, routeClash } from './route-checks.ts'
  */
 export function planStackDeployment(view: StoreView, stack: string, wanted: WantedStack): StackPlan {
   requireNames(wanted)
+  checkStackSize(view, wanted)
   if (stack === ANY_STACK && wanted.Prune) throw refusal('only a stack can be pruned')
   for (const { Spec } of wanted.Services) requireAllowed(view, Spec)
   const isOwn = stack === ANY_STACK ? hasWantedName(wanted) : isOfStack(stack)
@@ -66,6 +68,8 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     tasksOf: ({ ID }) => running(view, ID).length,
   })
   requireFreeRoutes(view, wanted, plan.Actions)
+  // An import also changes the cluster itself, such as its ingress network, between its plan and these steps.
+  if (stack !== ANY_STACK) checkSteps(view, wanted, plan.Actions)
   return { ...plan, StoreVersion: view.index }
 }
 

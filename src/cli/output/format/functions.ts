@@ -17,9 +17,11 @@ import { encodeJson } from './json.ts'
 const toTitle = (source: string) =>
   source.replace(/(^|[^\p{L}\p{N}_'])(\p{L})/gu, (_, before: string, letter: string) => before + letter.toUpperCase())
 
+const widthOf = (value: Value): number => Math.max(0, integerOf(value))
+
 function pad(args: readonly Value[]): string {
   const source = textOf(args[0])
-  return source === '' ? '' : ' '.repeat(integerOf(args[1])) + source + ' '.repeat(integerOf(args[2]))
+  return source === '' ? '' : ' '.repeat(widthOf(args[1])) + source + ' '.repeat(widthOf(args[2]))
 }
 
 function truncate(args: readonly Value[]): string {
@@ -31,11 +33,21 @@ export const templateFunctions: FunctionTable = new Map<string, TemplateFunction
   ...goFunctions,
   takes('json', ['any'], ([value]) => encodeJson(value)),
   takes('split', ['string', 'string'], ([value, separator]) => textOf(value).split(textOf(separator))),
-  takes('join', ['[]string', 'string'], ([value, separator]) => listOf(value).map(printValue).join(textOf(separator))),
+  [
+    'join',
+    {
+      parameters: ['[]string', 'string'],
+      addedSize: ([value, separator]) => listOf(value).length * textOf(separator).length,
+      call: ([value, separator]) => listOf(value).map(printValue).join(textOf(separator)),
+    },
+  ],
   takes('title', ['string'], ([value]) => toTitle(textOf(value))),
   takes('lower', ['string'], ([value]) => textOf(value).toLowerCase()),
   takes('upper', ['string'], ([value]) => textOf(value).toUpperCase()),
-  takes('pad', ['string', 'int', 'int'], pad),
+  [
+    'pad',
+    { parameters: ['string', 'int', 'int'], addedSize: ([, left, right]) => widthOf(left) + widthOf(right), call: pad },
+  ],
   takes('truncate', ['string', 'int'], truncate),
 ])
 

@@ -3,6 +3,7 @@
 import { quote } from '../fmt.ts'
 import { FunctionError, type FunctionTable, fits, type Parameter } from './functions.ts'
 import type { Operand, Pipeline, Template, TemplateNode } from './parse.ts'
+import { TEMPLATE_LIMITS, TemplateBudget } from './template-budget.ts'
 import { TemplateError } from './template-error.ts'
 import {
   GoFloat,
@@ -18,13 +19,9 @@ import {
   type Value,
 } from './value.ts'
 
-class LoopSignal extends Error {
-  readonly kind: 'break' | 'continue'
-  constructor(kind: 'break' | 'continue') {
-    super(kind)
-    this.kind = kind
-  }
-}
+class LoopSignal extends Error {}
+/** They are made once, because the stack trace of a new error costs more than a hundred steps. */
+const SIGNALS = { break: new LoopSignal('break'), continue: new LoopSignal('continue') } as const
 
 /**
  * Returns the template's output for the value `dot`.
@@ -34,50 +31,65 @@ export function executeTemplate(
   template: Template,
   dot: Value,
   functions: FunctionTable,
-  options: { readonly missingKeyIsError?: boolean } = {},
+  options: { readonly missingKeyIsError?: boolean; readonly budget?: TemplateBudget | undefined } = {},
 ): string {
-  const run = new Execution(template, functions, options.missingKeyIsError ?? false)
+  const run = new Execution(
+    template,
+    functions,
+    options.missingKeyIsError ?? false,
+    options.budget ?? new TemplateBudget(),
+  )
   run.list(template.nodes, dot, [['$', dot]])
   return run.output
 }
 
 type Scope = [string, Value][]
 
-/**
- * Limits for one execution, far higher than any sensible template needs. Managers execute users' templates, and a mistyped number in a
- * template could otherwise block a manager.
- */
-const STEPS_MAX = 250_000
-const OUTPUT_CHARACTERS_MAX = 16 * 1024 * 1024
 const TEMPLATE_DEPTH_MAX = 500
+/** Calls of templates and blocks in them, together. More would exhaust the stack. */
+const BLOCK_DEPTH_MAX = 1_200
+/** What an operand costs, and an entry of a list or map, as a number of characters. */
+const OPERAND_WORK = 16
 
 class Execution {
   output = ''
-  #steps = 0
   #depth = 0
+  #blocks = 0
+  readonly #budget: TemplateBudget
   readonly #template: Template
   readonly #functions: FunctionTable
   readonly #missingKeyIsError: boolean
 
-  constructor(template: Template, functions: FunctionTable, missingKeyIsError: boolean) {
+  constructor(template: Template, functions: FunctionTable, missingKeyIsError: boolean, budget: TemplateBudget) {
+    this.#budget = budget
     this.#template = template
     this.#functions = functions
     this.#missingKeyIsError = missingKeyIsError
   }
 
   list(nodes: readonly TemplateNode[], dot: Value, scope: Scope): void {
-    for (const node of nodes) this.#node(node, dot, scope)
+    if (this.#blocks === BLOCK_DEPTH_MAX) {
+      throw new TemplateError(
+        `template: ${this.#template.name}: more than ${BLOCK_DEPTH_MAX} blocks within one another`,
+      )
+    }
+    this.#blocks++
+    try {
+      for (const node of nodes) this.#node(node, dot, scope)
+    } finally {
+      this.#blocks--
+    }
   }
 
   #node(node: TemplateNode, dot: Value, scope: Scope): void {
     this.#step()
     switch (node.kind) {
       case 'text':
-        this.output += node.text
+        this.#write(node.text)
         return
       case 'action': {
         const value = this.#pipeline(node.pipeline, dot, scope)
-        if (node.pipeline.declare.length === 0) this.output += printValue(value)
+        if (node.pipeline.declare.length === 0) this.#write(printValue(value))
         return
       }
       case 'if':
@@ -94,7 +106,7 @@ class Execution {
         return
       case 'break':
       case 'continue':
-        throw new LoopSignal(node.kind)
+        throw SIGNALS[node.kind]
       case 'template': {
         const body = this.#template.defined.get(node.name)
         if (!body) {
@@ -129,7 +141,7 @@ class Execution {
     const value = this.#evaluate({ ...node.pipeline, declare: [] }, dot, scope)
     const items: [Value, Value][] = []
     if (isList(value)) for (const [i, item] of value.entries()) items.push([i, item])
-    else if (isMap(value)) items.push(...sortedEntries(value))
+    else if (isMap(value)) for (const entry of sortedEntries(value)) items.push(entry)
     else if (typeof value === 'number') {
       for (let i = 0; i < value; i++) {
         this.#step()
@@ -144,6 +156,7 @@ class Execution {
       return
     }
     const { declare, assign } = node.pipeline
+    this.#work(items.length * (OPERAND_WORK + scope.length))
     for (const [key, item] of items) {
       const inner: Scope = [...scope]
       const values = declare.length === 2 ? [key, item] : [item]
@@ -153,7 +166,7 @@ class Execution {
       } catch (error) {
         if (!(error instanceof LoopSignal)) throw error
         this.#writeBack(scope, inner)
-        if (error.kind === 'break') return
+        if (error === SIGNALS.break) return
         continue
       }
       this.#writeBack(scope, inner)
@@ -198,6 +211,7 @@ class Execution {
     scope: Scope,
     piped: readonly Value[],
   ): Value {
+    this.#work(OPERAND_WORK)
     if (name === 'and' || name === 'or') {
       // Operands are evaluated one at a time, because `and` and `or` must not evaluate operands after the one that decides the result.
       let value: Value
@@ -225,8 +239,11 @@ class Execution {
       throw this.#error(at, `wrong type for value; expected ${last}; got ${typeName(piped[0])}`)
     }
     try {
-      const result = func.call([...args, ...piped])
-      if (typeof result === 'string' && result.length > OUTPUT_CHARACTERS_MAX) throw this.#tooMuch()
+      const all = [...args, ...piped]
+      this.#produce(all.reduce((sum: number, value) => sum + sizeOf(value), 0))
+      this.#produce(func.addedSize?.(all) ?? 0)
+      const result = func.call(all)
+      this.#produce(sizeOf(result))
       return result
     } catch (error) {
       if (!(error instanceof FunctionError)) throw error
@@ -246,6 +263,7 @@ class Execution {
   }
 
   #operand(operand: Operand, dot: Value, scope: Scope, args?: () => Value[]): Value {
+    this.#work(OPERAND_WORK + scope.length + operand.source.length)
     const refuseArgs = (value: Value) => {
       if (args) throw this.#error(operand, `can't give argument to non-function ${operand.source}`)
       return value
@@ -317,13 +335,21 @@ class Execution {
   }
 
   #step(): void {
-    if (++this.#steps > STEPS_MAX || this.output.length > OUTPUT_CHARACTERS_MAX) throw this.#tooMuch()
+    this.#budget.spend(this.#template.name, 1, 0)
   }
 
-  #tooMuch(): TemplateError {
-    return new TemplateError(
-      `template: ${this.#template.name}: more than ${STEPS_MAX} steps or ${OUTPUT_CHARACTERS_MAX} characters`,
-    )
+  #work(characters: number): void {
+    this.#budget.spend(this.#template.name, 0, characters)
+  }
+
+  /** No single text may be longer than the whole output. */
+  #produce(characters: number): void {
+    this.#work(characters > TEMPLATE_LIMITS.outputCharacters ? Infinity : characters)
+  }
+
+  #write(text: string): void {
+    this.#work(this.output.length + text.length > TEMPLATE_LIMITS.outputCharacters ? Infinity : text.length)
+    this.output += text
   }
 
   #error(operand: { readonly at: number; readonly source: string }, message: string): TemplateError {
@@ -335,4 +361,14 @@ class Execution {
       `template: ${name}:${line}:${column}: executing ${quote(name)} at <${operand.source}>: ${message}`,
     )
   }
+}
+
+/** About the length of the value as a text. */
+function sizeOf(value: Value): number {
+  if (typeof value === 'string') return value.length
+  let size = 0
+  if (isList(value)) for (const item of value) size += 1 + sizeOf(item)
+  else if (isMap(value)) for (const [key, item] of value) size += key.length + sizeOf(item)
+  else if (value instanceof GoStruct) size = printValue(value).length
+  return size
 }

@@ -1,6 +1,6 @@
 // The functions of Go's text/template, and the type of function tables.
 
-import { formatPrintf } from './printf.ts'
+import { formatPrintf, paddingOf } from './printf.ts'
 import { GoDuration, GoFloat, GoNil, isList, isMap, isTrue, printValue, typeName, type Value } from './value.ts'
 
 /** An error that a template function reports about its arguments. */
@@ -14,6 +14,8 @@ export interface TemplateFunction {
   readonly parameters: readonly Parameter[] | undefined
   /** the type of further arguments, if there may be any number of them, like Go's `...string` */
   readonly more?: Parameter
+  /** How much longer than its arguments the result can be. The budget is checked before the call. */
+  readonly addedSize?: (args: readonly Value[]) => number
   readonly call: (args: readonly Value[]) => Value
 }
 export type FunctionTable = ReadonlyMap<string, TemplateFunction>
@@ -70,7 +72,7 @@ function index(args: readonly Value[]): Value {
       value = value.has(key) ? value.get(key) : ''
     } else if (isList(value) || typeof value === 'string') {
       if (typeof key !== 'number') throw new FunctionError(`cannot index slice/array with type ${typeName(key)}`)
-      const items: readonly Value[] = typeof value === 'string' ? [...Buffer.from(value)] : value
+      const items: ArrayLike<Value> = typeof value === 'string' ? Buffer.from(value) : value
       if (key < 0 || key >= items.length) throw new FunctionError(`index out of range: ${key}`)
       value = items[key]
     } else throw new FunctionError(`can't index item of type ${typeName(value)}`)
@@ -133,11 +135,14 @@ function less(args: readonly Value[]): boolean {
   return scalar(a) < scalar(b)
 }
 
-const escapeHtml = (source: string) =>
-  source.replace(
-    /[&<>"'\0]/g,
-    (char) => ({ '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&#34;', "'": '&#39;' })[char] ?? '\uFFFD',
-  )
+const HTML_ESCAPES: Readonly<Record<string, string>> = {
+  '&': '&amp;',
+  '<': '&lt;',
+  '>': '&gt;',
+  '"': '&#34;',
+  "'": '&#39;',
+}
+const escapeHtml = (source: string) => source.replace(/[&<>"'\0]/g, (char) => HTML_ESCAPES[char] ?? '\uFFFD')
 
 const escapeScript = (source: string) =>
   source.replace(/[\\'"<>&=\n\r\t]/g, (char) =>
@@ -152,6 +157,14 @@ const escapeScript = (source: string) =>
             : `\\u${char.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`,
   )
 
+/** An escape has up to six characters. */
+function escapes(name: string, escaped: (text: string) => string): Entry {
+  return [
+    name,
+    { parameters: undefined, addedSize: (args) => 5 * sprint(args).length, call: (args) => escaped(sprint(args)) },
+  ]
+}
+
 export const goFunctions: FunctionTable = new Map<string, TemplateFunction>([
   // These entries only make the two names known to the parser. The executor evaluates `and` and `or` itself, because it
   // must skip the operands that do not matter.
@@ -163,10 +176,17 @@ export const goFunctions: FunctionTable = new Map<string, TemplateFunction>([
   takesAny('slice', slice),
   takesAny('print', sprint),
   takesAny('println', (args) => `${args.map(printValue).join(' ')}\n`),
-  takesAny('printf', ([format, ...args]) => formatPrintf(textOf(format), args)),
-  takesAny('html', (args) => escapeHtml(sprint(args))),
-  takesAny('js', (args) => escapeScript(sprint(args))),
-  takesAny('urlquery', (args) => encodeURIComponent(sprint(args)).replaceAll('%20', '+')),
+  [
+    'printf',
+    {
+      parameters: undefined,
+      addedSize: ([format, ...args]) => paddingOf(textOf(format), args),
+      call: ([format, ...args]) => formatPrintf(textOf(format), args),
+    },
+  ],
+  escapes('html', escapeHtml),
+  escapes('js', escapeScript),
+  escapes('urlquery', (text) => encodeURIComponent(Buffer.from(text).toString()).replaceAll('%20', '+')),
   takesAny('eq', equal),
   takes('ne', ['any', 'any'], (args) => !equal(args)),
   takes('lt', ['any', 'any'], (args) => less(args)),

@@ -76,6 +76,7 @@ export function parseTemplate(source: string, functions: ReadonlySet<string>, na
 
 /** Limit for nested blocks and parentheses. */
 const DEPTH_MAX = 200
+const VARIABLES_MAX = 1_000
 
 type BlockEnd = { readonly kind: 'end' | 'eof' } | { readonly kind: 'else'; readonly next: 'if' | 'with' | undefined }
 
@@ -279,6 +280,7 @@ class Parser {
     if (assign) {
       for (const name of declare) if (!this.#variables.includes(name)) throw this.#error(`undefined variable "${name}"`)
     } else this.#variables.push(...declare)
+    if (this.#variables.length > VARIABLES_MAX) throw this.#error(`more than ${VARIABLES_MAX} variables`)
     return { declare, assign, commands }
   }
 
@@ -338,9 +340,11 @@ class Parser {
         return { kind: 'string', text: token.value, at, source }
       case 'number':
         this.#next++
+        if (!Number.isFinite(Number(source.replace(/^[-+]|_/g, ''))))
+          throw this.#error(`illegal number syntax: "${source}"`)
         return {
           kind: 'number',
-          value: Number(token.text.replaceAll('_', '')),
+          value: (source.startsWith('-') ? -1 : 1) * Number(source.replace(/^[-+]|_/g, '')),
           float: /[.eE]/.test(token.text) && !/^0x/i.test(token.text),
           at,
           source,

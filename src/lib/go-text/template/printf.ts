@@ -1,16 +1,27 @@
 // Implements Go's fmt.Sprintf for templates.
 
-import { quote, significant } from '../fmt.ts'
+import { letterOf, quote, significant } from '../fmt.ts'
 import { GoDuration, GoFloat, isList, printValue, typeName, type Value } from './value.ts'
 
 /** Limit for widths and precisions, as in Go. */
 const SIZE_MAX = 1_000_000
 
+const VERB = /%([-+# 0]*)(\*|[1-9]\d*)?(?:\.(\*|\d+)?)?([a-zA-Z%])/g
+
+/** The most characters that the widths in `format` can add. */
+export function paddingOf(format: string, args: readonly Value[]): number {
+  const widest = args.reduce((most: number, arg) => Math.max(most, Math.abs(Number(arg)) || 0), 0)
+  let sum = 0
+  for (const [, , width = '0'] of format.matchAll(VERB))
+    sum += Math.min(width === '*' ? widest : Number(width), SIZE_MAX)
+  return sum
+}
+
 /** Supports the verbs v s d q t x X c e f g T and %%, with width, precision and the flags - + 0 and space. */
 export function formatPrintf(format: string, args: readonly Value[]): string {
   let next = 0
   const out = format.replace(
-    /%([-+# 0]*)(\*|\d+)?(?:\.(\*|\d+)?)?([a-zA-Z%])/g,
+    VERB,
     (whole, flags: string, widthText: string | undefined, precisionText: string | undefined, verb: string) => {
       if (verb === '%') return '%'
       const size = (text: string | undefined) =>
@@ -18,7 +29,7 @@ export function formatPrintf(format: string, args: readonly Value[]): string {
       const width = size(widthText) ?? 0
       const precision = size(precisionText) ?? (whole.includes('.') ? 0 : undefined)
       if (Math.abs(width) > SIZE_MAX) return '%!(BADWIDTH)'
-      if ((precision ?? 0) > SIZE_MAX) return '%!(BADPREC)'
+      if (precision !== undefined && !(precision >= 0 && precision <= SIZE_MAX)) return '%!(BADPREC)'
       if (next >= args.length) return `%!${verb}(MISSING)`
       const text = formatVerb(verb, args[next++], precision, flags)
       if (flags.includes('-')) return text.padEnd(width)
@@ -61,7 +72,7 @@ function formatVerb(verb: string, value: Value, precision: number | undefined, f
       return verb === 'X' ? hex.toUpperCase() : hex
     }
     case 'c':
-      return integer === undefined ? wrong() : String.fromCodePoint(integer)
+      return integer === undefined ? wrong() : letterOf(integer)
     case 'f':
     case 'F':
       return float === undefined ? wrong() : signed(float.toFixed(Math.min(precision ?? 6, 100)))
@@ -71,7 +82,7 @@ function formatVerb(verb: string, value: Value, precision: number | undefined, f
         : float.toExponential(Math.min(precision ?? 6, 100)).replace(/e([+-])(\d)$/, 'e$10$2')
     case 'g':
       if (float === undefined) return wrong()
-      return precision === undefined ? printValue(value) : significant(float, precision || 1)
+      return precision === undefined ? printValue(value) : significant(float, Math.min(precision || 1, 100))
     case 'T':
       return typeName(value)
     default:

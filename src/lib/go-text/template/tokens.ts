@@ -1,5 +1,6 @@
 // Splits a template into tokens: each text outside of {{ }}, and each name, value, operator and space inside.
 
+import { letterOf } from '../fmt.ts'
 import { TemplateError } from './template-error.ts'
 
 export interface Token {
@@ -84,7 +85,7 @@ const rulesWith = (letters: string, digits: string): readonly [Token['kind'], Re
   ['}}', /\}\}/y],
   ['space', /\s+/y],
   ['field', new RegExp(`\\.[${letters}_][${letters}${digits}_]*`, 'uy')],
-  ['number', /[+-]?(0[xX][0-9a-fA-F_]+|[0-9][0-9_]*\.?[0-9]*([eE][+-]?[0-9]+)?|\.[0-9]+([eE][+-]?[0-9]+)?)/y],
+  ['number', /[+-]?(0[xX][0-9a-fA-F_]+|[0-9][0-9_]*(?:\.[0-9]*)?([eE][+-]?[0-9]+)?|\.[0-9]+([eE][+-]?[0-9]+)?)/y],
   ['dot', /\./y],
   ['variable', new RegExp(`\\$[${letters}${digits}_]*`, 'uy')],
   ['identifier', new RegExp(`[${letters}_][${letters}${digits}_]*`, 'uy')],
@@ -145,7 +146,7 @@ function unquote(text: string): string {
   const body = text.slice(1, -1)
   if (text[0] === '`') return body
   return body.replace(/\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-7]{3}|.)/g, (_, code: string) => {
-    if (/^[xuU]/.test(code)) return String.fromCodePoint(Number.parseInt(code.slice(1), 16))
+    if (/^[xuU]/.test(code)) return letterOf(Number.parseInt(code.slice(1), 16))
     if (/^[0-7]{3}/.test(code)) return String.fromCodePoint(Number.parseInt(code, 8))
     return ESCAPES[code] ?? code
   })

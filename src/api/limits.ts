@@ -1,0 +1,40 @@
+// Limits for the inputs of swarmd and swarmctl. Each lies far above real use, and is checked before the work that it bounds.
+// docs/limits.md states them.
+
+const KIB = 1024
+const MIB = 1024 * KIB
+
+export const LIMITS = {
+  /** About three times the largest valid body: a config of 1000 KiB, which base64 makes a third larger. */
+  requestBytes: 4 * MIB,
+  requestValues: 500_000,
+  requestCollections: 100_000,
+  numberDigits: 100,
+  /** Levels of JSON, of YAML, of `${A:-${B}}` and of `extends`. */
+  nesting: 100,
+  /**
+   * A transaction has at most 1 MiB. An update writes the old and the new spec in one transaction, and a restart writes
+   * two tasks with the spec. So a spec may have a little less than half of that size.
+   */
+  specBytes: 480 * KIB,
+  labels: 10_000,
+  /** Of one object other than a service, whose spec has a limit of its own. */
+  labelBytes: 480 * KIB,
+  /** A service that was updated holds each port four times, and must still fit into a transaction. */
+  servicePorts: 3_800,
+  /** What all templates of a service may read and write together. Linux starts no program with a larger environment. */
+  serviceTemplateCharacters: 4 * MIB,
+  networkSubnets: 256,
+  /** Of each kind: services, networks, secrets and configs. */
+  stackObjects: 10_000,
+  textFileBytes: 4 * MIB,
+  planFileBytes: 256 * MIB,
+  fileValues: 200_000,
+  stackFiles: 200,
+  stackValues: 500_000,
+  stackTextBytes: 16 * MIB,
+  /** The contents of all secrets, or of all configs, of a stack. */
+  stackPayloadBytes: 128 * MIB,
+  /** Ports that ranges in the files of a stack, or on one command line, expand to. More would not fit into a request. */
+  expandedPorts: 50_000,
+} as const

@@ -1,0 +1,35 @@
+// Bounds the work of templates. Managers execute users' templates, and a mistyped number in a template could otherwise block a manager.
+
+import { TemplateError } from './template-error.ts'
+
+/** For one template, and far higher than any sensible one needs. */
+export const TEMPLATE_LIMITS = {
+  steps: 250_000,
+  outputCharacters: 16 * 1024 * 1024,
+  /** Characters that are read, computed or written. */
+  work: 64 * 1024 * 1024,
+} as const
+
+/** Several templates can draw on one budget. */
+export class TemplateBudget {
+  readonly #maxWork: number
+  #steps = 0
+  #work = 0
+
+  constructor(maxWork: number = TEMPLATE_LIMITS.work) {
+    this.#maxWork = maxWork
+  }
+
+  get isSpent(): boolean {
+    return this.#steps > TEMPLATE_LIMITS.steps || this.#work > this.#maxWork
+  }
+
+  /** @param name the template's name, for the error @throws {TemplateError} if the budget is spent */
+  spend(name: string, steps: number, work: number): void {
+    this.#steps += steps
+    this.#work += work
+    if (!this.isSpent) return
+    const characters = Math.min(this.#maxWork, TEMPLATE_LIMITS.outputCharacters)
+    throw new TemplateError(`template: ${name}: more than ${TEMPLATE_LIMITS.steps} steps or ${characters} characters`)
+  }
+}

@@ -1,0 +1,44 @@
+// Finds the circles of a directed graph in linear time (Tarjan's algorithm). It does not recurse, because a long chain would exhaust the stack.
+
+interface Visit<T> {
+  readonly vertex: T
+  readonly edges: Iterator<T>
+  /** the position in the list of vertices that have no group yet */
+  readonly position: number
+  /** the lowest such position that can be reached from here */
+  lowest: number
+}
+
+/** Maps each vertex to the vertices that it reaches and that reach it. Vertices of one group share the same array. */
+export function strongComponents<T>(
+  vertices: Iterable<T>,
+  next: (vertex: T) => Iterable<T>,
+): ReadonlyMap<T, readonly T[]> {
+  const groups = new Map<T, readonly T[]>()
+  const positions = new Map<T, number>()
+  const open: T[] = []
+  const path: Visit<T>[] = []
+  const enter = (vertex: T): void => {
+    const position = open.push(vertex) - 1
+    positions.set(vertex, position)
+    path.push({ vertex, edges: next(vertex)[Symbol.iterator](), position, lowest: position })
+  }
+  for (const start of vertices) {
+    if (!positions.has(start)) enter(start)
+    for (let visit = path.at(-1); visit; visit = path.at(-1)) {
+      const edge = visit.edges.next()
+      if (!edge.done) {
+        const position = positions.get(edge.value)
+        if (position === undefined) enter(edge.value)
+        else if (!groups.has(edge.value)) visit.lowest = Math.min(visit.lowest, position)
+        continue
+      }
+      path.pop()
+      const parent = path.at(-1)
+      if (parent) parent.lowest = Math.min(parent.lowest, visit.lowest)
+      const group = visit.lowest === visit.position ? open.splice(visit.position) : []
+      for (const member of group) groups.set(member, group)
+    }
+  }
+  return groups
+}
