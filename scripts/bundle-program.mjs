@@ -14,6 +14,19 @@ const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } }
  * that requires others by their names.
  */
 function start(parts, nodeRequire, meta) {
+  // Node would print the line of source that threw, and a line of this file has up to a megabyte.
+  process.on('uncaughtException', (error) => {
+    const program = nodeRequire('node:path').basename(meta.filename, '.mjs')
+    const lines = String(error?.stack ?? error).split('\n', 20)
+    try {
+      nodeRequire('node:fs').writeSync(
+        2,
+        `${program}: internal error: ${lines.map((line) => line.slice(0, 300)).join('\n')}\n`,
+      )
+    } finally {
+      process.exit(1)
+    }
+  })
   const modules = new Map()
   const unpack = (part, name) => {
     const code = nodeRequire('node:zlib').brotliDecompressSync(Buffer.from(part, 'base64')).toString()

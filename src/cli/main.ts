@@ -1,12 +1,13 @@
 // Entry point of `swarmctl`, the command line of a cluster.
 
-import { errorCode } from '../lib/errors.ts'
+import { errorCode, errorMessage } from '../lib/errors.ts'
 import { run } from './run.ts'
 
 // the reader of a pipe may close it early: `swarmctl node ls | head -1`
 process.stdout.on('error', (error) => {
   if (errorCode(error) === 'EPIPE') process.exit(0)
-  throw error
+  process.stderr.write(`swarmctl: cannot write the output: ${errorMessage(error)}\n`)
+  process.exit(1)
 })
 
 void run(process.argv.slice(2), process.env, process).then((exitCode) => {

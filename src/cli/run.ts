@@ -1,6 +1,7 @@
 // Runs one command line: finds the command, parses its flags, runs it and returns the exit code.
 
 import { SystemClock } from '../lib/clock.ts'
+import { shortMessage } from '../lib/short-message.ts'
 import { VERSION } from '../lib/version.ts'
 import { type Address, DOCKER_SOCKET, resolveAddress, SWARMD_SOCKET } from './docker/address.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
@@ -31,7 +32,7 @@ export async function run(words: readonly string[], environment: Environment, st
     return 0
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    if (error.message !== '') streams.stderr.write(`${error.message}\n`)
+    if (error.message !== '') streams.stderr.write(`${shortMessage(error.message)}\n`)
     return error.exitCode
   }
 }

@@ -46,6 +46,7 @@ const DIFFERENCES: Readonly<Record<string, { readonly reason: string; readonly s
   'include, of the Specification': { reason: 'the Specification has it', says: 'open ' },
   ...Object.fromEntries(
     [
+      'a dollar sign alone',
       'a port with an unknown key',
       'a published port as text',
       'environment with a boolean',

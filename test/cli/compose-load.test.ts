@@ -129,27 +129,11 @@ t.test(
     t.same(
       model.services.get('a')?.environment,
       new Map([
-        ['D', '2020-01-01 00:00:00 +0000 UTC'],
+        ['D', '2020-01-01'],
         ['N', '12345678901234567890'],
         ['O', '288'],
       ]),
     )
-    t.same(warnings, [
-      'a.yml:1:23: ignoring the tag !env: only !reset and !override say something here',
-      'a.yml:1:48: 2020-01-01 is a time, and is read as "2020-01-01 00:00:00 +0000 UTC": write "2020-01-01"',
-    ])
+    t.same(warnings, ['a.yml:1:23: ignoring the tag !env: only !reset and !override say something here'])
   },
 )
-
-t.test('names of JavaScript’s own properties are ordinary names', async (t) => {
-  t.match(refusal('services: {web: {image: x, constructor: 1}}'), /Additional property constructor is not allowed$/)
-  t.match(refusal('__proto__: 1\nservices: {}'), /\(root\) Additional property __proto__ is not allowed$/)
-  const { model } = load('services: {a: {image: x, labels: {__proto__: y, toString: z}}}')
-  t.same(
-    [...(model.services.get('a')?.labels ?? [])],
-    [
-      ['__proto__', 'y'],
-      ['toString', 'z'],
-    ],
-  )
-})

@@ -217,7 +217,7 @@ const VARIABLES: readonly Case[] = [
   [web('hostname: ${A:=b}'), '4:15', 'invalid interpolation format for services.web.hostname: "${A:=b}"'],
   [web('hostname: ${A B}'), '4:15', 'invalid interpolation format for services.web.hostname: "${A B}"'],
   [web('hostname: ${}'), '4:15', 'invalid interpolation format for services.web.hostname: "${}"'],
-  [web('hostname: $-'), '4:15', 'invalid interpolation format for services.web.hostname: "$-"'],
+  [web('hostname: ${-}'), '4:15', 'invalid interpolation format for services.web.hostname: "${-}"'],
   [
     web('deploy: {replicas: "${COUNT:-many}"}'),
     '4:24',
@@ -281,7 +281,7 @@ const FILES: readonly Case[] = [
     'services.base conflicts with that of FOLDER/base.yml:1:12, which is included at FILE:1:11',
   ],
   [top('include: [round.yml]'), '', 'include cycle detected: case.yml → round.yml → round.yml'],
-  [top('include: [huge.yml]'), '2:11', 'FOLDER/huge.yml is too large: 10485760 bytes, 4194304 at most'],
+  [top('include: [huge.yml]'), '2:11', 'FOLDER/huge.yml: the file is too large: 4194304 bytes at most'],
 ]
 
 const STACK: readonly Case[] = [
@@ -385,7 +385,7 @@ for (const [group, cases] of Object.entries(ALL)) {
 t.test('a file that is too large is not read, whatever its source is', async (t) => {
   const large = 'x'.repeat(10_485_760)
   writeFileSync(file, large)
-  t.match((await deploy(file)).stderr, /case\.yml: the file is too large: 10485760 bytes, 4194304 at most/)
+  t.match((await deploy(file)).stderr, /case\.yml: the file is too large: 4194304 bytes at most/)
   t.match((await deploy('-', large)).stderr, /stdin: the file is too large: 4194304 bytes at most/)
 })
 

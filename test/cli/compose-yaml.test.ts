@@ -2,6 +2,7 @@
 
 import fc from 'fast-check'
 import t from 'tap'
+import { parse } from 'yaml'
 import { plain } from '../../src/cli/compose/fields.ts'
 import { ComposeError } from '../../src/cli/compose/node.ts'
 import { parseYaml } from '../../src/cli/compose/parse-yaml.ts'
@@ -31,7 +32,7 @@ t.test('collections are read like in docker', async (t) => {
     'a: {b: 1,\nc: 2\n}\nd: 3': { a: { b: 1, c: 2 }, d: 3 },
     'a:\n- 1\n- - 2\n  - 3\nb:\n  -\n  - c: 4\n    d:\n': { a: [1, [2, 3]], b: [null, { c: 4, d: null }] },
     'a: [b: 1, {c}, d, ]': { a: [{ b: 1 }, { c: null }, 'd'] },
-    'a: {"b":1, ?c: 2, d:3}': { a: { b: 1, c: 2, 'd:3': null } },
+    'a: {"b":1, ? c: 2, d:3}': { a: { b: 1, c: 2, 'd:3': null } },
     '? a\n: - 1\n? b\n': { a: [1], b: null },
     'a: &x {b: 1, c: 2}\nd: {<<: *x, b: 3}\ne: {<<: [{b: 4}, *x]}\nf: *x': {
       a: { b: 1, c: 2 },
@@ -56,7 +57,7 @@ t.test('texts with several lines are read like in docker', async (t) => {
     'a: b\n  c\n\n  d': 'b c\nd',
     'a: "b\n  c\\\n  d\n\n  e"': 'b cd\ne',
     "a: 'b''c\nd'": "b'c d",
-    'a: "\\x41\\u00e9\\U0001F600\\t\\/"': '',
+    'a: "\\x41\\u00e9\\U0001F600\\t\\q"': '',
     'a: |\r\n  b\r\n  c\r\n': 'b\nc\n',
     'a: |\r  b\r  c\r': 'b\nc\n',
   }
@@ -82,9 +83,6 @@ t.test('plain scalars have the same type as in docker', async (t) => {
     },
     ...{ '1e3': 1000, '.5': 0.5, '.5_0': '.5_0', '1.': 1, '1e999': '1e999', '.inf': Infinity, '-.inf': -Infinity },
     ...{ '=': '=', 'a#b': 'a#b', ':z': ':z', '-x': '-x', '18446744073709551615': 18446744073709551615n },
-    '2020-01-01': '2020-01-01 00:00:00 +0000 UTC',
-    '2020-1-2 3:4:5.60': '2020-01-02 03:04:05.6 +0000 UTC',
-    '2001-12-14t21:59:43.10-05:00': '2001-12-14 21:59:43.1 -0500 -0500',
     '2020-02-30': '2020-02-30',
     '2020-01-01T00:00:00': '2020-01-01T00:00:00',
     '!!str 1': '1',
@@ -94,6 +92,46 @@ t.test('plain scalars have the same type as in docker', async (t) => {
     '!own 1': '1',
   }
   for (const [text, value] of Object.entries(cases)) t.same(read(`a: ${text}`), { a: value }, text)
+})
+
+t.test('a date or time stays as it is written, without a warning', async (t) => {
+  for (const text of ['2020-01-01', '2020-1-2 3:4:5.60', '2001-12-14t21:59:43.10-05:00']) {
+    t.same(read(`a: ${text}\n${text}: !!timestamp ${text}`), { a: text, [text]: text })
+    t.same(parseYaml(`a: ${text}`, 'a.yml').warnings, [])
+    t.equal(writeYaml(new Map([['a', text]])), `a: "${text}"\n`, 'docker would read it as a time')
+  }
+})
+
+t.test('what YAML 1.2 allows is read like the yaml package does, although docker refuses it', async (t) => {
+  const cases = [
+    'a: [curl, http://host/path?key=1, why?, ?what, a ? b]',
+    'a: {url: http://host/?q, ?b: c?d}',
+    'a: [::1, :8080, {listen: :80}]',
+    'a: {front:, back:}',
+    'a: {b\n  : 1, "c\n  d": 2}',
+    `a: {${'k'.repeat(2000)}: 1}`,
+    'a: [\n \tb,\n \tc\n \t]',
+    'a: [&base.v1 1, *base.v1, &x/y 2, *x/y, &größe 3, *größe, &n@1 4, *n@1 ]',
+    'a: &b:\n  c: 1\nd: *b:',
+    'a: [&x 1, &y [*x], &x 2, *y, *x]',
+    'a: [&y [&x 1], &x 2, *y, *x]',
+    'a: "\\/ \\ud83d\\ude00"',
+    'a: "\u001b[1m\u007f\u0080"',
+    'a: b\u2028c # d\u0085e',
+    '\t\na: 1\n\t\n\t# note\nb: "x"\n  \t\nc:\n  -\td\n  - \te\nf:\n  \tg',
+    'a: |\n  \tb\n  c\n',
+    'a: &x {b: 1}\nc:\n  <<: *x\n  <<: {b: 2, d: 3}',
+    'a: [!!str , b, !!str]',
+    '%OTHER x\n---\na: 1',
+  ]
+  for (const text of cases)
+    t.same(
+      read(text),
+      parse(text, { merge: true, uniqueKeys: false, logLevel: 'error' }),
+      JSON.stringify(text).replace(/[^ -~]/g, '?'),
+    )
+  t.same(read('a: [echo, done:]\nb: !!bool yes'), { a: ['echo', 'done:'], b: 'yes' })
+  t.match(parseYaml('{a: !reset}', 'a.yml').root.entries.get('a')?.node, { tag: 'reset' })
 })
 
 t.test('text that docker refuses is refused with its position', async (t) => {
@@ -108,9 +146,7 @@ t.test('text that docker refuses is refused with its position', async (t) => {
     'a:\n  b:\u00a0[c]\n  d: 1':
       '3:4: yaml: mapping values are not allowed in this context: line 2, column 5 has a no-break space (U+00A0): type a space',
     'a: &b\na: 2': '2:1: yaml: mapping key "a" already defined at line 1',
-    'a: 1\n<<: {b: 1}\n<<: {c: 1}': '3:1: yaml: mapping key "<<" already defined at line 2',
-    'a: !!int x': '1:4: yaml: cannot decode !!str `x` as a !!int',
-    'a: \u0007': '1:4: yaml: control characters are not allowed: U+0007',
+    'a: \0': '1:4: yaml: control characters are not allowed: U+0000',
     '- 1': '1:1: top-level object must be a mapping',
     '': '1:1: top-level object must be a mapping: the file is empty',
     '```yaml\na: 1\n```':

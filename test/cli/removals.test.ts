@@ -95,11 +95,11 @@ t.test('a value of --…-rm can have several forms', async (t) => {
   for (const [kind, value, pick, left] of cases) {
     const { spec, removals } = update([`--${kind}-rm`, value])
     t.same(pick(spec), left, `--${kind}-rm ${value}`)
-    t.same(removals.check(), [], `--${kind}-rm ${value}`)
+    t.same(removals.warnings(), [], `--${kind}-rm ${value}`)
   }
 })
 
-t.test('a value without a match is an error, and with other changes a warning', async (t) => {
+t.test('a value without a match gives a warning, and the other removals apply', async (t) => {
   const absent: readonly (readonly [string, string])[] = [
     ['publish', '81'],
     ['publish', 'target=80,mode=ingress'],
@@ -123,12 +123,11 @@ t.test('a value without a match is an error, and with other changes a warning', 
   ]
   for (const [kind, value] of absent) {
     const name = `--${kind}-rm ${value} matches nothing`
-    t.throws(() => update([`--${kind}-rm`, value, '-d']).removals.check(), { message: name })
-    const { removals } = update([`--${kind}-rm`, value, '--image', 'y'])
-    t.match(removals.check(), [name])
+    const { spec, removals } = update([`--${kind}-rm`, value, '--env-rm', 'B'])
+    t.match(removals.warnings(), [name])
+    t.same(spec.TaskTemplate?.ContainerSpec?.Env, ['A=1'])
   }
-  t.throws(() => update(['--publish-rm', '81']).removals.check(), {
-    message:
-      '--publish-rm 81 matches nothing: the service has 8080:80/tcp (mode=host), 53:53/udp\nNothing was changed.',
-  })
+  t.same(update(['--publish-rm', '81']).removals.warnings(), [
+    '--publish-rm 81 matches nothing: the service has 8080:80/tcp (mode=host), 53:53/udp',
+  ])
 })

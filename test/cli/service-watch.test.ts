@@ -191,3 +191,78 @@ t.test('the wait reports an update that keeps a task because its successor has n
   t.match(stageAfter([[], []], { more }), { kind: 'coming', why })
   t.match(stageAfter([[], []], { more }, 60_000), { kind: 'failed', reason: why, next: /service rollback web/ })
 })
+
+const MINUTE_MS = 60_000
+const GLOBAL = { Mode: { Global: {} } }
+const onNode = (id: string, state: string, desired: string, err = '') =>
+  task(state, desired, err, { Slot: 0, NodeID: id })
+
+t.test('the wait ends if tasks lack a port or an address', async (t) => {
+  const held = [onNode('n1', 'pending', 'running', 'host-mode port already in use on 1 node')]
+  const more = {
+    UpdateStatus: { State: 'updating' },
+    Problem: { Code: 'START_FIRST_BLOCKED', Message: 'use stop-first' },
+  } as const
+  t.match(stageAfter([held, held], { spec: GLOBAL, more }), { kind: 'coming' })
+  t.match(stageAfter([held, held], { spec: GLOBAL, more }, MINUTE_MS), {
+    kind: 'failed',
+    reason: 'host-mode port already in use on 1 node: use stop-first',
+    next: /service rollback web/,
+  })
+  const err = 'no available IPv4 or IPv6 addresses on network small'
+  const some = [task('running', 'running'), task('new', 'running', err, { Slot: 2, NodeID: '' })]
+  t.match(stageAfter([some, some], { spec: { Mode: { Replicated: { Replicas: 2 } } } }, MINUTE_MS), {
+    kind: 'failed',
+    reason: err,
+  })
+})
+
+t.test(
+  'the wait for another service ends if that service does not exist, or has converged without a task',
+  async (t) => {
+    const stage = (what: string, isAwaited: ReadonlyMap<string, boolean>, afterMs: number): Stage => {
+      const service = { ID: 's', Spec: { Name: 'web', Mode: { Replicated: { Replicas: 1 } } } } as ServiceJson
+      const tasks = [task('pending', 'running', `waiting for service db ${what}`, { NodeID: '' })]
+      const watch = new ServiceWatch({})
+      watch.look({ service, tasks, nodes: [], isAwaited }, 0)
+      return watch.look({ service, tasks, nodes: [], isAwaited }, afterMs).stage
+    }
+    t.match(stage('to be created', new Map(), MINUTE_MS), { kind: 'failed' })
+    t.match(stage('to start', new Map([['db', false]]), MINUTE_MS), { kind: 'failed' })
+    t.match(
+      stage('to complete', new Map([['db', true]]), 600 * MINUTE_MS),
+      { kind: 'coming' },
+      'a migration of the same stack',
+    )
+    t.match(stage('to complete', new Map(), 600 * MINUTE_MS), { kind: 'failed', reason: /waiting for service db/ })
+  },
+)
+
+t.test('a global service does not wait for a node that it has left', async (t) => {
+  const tasks = [onNode('n1', 'running', 'running'), onNode('n2', 'shutdown', 'shutdown')]
+  const nodes = [node('n1'), node('n2', { Spec: { Availability: 'drain' } })]
+  t.match(stageAfter([tasks, tasks], { spec: GLOBAL, nodes }, MINUTE_MS), { kind: 'converged' })
+})
+
+t.test('the wait ends if nothing changes any more, but not during a planned pause or the work of a job', async (t) => {
+  const running = [onNode('n1', 'running', 'running')]
+  const nodes = [node('n1'), node('n2', { Spec: { Availability: 'pause' } })]
+  const updating = { nodes, more: { UpdateStatus: { State: 'updating' } } } as const
+  t.match(stageAfter([running, running], { ...updating, spec: GLOBAL }, MINUTE_MS), {
+    kind: 'failed',
+    reason: /no task is starting: .* n2 \(pause\)$/,
+  })
+  const slow = { ...GLOBAL, UpdateConfig: { Delay: HOUR_NS } }
+  t.match(stageAfter([running, running], { ...updating, spec: slow }, 60 * MINUTE_MS), { kind: 'verifying' })
+  for (const tasks of [
+    [task('preparing', 'running')],
+    [task('pending', 'running', 'waiting for the volume a to move to node n1')],
+  ]) {
+    t.match(stageAfter([tasks, tasks], {}, 29 * MINUTE_MS), { kind: 'coming' })
+    t.match(stageAfter([tasks, tasks], {}, 31 * MINUTE_MS), { kind: 'failed', reason: /^nothing has changed for 30m/ })
+  }
+  const JobIteration = { Index: 1 }
+  const job = { spec: { Mode: { ReplicatedJob: {} } }, more: { JobStatus: { JobIteration } } }
+  const working = [task('running', 'complete', '', { JobIteration })]
+  t.match(stageAfter([working, working], job, 600 * MINUTE_MS), { kind: 'coming' })
+})

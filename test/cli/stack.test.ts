@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { LIMITS } from '../../src/api/limits.ts'
 import type { Service, Task } from '../../src/api/objects.ts'
 import type { TaskState, UpdateStatus } from '../../src/api/spec.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
@@ -27,6 +28,7 @@ async function serve(test: Test, isManager = true) {
   }
   return {
     folder,
+    socket,
     cluster,
     write,
     service: (name: string) => cluster.store.byName('service', name)!,
@@ -545,4 +547,156 @@ t.test("an empty entrypoint disables the image's", async (t) => {
     await served.deploy(`services: {web: {image: x, entrypoint: ${empty}, command: [ls]}}`)
     t.match(served.service('st_web').spec.TaskTemplate?.ContainerSpec, { Command: [''], Args: ['ls'] })
   }
+})
+
+async function serveWithIngress(test: Test): Promise<Served> {
+  const served = await serve(test)
+  await ask(served.socket, 'POST', '/networks/create', { body: { Name: 'ingress', Driver: 'overlay', Ingress: true } })
+  return served
+}
+
+const objectsOf = ({ cluster }: Served) =>
+  (['network', 'secret', 'config', 'service'] as const).flatMap((kind) =>
+    cluster.store.list(kind).map(({ spec }) => spec.Name),
+  )
+
+t.test('a stack with an object that the cluster refuses changes nothing', async (t) => {
+  const served = await serveWithIngress(t)
+  await served.stack(
+    ['deploy', '-d', '--resolve-image', 'never', '-c', '-', 'other'],
+    'services: {a: {image: x, networks: [], network_mode: host, ports: [{target: 1, published: 99, mode: host}]}}',
+  )
+  const before = objectsOf(served)
+  const labels = served.write('labels', Array.from({ length: 200_000 }, (_, at) => `l${at}=1\n`).join(''))
+  const large = served.write('large', 'x'.repeat(600_000))
+  const cases: readonly (readonly [string, RegExp])[] = [
+    [`  z: {image: x, label_file: ${labels}}`, /service st_z: too many container labels: 200001, 10000 at most$/],
+    ['  z: {image: x, ports: ["1000-9999:1000-9999"]}', /service st_z: too many published ports: 9000, 3800 at most$/],
+    [`  z: {image: x, command: ${'a'.repeat(500_000)}}`, /service st_z: service spec is too large/],
+    ['  z: {image: x, hostname: "{{.Nothing}}"}', /service st_z: expanding hostname failed/],
+    ['  z: {image: x, deploy: {placement: {constraints: [none]}}}', /service st_z: constraint expected one operator/],
+    [`  ${'z'.repeat(61)}: {image: x}`, /name must be 63 characters or fewer$/],
+    [
+      '  z: {image: x, ports: ["80:81"]}',
+      /service st_z: port '80' is already in use by service 'st_a' as an ingress port$/,
+    ],
+    [
+      '  z: {image: x, ports: ["99:81"]}',
+      /port '99' is already in use by service 'other_a' \(\w+\) as a host-published port$/,
+    ],
+    [
+      '  z: {image: x, networks: [z]}\nnetworks: {z: {ipam: {config: [{subnet: none}]}}}',
+      /network st_z: ipam configuration: invalid subnet none$/,
+    ],
+    ['configs: {c: {content: a, name: "a b"}}', /config a b: invalid name/],
+    [`secrets: {s: {file: ${large}}}`, /large: the file is too large: 512000 bytes at most$/],
+  ]
+  for (const [text, says] of cases) {
+    const { exitCode, stdout, stderr } = await served.deploy(`services:\n  a: {image: x, ports: ["80:80"]}\n${text}\n`)
+    t.same([exitCode, stdout, objectsOf(served)], [1, '', before], String(says))
+    t.match(stderr.trim(), says)
+  }
+})
+
+t.test('a deployment that is refused halfway removes what it has created', async (t) => {
+  const served = await serveWithIngress(t)
+  const before = objectsOf(served)
+  const subnet = '{ipam: {config: [{subnet: 10.9.0.0/24}]}}'
+  const overlap = await served.deploy(
+    `services: {a: {image: x, networks: [m, n]}}\nnetworks: {m: ${subnet}, n: ${subnet}}`,
+  )
+  t.match(overlap, { exitCode: 1, stdout: /Removing network st_m\n$/, stderr: /^failed to create network st_n/ })
+  t.same(objectsOf(served), before)
+  const objects = 'networks: {i: {external: true, name: ingress}}\nconfigs: {c: {content: a}}'
+  const late = await served.deploy(`services: {a: {image: x, configs: [c]}, b: {image: x, networks: [i]}}\n${objects}`)
+  t.match(late, { exitCode: 1, stdout: /Removing service st_a\nRemoving config st_c\nRemoving network st_default\n$/ })
+  t.same(
+    objectsOf(served).filter((name) => name?.startsWith('st_')),
+    [],
+  )
+})
+
+t.test('services may exchange their ports in the order of the deployment', async (t) => {
+  const served = await serveWithIngress(t)
+  await served.deploy('services: {a: {image: x, ports: ["80:80"]}, c: {image: x, ports: ["81:80"]}}')
+  const moved = await served.deploy(
+    'services: {a: {image: x, ports: ["81:80"]}, b: {image: x, ports: ["80:80"]}}',
+    '--prune',
+  )
+  t.match(moved, { exitCode: 0, stderr: /^$/ })
+})
+
+t.test('a service that was stored beyond a limit can be deployed again and removed, but cannot grow', async (t) => {
+  const served = await serve(t)
+  const names = (count: number) => Array.from({ length: count }, (_, at) => `l${at}`)
+  const file = (count: number) => `services: {web: {image: x, deploy: {labels: [${names(count).join()}]}}}`
+  await served.deploy(file(1))
+  const stored = served.service('st_web')
+  const Labels = { ...stored.spec.Labels, ...Object.fromEntries(names(LIMITS.labels + 5).map((name) => [name, ''])) }
+  served.cluster.apply([
+    { kind: 'update', object: { ...stored, spec: { ...stored.spec, Labels } }, expectedVersion: stored.meta.version },
+  ])
+  t.match(await served.deploy(file(LIMITS.labels + 5).replace('image: x', 'image: y')), { exitCode: 0 })
+  t.match(await served.deploy(file(LIMITS.labels + 6)), { exitCode: 1, stderr: /too many labels/ })
+  t.match(await served.stack(['rm', 'st']), { exitCode: 0 })
+})
+
+t.test(
+  'a redeployment takes privileged and devices from no service because the cluster forbids them now',
+  async (t) => {
+    const served = await serve(t)
+    const run = (...words: readonly string[]) =>
+      swarmctl(words, { DOCKER_HOST: `unix://${served.socket}`, HOME: served.folder })
+    const file = 'services: {vpn: {image: x, privileged: true, devices: [/dev/net/tun]}, web: {image: x}}'
+    await run('swarm', 'update', '--label-add', 'io.swarmctl.host-access=allow')
+    await served.deploy(file)
+    await run('swarm', 'update', '--label-rm', 'io.swarmctl.host-access')
+    const { spec } = served.service('st_vpn')
+    t.match(await served.deploy(file), {
+      exitCode: 1,
+      stdout: /^$/,
+      stderr: /would lose options .*\n {2}st_vpn: devices, privileged\n/,
+    })
+    t.same(served.service('st_vpn').spec, spec)
+    t.match(await served.stack(['deploy', '-d', '--resolve-image', 'never', '-c', '-', 'st', 'web'], file), {
+      exitCode: 0,
+    })
+    t.match(await served.deploy('services: {vpn: {image: x}}'), {
+      exitCode: 0,
+      stderr: /st_vpn loses .*devices, .*privileged/,
+    })
+
+    await run('swarm', 'update', '--label-add', 'io.swarmctl.host-access=allow')
+    await run(
+      'service',
+      'create',
+      '-d',
+      '--no-resolve-image',
+      '--name',
+      'alone',
+      '-l',
+      'io.swarmctl.container.privileged=true',
+      'x',
+    )
+    const alone = served.service('alone')
+    const body = { ...alone.spec, Labels: {} }
+    const { text } = await ask(served.socket, 'POST', `/services/alone/update?version=${alone.meta.version}`, { body })
+    t.match(
+      text,
+      /service alone loses io.swarmctl.container.privileged/,
+      'a client that sends the whole spec is warned',
+    )
+  },
+)
+
+t.test('service update warns of what it cannot remove, removes the rest and exits with 0', async (t) => {
+  const served = await serve(t)
+  await served.deploy('services: {web: {image: x, environment: [A=1, B=2]}}')
+  const words = ['service', 'update', '-d', '--env-rm', 'GONE', '--env-rm', 'A', 'st_web']
+  t.same(await swarmctl(words, { DOCKER_HOST: `unix://${served.socket}`, HOME: served.folder }), {
+    exitCode: 0,
+    stdout: 'st_web\n',
+    stderr: '--env-rm GONE matches nothing: the service has A, B\n',
+  })
+  t.same(served.service('st_web').spec.TaskTemplate?.ContainerSpec?.Env, ['B=2'])
 })

@@ -1,6 +1,6 @@
 // Reads a backup file on this machine, opens it with its key and checks it.
 
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { type Backup, readBackup } from '../../api/backup/backup-archive.ts'
 import { openAgeFile } from '../../lib/age-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
@@ -9,6 +9,7 @@ import type { Context } from '../line/command.ts'
 import type { Flag } from '../line/flag.ts'
 import { type Flags, textType } from '../line/flags.ts'
 import { hiddenLine } from '../line/hidden-line.ts'
+import { readFileWithin } from '../line/read-file.ts'
 import { linesOf, readText } from '../line/text-file.ts'
 
 /** Larger files are refused. No backup is this large: its content has at most 512 MiB, and encryption adds little. */
@@ -48,7 +49,7 @@ export async function openBackup(context: Context, flags: Flags, path: string): 
 
 function readSealed(path: string): Buffer {
   try {
-    if (statSync(path).size <= MAX_FILE_BYTES) return readFileSync(path)
+    if (statSync(path).size <= MAX_FILE_BYTES) return readFileWithin(path, MAX_FILE_BYTES)
   } catch (error) {
     throw new CliError(`failed to read the backup: ${errorMessage(error)}`)
   }

@@ -1,15 +1,17 @@
 // `swarmctl context import` stores an exported docker context, for machines without the docker CLI.
 
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { finished } from 'node:stream/promises'
 import { extract } from 'tar-stream'
+import { LIMITS } from '../../api/limits.ts'
 import { accessNameProblem } from '../../api/remote-access.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { contextFile, contextTlsFolder } from '../docker/context-store.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
+import { readFileWithin, readStdinWithin } from '../line/read-file.ts'
 
 const TLS_FILES = /^tls\/docker\/(ca|cert|key)\.pem$/
 
@@ -35,9 +37,9 @@ async function importContext(context: Context, _flags: Flags, operands: readonly
 }
 
 async function read(context: Context, source: string): Promise<Buffer> {
-  if (source === '-') return Buffer.concat(await context.stdin.toArray())
   try {
-    return readFileSync(source)
+    if (source === '-') return await readStdinWithin(context.stdin, LIMITS.textFileBytes)
+    return readFileWithin(source, LIMITS.textFileBytes)
   } catch (error) {
     throw new CliError(
       errorCode(error) === 'ENOENT' ? `open ${source}: no such file or directory` : errorMessage(error),

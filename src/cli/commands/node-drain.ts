@@ -4,6 +4,7 @@ import { type DrainJson, type HoldJson, holdsText, lastingHolds } from '../../ap
 import { sleep } from '../../lib/clock.ts'
 import { DaemonError } from '../docker/client.ts'
 import { PatientReader } from '../docker/patient-reader.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../docker/standstill.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 import { PROGRAM } from '../line/program.ts'
@@ -18,13 +19,14 @@ export async function followDrain(context: Context, nodeId: string, name: string
   const reader = new PatientReader(context.clock)
   const display = new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
-  const read = (): Promise<DrainJson> =>
-    client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch((error: unknown) => {
+  const read = (signal: AbortSignal): Promise<DrainJson> =>
+    client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`, { signal }).catch((error: unknown) => {
       if (!(error instanceof DaemonError && error.message.endsWith('page not found'))) throw error
       throw new CliError(
         `the drain has begun, but the managers cannot report its progress: upgrade swarmd there, or watch \`${PROGRAM} node ps ${name}\` and \`${PROGRAM} volume ls\``,
       )
     })
+  const standstill = new Standstill()
   let first: readonly HoldJson[] | undefined
   let shown: readonly HoldJson[] = []
   for (; !interrupted.aborted; await sleep(context.clock, POLL_MS, interrupted)) {
@@ -36,6 +38,10 @@ export async function followDrain(context: Context, nodeId: string, name: string
     first ??= Holds
     const lasting = lastingHolds(Holds, first)
     if (lasting.length > 0) throw new CliError(`node ${name} is drained, but not empty:\n${holdsText(lasting)}`)
+    const progress = Holds.map(({ Subject, State, Transfer }) => `${Subject} ${State} ${Transfer?.Bytes}`).join()
+    if (standstill.lastedMs(progress, context.clock.nowMs()) >= STANDSTILL_MS) {
+      throw new CliError(`node ${name} is drained, but ${standstillText(STANDSTILL_MS)}:\n${holdsText(Holds)}`)
+    }
     const staying = new Set(Holds.map(({ Subject }) => Subject))
     for (const { Subject } of shown) if (!staying.has(Subject)) display.update({ id: Subject, action: 'has left' })
     for (const { Subject, State, Transfer } of Holds)

@@ -1,6 +1,5 @@
 // The commands that `swarmctl secret` and `swarmctl config` have in common.
 
-import { readFileSync } from 'node:fs'
 import { parseTime } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
@@ -20,6 +19,7 @@ import {
   quietFlag,
   textType,
 } from '../line/flags.ts'
+import { readFileStart, readStreamStart } from '../line/read-file.ts'
 import { inspect } from '../output/inspect.ts'
 import { joinLabels, type Listing, renderListing, row } from '../output/listing.ts'
 import type { StructShape } from '../output/shapes/shape.ts'
@@ -91,14 +91,14 @@ async function inspectPayloads(
 async function readPayload(kind: PayloadKind, context: Context, file: string): Promise<Buffer> {
   const limit = 2 * kind.maxBytes
   const source = file === '-' ? 'STDIN' : file
-  const data = file === '-' ? await readStdin(context, limit) : readFile(file, limit)
+  const data = file === '-' ? await readStreamStart(context.stdin, limit) : readFile(file, limit)
   if (data.length === 0) throw new CliError(`error reading from ${source}: data is empty`)
   return data
 }
 
 function readFile(file: string, limit: number): Buffer {
   try {
-    return readFileSync(file).subarray(0, limit)
+    return readFileStart(file, limit)
   } catch (error) {
     const code = errorCode(error)
     const reason =
@@ -111,18 +111,6 @@ function readFile(file: string, limit: number): Buffer {
             : errorMessage(error)
     throw new CliError(`error reading from ${file}: ${reason}`)
   }
-}
-
-async function readStdin(context: Context, limit: number): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let size = 0
-  for await (const chunk of context.stdin) {
-    const bytes = Buffer.from(chunk as Buffer)
-    chunks.push(bytes)
-    size += bytes.length
-    if (size >= limit) break
-  }
-  return Buffer.concat(chunks).subarray(0, limit)
 }
 
 async function create(kind: PayloadKind, context: Context, flags: Flags, operands: readonly string[]): Promise<void> {

@@ -4,11 +4,12 @@
 import { isAbsolute, join } from 'node:path'
 import { compareText } from '../../lib/compare-text.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
-import { parsePublications } from '../commands/service/ports.ts'
+import { countPorts, parsePublications } from '../commands/service/ports.ts'
 import { given, located, textOf } from './fields.ts'
 import type { Lookup } from './interpolate.ts'
 import { ComposeError, type Entry, isNull, type MapNode, type Node, type Position, place, type Scalar } from './node.ts'
 import { castText, childShape, type Shape, scalarShape } from './shape.ts'
+import type { StackSize } from './stack-size.ts'
 import { parseVolumeSpec } from './volume-spec.ts'
 
 export interface CanonicalOptions {
@@ -20,6 +21,7 @@ export interface CanonicalOptions {
   readonly warn: (message: string) => void
   /** Whether this file or an earlier file declares a volume with this name. */
   readonly hasVolume: (name: string) => boolean
+  readonly size: StackSize
 }
 
 type Change = (node: Node, options: CanonicalOptions) => Node
@@ -42,7 +44,8 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.label_file': (node, options) => eachItem(toList(node), (item) => pathNode(item, options.directory)),
   'services.*.labels': pairsToMap,
   'services.*.networks': (node) => namesToMap(node, (at) => scalarNode(null, at)),
-  'services.*.ports': (node) => (node.kind === 'list' ? { ...node, items: node.items.flatMap(ports) } : node),
+  'services.*.ports': (node, { size }) =>
+    node.kind === 'list' ? { ...node, items: node.items.flatMap((item) => ports(item, size)) } : node,
   'services.*.secrets': (node) => eachItem(node, fileReference),
   'services.*.security_opt': (node, { directory }) => eachItem(node, (item) => profilePath(item, directory)),
   'services.*.sysctls': pairsToMap,
@@ -63,7 +66,7 @@ export function canonical(root: MapNode, shape: Shape, options: CanonicalOptions
 }
 
 function walk(node: Node, shape: Shape | undefined, path: readonly string[], options: CanonicalOptions): Node {
-  const change = node.tag === 'reset' || isNull(node) ? undefined : CHANGES[pattern(path)]
+  const change = node.tag === 'reset' || isNull(node) ? undefined : changeAt(path)
   const inside = descend(node, shape, path, options)
   return change ? keepTag(node, change(inside, options)) : inside
 }
@@ -92,8 +95,12 @@ function descend(node: Node, shape: Shape | undefined, path: readonly string[], 
 
 const SECTIONS = new Set(['services', 'networks', 'volumes', 'secrets', 'configs'])
 
-function pattern(path: readonly string[]): string {
-  return path.map((key, i) => (i === 1 && SECTIONS.has(path[0]!) ? '*' : key)).join('.')
+/** No value below `services.*.deploy.labels` has a conversion. */
+const DEEPEST_CHANGE = 4
+
+function changeAt(path: readonly string[]): Change | undefined {
+  if (path.length > DEEPEST_CHANGE || !SECTIONS.has(path[0] ?? '')) return undefined
+  return CHANGES[path.map((key, i) => (i === 1 ? '*' : key)).join('.')]
 }
 
 const keepTag = (from: Node, to: Node): Node => (from.tag ? { ...to, tag: from.tag } : to)
@@ -220,8 +227,9 @@ function envFile(item: Node, { directory, projectDirectory }: CanonicalOptions):
   })
 }
 
-function ports(item: Node): readonly Node[] {
-  if (item.kind === 'map') return longPort(item)
+function ports(item: Node, size: StackSize): readonly Node[] {
+  if (item.kind === 'map') return longPort(item, size)
+  located(item, () => size.addPorts(countPorts(textOf(item))))
   const parsed = located(item, () => parsePublications(textOf(item)))
   // docker sorts the ports by the target as text, such as "8080/tcp". Ports with the same target keep their order.
   const key = ({ port }: (typeof parsed)[number]) => `${port.TargetPort}/${port.Protocol}`
@@ -242,7 +250,7 @@ function ports(item: Node): readonly Node[] {
  * Converts an entry with a range of published ports, such as "8000-8002", to one entry for each port. All have the same
  * target.
  */
-function longPort(item: MapNode): readonly Node[] {
+function longPort(item: MapNode, size: StackSize): readonly Node[] {
   const published = given(item, 'published')
   if (published?.kind !== 'scalar' || typeof published.value !== 'string') return [item]
   const [, first, last] = /^([0-9]+)(?:-([0-9]+))?$/.exec(published.value) ?? []
@@ -255,6 +263,8 @@ function longPort(item: MapNode): readonly Node[] {
   const [from, to] = [Number(first), Number(last ?? first)]
   if (to < from || to > 65535)
     throw new ComposeError(published.at, `invalid published port: ${quote(published.value)}: not a range of ports`)
+  located(published, () => size.addPorts(to - from + 1))
+  for (let copy = from; copy < to; copy++) size.addTree(item)
   return Array.from({ length: to - from + 1 }, (_, i): Node => {
     const node = scalarNode(from + i, published.at)
     return { ...item, entries: new Map(item.entries).set('published', { keyAt: published.at, node }) }
@@ -298,7 +308,7 @@ const isWindowsPath = (path: string) => /^(?:[a-zA-Z]:[\\/]|\\\\[^\\.][^\\]*\\[^
 function bindSource(source: string, node: Node, { directory, lookup, warn }: CanonicalOptions): string {
   let path = source
   if (path.startsWith('~')) {
-    const home = lookup('HOME')
+    const home = located(node, () => lookup('HOME'))
     if (home === undefined) {
       warn(`${node.at.file}:${node.at.line}: cannot expand '~', because the environment lacks HOME (${quote(source)})`)
     } else path = home + path.slice(1)

@@ -6,7 +6,8 @@ import { PULL_POLICY_LABEL } from '../../api/service-labels.ts'
 import type { Labels, PortConfig } from '../../api/spec.ts'
 import { staticAddressLabel, staticAddressProblem } from '../../api/static-addresses.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
-import { hostAddresses, type Publication, portsOf, publishLabels } from '../commands/service/ports.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { hostAddresses, labelOf, type Publication, portsOf, publishLabels } from '../commands/service/ports.ts'
 import { networksOf } from './convert-objects.ts'
 import { compact, located } from './fields.ts'
 import type { ComposeModel, PortModel, ServiceModel } from './model.ts'
@@ -34,9 +35,13 @@ export function publishedPorts(service: ServiceModel): readonly PortConfig[] {
 
 function publications({ ports = [] }: ServiceModel): readonly Publication[] {
   const all = ports.map((model) => [model, publication(model)] as const)
-  for (const [model, { port, addresses }] of all) {
-    const other = all.find(([, { port: one }]) => isSameNumber(one, port) && one.TargetPort !== port.TargetPort)
-    if (addresses.length > 0 && other) {
+  const byNumber = groupBy(all, ([, { port }]) => labelOf(port))
+  for (const same of byNumber.values()) {
+    const restricted = same.find(([, { addresses }]) => addresses.length > 0)
+    if (!restricted) continue
+    const [model, { port, addresses }] = restricted
+    const other = same.find(([, { port: one }]) => one.TargetPort !== port.TargetPort)
+    if (other) {
       const name = `${port.PublishedPort}/${port.Protocol ?? 'tcp'}`
       throw new ComposeError(
         model.at,
@@ -58,12 +63,6 @@ function publication(model: PortModel): Publication {
   const given = hostIps.filter((text) => text !== '')
   return { port, addresses: located(model, () => hostAddresses(given, port)) }
 }
-
-function isSameNumber(a: PortConfig, b: PortConfig): boolean {
-  return (a.PublishedPort ?? 0) > 0 && a.PublishedPort === b.PublishedPort && protocolOf(a) === protocolOf(b)
-}
-
-const protocolOf = ({ Protocol = 'tcp' }: PortConfig) => Protocol
 
 function staticAddressLabels(stack: string, service: ServiceModel, compose: ComposeModel): Labels {
   const labels: Record<string, string> = {}

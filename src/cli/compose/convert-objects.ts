@@ -1,10 +1,11 @@
 // Converts networks, secrets and configs of a stack to requests of the API.
 
+import { LIMITS } from '../../api/limits.ts'
 import type { ConfigSpec, Labels, SecretSpec } from '../../api/spec.ts'
+import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../api/validation/payload.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { ValueError } from '../../lib/go-text/strconv.ts'
 import { readBytes } from '../line/text-file.ts'
-import { compact } from './fields.ts'
+import { compact, located } from './fields.ts'
 import type { ComposeModel, FileObjectModel, ServiceModel } from './model.ts'
 import { scopedName, stackLabels } from './names.ts'
 import { ComposeError } from './node.ts'
@@ -86,8 +87,9 @@ export function convertNetworks(stack: string, compose: ComposeModel): StackNetw
   return { own, external }
 }
 
-/** @throws {ComposeError} for a file that cannot be read. */
+/** @throws {ComposeError} for a file that cannot be read, or contents that are too large. */
 export function convertSecrets(stack: string, compose: ComposeModel): readonly SecretSpec[] {
+  const contents = contentReader('secret', MAX_SECRET_BYTES)
   return objects(stack, compose.secrets).map(({ base, object }) => ({
     ...base,
     ...(object.driver
@@ -102,8 +104,9 @@ export function convertSecrets(stack: string, compose: ComposeModel): readonly S
   }))
 }
 
-/** @throws {ComposeError} for a file that cannot be read. */
+/** @throws {ComposeError} for a file that cannot be read, or contents that are too large. */
 export function convertConfigs(stack: string, compose: ComposeModel): readonly ConfigSpec[] {
+  const contents = contentReader('config', MAX_CONFIG_BYTES)
   return objects(stack, compose.configs).map(({ base, object }) => ({
     ...base,
     Data: contents(object),
@@ -121,12 +124,17 @@ function objects(stack: string, all: ReadonlyMap<string, FileObjectModel>) {
     }))
 }
 
-function contents(object: FileObjectModel): string {
-  if (object.value !== undefined) return Buffer.from(object.value).toString('base64')
-  try {
-    return readBytes(object.file ?? '').toString('base64')
-  } catch (error) {
-    if (error instanceof ValueError) throw new ComposeError(object.at, error.message)
-    throw error
+/** Returns a function that gives the contents of each object in base64. @param limitBytes the least size that is too large */
+function contentReader(kind: 'secret' | 'config', limitBytes: number): (object: FileObjectModel) => string {
+  let totalBytes = 0
+  return (object) => {
+    const { value, file = '', at } = object
+    const bytes = value === undefined ? located(object, () => readBytes(file, limitBytes)) : Buffer.from(value)
+    if (bytes.length >= limitBytes) throw new ComposeError(at, `${kind} data must be less than ${limitBytes} bytes`)
+    totalBytes += bytes.length
+    if (totalBytes > LIMITS.stackPayloadBytes) {
+      throw new ComposeError(at, `the ${kind}s of the stack are too large: ${LIMITS.stackPayloadBytes} bytes at most`)
+    }
+    return bytes.toString('base64')
   }
 }

@@ -3,10 +3,14 @@
 
 import { compareText } from '../../lib/compare-text.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
+import { strongComponents } from '../../lib/strong-components.ts'
 import type { DependencyModel, ServiceModel } from './model.ts'
 import { nearest } from './near-miss.ts'
 import { ComposeError, type Position, place } from './node.ts'
 import { enabledBy } from './profiles.ts'
+
+/** Each hint searches all services. */
+const MOST_HINTS = 20
 
 type Services = ReadonlyMap<string, ServiceModel>
 
@@ -19,6 +23,7 @@ export function dependencyWarnings(
   services: Services,
   disabled: ReadonlyMap<string, readonly string[]>,
 ): readonly string[] {
+  let hintsLeft = MOST_HINTS
   const missing = [...services].flatMap(([name, { depends_on: needed = new Map() }]) =>
     [...needed].flatMap(([other, { required, at }]) => {
       if (services.has(other) || !required) return []
@@ -29,7 +34,7 @@ export function dependencyWarnings(
           `service ${quote(name)} depends on ${quote(other)}, which no active profile has: enable it with ${enabledBy(profiles)}`,
         )
       }
-      const near = nearest(other, services.keys())
+      const near = hintsLeft-- > 0 ? nearest(other, services.keys()) : undefined
       const hint = near === undefined ? '' : ` (did you mean ${near}?)`
       return [
         `${place(at)}: service ${quote(name)} depends on ${quote(other)}, which is not in this file${hint}: it does not wait for it`,
@@ -42,15 +47,18 @@ export function dependencyWarnings(
 /** The services that the tasks of `name` wait for, each with its condition. */
 export function awaited(services: Services, name: string): readonly (readonly [string, DependencyModel])[] {
   return [...(services.get(name)?.depends_on ?? [])].filter(
-    ([other]) => services.has(other) && !neededBy(services, other).has(name),
+    ([other]) => services.has(other) && groupsOf(services).get(other) !== groupsOf(services).get(name),
   )
 }
 
-/** `name` and its direct and indirect dependencies. */
-function neededBy(services: Services, name: string): ReadonlySet<string> {
-  const found = new Set([name])
-  for (const each of found) for (const other of services.get(each)?.depends_on?.keys() ?? []) found.add(other)
-  return found
+const GROUPS = new WeakMap<Services, ReadonlyMap<string, readonly string[]>>()
+
+/** For each service: itself and the services with which it is in a circle. They all have the same list. */
+function groupsOf(services: Services): ReadonlyMap<string, readonly string[]> {
+  const groups =
+    GROUPS.get(services) ?? strongComponents(services.keys(), (name) => services.get(name)?.depends_on?.keys() ?? [])
+  GROUPS.set(services, groups)
+  return groups
 }
 
 interface Circle {
@@ -65,9 +73,10 @@ function circles(services: Services): readonly Circle[] {
   for (const name of [...services.keys()].sort(compareText)) {
     if (known.has(name)) continue
     const needed = [...(services.get(name)?.depends_on ?? [])]
-    const first = needed.find(([other]) => neededBy(services, other).has(name))
+    const group = groupsOf(services).get(name) ?? []
+    const first = needed.find(([other]) => groupsOf(services).get(other) === group)
     if (!first) continue
-    const names = [...neededBy(services, name)].filter((other) => neededBy(services, other).has(name)).sort(compareText)
+    const names = group.toSorted(compareText)
     for (const each of names) known.add(each)
     found.push({ names, at: first[1].at })
   }

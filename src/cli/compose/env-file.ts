@@ -5,15 +5,16 @@
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { linesOf, readText } from '../line/text-file.ts'
 import { type Lookup, substitute, TemplateProblem } from './interpolate.ts'
+import type { StackSize } from './stack-size.ts'
 
 /**
  * Reads a file of plain KEY=VALUE lines like docker: quotes and `$` have no meaning. A line with only a name takes the
  * value from `lookup`, and is left out if `lookup` has none.
  * @throws {ValueError}
  */
-export function readEnvFile(path: string, lookup: Lookup): ReadonlyMap<string, string> {
+export function readEnvFile(path: string, lookup: Lookup, size: StackSize): ReadonlyMap<string, string> {
   const variables = new Map<string, string>()
-  for (const [i, raw] of linesOf(readText(path)).entries()) {
+  for (const [i, raw] of countedLines(path, size).entries()) {
     const line = raw.trimStart()
     if (line === '' || line.startsWith('#')) continue
     const at = line.indexOf('=')
@@ -21,14 +22,22 @@ export function readEnvFile(path: string, lookup: Lookup): ReadonlyMap<string, s
     if (name === '') throw new ValueError(`invalid env file (${path}): no variable name on line '${line}'`)
     if (/[ \t]/.test(name)) throw new ValueError(`invalid env file (${path}): variable '${name}' contains whitespaces`)
     if (line.includes('\0')) throw new ValueError(`invalid env file (${path}): line ${i + 1} has a zero byte`)
-    const value = at < 0 ? lookup(name) : line.slice(at + 1)
+    const value = at < 0 ? size.counting(lookup)(name) : line.slice(at + 1)
     if (value !== undefined) variables.set(name, value)
   }
   return variables
 }
 
-const ASSIGNMENT =
-  /^[ \t]*(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)[ \t]*(?:=|:[ \t])[ \t]*(?:'([^']*)'|"((?:[^"\\]|\\[\s\S])*)"|([^\n]*))[ \t]*(?:#[^\n]*)?$/
+function countedLines(path: string, size: StackSize): readonly string[] {
+  const text = readText(path)
+  const lines = linesOf(text)
+  size.add(lines.length, text.length)
+  return lines
+}
+
+/** A line up to its value, with the names and signs that Compose allows. */
+const HEAD = /^[ \t]*(?:export[ \t]+)?([\w.[\]\u00a1-\uffff-]+)[ \t]*(?:([=:])[ \t]*|$)/
+const NOTHING_MORE = /^[ \t]*(?:#|$)/
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\' }
 
 /**
@@ -36,60 +45,73 @@ const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '
  * precedence.
  * @throws {ValueError}
  */
-export function readDotEnv(path: string, lookup: Lookup): ReadonlyMap<string, string> {
+export function readDotEnv(path: string, lookup: Lookup, size: StackSize): ReadonlyMap<string, string> {
   const variables = new Map<string, string>()
-  const source = linesOf(readText(path)).join('\n')
-  const known: Lookup = (name) => lookup(name) ?? variables.get(name)
-  for (const { text, line } of statements(source)) {
-    const match = ASSIGNMENT.exec(text)
-    const name = match?.[1]
-    if (match && name !== undefined) {
-      const [, , single, double, bare] = match
-      variables.set(
-        name,
-        single ??
-          filledIn(path, line, () =>
-            double === undefined ? substitute(withoutComment(bare ?? ''), known) : unquote(double, known),
-          ),
-      )
-      continue
-    }
-    const inherited = /^[ \t]*(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)[ \t]*$/.exec(text)?.[1]
-    if (inherited === undefined)
+  const lines = countedLines(path, size)
+  const known = size.counting((name) => lookup(name) ?? variables.get(name))
+  for (let i = 0; i < lines.length; i++) {
+    const [text, line] = [lines[i]!, i + 1]
+    if (NOTHING_MORE.test(text)) continue
+    const [head = '', name, sign] = HEAD.exec(text) ?? []
+    const written = name === undefined ? undefined : writtenValue(text.slice(head.length), lines, i)
+    if (name === undefined || !written) {
       throw new ValueError(`failed to read ${path}: line ${line}: unexpected ${JSON.stringify(text)}`)
-    const value = lookup(inherited)
-    if (value !== undefined) variables.set(inherited, value)
+    }
+    i = written.lastLine
+    const value = sign === undefined ? lookup(name) : filledIn(path, line, () => expandedValue(written, known))
+    if (value !== undefined) variables.set(name, value)
   }
   return variables
 }
 
-/** Splits a file into assignments, without blank lines and comments. A quoted value can have several lines. */
-function statements(source: string): readonly { readonly text: string; readonly line: number }[] {
-  const found: { text: string; line: number }[] = []
-  const lines = source.split('\n')
-  for (let i = 0; i < lines.length; i++) {
-    let text = lines[i]!
-    if (/^[ \t]*(?:#|$)/.test(text)) continue
-    const line = i + 1
-    const quote = /^[^=:#]*[=:][ \t]*(['"])/.exec(text)?.[1]
-    while (quote && !isClosed(text, quote) && i + 1 < lines.length) text += `\n${lines[++i]}`
-    found.push({ text, line })
+interface WrittenValue {
+  /** '' if the value has no quotes. */
+  readonly quote: string
+  readonly text: string
+  /** A quoted value can have several lines. */
+  readonly lastLine: number
+}
+
+/**
+ * @param start the rest of the line `first`, after the name
+ * @returns undefined if a quote is not closed, or if words follow a value of several lines
+ */
+function writtenValue(start: string, lines: readonly string[], first: number): WrittenValue | undefined {
+  const bare = { quote: '', text: start, lastLine: first }
+  const quote = start[0]
+  if (quote !== '"' && quote !== "'") return bare
+  const parts: string[] = []
+  for (let lastLine = first; lastLine < lines.length; lastLine++) {
+    const text = lastLine === first ? start.slice(1) : lines[lastLine]!
+    const end = closingQuote(text, quote)
+    parts.push(end < 0 ? text : text.slice(0, end))
+    if (end < 0) continue
+    if (NOTHING_MORE.test(text.slice(end + 1))) return { quote, text: parts.join('\n'), lastLine }
+    return lastLine === first ? bare : undefined
   }
-  return found
+  return first === lines.length - 1 ? bare : undefined
 }
 
-function isClosed(text: string, quote: string): boolean {
-  const body = text.slice(text.indexOf(quote) + 1)
-  return quote === "'" ? body.includes("'") : /^(?:[^"\\]|\\[\s\S])*"/.test(body)
+/** The position of the first quote that no backslash escapes, or -1. In 'C:\' the backslash escapes nothing. */
+function closingQuote(text: string, quote: string): number {
+  const first = text.indexOf(quote)
+  if (quote === "'" && NOTHING_MORE.test(text.slice(first + 1))) return first
+  for (let at = 0; at < text.length; at += text[at] === '\\' ? 2 : 1) if (text[at] === quote) return at
+  return quote === "'" ? first : -1
 }
 
-const withoutComment = (text: string) => text.replace(/(^|[ \t])#.*$/, '').trim()
+function expandedValue({ quote, text }: WrittenValue, lookup: Lookup): string {
+  if (quote === "'") return text.replaceAll("\\'", "'")
+  if (quote === '"') return unquote(text, lookup)
+  const comment = text.search(/(?:^|[ \t])#/)
+  return substitute((comment < 0 ? text : text.slice(0, comment)).trim(), lookup)
+}
 
 function filledIn(path: string, line: number, fill: () => string): string {
   try {
     return fill()
   } catch (error) {
-    if (!(error instanceof TemplateProblem)) throw error
+    if (!(error instanceof TemplateProblem || error instanceof ValueError)) throw error
     throw new ValueError(`failed to read ${path}: line ${line}: ${error.message}`)
   }
 }

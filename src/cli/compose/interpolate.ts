@@ -1,8 +1,11 @@
 // Replaces variables in the values of a Compose file: $V ${V} ${V:-d} ${V-d} ${V:?e} ${V?e} ${V:+a} ${V+a}, also
-// nested, and $$ for a dollar sign. As in docker, keys are not interpolated, and a value with variables is converted to
+// nested, and $$ for a dollar sign. As in Compose, a $ before anything else stays.
+// As in docker, keys are not interpolated, and a value with variables is converted to
 // the type that its key needs.
 
+import { LIMITS } from '../../api/limits.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
+import { ValueError } from '../../lib/go-text/strconv.ts'
 import { ComposeError, type Entry, type Node, type Scalar, type ScalarNode } from './node.ts'
 import { castText, childShape, type Shape, scalarShape } from './shape.ts'
 
@@ -16,17 +19,22 @@ class MissingVariable extends TemplateProblem {}
 
 /**
  * Replaces the variables in `template`. Calls `onUnset` for each variable that has neither a value nor a default.
- * @throws {TemplateProblem}
+ * @throws {TemplateProblem | ValueError} the latter at a limit
  */
 export function substitute(template: string, lookup: Lookup, onUnset: (name: string) => void = () => {}): string {
   return new Substitution(template, lookup, onUnset).run()
 }
+
+const PLAIN = /[^$}]+/y
+const NAME = /[_a-zA-Z][_a-zA-Z0-9]*/y
+const OPERATOR = /:?[-?+]|\}/y
 
 class Substitution {
   readonly #text: string
   readonly #lookup: Lookup
   readonly #onUnset: (name: string) => void
   #at = 0
+  #depth = 0
 
   constructor(text: string, lookup: Lookup, onUnset: (name: string) => void) {
     this.#text = text
@@ -51,10 +59,17 @@ class Substitution {
         return out
       }
       this.#at++
-      out += char === '$' ? this.#variable() : char
+      out += char === '$' ? this.#variable() : char + (this.#take(PLAIN) ?? '')
     }
     if (end !== '') throw new TemplateProblem(this.#text)
     return out
+  }
+
+  #take(pattern: RegExp): string | undefined {
+    pattern.lastIndex = this.#at
+    const found = pattern.exec(this.#text)?.[0]
+    this.#at += found?.length ?? 0
+    return found
   }
 
   #variable(): string {
@@ -64,14 +79,13 @@ class Substitution {
     }
     const braced = this.#text[this.#at] === '{'
     if (braced) this.#at++
-    const name = /^[_a-zA-Z][_a-zA-Z0-9]*/.exec(this.#text.slice(this.#at))?.[0]
+    const name = this.#take(NAME)
+    if (name === undefined && !braced) return '$'
     if (name === undefined) throw new TemplateProblem(this.#text)
-    this.#at += name.length
     const value = this.#lookup(name)
     if (!braced) return this.#valueOf(name, value)
-    const operator = /^(?::?[-?+]|\})/.exec(this.#text.slice(this.#at))?.[0]
+    const operator = this.#take(OPERATOR)
     if (operator === undefined) throw new TemplateProblem(this.#text)
-    this.#at += operator.length
     if (operator === '}') return this.#valueOf(name, value)
     const isMissing = value === undefined || (operator.startsWith(':') && value === '')
     const kind = operator.at(-1)!
@@ -87,6 +101,7 @@ class Substitution {
   }
 
   #word(isUsed: boolean): string {
+    if (this.#depth === LIMITS.nesting) throw new ValueError(`more than ${LIMITS.nesting} levels of nested variables`)
     const inner = isUsed
       ? new Substitution(this.#text, this.#lookup, this.#onUnset)
       : new Substitution(
@@ -95,6 +110,7 @@ class Substitution {
           () => {},
         )
     inner.#at = this.#at
+    inner.#depth = this.#depth + 1
     const word = inner.#until('}')
     this.#at = inner.#at
     return word
@@ -149,8 +165,8 @@ function interpolateText(
   try {
     filled = substitute(text, lookup, onUnset)
   } catch (error) {
+    if (error instanceof MissingVariable || error instanceof ValueError) throw new ComposeError(node.at, error.message)
     if (!(error instanceof TemplateProblem)) throw error
-    if (error instanceof MissingVariable) throw new ComposeError(node.at, error.message)
     throw new ComposeError(
       node.at,
       `invalid interpolation format for ${path}: ${quote(error.message)}; you may need to escape any $ with another $`,

@@ -4,10 +4,12 @@ import { bool, compact, dictionary, extensions, given, itemsIn, mapIn, text } fr
 import type { Lookup } from './interpolate.ts'
 import type { FileObjectModel, NetworkModel, VolumeModel } from './model.ts'
 import { ComposeError, type Entry, type MapNode } from './node.ts'
+import type { StackSize } from './stack-size.ts'
 
 export interface LoadOptions {
   readonly lookup: Lookup
   readonly warn: (message: string) => void
+  readonly size: StackSize
 }
 
 interface External {

@@ -182,17 +182,17 @@ function envFiles(map: MapNode): readonly EnvFileModel[] | undefined {
  * Combines the variables of `env_file` and `environment`. `environment` takes precedence. As in docker, a variable with
  * no value or an empty value gets its value from swarmctl's environment or a `.env` file, if it is set there.
  */
-function wholeEnvironment(map: MapNode, { lookup }: LoadOptions): Environment {
+function wholeEnvironment(map: MapNode, { lookup, size }: LoadOptions): Environment {
   const variables = new Map<string, string | null>()
   const set = (name: string, value: string | null) => {
-    variables.set(name, value === null || value === '' ? (lookup(name) ?? value) : value)
+    variables.set(name, value === null || value === '' ? (size.counting(lookup)(name) ?? value) : value)
   }
   const fromFiles = new Map<string, string>()
   for (const { path, from, format, isPlain, required = true, at } of envFiles(map) ?? []) {
     const whole = absolute(from, path)
     if (!required && !existsSync(whole)) continue
     const read = isPlain || format === 'raw' ? readEnvFile : readDotEnv
-    const found = located({ at }, () => read(whole, lookup))
+    const found = located({ at }, () => read(whole, lookup, size))
     for (const [name, value] of found) fromFiles.set(name, value)
   }
   for (const [name, value] of fromFiles) set(name, value)
@@ -201,11 +201,11 @@ function wholeEnvironment(map: MapNode, { lookup }: LoadOptions): Environment {
 }
 
 /** Combines the labels of `label_file` and `labels`. `labels` takes precedence. */
-function labels(map: MapNode, { lookup }: LoadOptions): Dictionary | undefined {
+function labels(map: MapNode, { lookup, size }: LoadOptions): Dictionary | undefined {
   const own = dictionary(map, 'labels')
   const files = itemsIn(map, 'label_file')
   if (!files) return own
-  const found = files.map((item) => [...located(item, () => readEnvFile(textOf(item), lookup))])
+  const found = files.map((item) => [...located(item, () => readEnvFile(textOf(item), lookup, size))])
   return new Map([...found.flat(), ...(own ?? [])])
 }
 

@@ -16,6 +16,7 @@ import type { ComposeModel, ServiceModel } from './model.ts'
 import { ComposeError, type Entry, type MapNode } from './node.ts'
 import { selectServices } from './profiles.ts'
 import { type ComposeFile, readProject } from './project.ts'
+import { StackSize } from './stack-size.ts'
 import { useWarnings } from './uses.ts'
 
 export interface LoadSettings {
@@ -47,7 +48,12 @@ export function projectDirectory(files: readonly string[]): string {
 export function loadCompose(files: readonly ComposeFile[], settings: LoadSettings): Loaded {
   const warnings = new Set<string>()
   const { directory, skipInterpolation = false } = settings
-  const options: LoadOptions = { lookup: variables(settings), warn: (message) => void warnings.add(message) }
+  const size = new StackSize()
+  const options: LoadOptions = {
+    lookup: variables(settings, size),
+    warn: (message) => void warnings.add(message),
+    size,
+  }
   const project = readProject(files, { directory, skipInterpolation, ...options })
   const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
   const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active])
@@ -56,14 +62,14 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
   return { model, warnings: [...useWarnings(root, fileShape), ...warnings, ...unordered] }
 }
 
-function variables({ environment, envFiles, directory }: LoadSettings): Lookup {
+function variables({ environment, envFiles, directory }: LoadSettings, size: StackSize): Lookup {
   const own: Lookup = (name) => (Object.hasOwn(environment, name) ? environment[name] : undefined)
   const implied = join(directory, '.env')
   const paths = envFiles.length > 0 ? envFiles : existsSync(implied) ? [implied] : []
   const fromFiles = new Map<string, string>()
   for (const path of paths) {
     try {
-      for (const [name, value] of readDotEnv(path, (name) => own(name) ?? fromFiles.get(name)))
+      for (const [name, value] of readDotEnv(path, (name) => own(name) ?? fromFiles.get(name), size))
         fromFiles.set(name, value)
     } catch (error) {
       if (error instanceof ValueError) throw new CliError(error.message)

@@ -1,31 +1,21 @@
-// Parses YAML into a tree with positions, with the same result as docker's parser. Anchors and merge keys are resolved,
-// and duplicate keys are an error.
+// Parses YAML into a tree with positions. Anchors and merge keys are resolved, and duplicate keys are an error.
 
+import { LIMITS } from '../../api/limits.ts'
 import { ComposeError, type Entry, type MapNode, type MergeTag, type Node, type Position, place } from './node.ts'
 import { parseDocument, type WrittenNode, type WrittenPair } from './yaml/parse-document.ts'
 import { type Resolved, resolvePlain } from './yaml/resolve-scalar.ts'
 import { type Mark, YamlProblem } from './yaml/text-cursor.ts'
 
-const MAX_DEPTH = 100
-/**
- * The largest file that is read. Real stack files are smaller, and parsing a file of this size takes about a second.
- */
-export const MAX_FILE_BYTES = 4 * 2 ** 20
-
 export interface YamlLimits {
   readonly bytes: number
-  /**
-   * The largest number of nodes in the tree. Without this limit, a small file with many aliases could fill the memory.
-   */
+  /** Keys and values, with each alias counted as a copy of its anchor. */
   readonly nodes: number
 }
 
-const COMPOSE_LIMITS: YamlLimits = { bytes: MAX_FILE_BYTES, nodes: 200_000 }
+const COMPOSE_LIMITS: YamlLimits = { bytes: LIMITS.textFileBytes, nodes: LIMITS.fileValues }
+const MAX_DEPTH = LIMITS.nesting
 
-/** Any character that YAML does not allow, such as most control characters. docker's parser refuses them too. */
-const CONTROL = /[^\t\n\r\x20-\x7e\x85\xa0-\ufffd]/
-
-const LINE_END = /\r\n|[\n\r\u0085\u2028\u2029]/
+const LINE_END = /\r\n|[\n\r]/
 
 const YAML_TAG = 'tag:yaml.org,2002:'
 
@@ -44,10 +34,10 @@ export function parseYaml(text: string, file: string, limits: YamlLimits = COMPO
       `the file is too large: ${sizeBytes} bytes, ${limits.bytes} at most`,
     )
   }
-  refuseControls(text, file)
+  refuseBinary(text, file)
   const builder = new TreeBuilder(file, limits.nodes)
   try {
-    const { root: written, count } = parseDocument(text, MAX_DEPTH)
+    const { root: written, count } = parseDocument(text, { depth: MAX_DEPTH, nodes: limits.nodes })
     const root = written && builder.build(written, 0)
     if (root?.kind !== 'map') {
       const hint = text.trim() === '' ? ': the file is empty' : ''
@@ -74,25 +64,32 @@ function hiddenSpace(text: string, { line }: Mark): string {
   return `: line ${found + 1}, column ${lines[found]!.indexOf('\u00a0') + 1} has a no-break space (U+00A0): type a space`
 }
 
-function refuseControls(text: string, file: string): void {
-  const at = text.search(CONTROL)
+function refuseBinary(text: string, file: string): void {
+  const at = text.indexOf('\0')
   if (at < 0) return
   const before = text.slice(0, at).split(LINE_END)
-  const code = text.charCodeAt(at).toString(16).toUpperCase().padStart(4, '0')
   throw new ComposeError(
     { file, line: before.length, column: before.at(-1)!.length + 1 },
-    `yaml: control characters are not allowed: U+${code}`,
+    'yaml: control characters are not allowed: U+0000',
   )
+}
+
+/** The value of an anchor. All its aliases share the one node. */
+interface Anchored {
+  readonly node: Node
+  /** The number of nodes in it, and of levels below it. */
+  readonly count: number
+  readonly height: number
 }
 
 class TreeBuilder {
   readonly warnings: string[] = []
   readonly #file: string
   readonly #maxNodes: number
-  readonly #anchors = new Map<string, WrittenNode>()
-  /** Anchors whose value is not complete yet. An alias to such an anchor would contain itself. */
-  readonly #open = new Set<string>()
+  /** 'open': the value is not complete yet, so an alias to it would contain itself. */
+  readonly #anchors = new Map<string, Anchored | 'open'>()
   #count = 0
+  #deepest = 0
 
   constructor(file: string, maxNodes: number) {
     this.#file = file
@@ -105,24 +102,41 @@ class TreeBuilder {
 
   build(node: WrittenNode, depth: number): Node {
     const at = this.position(node.at)
-    if (++this.#count > this.#maxNodes) throw new ComposeError(at, 'yaml: document contains excessive aliasing')
-    if (depth > MAX_DEPTH) throw new ComposeError(at, `yaml: more than ${MAX_DEPTH} levels of nesting`)
     if (node.kind === 'alias') return this.#follow(node.name, at, depth)
+    if (++this.#count > this.#maxNodes) throw new ComposeError(at, `yaml: more than ${this.#maxNodes} keys and values`)
+    this.#reach(depth, at)
     const { anchor } = node
     if (anchor === undefined) return this.#read(node, at, depth)
-    // Several anchors can have the same name. An alias refers to the last such anchor before the alias.
-    this.#anchors.set(anchor, node)
-    this.#open.add(anchor)
+    const [count, deepest] = [this.#count, this.#deepest]
+    this.#deepest = depth
+    this.#anchors.set(anchor, 'open')
     const built = this.#read(node, at, depth)
-    this.#open.delete(anchor)
+    // Several anchors can have the same name. An alias refers to the one that begins last before it.
+    if (this.#anchors.get(anchor) === 'open') {
+      this.#anchors.set(anchor, { node: built, count: this.#count - count + 1, height: this.#deepest - depth })
+    }
+    this.#deepest = Math.max(deepest, this.#deepest)
     return built
+  }
+
+  #reach(depth: number, at: Position): void {
+    if (depth > MAX_DEPTH) throw new ComposeError(at, `yaml: more than ${MAX_DEPTH} levels of nesting`)
+    this.#deepest = Math.max(this.#deepest, depth)
   }
 
   #follow(name: string, at: Position, depth: number): Node {
     const target = this.#anchors.get(name)
     if (!target) throw new ComposeError(at, `yaml: unknown anchor '${name}' referenced`)
-    if (this.#open.has(name)) throw new ComposeError(at, `yaml: anchor '${name}' value contains itself`)
-    return this.build(target, depth + 1)
+    if (target === 'open') throw new ComposeError(at, `yaml: anchor '${name}' value contains itself`)
+    this.#count += target.count
+    if (this.#count > this.#maxNodes) {
+      throw new ComposeError(
+        at,
+        `yaml: document contains excessive aliasing: more than ${this.#maxNodes} keys and values`,
+      )
+    }
+    this.#reach(depth + target.height, at)
+    return target.node
   }
 
   #read(node: Exclude<WrittenNode, { readonly kind: 'alias' }>, at: Position, depth: number): Node {
@@ -146,20 +160,14 @@ class TreeBuilder {
         return this.#map(node.pairs, at, depth)
       case 'list':
         return { kind: 'list', items: node.items.map((item) => this.build(item, depth + 1)), at }
-      case 'scalar': {
-        const { isTime, ...scalar } = scalarOf(node.text, node.isPlain, tag, at)
-        if (isTime) {
-          const quoted = JSON.stringify(node.text)
-          this.warnings.push(`${place(at)}: ${node.text} is a time, and is read as "${scalar.value}": write ${quoted}`)
-        }
-        return { kind: 'scalar', ...scalar, at }
-      }
+      case 'scalar':
+        return { kind: 'scalar', ...scalarOf(node.text, node.isPlain, tag), at }
     }
   }
 
   #map(pairs: readonly WrittenPair[], at: Position, depth: number): MapNode {
     const entries = new Map<string, Entry>()
-    let merged: Node | undefined
+    const merged: Node[] = []
     for (const pair of pairs) {
       const key = this.build(pair.key, depth + 1)
       const isMerge = pair.key.kind === 'scalar' && pair.key.isPlain && pair.key.text === '<<'
@@ -167,15 +175,15 @@ class TreeBuilder {
         throw new ComposeError(key.at, `Non-string key${key.kind === 'scalar' ? `: ${String(key.value)}` : ''}`)
       }
       const earlier = entries.get(key.value)
-      if (earlier || (isMerge && merged)) {
-        const line = earlier?.keyAt.line ?? merged!.at.line
+      if (earlier) {
+        const { line } = earlier.keyAt
         throw new ComposeError(key.at, `yaml: mapping key "${key.value}" already defined at line ${line}`)
       }
       const node = this.build(pair.value, depth + 1)
-      if (isMerge) merged = node
+      if (isMerge) merged.push(node)
       else entries.set(key.value, { keyAt: key.at, node })
     }
-    if (merged) mergeInto(entries, merged)
+    for (const source of merged) mergeInto(entries, source)
     return { kind: 'map', entries, at }
   }
 }
@@ -185,31 +193,20 @@ class TreeBuilder {
  * mappings, and each mapping over the mappings after it.
  */
 function mergeInto(entries: Map<string, Entry>, source: Node): void {
-  const maps = source.kind === 'list' ? source.items : [source]
-  for (const map of maps) {
-    if (map.kind !== 'map') {
-      throw new ComposeError(map.at, 'yaml: map merge requires map or sequence of maps as the value')
-    }
-    for (const [key, entry] of map.entries) if (!entries.has(key)) entries.set(key, entry)
+  if (source.kind === 'scalar') {
+    throw new ComposeError(source.at, 'yaml: map merge requires map or sequence of maps as the value')
   }
+  if (source.kind === 'list') for (const item of source.items) mergeInto(entries, item)
+  else for (const [key, entry] of source.entries) if (!entries.has(key)) entries.set(key, entry)
 }
 
-/** @throws {ComposeError} if the text does not have the type of its tag, as in `!!int abc` */
-function scalarOf(text: string, isPlain: boolean, tag: string | undefined, at: Position): Resolved {
+/** A text that does not have the type of its tag, as in `!!bool yes`, is read without the tag. Its key decides whether it fits. */
+function scalarOf(text: string, isPlain: boolean, tag: string | undefined): Resolved {
   if (tag === undefined) return isPlain ? resolvePlain(text) : { value: text }
   const type = tag.startsWith(YAML_TAG) ? tag.slice(YAML_TAG.length) : 'str'
   if (type === 'binary') return { value: Buffer.from(text, 'base64').toString() }
-  if (!['null', 'bool', 'int', 'float', 'timestamp'].includes(type)) return { value: text }
+  if (!['null', 'bool', 'int', 'float'].includes(type)) return { value: text }
   const resolved = resolvePlain(text)
-  const found = typeOf(resolved)
-  if (found === type) return resolved
-  if (found === 'int' && type === 'float') return { ...resolved, isFloat: true }
-  throw new ComposeError(at, `yaml: cannot decode !!${found} \`${text}\` as a !!${type}`)
-}
-
-function typeOf({ value, isFloat, isTime }: Resolved): string {
-  if (value === null) return 'null'
-  if (typeof value === 'string') return isTime ? 'timestamp' : 'str'
-  if (typeof value === 'boolean') return 'bool'
-  return isFloat ? 'float' : 'int'
+  const isNumber = typeof resolved.value === 'number' || typeof resolved.value === 'bigint'
+  return type === 'float' && isNumber ? { ...resolved, isFloat: true } : resolved
 }

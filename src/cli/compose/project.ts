@@ -1,8 +1,9 @@
 // Loads Compose files, and the files that they include or extend, into one tree. Each file is parsed, interpolated,
 // checked and converted to its canonical form with its own base folder and variables. Then all files are merged.
 
-import { existsSync, statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
+import { LIMITS } from '../../api/limits.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -10,12 +11,13 @@ import { readText } from '../line/text-file.ts'
 import { absolute, type CanonicalOptions, canonical } from './canonical.ts'
 import { fileShape } from './compose-keys.ts'
 import { readDotEnv } from './env-file.ts'
-import { given, itemsIn, mapIn, textOf, textOrTexts } from './fields.ts'
+import { given, itemsIn, located, mapIn, textOf, textOrTexts } from './fields.ts'
 import { interpolate, type Lookup } from './interpolate.ts'
 import { mergeFiles, mergeServices, withoutTags } from './merge.ts'
 import { nearest } from './near-miss.ts'
 import { ComposeError, type Entry, field, type MapNode, type Node, type Position, place } from './node.ts'
-import { MAX_FILE_BYTES, parseYaml } from './parse-yaml.ts'
+import { parseYaml } from './parse-yaml.ts'
+import type { StackSize } from './stack-size.ts'
 import { findUses, refuseForbidden } from './uses.ts'
 import { identity, validate } from './validate.ts'
 
@@ -33,6 +35,7 @@ export interface ProjectSettings {
   readonly lookup: Lookup
   readonly warn: (message: string) => void
   readonly skipInterpolation: boolean
+  readonly size: StackSize
 }
 
 /** The base folder and the variables of a file. Included files can have their own. */
@@ -41,8 +44,6 @@ interface Scope {
   readonly lookup: Lookup
 }
 
-/** The largest number of files in a project, with all included and extended files. */
-const MAX_FILES = 200
 const SECTIONS = ['services', 'networks', 'volumes', 'secrets', 'configs'] as const
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@|oci:)/i
 
@@ -55,6 +56,7 @@ class Project {
   readonly #settings: ProjectSettings
   /** Files whose services are extended by services of other files, by path. Each is parsed only once. */
   readonly #extended = new Map<string, MapNode>()
+  readonly #texts = new Map<string, string>()
   #count = 0
 
   constructor(settings: ProjectSettings) {
@@ -79,23 +81,45 @@ class Project {
 
   /** @param earlier the merged tree of the files before this one */
   #tree(file: ComposeFile, { directory, lookup }: Scope, earlier?: MapNode): MapNode {
-    const { warn, skipInterpolation, directory: projectDirectory } = this.#settings
-    if (++this.#count > MAX_FILES) {
-      throw new CliError(`${file.name}: more than ${MAX_FILES} files are included or extended`)
+    const { warn, skipInterpolation, directory: projectDirectory, size } = this.#settings
+    if (++this.#count > LIMITS.stackFiles) {
+      throw new CliError(`${file.name}: more than ${LIMITS.stackFiles} files are included or extended`)
     }
     const parsed = parseYaml(file.text, file.name)
+    size.addTree(parsed.root)
     for (const warning of parsed.warnings) warn(warning)
     refuseForbidden(findUses(parsed.root, fileShape, ''))
     const filled = skipInterpolation
       ? parsed.root
-      : interpolate(parsed.root, fileShape, '', lookup, (name) =>
+      : interpolate(parsed.root, fileShape, '', size.counting(lookup), (name) =>
           warn(`The "${name}" variable is not set. Defaulting to a blank string.`),
         )
     validate(filled, fileShape)
     const hasVolume = (name: string) =>
       [parsed.root, earlier].some((root) => mapIn(root, 'volumes')?.entries.has(name) ?? false)
-    const options: CanonicalOptions = { directory, projectDirectory, lookup, warn, hasVolume }
+    const options: CanonicalOptions = {
+      directory,
+      projectDirectory,
+      lookup: size.counting(lookup),
+      warn,
+      hasVolume,
+      size,
+    }
     return canonical(filled.kind === 'map' ? filled : parsed.root, fileShape, options)
+  }
+
+  /** @throws {ComposeError} with the position `at` */
+  #readFile(path: string, directory: string, by: ComposeFile, at: Position): ComposeFile & { readonly path: string } {
+    const file = findFile(path, directory, by, at)
+    const text =
+      this.#texts.get(file.path) ??
+      located({ at }, () => {
+        const read = readText(file.path)
+        this.#settings.size.add(0, read.length)
+        return read
+      })
+    this.#texts.set(file.path, text)
+    return { ...file, text }
   }
 
   // ---- include ----
@@ -116,7 +140,7 @@ class Project {
     const paths = (map ? textOrTexts(map, 'path') : [textOf(item)]) ?? []
     const [first] = paths
     if (first === undefined || first === '') throw new ComposeError(item.at, 'include: no path is given')
-    const files = paths.map((path) => readFile(path, directory, file, item.at))
+    const files = paths.map((path) => this.#readFile(path, directory, file, item.at))
     for (const { path } of files) {
       if (chain.includes(path)) {
         const names = [...chain, path].map((one) => basename(one)).join(' → ')
@@ -126,7 +150,7 @@ class Project {
     const given = map && textOrTexts(map, 'project_directory')?.[0]
     const own = given === undefined ? dirname(files[0]!.path) : absolute(directory, given)
     const envFiles = (map && textOrTexts(map, 'env_file'))?.map((path) => absolute(directory, path))
-    const inside = { directory: own, lookup: withEnvFiles(lookup, envFiles, own, item.at) }
+    const inside = { directory: own, lookup: withEnvFiles(lookup, envFiles, own, item.at, this.#settings.size) }
     return this.#merged(files, inside, chain)
   }
 
@@ -159,6 +183,8 @@ class Project {
       const where = cycle.slice(0, -1).map(({ at }) => place(at))
       throw new ComposeError(cycle[0]!.at, `circular reference with extends: ${names} (${where.join(', ')})`)
     }
+    if (links.length > LIMITS.nesting)
+      throw new ComposeError(clause.at, `more than ${LIMITS.nesting} levels of extends`)
     const target = textOf(field(clause, 'service')!)
     const path = given(clause, 'file')
     const source = path ? this.#otherFile(textOf(path), from, path.at) : from
@@ -172,12 +198,13 @@ class Project {
       )
     }
     const resolved = this.#resolve(target, base, source, links)
+    this.#settings.size.addTree(resolved)
     const own: MapNode = { ...node, entries: new Map([...node.entries].filter(([key]) => key !== 'extends')) }
     return resolved.kind === 'map' ? mergeServices(resolved, own) : own
   }
 
   #otherFile(path: string, from: Source, at: Position): Source {
-    const file = readFile(path, from.scope.directory, from.file, at)
+    const file = this.#readFile(path, from.scope.directory, from.file, at)
     if (file.path === from.file.path) return from
     const scope = { ...from.scope, directory: dirname(file.path) }
     const known = this.#extended.get(file.path)
@@ -210,12 +237,12 @@ function serviceOf(tree: MapNode, name: string): Node | undefined {
 }
 
 /** @throws {ComposeError} with the position `at` */
-function readFile(
+function findFile(
   path: string,
   directory: string,
   by: ComposeFile,
   at: Position,
-): ComposeFile & { readonly path: string } {
+): { readonly name: string; readonly path: string } {
   if (REMOTE.test(path)) {
     throw new ComposeError(at, `${quote(path)} is not a local file: download it first`)
   }
@@ -223,29 +250,27 @@ function readFile(
   // messages show the path relative to the user's working directory
   const shown = isAbsolute(path) || isAbsolute(by.name) || by.path === undefined ? whole : join(dirname(by.name), path)
   const isBeside = by.path !== undefined && dirname(by.path) === resolve(directory)
-  try {
-    const sizeBytes = statSync(whole, { throwIfNoEntry: false })?.size ?? 0
-    if (sizeBytes > MAX_FILE_BYTES) {
-      throw new ValueError(`${whole} is too large: ${sizeBytes} bytes, ${MAX_FILE_BYTES} at most`)
-    }
-    return { name: isBeside ? shown : whole, text: readText(whole), path: whole }
-  } catch (error) {
-    if (error instanceof ValueError) throw new ComposeError(at, error.message)
-    throw error
-  }
+  return { name: isBeside ? shown : whole, path: whole }
 }
 
 /**
  * Adds the variables of `files` to those of `outer`, which take precedence. If `files` is undefined, `.env` in
  * `directory` is read instead.
  */
-function withEnvFiles(outer: Lookup, files: readonly string[] | undefined, directory: string, at: Position): Lookup {
+function withEnvFiles(
+  outer: Lookup,
+  files: readonly string[] | undefined,
+  directory: string,
+  at: Position,
+  size: StackSize,
+): Lookup {
   const implied = join(directory, '.env')
   const paths = files ?? (existsSync(implied) ? [implied] : [])
   const found = new Map<string, string>()
   for (const path of paths) {
     try {
-      for (const [name, value] of readDotEnv(path, (name) => outer(name) ?? found.get(name))) found.set(name, value)
+      for (const [name, value] of readDotEnv(path, (name) => outer(name) ?? found.get(name), size))
+        found.set(name, value)
     } catch (error) {
       if (error instanceof ValueError) throw new ComposeError(at, error.message)
       throw error

@@ -112,7 +112,7 @@ export function castText(text: string, to: 'boolean' | 'integer' | 'number'): bo
   }
   if (/^[-+]?[0-9]+$/.test(text)) return Number(text)
   if (to === 'integer') return undefined
-  return /^[-+]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][-+]?[0-9]+)?$/.test(text) ? Number(text) : undefined
+  return /^[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?$/.test(text) ? Number(text) : undefined
 }
 
 /** The JSON schema types of a value. 3 and 1.0 are both an integer and a number. */

@@ -25,8 +25,9 @@ export function parse(text: string): string[] {
       word = (word ?? '') + end.content
       i = end.next
     } else {
-      word = (word ?? '') + char
-      i++
+      const run = runAt(text, i, /[^ \t\r\n\\'"]*/y)
+      word = (word ?? '') + run
+      i += run.length
     }
   }
   if (word !== undefined) words.push(word)
@@ -42,7 +43,17 @@ function quoted(text: string, from: number, quote: string): { readonly content: 
       i++
       if (i >= text.length) throw new ValueError('EOF found after escape character')
       content += text[i]
-    } else content += char
+    } else {
+      const run = char + runAt(text, i + 1, /[^\\'"]*/y)
+      content += run
+      i += run.length - 1
+    }
   }
   throw new ValueError('EOF found when expecting closing quote')
+}
+
+/** Ordinary letters are taken together, because a text that grows letter by letter needs thirty times its size. */
+function runAt(text: string, at: number, letters: RegExp): string {
+  letters.lastIndex = at
+  return letters.exec(text)?.[0] ?? ''
 }

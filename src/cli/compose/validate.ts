@@ -4,7 +4,7 @@
 import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../lib/go-text/units.ts'
-import { parsePorts } from '../commands/service/ports.ts'
+import { countPorts } from '../commands/service/ports.ts'
 import { nearest } from './near-miss.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
 import {
@@ -125,7 +125,7 @@ function checkScalar(node: Node, shape: ScalarShape): readonly string[] {
 function checkPort(text: string): void {
   // A port that is written as a text can only have the short form of --publish.
   if (text.includes('=')) throw new ValueError(`invalid containerPort: ${text}`)
-  parsePorts(text)
+  countPorts(text)
 }
 
 function firstTwice(items: readonly Node[]): readonly [number, number] | undefined {

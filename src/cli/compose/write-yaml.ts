@@ -96,12 +96,14 @@ function styleOf(text: string, isKey: boolean): 'plain' | 'single' | 'double' | 
 
 const OLD_BOOLEAN = /^(?:y|Y|yes|Yes|YES|on|On|ON|n|N|no|No|NO|off|Off|OFF)$/
 const BASE_60 = /^[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?$/
+/** docker reads such a text as a time. */
+const TIME =
+  /^\d{4}-\d\d?-\d\d?(?:[Tt]\d\d?:\d\d?:\d\d?(?:[.,]\d+)?(?:Z|[-+]\d\d:\d\d)| \d\d?:\d\d?:\d\d?(?:[.,]\d+)?)?$/
 
 /** Whether YAML parsers read the text as a string even without quotes. */
 function meansText(text: string): boolean {
   if (OLD_BOOLEAN.test(text) || BASE_60.test(text)) return false
-  const { value, isTime = false } = resolvePlain(text)
-  return typeof value === 'string' && !isTime
+  return typeof resolvePlain(text).value === 'string' && !TIME.test(text)
 }
 
 function hasIndicators(text: string): boolean {

@@ -2,6 +2,7 @@
 
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
+import { LIMITS } from '../../api/limits.ts'
 import { CliError } from './cli-error.ts'
 import type { Context } from './command.ts'
 
@@ -10,7 +11,7 @@ const INTERRUPTED = 130
 
 /**
  * Returns the first line of the input without surrounding blanks, or '' if there is no input.
- * @throws {CliError} after Ctrl-C
+ * @throws {CliError} after Ctrl-C, or if the line has no end
  */
 export async function hiddenLine({ stdin, stdout }: Context, prompt: string): Promise<string> {
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() })
@@ -23,8 +24,17 @@ export async function hiddenLine({ stdin, stdout }: Context, prompt: string): Pr
     isInterrupted = true
     lines.close()
   })
+  let sizeBytes = 0
+  const count = (chunk: Buffer | string) => {
+    sizeBytes += chunk.length
+    if (sizeBytes > LIMITS.textFileBytes) lines.close()
+  }
+  stdin.on('data', count)
   const answer = await answers.next()
   lines.close()
+  stdin.off('data', count)
+  if (sizeBytes > LIMITS.textFileBytes)
+    throw new CliError(`stdin: the line is too long: ${LIMITS.textFileBytes} bytes at most`)
   if (stdin.isTTY) stdout.write('\n')
   if (isInterrupted) throw new CliError('', INTERRUPTED)
   return answer.done ? '' : String(answer.value).trim()

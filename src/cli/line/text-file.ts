@@ -1,10 +1,11 @@
 // Reads text files as editors save them: UTF-8, or UTF-16 with a byte-order mark. Files in other encodings are refused,
 // because the cluster would receive other characters than the user sees in the editor.
 
-import { readFileSync } from 'node:fs'
+import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { readFileWithin } from './read-file.ts'
 
 const LINE_END = /\r\n|\n|\r/
 const AS_UTF8 = 'save the file as UTF-8'
@@ -16,11 +17,12 @@ export function readText(path: string): string {
   return decodeText(readBytes(path), path)
 }
 
-/** @throws {ValueError} with Go's text for the reason */
-export function readBytes(path: string): Buffer {
+/** @throws {ValueError} with Go's text for the reason, or if the file is too large */
+export function readBytes(path: string, maxBytes: number = LIMITS.textFileBytes): Buffer {
   try {
-    return readFileSync(path)
+    return readFileWithin(path, maxBytes)
   } catch (error) {
+    if (error instanceof ValueError) throw error
     const code = errorCode(error)
     if (code === 'ENOENT') throw new ValueError(`open ${path}: no such file or directory`)
     if (code === 'EACCES') throw new ValueError(`open ${path}: permission denied`)
@@ -71,9 +73,9 @@ function firstInvalid(bytes: Buffer): string {
       return false
     }
   }
-  const lines = linesOf(bytes.toString('latin1')).map((line) => Buffer.from(line, 'latin1'))
-  const number = lines.findIndex((line) => !isValid(line))
-  const line = lines[number] ?? Buffer.alloc(0)
+  const lines = linesOf(bytes.toString('latin1'))
+  const number = lines.findIndex((line) => /[\x80-\xff]/.test(line) && !isValid(Buffer.from(line, 'latin1')))
+  const line = Buffer.from(lines[number] ?? '', 'latin1')
   const before = line.toString().split('\ufffd')[0] ?? ''
   const byte = line[Buffer.byteLength(before)] ?? 0
   const letter = byte < 0xa0 ? (WINDOWS_LETTERS[byte - 0x80] ?? ' ') : String.fromCharCode(byte)

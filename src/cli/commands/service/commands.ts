@@ -1,8 +1,7 @@
 // The commands of `swarmctl service`.
 
-import { readFileSync } from 'node:fs'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { errorCode, errorMessage } from '../../../lib/errors.ts'
+import { errorMessage } from '../../../lib/errors.ts'
 import { cut, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
 import type { NetworkJson, ServiceJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
@@ -21,6 +20,7 @@ import {
   textType,
 } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'
 import { serviceShape } from '../../output/shapes/swarm.ts'
 import { serviceRebalanceCommand } from '../rebalance.ts'
@@ -41,15 +41,9 @@ const OPERANDS_ONE = { min: 1, max: 1 }
 const OPERANDS_SOME = { min: 1, max: undefined }
 
 function readEnvFiles(context: Context, flags: Flags): string[] {
-  return flags.list('env-file').flatMap((name) => {
-    try {
-      return parseEnvFile(name, readFileSync(name), context.environment)
-    } catch (error) {
-      if (error instanceof ValueError) throw new CliError(error.message)
-      if (errorCode(error) === 'ENOENT') throw new CliError(`open ${name}: no such file or directory`)
-      throw new CliError(`open ${name}: ${errorMessage(error)}`)
-    }
-  })
+  return flags
+    .list('env-file')
+    .flatMap((name) => orExplain(() => parseEnvFile(name, readBytes(name), context.environment)))
 }
 
 /** Turns a ValueError from `build` into an error for the user. */
@@ -126,7 +120,7 @@ async function update(context: Context, flags: Flags, operands: readonly string[
   const resolved = await resolveNames(client, flags)
   const removals = new Removals(flags)
   const changed = orExplain(() => updateSpec(service.Spec, flags, resolved, removals))
-  printWarnings(context, removals.check())
+  printWarnings(context, removals.warnings())
   const image = changed.TaskTemplate?.ContainerSpec?.Image ?? ''
   const auth = flags.on('with-registry-auth') ? await registryAuth(context, image) : ''
   const { spec, warning } = flags.changed('image')

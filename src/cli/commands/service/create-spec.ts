@@ -16,7 +16,7 @@ import { parseBytes, parseCpus } from '../../../lib/go-text/units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
 import { parseMount } from './mount.ts'
-import { parsePublications, portsOf, publishLabels } from './ports.ts'
+import { parseAllPublications, portsOf, publishLabels } from './ports.ts'
 import type { Resolved } from './resolve.ts'
 import {
   effectiveCapabilities,
@@ -72,7 +72,7 @@ export function createSpec(
   const constraints = flags.list('constraint')
   const preferences = flags.list('placement-pref').map(parsePlacementPreference)
   const maxReplicas = flags.uint('replicas-max-per-node') ?? 0
-  const publications = flags.list('publish').flatMap(parsePublications)
+  const publications = parseAllPublications(flags.list('publish'))
   const ports = portsOf(publications)
   const logDriver = flags.text('log-driver')
   return {

@@ -17,7 +17,7 @@ import {
   uintType,
 } from '../../line/flags.ts'
 import { parseMount } from './mount.ts'
-import { parsePorts } from './ports.ts'
+import { countPorts } from './ports.ts'
 import {
   checkGenericResource,
   normalizeDnsSearch,
@@ -37,7 +37,7 @@ const HEALTH_UNITS = '(ms|s|m|h)'
 
 const commandType = parsed('command', parseWords)
 const mountType = parsed('mount', parseMount)
-const portType = parsed('port', parsePorts)
+const portType = parsed('port', countPorts)
 const secretType = parsed('secret', parseSecret)
 const configType = parsed('config', parseConfig)
 const networkType = parsed('network', parseNetwork)

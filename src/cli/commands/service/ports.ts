@@ -2,11 +2,13 @@
 // Docker's spec has no field for the address, so the address is stored in a label of the service
 // (api/publish-addresses.ts).
 
+import { LIMITS } from '../../../api/limits.ts'
 import { addressProblem, isEveryAddress, publishLabel } from '../../../api/publish-addresses.ts'
 import type { Labels, PortConfig } from '../../../api/spec.ts'
 import { parseAddress, parseCidr } from '../../../lib/cidr.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { cut, ValueError } from '../../../lib/go-text/strconv.ts'
+import { groupBy } from '../../../lib/group-by.ts'
 
 export interface Publication {
   readonly port: PortConfig
@@ -21,7 +23,32 @@ export function parsePorts(text: string): PortConfig[] {
 
 /** Like `parsePorts`, but with the addresses of each port. */
 export function parsePublications(text: string): Publication[] {
-  return /\w+=\w+(,\w+=\w+)*/.test(text) ? [parseLong(text)] : parseShort(text)
+  const { count, at } = parseRange(text)
+  return Array.from({ length: count }, (_, index) => at(index))
+}
+
+/** Checks a value like `parsePorts`, without expanding its range. */
+export function countPorts(text: string): number {
+  return parseRange(text).count
+}
+
+/** The ports of all values of a flag. @throws {ValueError} if they are too many */
+export function parseAllPublications(texts: readonly string[]): Publication[] {
+  const count = texts.reduce((sum, text) => sum + countPorts(text), 0)
+  if (count > LIMITS.expandedPorts)
+    throw new ValueError(`too many ports: ${count}; a service can publish ${LIMITS.servicePorts}`)
+  return texts.flatMap(parsePublications)
+}
+
+interface PortRange {
+  readonly count: number
+  readonly at: (index: number) => Publication
+}
+
+function parseRange(text: string): PortRange {
+  if (!/\w=\w/.test(text)) return parseShort(text)
+  const only = parseLong(text)
+  return { count: 1, at: () => only }
 }
 
 /**
@@ -29,10 +56,13 @@ export function parsePublications(text: string): Publication[] {
  * an address, it is listed twice, and the managers refuse this contradiction.
  */
 export function portsOf(publications: readonly Publication[]): PortConfig[] {
-  const all = publications.map(({ port }) => port)
-  return all.filter((port, at) => {
-    const first = all.findIndex((other) => samePort(other, port))
-    return first === at || publications[at]?.addresses.length === 0 || publications[first]?.addresses.length === 0
+  const firsts = new Map<string, Publication>()
+  return publications.flatMap((publication) => {
+    const { port, addresses } = publication
+    const key = `${port.PublishedPort ?? 0}:${targetKey(port)}`
+    const first = firsts.get(key)
+    if (!first) firsts.set(key, publication)
+    return !first || addresses.length === 0 || first.addresses.length === 0 ? [port] : []
   })
 }
 
@@ -41,14 +71,11 @@ export function portsOf(publications: readonly Publication[]): PortConfig[] {
  * address, because it is then open on all addresses.
  */
 export function publishLabels(publications: readonly Publication[]): Labels {
-  const byLabel = new Map<string, readonly string[]>()
-  for (const { port, addresses } of publications) {
-    const label = labelOf(port)
-    const before = byLabel.get(label)
-    const isEverywhere = addresses.length === 0 || before?.length === 0
-    byLabel.set(label, isEverywhere ? [] : [...new Set([...(before ?? []), ...addresses])])
-  }
-  return Object.fromEntries([...byLabel].flatMap(([label, all]) => (all.length > 0 ? [[label, all.join(',')]] : [])))
+  const byLabel = groupBy(publications, ({ port }) => labelOf(port))
+  const restricted = [...byLabel].filter(([, all]) => all.every(({ addresses }) => addresses.length > 0))
+  return Object.fromEntries(
+    restricted.map(([label, all]) => [label, [...new Set(all.flatMap(({ addresses }) => addresses))].join(',')]),
+  )
 }
 
 export function labelOf({ Protocol: protocol = 'tcp', PublishedPort: published = 0 }: PortConfig): string {
@@ -118,7 +145,7 @@ function portNumber(text: string, which: string): number {
   return Number(text)
 }
 
-function parseShort(text: string): Publication[] {
+function parseShort(text: string): PortRange {
   const { address, host, container } = splitAddress(text)
   const [number = '', protocolText = ''] = container.split('/')
   const protocol = (protocolText || 'tcp').toLowerCase()
@@ -137,7 +164,7 @@ function parseShort(text: string): Publication[] {
     throw new ValueError(`invalid proto: ${protocolText}`)
   }
   const count = Math.max(size, published ? published.end - published.start : 0)
-  return Array.from({ length: count + 1 }, (_, i) => {
+  const at = (i: number): Publication => {
     const port: PortConfig = {
       Protocol: protocol,
       TargetPort: size === 0 ? target.start : target.start + i,
@@ -145,7 +172,10 @@ function parseShort(text: string): Publication[] {
       PublishMode: 'ingress',
     }
     return { port, addresses: hostAddresses(address === '' ? [] : [hostIp], port) }
-  })
+  }
+  // Only the first port of a range can be invalid: it may be 0.
+  at(0)
+  return { count: count + 1, at }
 }
 
 function splitAddress(text: string): { address: string; host: string; container: string } {
@@ -161,19 +191,9 @@ function range(text: string, error: string): { start: number; end: number } {
   return { start: Number(first), end: Number(last) }
 }
 
-function samePort(a: PortConfig, b: PortConfig): boolean {
-  return sameTarget(a, b) && (a.PublishedPort ?? 0) === (b.PublishedPort ?? 0)
-}
-
-const orDefault = (port: PortConfig) => ({
-  protocol: port.Protocol || 'tcp',
-  mode: port.PublishMode || 'ingress',
-})
-
-/** Compares target port, protocol and mode, by which --publish-rm selects ports. The published port does not matter. */
-export function sameTarget(a: PortConfig, b: PortConfig): boolean {
-  const [left, right] = [orDefault(a), orDefault(b)]
-  return left.protocol === right.protocol && left.mode === right.mode && a.TargetPort === b.TargetPort
+/** Target port, protocol and mode, by which --publish-rm selects ports. The published port does not matter. */
+export function targetKey({ TargetPort: target, Protocol: protocol, PublishMode: mode }: PortConfig): string {
+  return `${target}/${protocol || 'tcp'}/${mode || 'ingress'}`
 }
 
 /**

@@ -2,9 +2,10 @@
 // place of one replica: if its task ends, a new task takes the same slot. A tracker remembers the line number of each
 // slot between readings, and does no input or output.
 
+import { groupBy } from '../../../lib/group-by.ts'
 import type { ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import type { ProgressLine } from '../../output/progress-display.ts'
-import { isThere, runsForGood, type SlotState, slotState } from './slot-state.ts'
+import { hasEnded, isLive, isThere, newestFirst, runsForGood, type SlotState, slotState } from './slot-state.ts'
 
 /** Docker's order of the task states. Tasks in other states (remove, orphaned) are ignored. */
 const RANKS: Readonly<Record<string, number>> = {
@@ -169,6 +170,13 @@ class ReplicatedProgress implements ProgressTracker {
   }
 }
 
+/** Nodes whose last task the managers have stopped without a successor, because the node is drained or no longer meets the constraints. */
+function leftNodes(tasks: readonly TaskJson[]): ReadonlySet<string> {
+  const byNode = [...groupBy(tasks, ({ NodeID = '' }) => NodeID)]
+  const left = byNode.filter(([, own]) => !own.some(isLive) && !hasEnded(own.toSorted(newestFirst)[0]!))
+  return new Set(left.map(([node]) => node))
+}
+
 class GlobalProgress implements ProgressTracker {
   #started = false
   #done = false
@@ -176,7 +184,10 @@ class GlobalProgress implements ProgressTracker {
   next(reading: Reading): Step {
     const { activeNodes, rollback } = reading
     // Tasks on nodes that are down are ignored, so that the command does not wait for these nodes.
-    const tasks = reading.tasks.filter(({ NodeID = '' }) => NodeID === '' || activeNodes.has(NodeID))
+    const left = leftNodes(reading.tasks)
+    const tasks = reading.tasks.filter(
+      ({ NodeID = '' }) => NodeID === '' || (activeNodes.has(NodeID) && !left.has(NodeID)),
+    )
     const byNode = currentTasks(tasks, (task) => task.NodeID ?? '')
     const lines: ProgressLine[] = []
     if (!this.#started) {
@@ -291,8 +302,11 @@ class GlobalJobProgress implements ProgressTracker {
       this.#nodes = new Set(own.map((task) => task.NodeID ?? ''))
       lines.push(jobProgress(0, this.#nodes.size))
     }
+    const left = leftNodes(own)
     const isComplete = (node: string) => own.some((task) => task.NodeID === node && task.Status.State === 'complete')
-    const nodes = new Set([...this.#nodes].filter((node) => activeNodes.has(node) || isComplete(node)))
+    const nodes = new Set(
+      [...this.#nodes].filter((node) => (activeNodes.has(node) && !left.has(node)) || isComplete(node)),
+    )
     const awaited = own.filter(({ NodeID = '' }) => nodes.has(NodeID))
     const byNode = leastAdvanced(awaited, (task) => task.NodeID ?? '')
     if (nodes.size <= MAX_LINES) for (const [node, task] of byNode) lines.push(jobLine(node, task))

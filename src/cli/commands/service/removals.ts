@@ -1,14 +1,13 @@
 // Finds the objects that `service update --…-rm VALUE` removes. For each kind of object docker accepts only one form of
 // VALUE, such as the target path of a mount, and ignores a VALUE that matches nothing. swarmctl also accepts other
-// forms, such as the id of a secret, and reports a VALUE that matches nothing. It tries docker's form first, so that a
+// forms, such as the id of a secret, and warns of a VALUE that matches nothing. It tries docker's form first, so that a
 // command has the same effect as with docker.
 
 import { posix } from 'node:path'
 import type { PortConfig } from '../../../api/spec.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
-import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
-import { parsePorts, sameTarget } from './ports.ts'
+import { parsePorts, targetKey } from './ports.ts'
 import { normalizeIp } from './values.ts'
 
 /** One way to compare a flag's value with an item. Returns true if they match. */
@@ -19,6 +18,8 @@ interface Unmatched {
   readonly value: string
   readonly present: readonly string[]
 }
+
+const MOST_LISTED = 20
 
 export class Removals {
   readonly #flags: Flags
@@ -42,20 +43,13 @@ export class Removals {
     return items.filter((item) => !gone.has(item))
   }
 
-  /**
-   * Reports the values that matched nothing. If the command has other flags, the reports are only warnings, so that
-   * scripts can remove an object that may already be gone.
-   * @returns the warnings
-   * @throws {CliError} if the command has only --…-rm flags and a value matched nothing
-   */
-  check(): readonly string[] {
-    const lines = this.#unmatched.map(({ flag, value, present }) => {
-      const has = present.length > 0 ? `the service has ${present.join(', ')}` : 'the service has none'
-      return `--${flag} ${value} matches nothing: ${has}`
+  /** A value that matches nothing is no error, because scripts remove objects that may already be gone. */
+  warnings(): readonly string[] {
+    return this.#unmatched.map(({ flag, value, present }) => {
+      const more = present.length > MOST_LISTED ? ` and ${present.length - MOST_LISTED} more` : ''
+      const has = present.length > 0 ? `${present.slice(0, MOST_LISTED).join(', ')}${more}` : 'none'
+      return `--${flag} ${value} matches nothing: the service has ${has}`
     })
-    const others = this.#flags.names().filter((name) => !/-rm$|^(?:detach|quiet)$/.test(name))
-    if (lines.length > 0 && others.length === 0) throw new CliError(`${lines.join('\n')}\nNothing was changed.`)
-    return lines
   }
 }
 
@@ -131,17 +125,21 @@ export const byReference: readonly Way<Reference>[] = [
 ]
 
 /** Matches a port by target port and mode, as docker does; else by target port in any mode; else by published port. */
-export const byPort: readonly Way<PortConfig>[] = [
-  (port, value) => parsePorts(value).some((other) => sameTarget(port, other)),
-  (port, value) =>
-    !hasMode(value) && parsePorts(value).some((other) => sameTarget({ ...port, PublishMode: 'ingress' }, other)),
-  (port, value) =>
-    !hasMode(value) &&
-    parsePorts(value).some(
-      ({ TargetPort: number, Protocol: protocol }) =>
-        port.PublishedPort === number && (port.Protocol || 'tcp') === protocol,
-    ),
-]
+export function byPort(): readonly Way<PortConfig>[] {
+  // A value can be a range of thousands of ports, so it is expanded once, not for each port of the service.
+  let last = { value: '', keys: new Set<string>() }
+  const names = (value: string, port: PortConfig): boolean => {
+    if (last.value !== value) last = { value, keys: new Set(parsePorts(value).map(targetKey)) }
+    return last.keys.has(targetKey(port))
+  }
+  return [
+    (port, value) => names(value, port),
+    (port, value) => !hasMode(value) && names(value, { ...port, PublishMode: 'ingress' }),
+    (port, value) =>
+      !hasMode(value) && names(value, { ...port, PublishMode: 'ingress', TargetPort: port.PublishedPort ?? -1 }),
+  ]
+}
+
 export function portText({
   PublishedPort: published = 0,
   TargetPort: target,

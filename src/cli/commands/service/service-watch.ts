@@ -3,18 +3,20 @@
 // readings, does no input or output, and gets the time as an argument.
 
 import { isDeepStrictEqual } from 'node:util'
+import { drainTimeMs } from '../../../api/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { updateWaitReason } from '../../../api/update-wait.ts'
 import { isVolumeWait } from '../../../api/volumes/json.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../docker/standstill.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { ProgressLine } from '../../output/progress-display.ts'
 import { type ProgressTracker, progressTracker, type Step } from './progress.ts'
-import { FAILURES_TO_GIVE_UP, hasEnded, monitorNs, newestFirst } from './slot-state.ts'
+import { FAILURES_TO_GIVE_UP, hasEnded, isLive, monitorNs, newestFirst } from './slot-state.ts'
 
 /**
- * How long a command waits for a node that fits the tasks. The service's stop grace period is added to this time,
+ * How long a command waits for a node, port or address for the tasks. The service's stop grace period is added to this time,
  * because old tasks may still occupy the nodes while they stop.
  */
 const PLACEMENT_PATIENCE_MS = 30_000
@@ -27,6 +29,8 @@ export interface Reading {
   /** Only the tasks that match the service's current spec. */
   readonly tasks: readonly TaskJson[]
   readonly nodes: readonly NodeJson[]
+  /** By name: whether the command still waits for another service of the same stack. */
+  readonly isAwaited?: ReadonlyMap<string, boolean>
 }
 
 export type Stage =
@@ -57,7 +61,7 @@ export interface WatchOptions {
   readonly before?: ServiceSpec | undefined
   /** The user asked for a rollback, so a completed rollback is a success. */
   readonly rollbackWanted?: boolean
-  /** The caller has its own timeout, so this class does not limit the wait for a node that fits. */
+  /** The caller has its own timeout, so this class does not limit the wait. */
   readonly hasDeadline?: boolean
 }
 
@@ -75,6 +79,7 @@ export class ServiceWatch {
   /** The reason for the rollback. It is kept here, because the status of a completed rollback does not contain it. */
   #trouble = ''
   #problem = ''
+  readonly #standstill = new Standstill()
 
   constructor(options: WatchOptions) {
     this.#options = options
@@ -107,7 +112,32 @@ export class ServiceWatch {
     const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every(({ kind }) => kind === 'complete')
     if (state === 'paused' && !isWorkDone) return end(`service update paused: ${message}`)
     const stage = step.converged ? this.#there(service, step, nowMs) : this.#coming(reading, step, nowMs)
-    return { lines: step.lines, stage, isRollingBack }
+    return { lines: step.lines, stage: this.#stalled(reading, stage, nowMs) ?? stage, isRollingBack }
+  }
+
+  /** Ends a wait whose cause nobody reports. undefined: it goes on. */
+  #stalled({ service, tasks, nodes, isAwaited }: Reading, stage: Stage, nowMs: number): Stage | undefined {
+    const states = tasks.map(({ ID, DesiredState, Status }) => `${ID} ${DesiredState} ${Status.State}`).sort()
+    const awaited = tasks.flatMap(({ Status }) => dependenciesIn(Status.Err)).some(({ name }) => isAwaited?.get(name))
+    const lastedMs = this.#standstill.lastedMs(
+      `${stage.kind} ${awaited} ${service.UpdateStatus?.State} ${states.join()}`,
+      nowMs,
+    )
+    const isOpen = stage.kind === 'coming' || stage.kind === 'verifying'
+    if (!isOpen || awaited || this.#options.hasDeadline || this.#unplacedSinceMs !== undefined) return undefined
+    const down = new Set(nodes.filter(({ Status }) => Status?.State === 'down').map(({ ID }) => ID))
+    const live = tasks.filter((task) => isLive(task) && !hasEnded(task) && !down.has(task.NodeID ?? ''))
+    // A job works as long as it needs.
+    if (service.JobStatus && live.some(({ Status }) => Status.State === 'running')) return undefined
+    const isStarting = live.some(({ Status }) => Status.State !== 'running')
+    const limitMs = (isStarting ? STANDSTILL_MS : PLACEMENT_PATIENCE_MS) + plannedPauseMs(service)
+    if (lastedMs < limitMs) return undefined
+    const why = (isStarting ? problemOf(live) : idleReason(nodes)) || (service.Problem?.Message ?? '')
+    return {
+      kind: 'failed',
+      reason: `${standstillText(limitMs)}${isStarting ? '' : ', and no task is starting'}${why && `: ${why}`}`,
+      next: `The cluster keeps the change: \`${PROGRAM} why ${service.Spec.Name ?? service.ID}\` shows what it waits for`,
+    }
   }
 
   /**
@@ -147,7 +177,8 @@ export class ServiceWatch {
     return { kind: 'converged', isRolledBack: state === 'rollback_completed' }
   }
 
-  #coming({ service, tasks, nodes }: Reading, { slots }: Step, nowMs: number): Stage {
+  #coming(reading: Reading, { slots }: Step, nowMs: number): Stage {
+    const { service, tasks } = reading
     this.#convergedAtMs = undefined
     this.#startedAtMs ??= nowMs
     const isUpdating = service.UpdateStatus?.State === 'updating' || service.UpdateStatus?.State === 'rollback_started'
@@ -170,40 +201,87 @@ export class ServiceWatch {
         }
       }
     }
-    const waits = tasks.filter(({ Status, DesiredState }) => Status.State === 'pending' && DesiredState !== 'remove')
+    const waits = tasks.filter(
+      ({ Status, DesiredState }) =>
+        ['new', 'pending'].includes(Status.State) && !['remove', 'shutdown'].includes(DesiredState),
+    )
     const isStarting = slots.filter(({ kind }) => kind === 'coming').length > waits.length
     const held = isUpdating ? updateWaitReason(service.UpdateStatus?.Message) : undefined
-    const unplaced = held ?? (isStarting ? undefined : this.#unplaced(service, waits, nodes, slots.length, nowMs))
+    const unplaced = held ?? (isStarting ? undefined : this.#unplaced(reading, waits, slots.length, nowMs))
     if (unplaced === undefined) {
       this.#unplacedSinceMs = undefined
       return { kind: 'coming', why: problemOf(tasks) }
     }
     this.#unplacedSinceMs ??= nowMs
-    const graceMs = (service.Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_NS) / 1e6
-    if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_PATIENCE_MS + graceMs) {
+    if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_PATIENCE_MS + graceMs(service)) {
       return { kind: 'coming', why: unplaced }
     }
-    const next = held
-      ? `The update goes on as soon as a node fits; \`${PROGRAM} service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
-      : 'The tasks start as soon as a node fits'
+    const when = held || unplaced.startsWith('no suitable node') ? 'a node fits' : 'they can'
+    const next = isUpdating
+      ? `The update goes on as soon as ${held ? when : 'its tasks can start'}; \`${PROGRAM} service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
+      : `The tasks start as soon as ${when}`
     return { kind: 'failed', reason: unplaced, next }
   }
 
-  /** Explains why the missing tasks have no node. undefined: the tasks wait for something else. */
+  /** Explains what the missing tasks lack, such as a node, a port or an address. undefined: they need only time. */
   #unplaced(
-    service: ServiceJson,
+    { service, nodes, isAwaited }: Reading,
     waits: readonly TaskJson[],
-    nodes: readonly NodeJson[],
     slots: number,
     nowMs: number,
   ): string | undefined {
     const errors = waits.map(({ Status }) => Status.Err ?? '')
-    if (errors.length > 0)
-      return errors.every((text) => text.startsWith('no suitable node') || isVolumeWait(text)) ? errors[0] : undefined
+    const mayCome = ({ name, what }: Dependency) =>
+      isAwaited?.get(name) || (what !== 'to be created' && (what === 'to complete' || !isAwaited?.has(name)))
+    const isLack = (text: string) => {
+      const needed = dependenciesIn(text)
+      if (needed.length > 0) return !needed.every(mayCome)
+      // Other waits, such as that for the move of a volume, end by themselves.
+      return text.startsWith('waiting ') ? isVolumeWait(text) : text !== ''
+    }
+    if (errors.length > 0) {
+      if (!errors.every(isLack)) return undefined
+      return service.Problem?.Code === 'START_FIRST_BLOCKED' ? `${errors[0]}: ${service.Problem.Message}` : errors[0]
+    }
     const { Global, GlobalJob } = service.Spec.Mode ?? {}
     const isLate = nowMs - (this.#startedAtMs ?? nowMs) >= FIRST_TASKS_MS
     return slots === 0 && isLate && (Global || GlobalJob) ? nowhere(service.Spec, nodes) : undefined
   }
+}
+
+export interface Dependency {
+  readonly name: string
+  readonly what: string
+}
+
+/** Reads a task's error such as "waiting for service a to start, service b to be healthy". */
+export function dependenciesIn(error = ''): readonly Dependency[] {
+  if (!error.startsWith('waiting for service ')) return []
+  return [...error.matchAll(/service (\S+) (to [^,]+)/g)].map(([, name = '', what = '']) => ({ name, what }))
+}
+
+function graceMs({ Spec }: ServiceJson): number {
+  return (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_NS) / 1e6
+}
+
+/** How long the service's own settings can keep all its tasks as they are. */
+function plannedPauseMs(service: ServiceJson): number {
+  const { Spec: spec, UpdateStatus: status } = service
+  const { Delay = 0, Monitor = 0 } =
+    (status?.State === 'rollback_started' ? spec.RollbackConfig : spec.UpdateConfig) ?? {}
+  const { RestartPolicy, ContainerSpec } = spec.TaskTemplate ?? {}
+  const { StartPeriod = 0, Interval = 0, Retries = 0 } = ContainerSpec?.Healthcheck ?? {}
+  const startNs = (RestartPolicy?.Delay ?? 0) + StartPeriod + Interval * Retries
+  return (Delay + Math.max(Monitor, monitorNs(spec)) + startNs) / 1e6 + graceMs(service) + drainTimeMs(spec.Labels)
+}
+
+/** Nodes that keep their tasks as they are. */
+function idleReason(nodes: readonly NodeJson[]): string {
+  const idle = nodes.flatMap(({ ID, Description, Spec, Status }) => {
+    const state = Status?.State === 'ready' ? Spec.Availability : Status?.State
+    return state === 'active' ? [] : [`${Description?.Hostname ?? ID} (${state})`]
+  })
+  return idle.length === 0 ? '' : `nodes that take no tasks are ${idle.join(', ')}`
 }
 
 /**

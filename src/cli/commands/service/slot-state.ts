@@ -68,7 +68,7 @@ export function slotState(tasks: readonly TaskJson[], { runsForGood, before }: S
   return { kind: 'failing', how: last.Status.State === 'complete' ? 'ended' : 'failed', reason: reasonOf(last), times }
 }
 
-const isLive = ({ DesiredState: desired }: TaskJson) =>
+export const isLive = ({ DesiredState: desired }: TaskJson): boolean =>
   desired === 'ready' || desired === 'running' || desired === 'complete'
 
 export function hasEnded({ Status }: TaskJson): boolean {

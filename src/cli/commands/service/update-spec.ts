@@ -20,7 +20,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, keyValues } from '../../line/flags.ts'
 import { changedRestartPolicy, changedUpdateConfig, logDriverSpec, mergeUlimits, swapSettings } from './create-spec.ts'
 import { parseMount } from './mount.ts'
-import { labelOf, type Publication, parsePublications, portKey, portsOf, publishLabels } from './ports.ts'
+import { labelOf, type Publication, parseAllPublications, portKey, portsOf, publishLabels } from './ports.ts'
 import {
   byAddress,
   byConstraint,
@@ -123,7 +123,7 @@ function updatedContainer(current: ContainerSpec, flags: Flags, resolved: Resolv
     ...text('Image', 'image'),
     ...words('Args', 'args'),
     ...entrypoint(current, flags),
-    Env: updatedEnvironment(list('env-rm', current.Env ?? []), flags),
+    Env: updatedEnvironment(removals.left('env-rm', current.Env ?? [], variableName, byKey), flags),
     ...text('Dir', 'workdir'),
     ...text('User', 'user'),
     ...text('Hostname', 'hostname'),
@@ -194,8 +194,9 @@ function serviceLabels(
   const { Labels: labels = spec.Labels ?? {} } = wanted
   const added = publicationsAdded(flags)
   const goneNetworks = flags.list('network-rm').flatMap((name) => resolved.networkNames(name))
+  const left = new Set(ports)
   const gone = new Set([
-    ...(spec.EndpointSpec?.Ports ?? []).filter((port) => !ports.includes(port)).map(labelOf),
+    ...(spec.EndpointSpec?.Ports ?? []).filter((port) => !left.has(port)).map(labelOf),
     ...added.map(({ port }) => labelOf(port)),
     ...goneNetworks.map(staticAddressLabel),
   ])
@@ -208,13 +209,13 @@ function serviceLabels(
 }
 
 function publicationsAdded(flags: Flags): readonly Publication[] {
-  return flags.list('publish-add').flatMap(parsePublications)
+  return parseAllPublications(flags.list('publish-add'))
 }
 
 /** The service's ports without those that --publish-rm names. */
 function portsLeft({ EndpointSpec: endpoint }: ServiceSpec, flags: Flags, removals: Removals): readonly PortConfig[] {
   const current = endpoint?.Ports ?? []
-  return flags.changed('publish-rm') ? removals.left('publish-rm', current, portText, byPort) : current
+  return flags.changed('publish-rm') ? removals.left('publish-rm', current, portText, byPort()) : current
 }
 
 function sysctls(current: ContainerSpec, flags: Flags, removals: Removals): Pick<ContainerSpec, 'Sysctls'> {
@@ -499,4 +500,9 @@ function credentials(
     return { Privileges: rest }
   }
   return { Privileges: { ...current.Privileges, ...(spec ? { CredentialSpec: spec } : {}) } }
+}
+
+/** Messages never show the value, which may be a password. */
+function variableName(variable: string): string {
+  return variable.split('=', 1)[0] ?? ''
 }

@@ -31,12 +31,13 @@ export async function waitForService(context: Context, serviceId: string, option
   let isVerifying = false
   let isThere = false
   for (;;) {
-    const reading = await reader.read(async () => {
-      const service = await client.json<ServiceJson>('GET', `/services/${encodeURIComponent(serviceId)}`)
+    const reading = await reader.read(async (signal) => {
+      const service = await client.json<ServiceJson>('GET', `/services/${encodeURIComponent(serviceId)}`, { signal })
       const tasks = await client.json<TaskJson[]>('GET', '/tasks', {
         filters: { service: { [service.ID]: true }, '_up-to-date': { true: true } },
+        signal,
       })
-      return { service, tasks, nodes: await client.json<NodeJson[]>('GET', '/nodes') }
+      return { service, tasks, nodes: await client.json<NodeJson[]>('GET', '/nodes', { signal }) }
     })
     if (reading) {
       const { service } = reading

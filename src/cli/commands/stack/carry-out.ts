@@ -2,9 +2,11 @@
 
 import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
 import { type PlannedAction, payloadLabels, type StackPlan, withKept, withReferences } from '../../../api/stack-plan.ts'
+import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import type { SecretJson, ServiceJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { ConnectionError } from '../../docker/connection-error.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { authOf, type DesiredStack } from './desired-stack.ts'
@@ -14,6 +16,8 @@ import type { Deployed } from './wait.ts'
 
 export interface CarryOutOptions {
   readonly sendAuth: boolean
+  /** If a step is refused, the objects that earlier steps have created are removed. */
+  readonly takesBack?: boolean
   /** The warning for each service, by service name. It is printed after the service is created or updated. */
   readonly warnings: ReadonlyMap<string, string>
 }
@@ -33,18 +37,55 @@ export async function carryOut(
   await removeEach(context, client, surplus.map(removal).toSorted(byName))
   const deployed: Deployed[] = []
   const before = await client.json<ServiceJson[]>('GET', '/services', { filters: plannedFilters(plan.Stack) })
+  const done: PlannedAction[] = []
   let ids: Ids | undefined
-  for (const action of plan.Actions) {
-    if (action.Action === 'remove') continue
-    if (action.Kind === 'network') await network(context, client, desired, action)
-    else if (action.Kind === 'secret' || action.Kind === 'config')
-      await payload(context, client, desired, action.Kind, action)
-    else {
-      ids ??= await idsOf(client, desired, plan)
-      deployed.push(await service(context, client, desired, action, before, ids, options))
+  try {
+    for (const action of plan.Actions) {
+      if (action.Action === 'remove') continue
+      if (action.Kind === 'network') await network(context, client, desired, action)
+      else if (action.Kind === 'secret' || action.Kind === 'config')
+        await payload(context, client, desired, action.Kind, action)
+      else {
+        ids ??= await idsOf(client, desired, plan)
+        deployed.push(await service(context, client, desired, action, before, ids, options))
+      }
+      done.push(action)
     }
+  } catch (error) {
+    if (options.takesBack && error instanceof CliError && !(error instanceof ConnectionError))
+      await takeBack(context, client, done)
+    throw error
   }
   return deployed
+}
+
+/**
+ * Removes what a refused deployment has created. Once a service has been changed, new services stay, because it may need them. Objects
+ * that a service uses stay too.
+ */
+async function takeBack(context: Context, client: ApiClient, done: readonly PlannedAction[]): Promise<void> {
+  const isChanged = done.some(({ Kind, Action }) => Kind === 'service' && Action === 'update')
+  for (const { Kind, Name, Action } of done.toReversed()) {
+    if (Action !== 'create' && Action !== 'rotate') continue
+    const error =
+      Kind === 'service' && isChanged
+        ? 'an updated service may need it'
+        : await removeOnceUnused(context, client, { kind: Kind, id: Name, name: Name })
+    if (error === undefined) context.stdout.write(`Removing ${Kind} ${Name}\n`)
+    else context.stderr.write(`Keeping ${Kind} ${Name}: ${error}\n`)
+  }
+}
+
+const UNUSED_ATTEMPTS = 50
+const UNUSED_POLL_MS = 200
+
+/** The tasks of a removed service use its networks until the managers have stopped them. */
+async function removeOnceUnused(context: Context, client: ApiClient, object: Removal): Promise<string | undefined> {
+  for (let attempt = 1; ; attempt++) {
+    const error = await tryToRemove(client, object)
+    if (!error?.includes('is in use by task') || attempt === UNUSED_ATTEMPTS) return error
+    await sleep(context.clock, UNUSED_POLL_MS)
+  }
 }
 
 /**

@@ -1,12 +1,11 @@
 // Loads the Compose files that the command line names into one model.
 
-import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { LIMITS } from '../../../api/limits.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
 import { loadCompose, projectDirectory } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
-import { MAX_FILE_BYTES } from '../../compose/parse-yaml.ts'
 import type { ComposeFile } from '../../compose/project.ts'
 import { BUILD_REASON } from '../../compose/service-keys.ts'
 import { parseReference } from '../../docker/reference.ts'
@@ -14,6 +13,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
 import { type Flags, textsType } from '../../line/flags.ts'
+import { readStdinWithin } from '../../line/read-file.ts'
 import { decodeText, readText } from '../../line/text-file.ts'
 
 export const composeFlags: readonly Flag[] = [
@@ -43,12 +43,13 @@ export async function readCompose(
 ): Promise<ComposeModel> {
   const names = slices(flags, 'compose-file')
   if (names.length === 0) throw new CliError('specify a Compose file (with --compose-file)')
+  if (names.length > LIMITS.stackFiles) throw new CliError(`more than ${LIMITS.stackFiles} Compose files`)
   const files: ComposeFile[] = []
   for (const name of names) {
     files.push(
       name === '-'
         ? { name: 'stdin', text: await readStdin(context) }
-        : { name, text: read(name), path: resolve(name) },
+        : { name, text: orExplain(() => readText(name)), path: resolve(name) },
     )
   }
   const { model, warnings } = loadCompose(files, {
@@ -85,14 +86,6 @@ function slices(flags: Flags, name: string): readonly string[] {
   return flags.list(name).flatMap((value) => (value === '' ? [] : parseCsvRecord(value)))
 }
 
-function read(path: string): string {
-  const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0
-  if (sizeBytes > MAX_FILE_BYTES) {
-    throw new CliError(`${path}: the file is too large: ${sizeBytes} bytes, ${MAX_FILE_BYTES} at most`)
-  }
-  return orExplain(() => readText(path))
-}
-
 function orExplain<T>(read: () => T): T {
   try {
     return read()
@@ -103,13 +96,9 @@ function orExplain<T>(read: () => T): T {
 }
 
 async function readStdin(context: Context): Promise<string> {
-  const chunks: Buffer[] = []
-  let sizeBytes = 0
-  for await (const chunk of context.stdin) {
-    const bytes = Buffer.from(chunk as Buffer)
-    sizeBytes += bytes.length
-    if (sizeBytes > MAX_FILE_BYTES) throw new CliError(`stdin: the file is too large: ${MAX_FILE_BYTES} bytes at most`)
-    chunks.push(bytes)
+  try {
+    return decodeText(await readStdinWithin(context.stdin, LIMITS.textFileBytes), 'stdin')
+  } catch (error) {
+    throw error instanceof ValueError ? new CliError(error.message) : error
   }
-  return orExplain(() => decodeText(Buffer.concat(chunks), 'stdin'))
 }

@@ -17,7 +17,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { carryOut, removeSurplus } from './carry-out.ts'
 import { checkImages, readCompose } from './compose-input.ts'
 import { type DesiredStack, desiredStack, type ImageChoice, pinImages, wantedStack } from './desired-stack.ts'
-import { withoutHostAccess } from './host-access.ts'
+import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
 import { readPlan, requireUnmoved, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
@@ -44,6 +44,7 @@ export async function deployStack(context: Context, flags: Flags, operands: read
   const { stack, desired, plan, warnings } = prepared
   const deployed = await carryOut(context, client, desired, plan, {
     sendAuth: flags.on('with-registry-auth'),
+    takesBack: true,
     warnings,
   })
   if (!flags.on('detach')) {
@@ -90,7 +91,10 @@ async function prepare(
   const asked = desiredStack(stack, model, { only, prune: flags.on('prune') })
   const info = await requireManager(client)
   const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
-  if (warning !== undefined) onWarning(warning)
+  if (warning !== undefined) {
+    refuseLostAccess(asked.services, await stackServices(client, stack))
+    onWarning(warning)
+  }
   if (left.length > 0)
     throw new CliError(`--strict: nothing is deployed, because these settings would be ignored:\n${left.join('\n')}`)
   const wanted = { ...asked, services }

@@ -5,7 +5,11 @@ import { allowsHostAccess, HOST_ACCESS_LABEL } from '../../../api/cluster-settin
 import { CONTAINER_LABEL_PREFIX, powerfulLabel } from '../../../api/container-labels.ts'
 import type { Labels, SwarmSpec } from '../../../api/spec.ts'
 import type { WantedService } from '../../../api/stack-plan.ts'
+import type { ServiceJson } from '../../docker/api-types.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
+
+const ADVICE = `to allow it to all who may create services: ${PROGRAM} swarm update --label-add ${HOST_ACCESS_LABEL}=allow`
 
 export interface AllowedServices {
   readonly services: readonly WantedService[]
@@ -24,11 +28,26 @@ export function withoutHostAccess(services: readonly WantedService[], cluster: S
     return { ...service, Spec: { ...service.Spec, Labels: labels } }
   })
   if (lines.length === 0) return { services, warning: undefined }
-  const advice = `to allow it to all who may create services: ${PROGRAM} swarm update --label-add ${HOST_ACCESS_LABEL}=allow`
   return {
     services: allowed,
-    warning: `Ignoring options that give power over the nodes (${advice}):\n${lines.join('\n')}`,
+    warning: `Ignoring options that give power over the nodes (${ADVICE}):\n${lines.join('\n')}`,
   }
+}
+
+/**
+ * For a cluster that no longer allows such settings.
+ * @throws {CliError} if a service runs with one and the files still have it, because its tasks would be replaced by tasks without it
+ */
+export function refuseLostAccess(wanted: readonly WantedService[], current: readonly ServiceJson[]): void {
+  const held = new Map(current.map(({ Spec }) => [Spec.Name, harmless(Spec.Labels ?? {}).names]))
+  const lines = wanted.flatMap(({ Spec: { Name, Labels = {} } }) => {
+    const lost = harmless(Labels).names.filter((name) => held.get(Name)?.includes(name))
+    return lost.length === 0 ? [] : [`  ${Name}: ${lost.join(', ')}`]
+  })
+  if (lines.length === 0) return
+  throw new CliError(
+    `nothing is deployed, because running services would lose options that this cluster no longer allows:\n${lines.join('\n')}\nRemove the options from the file, or name only other services after the stack; ${ADVICE}`,
+  )
 }
 
 function harmless(labels: Labels): { readonly labels: Labels; readonly names: readonly string[] } {

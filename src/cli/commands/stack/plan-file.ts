@@ -2,12 +2,15 @@
 // instead of the contents of secrets. Only its owner can read the file, because the environment variables of services
 // may contain passwords.
 
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, writeFileSync } from 'node:fs'
+import { LIMITS } from '../../../api/limits.ts'
 import type { SecretSpec } from '../../../api/spec.ts'
+import { isRecord } from '../../../api/spec-equality.ts'
 import type { BaseObject, PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { readFileWithin } from '../../line/read-file.ts'
 import { decodeText } from '../../line/text-file.ts'
 import { type DesiredStack, type DigestedSecret, digested } from './desired-stack.ts'
 
@@ -36,18 +39,23 @@ export function writePlan(
 
 /** @throws {CliError} */
 export function readPlan(path: string): KeptPlan {
-  let parsed: { Format?: number; Desired?: KeptPlan['desired']; Plan?: StackPlan }
+  let parsed: { Format?: number; Desired?: KeptPlan['desired']; Plan?: StackPlan } | null
   try {
-    parsed = JSON.parse(decodeText(readFileSync(path), path)) as typeof parsed
+    parsed = JSON.parse(decodeText(readFileWithin(path, LIMITS.planFileBytes), path)) as typeof parsed
   } catch (error) {
     throw new CliError(`cannot read the plan ${path}: ${errorMessage(error)}`)
   }
-  if (parsed.Format !== FORMAT || !parsed.Desired || !parsed.Plan) {
+  if (parsed?.Format !== FORMAT || !parsed.Desired || !parsed.Plan || !hasLists(parsed.Desired, parsed.Plan)) {
     throw new CliError(
       `${path} is no plan that this ${PROGRAM} can read: make one with "${PROGRAM} stack plan --out FILE"`,
     )
   }
   return { desired: parsed.Desired, plan: parsed.Plan }
+}
+
+function hasLists({ networks, secrets, configs, services }: KeptPlan['desired'], { Base }: StackPlan): boolean {
+  const isObjects = (list: unknown) => Array.isArray(list) && list.every(isRecord)
+  return [networks?.own, secrets, configs, services, Base].every(isObjects)
 }
 
 /**

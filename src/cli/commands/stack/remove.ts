@@ -1,22 +1,24 @@
 // `stack rm` removes services, secrets, configs and networks. Without --detach it waits until all tasks have ended, so
 // that the same stack can be deployed again at once.
 
+import { drainTimeMs } from '../../../api/service-labels.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
-import type { NodeJson, ServiceJson } from '../../docker/api-types.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
+import { Standstill, standstillText } from '../../docker/standstill.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import {
   checkStackName,
+  plannedFilters,
   stackConfigs,
   stackNetworks,
   stackSecrets,
   stackServices,
-  stackTasks,
 } from './stack-objects.ts'
 
 const POLL_MS = 200
@@ -66,7 +68,7 @@ async function removeStack(context: Context, client: ApiClient, stack: string, w
   const isFinal = !wait
   const held = await removeNetworks(context, client, networks, isFinal)
   if (wait) {
-    await waitForTasks(context, client, stack)
+    isComplete = (await waitForTasks(context, client, stack, services)) && isComplete
     return (await removeNetworks(context, client, held, true)).length === 0 && isComplete
   }
   return held.length === 0 && isComplete
@@ -160,31 +162,53 @@ export async function tryToRemove(client: ApiClient, { kind, id }: Removal): Pro
   }
 }
 
-/** Waits until no task of the stack can still run. Tasks on nodes that are down are ignored. */
-async function waitForTasks(context: Context, client: ApiClient, stack: string): Promise<void> {
+/** A task stops within this time, plus its service's stop grace period and drain time, unless its node or engine hangs. */
+const STOP_PATIENCE_MS = 120_000
+
+/**
+ * Waits until no task of the stack can still run. Tasks on nodes that are down are ignored.
+ * @returns false if tasks do not stop
+ */
+async function waitForTasks(
+  context: Context,
+  client: ApiClient,
+  stack: string,
+  services: readonly ServiceJson[],
+): Promise<boolean> {
+  const stopMs = ({ Spec }: ServiceJson) =>
+    (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? 0) / 1e6 + drainTimeMs(Spec.Labels)
+  const limitMs = STOP_PATIENCE_MS + Math.max(0, ...services.map(stopMs))
+  const standstill = new Standstill()
   const interrupted = context.interrupted()
   const reader = new PatientReader(context.clock)
   // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
   const display = context.stdout.isTTY ? new ProgressDisplay(context.stdout) : undefined
   let isShown = false
   while (!interrupted.aborted) {
-    const left = await reader.read(() => tasksLeft(client, stack))
+    const left = await reader.read((signal) => tasksLeft(client, stack, signal))
     if (left === 0) {
       if (isShown) display?.update({ id: 'tasks', action: 'all stopped' })
-      return
+      return true
     }
     if (left !== undefined) {
       display?.update({ id: 'tasks', action: `${left} to stop` })
       isShown = true
+      if (standstill.lastedMs(String(left), context.clock.nowMs()) >= limitMs) {
+        context.stderr.write(`${left} of the stack's tasks have not stopped: ${standstillText(limitMs)}\n`)
+        return false
+      }
     }
     await sleep(context.clock, POLL_MS, interrupted)
   }
+  return true
 }
 
-async function tasksLeft(client: ApiClient, stack: string): Promise<number> {
-  const tasks = (await stackTasks(client, stack)).filter(({ Status }) => !hasEnded(Status.State))
+async function tasksLeft(client: ApiClient, stack: string, signal: AbortSignal): Promise<number> {
+  const tasks = (await client.json<TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack), signal })).filter(
+    ({ Status }) => !hasEnded(Status.State),
+  )
   if (tasks.length === 0) return 0
-  const nodes = await client.json<NodeJson[]>('GET', '/nodes')
+  const nodes = await client.json<NodeJson[]>('GET', '/nodes', { signal })
   const down = new Set(nodes.filter(({ Status }) => Status?.State === 'down').map(({ ID }) => ID))
   return tasks.filter(({ NodeID }) => !down.has(NodeID ?? '')).length
 }

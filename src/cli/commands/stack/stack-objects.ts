@@ -2,7 +2,7 @@
 
 import { ANY_STACK, STACK_LABEL } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
-import type { NetworkJson, SecretJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
+import type { NetworkJson, SecretJson, ServiceJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Filters } from '../../line/flags.ts'
@@ -38,9 +38,6 @@ export const stackSecrets = (client: ApiClient, stack: string) =>
 
 export const stackConfigs = (client: ApiClient, stack: string) =>
   client.json<SecretJson[]>('GET', '/configs', { filters: stackFilters(stack) })
-
-export const stackTasks = (client: ApiClient, stack: string) =>
-  client.json<TaskJson[]>('GET', '/tasks', { filters: stackFilters(stack) })
 
 /** Turns the error for an object that does not exist (404) into undefined. */
 export async function orUndefined<T>(answer: Promise<T>): Promise<T | undefined> {

@@ -5,6 +5,7 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
+import { groupBy } from '../../../lib/group-by.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
@@ -12,7 +13,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { type Look, ServiceWatch, type Stage } from '../service/service-watch.ts'
+import { dependenciesIn, type Look, type Reading, ServiceWatch, type Stage } from '../service/service-watch.ts'
 import { plannedFilters } from './stack-objects.ts'
 
 const POLL_MS = 200
@@ -29,7 +30,7 @@ export interface Deployed {
 
 export interface WaitOptions {
   readonly quiet: boolean
-  /** 0: no limit. */
+  /** 0: the wait ends only when the services stand still. */
   readonly timeoutMs: number
 }
 
@@ -52,12 +53,17 @@ export async function waitForServices(
   const reader = new PatientReader(context.clock)
   const waits = deployed.map((service) => new ServiceWait(service, timeoutMs > 0))
   for (;;) {
-    const reading = await reader.read(() => readStack(client, stack))
+    const reading = await reader.read((signal) => readStack(client, stack, signal))
     if (reading) {
       const { services, tasks, nodes } = reading
+      const isAwaited = new Map(waits.map(({ name, isOpen }) => [name, isOpen]))
+      const byService = groupBy(tasks, ({ ServiceID = '' }) => ServiceID)
       for (const wait of waits.filter(({ isOpen }) => isOpen)) {
-        const own = tasks.filter(({ ServiceID }) => ServiceID === wait.id)
-        wait.read(services.get(wait.id), own, nodes, context.clock.nowMs())
+        wait.read(
+          services.get(wait.id),
+          { tasks: byService.get(wait.id) ?? [], nodes, isAwaited },
+          context.clock.nowMs(),
+        )
         display?.update({ id: wait.name, action: wait.line })
       }
       giveUpDependents(waits)
@@ -89,12 +95,13 @@ interface StackReading {
   readonly nodes: readonly NodeJson[]
 }
 
-async function readStack(client: ApiClient, stack: string): Promise<StackReading> {
-  const services = await client.json<ServiceJson[]>('GET', '/services', { filters: plannedFilters(stack) })
+async function readStack(client: ApiClient, stack: string, signal: AbortSignal): Promise<StackReading> {
+  const services = await client.json<ServiceJson[]>('GET', '/services', { filters: plannedFilters(stack), signal })
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', {
     filters: plannedFilters(stack, { '_up-to-date': { true: true } }),
+    signal,
   })
-  const nodes = await client.json<NodeJson[]>('GET', '/nodes')
+  const nodes = await client.json<NodeJson[]>('GET', '/nodes', { signal })
   return { services: new Map(services.map((service) => [service.ID, service])), tasks, nodes }
 }
 
@@ -105,12 +112,12 @@ const failures = (waits: readonly ServiceWait[]) =>
 
 /** Ends the wait for services that depend on a failed service (depends_on), because they will not start. */
 function giveUpDependents(waits: readonly ServiceWait[]): void {
+  const failed = new Set(waits.filter(({ stage }) => stage.kind === 'failed').map(({ name }) => name))
   for (const wait of waits) {
     const { stage } = wait
     if (stage.kind !== 'coming') continue
-    const other = /^waiting for service (\S+) /.exec(stage.why)?.[1]
-    if (!waits.some(({ name, stage }) => name === other && stage.kind === 'failed')) continue
-    wait.giveUp(`${stage.why}, which failed`)
+    const other = dependenciesIn(stage.why).find(({ name }) => failed.has(name))
+    if (other) wait.giveUp(`waiting for service ${other.name} ${other.what}, which failed`)
   }
 }
 
@@ -137,13 +144,13 @@ class ServiceWait {
     this.stage = { kind: 'failed', reason }
   }
 
-  read(service: ServiceJson | undefined, tasks: readonly TaskJson[], nodes: readonly NodeJson[], nowMs: number): void {
+  read(service: ServiceJson | undefined, rest: Omit<Reading, 'service'>, nowMs: number): void {
     if (!service) {
       this.giveUp('service was removed')
       this.line = 'service was removed'
       return
     }
-    const look = this.#watch.look({ service, tasks, nodes }, nowMs)
+    const look = this.#watch.look({ service, ...rest }, nowMs)
     this.stage = look.stage
     const counts = look.lines.filter(({ id }) => id === 'overall progress' || id === 'job progress').at(-1)
     if (counts) this.#count = counts.action.trim()

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { sleep } from '../../../lib/clock.ts'
 import type { NodeJson, SwarmJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../docker/standstill.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
 import { type Flags, switchType } from '../../line/flags.ts'
@@ -12,6 +13,8 @@ import { ProgressDisplay } from '../../output/progress-display.ts'
 import { caFlags, changedCaConfig, pemFileType, readPem } from './flags.ts'
 import { updateSwarm } from './update-swarm.ts'
 
+/** A node that is down delays the end of a rotation until it returns. */
+const DOWN_PATIENCE_MS = 60_000
 const POLL_MS = 200
 
 function checkFlags(flags: Flags): void {
@@ -55,10 +58,12 @@ function printTrustRoot(context: Context, swarm: SwarmJson): void {
 /**
  * Shows how many nodes have the new root certificate, until all nodes have it.
  * @returns true if the user pressed Ctrl-C before all nodes had it
+ * @throws {CliError} if the rotation stands still
  */
 async function follow(context: Context, client: ApiClient, quiet: boolean): Promise<boolean> {
   const display = quiet ? undefined : new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
+  const standstill = new Standstill()
   for (;;) {
     const swarm = await client.json<SwarmJson & { RootRotationInProgress?: boolean }>('GET', '/swarm')
     const nodes = await client.json<NodeJson[]>('GET', '/nodes')
@@ -80,6 +85,14 @@ async function follow(context: Context, client: ApiClient, quiet: boolean): Prom
     bar('  rotated TLS certificates', '', certs)
     bar('  rotated CA certificates', ' ', roots)
     if (roots === nodes.length) return false
+    const down = nodes
+      .filter(({ Status }) => Status?.State === 'down')
+      .map(({ ID, Description }) => Description?.Hostname ?? ID)
+    const limitMs = down.length > 0 ? DOWN_PATIENCE_MS : STANDSTILL_MS
+    if (standstill.lastedMs(`${certs} ${roots} ${nodes.length}`, context.clock.nowMs()) >= limitMs) {
+      const why = down.length > 0 ? `\nIt ends when these nodes are back or removed: ${down.join(', ')}` : ''
+      throw new CliError(`the rotation has not ended: ${standstillText(limitMs)}${why}`)
+    }
     await sleep(context.clock, POLL_MS, interrupted)
     if (interrupted.aborted) {
       display?.message('Operation continuing in background.')

@@ -1,6 +1,5 @@
 // The flags of `swarm init`, `update` and `ca`, and the functions that apply them to the cluster's spec.
 
-import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import {
   BACKUP_EVERY_LABEL,
@@ -25,7 +24,7 @@ import {
   textType,
   uintType,
 } from '../../line/flags.ts'
-import { decodeText } from '../../line/text-file.ts'
+import { readText } from '../../line/text-file.ts'
 
 const DEFAULT_LISTEN_HOST = '0.0.0.0'
 const DEFAULT_PORT = '2377'
@@ -84,7 +83,7 @@ export function parseExternalCa(text: string): ExternalCa {
 function readCertificate(path: string): string {
   let text: string
   try {
-    text = decodeText(readFileSync(path), path)
+    text = readText(path)
   } catch (error) {
     throw new ValueError(`unable to read CA cert for external CA: ${errorMessage(error)}`)
   }
@@ -96,12 +95,7 @@ function readCertificate(path: string): string {
 export const pemFileType: FlagType = parsed('pem-file', (path) => readPem(path))
 
 export function readPem(path: string): string {
-  let text: string
-  try {
-    text = decodeText(readFileSync(path), path)
-  } catch {
-    throw new ValueError(`open ${path}: no such file or directory`)
-  }
+  const text = readText(path)
   if (!text.includes('-----BEGIN ')) throw new ValueError('file contents must be in PEM format')
   return text
 }

@@ -5,6 +5,7 @@ import { sleep } from '../../../lib/clock.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { reference } from '../../docker/node-names.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../docker/standstill.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
@@ -85,15 +86,19 @@ async function follow(
   const reader = new PatientReader(context.clock)
   const display = new ProgressDisplay(context.stdout)
   const interrupted = context.interrupted()
+  const standstill = new Standstill()
   let volume = begun
   for (let action = actionOf(volume); action; action = actionOf(volume)) {
     display.update({
       id: begun.Name,
       action: `${action}${volume.Transfer ? `: ${transferText(volume.Transfer)}` : ''}`,
     })
+    if (standstill.lastedMs(`${action} ${volume.Transfer?.Bytes}`, context.clock.nowMs()) >= STANDSTILL_MS) {
+      throw new CliError(`${begun.Name} is still ${action}, but ${standstillText(STANDSTILL_MS)}`)
+    }
     await sleep(context.clock, POLL_MS, interrupted)
     if (interrupted.aborted) return void display.message('Operation continuing in background.')
-    volume = (await reader.read(() => client.json<VolumeJson>('GET', volumePath(begun.ID)))) ?? volume
+    volume = (await reader.read((signal) => client.json<VolumeJson>('GET', volumePath(begun.ID), { signal }))) ?? volume
   }
   return volume
 }

@@ -1,7 +1,7 @@
 // Parses tokens into the tree of the first document. parse-yaml.ts later resolves the aliases and the types of the
 // scalars.
 
-import { scanTokens, type Token } from './scan-tokens.ts'
+import { type SyntaxLimits, scanTokens, type Token } from './scan-tokens.ts'
 import { type Mark, YamlProblem } from './text-cursor.ts'
 
 interface Properties {
@@ -34,8 +34,8 @@ export interface WrittenDocument {
 type Kind = Token['kind']
 
 /** @throws {YamlProblem} */
-export function parseDocument(text: string, maxDepth: number): WrittenDocument {
-  return new Parser(scanTokens(text), maxDepth).document()
+export function parseDocument(text: string, limits: SyntaxLimits): WrittenDocument {
+  return new Parser(scanTokens(text, limits), limits.depth).document()
 }
 
 class Parser {
@@ -54,6 +54,7 @@ class Parser {
   }
 
   document(): WrittenDocument {
+    this.#skip('document end')
     let hasDirective = false
     for (let token = this.#peek(); token.kind === 'tag directive'; token = this.#peek()) {
       this.#prefixes.set(token.handle, token.suffix)

@@ -1,10 +1,10 @@
 // Reads the three kinds of YAML scalars: plain, quoted, and blocks after `|` or `>`.
 
-import { isBlank, isBreak, isGap, type Mark, type TextCursor, YamlProblem } from './text-cursor.ts'
+import { isBlank, isBreak, isFlowSign, isGap, type Mark, type TextCursor, YamlProblem } from './text-cursor.ts'
 
 const ESCAPES: Readonly<Record<string, string>> = {
   ...{ '0': '\0', a: '\x07', b: '\b', t: '\t', '\t': '\t', n: '\n', v: '\v', f: '\f', r: '\r', e: '\x1b' },
-  ...{ ' ': ' ', '"': '"', "'": "'", '\\': '\\', N: '\u0085', _: '\u00a0', L: '\u2028', P: '\u2029' },
+  ...{ ' ': ' ', '"': '"', "'": "'", '/': '/', '\\': '\\', N: '\u0085', _: '\u00a0', L: '\u2028', P: '\u2029' },
 }
 /** The number of hexadecimal digits after \x, \u and \U. */
 const CODE_LENGTHS: Readonly<Record<string, number>> = { x: 2, u: 4, U: 8 }
@@ -27,39 +27,45 @@ function scanGap(cursor: TextCursor, { isBroken = false, indent = 0, start = cur
       else first = cursor.takeBreak()
       hasBreak = true
     } else if (hasBreak) {
-      if (char === '\t' && cursor.column < indent) {
+      if (char === '\t' && cursor.column < indent && !cursor.isRestEmpty()) {
         throw new YamlProblem(start, 'found a tab character that violates indentation')
       }
-      cursor.take()
-    } else spaces += cursor.take()
+      if (char === '\t') cursor.takeWhile(isBlank)
+      else cursor.take()
+    } else spaces += cursor.takeWhile(isBlank)
   }
   if (!hasBreak) return { text: spaces, hasBreak }
   return { text: first === '\n' ? rest || ' ' : first + rest, hasBreak }
 }
 
+/** Where a plain scalar stands: outside of all brackets, as a key between `{` and `}`, or elsewhere in brackets. */
+export type PlainPlace = 'block' | 'flow key' | 'flow'
+
 /** @param indent the smallest column in which a continuation line can start */
-export function scanPlain(cursor: TextCursor, indent: number, isInFlow: boolean): Gap {
+export function scanPlain(cursor: TextCursor, indent: number, place: PlainPlace): Gap {
   const start = cursor.mark
   let text = ''
   let gap: Gap = { text: '', hasBreak: false }
   while (!cursor.isAtAnyMarker() && cursor.peek() !== '#') {
-    const word = scanWord(cursor, isInFlow)
+    const word = scanWord(cursor, place)
     if (word !== '') {
       text += gap.text + word
       gap = { text: '', hasBreak: false }
     }
     if (cursor.peek() === '' || !isGap(cursor.peek())) break
-    gap = scanGap(cursor, { indent, start })
-    if (!isInFlow && cursor.column < indent) break
+    gap = scanGap(cursor, { indent: place === 'block' ? indent : 0, start })
+    if (place === 'block' && cursor.column < indent) break
   }
   return { text, hasBreak: gap.hasBreak }
 }
 
-function scanWord(cursor: TextCursor, isInFlow: boolean): string {
+function scanWord(cursor: TextCursor, place: PlainPlace): string {
   let length = 0
   for (let char = cursor.peek(); !isGap(char); char = cursor.peek(++length)) {
     if (char === ':' && isGap(cursor.peek(length + 1))) break
-    if (isInFlow && ',?[]{}'.includes(char)) break
+    // {a:, b:} has the keys a and b, but [echo, a:] ends with the word "a:", as in docker.
+    if (char === ':' && place === 'flow key' && isFlowSign(cursor.peek(length + 1))) break
+    if (place !== 'block' && isFlowSign(char)) break
   }
   return cursor.take(length)
 }
@@ -67,6 +73,7 @@ function scanWord(cursor: TextCursor, isInFlow: boolean): string {
 export function scanQuoted(cursor: TextCursor): string {
   const start = cursor.mark
   const quote = cursor.take()
+  const isLetter = (char: string) => char !== quote && char !== '\\' && !isGap(char)
   let text = ''
   for (;;) {
     if (cursor.isAtAnyMarker()) throw new YamlProblem(start, 'found unexpected document indicator in a quoted text')
@@ -74,7 +81,7 @@ export function scanQuoted(cursor: TextCursor): string {
     let isBroken = false
     while (!isBroken && !isGap(cursor.peek()) && (cursor.peek() !== quote || isDoubled(cursor, quote))) {
       if (quote === "'" && cursor.peek() === "'") text += cursor.take(2)[0]
-      else if (quote === "'" || cursor.peek() !== '\\') text += cursor.take()
+      else if (quote === "'" || cursor.peek() !== '\\') text += cursor.take() + cursor.takeWhile(isLetter)
       else if (isBreak(cursor.peek(1))) {
         cursor.take()
         cursor.takeBreak()
@@ -104,7 +111,8 @@ function scanEscape(cursor: TextCursor): string {
     throw new YamlProblem(at, 'did not find expected hexadecimal number')
   }
   const code = Number.parseInt(digits, 16)
-  if (code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff)) {
+  // JSON writes a character beyond U+FFFF as two escapes, so halves are valid.
+  if (code > 0x10ffff) {
     throw new YamlProblem(at, 'found invalid Unicode character escape code')
   }
   return String.fromCodePoint(code)
@@ -122,7 +130,8 @@ export function scanBlock(cursor: TextCursor, parentIndent: number): string {
     for (;;) {
       while (isBefore() && cursor.peek() === ' ') cursor.take()
       widest = Math.max(widest, cursor.column)
-      if (isBefore() && cursor.peek() === '\t') {
+      const isFirstText = indent === 0 && cursor.column > parentIndent
+      if (isBefore() && cursor.peek() === '\t' && !isFirstText && !cursor.isRestEmpty()) {
         throw new YamlProblem(cursor.mark, 'found a tab character where an indentation space is expected')
       }
       if (!isBreak(cursor.peek())) break

@@ -1,13 +1,17 @@
-// Splits text into the tokens of YAML 1.1. Only the colon after the first key shows that a mapping has begun. So the
+// Splits text into tokens. It reads YAML 1.1 like docker, and also what only YAML 1.2 and Compose allow.
+// Only the colon after the first key shows that a mapping has begun. So the
 // scanner then inserts the tokens for the start of the mapping and of the key before the key itself.
 
-import { scanBlock, scanPlain, scanQuoted } from './scan-scalar.ts'
-import { isBlank, isBreak, isGap, type Mark, TextCursor, YamlProblem } from './text-cursor.ts'
+import { type PlainPlace, scanBlock, scanPlain, scanQuoted } from './scan-scalar.ts'
+import { isBlank, isBreak, isFlowSign, isGap, type Mark, TextCursor, YamlProblem } from './text-cursor.ts'
 
 const START_HINTS: ReadonlyMap<string, string> = new Map([
   ['\t', ': YAML does not allow tabs for indentation: use spaces'],
   ['`', ': remove the ``` lines of Markdown, or quote a value that begins with `'],
 ])
+
+/** A line with a key or a list item. Its column has a meaning, so no tab may stand before it. */
+const BEGINS_ENTRY = /^\s*[-?](?:\s|$)|:(?:\s|$)/
 
 export type Punctuation =
   | 'document start'
@@ -34,7 +38,7 @@ export type Token =
   /** A syntax error. It is only reported if the parser reaches this token. */
   | { readonly kind: 'problem'; readonly problem: YamlProblem; readonly at: Mark }
 
-/** YAML's limit for the length of a key, which must also be on a single line. */
+/** YAML's limit for the length of a key, which must also be on a single line. Neither applies between `{` and `}`. */
 const MAX_KEY_LENGTH = 1024
 
 /** Tokens that are a key if a colon follows. */
@@ -47,8 +51,16 @@ interface PossibleKey {
   readonly isRequired: boolean
 }
 
-export function scanTokens(text: string): readonly Token[] {
-  return new Scanner(text).run()
+export interface SyntaxLimits {
+  readonly depth: number
+  readonly nodes: number
+}
+
+/** A node has at most a token for itself, its start, its end, its anchor, its tag and the sign before it. */
+const TOKENS_PER_NODE = 6
+
+export function scanTokens(text: string, limits: SyntaxLimits): readonly Token[] {
+  return new Scanner(text, limits).run()
 }
 
 class Scanner {
@@ -61,9 +73,14 @@ class Scanner {
    * has one more entry.
    */
   readonly #keys: (PossibleKey | undefined)[] = [undefined]
+  /** The open `[` and `{`; the innermost is last. */
+  readonly #flows: ('flow sequence' | 'flow mapping')[] = []
+  readonly #anchors = new Set<string>()
+  readonly #limits: SyntaxLimits
   #mayKeyBegin = true
 
-  constructor(text: string) {
+  constructor(text: string, limits: SyntaxLimits) {
+    this.#limits = limits
     this.#cursor = new TextCursor(text)
   }
 
@@ -78,7 +95,7 @@ class Scanner {
   }
 
   get #isInFlow(): boolean {
-    return this.#keys.length > 1
+    return this.#flows.length > 0
   }
 
   get #indent(): number {
@@ -88,6 +105,7 @@ class Scanner {
   #next(): void {
     const cursor = this.#cursor
     this.#skipToToken()
+    this.#checkLimits()
     this.#closeBlocks(cursor.column)
     const [char, following] = [cursor.peek(), cursor.peek(1)]
     if (char === '') {
@@ -110,21 +128,43 @@ class Scanner {
       this.#dropKey()
       this.#mayKeyBegin = true
       this.#add('block entry')
-    } else if (char === '?' && (this.#isInFlow || isGap(following))) {
+    } else if (char === '?' && isGap(following)) {
       this.#beginBlock('block mapping', 'mapping keys are not allowed in this context')
       this.#dropKey()
       this.#mayKeyBegin = !this.#isInFlow
       this.#add('key')
-    } else if (char === ':' && (this.#isInFlow || isGap(following))) this.#value()
+    } else if (char === ':' && this.#isValueSign(following)) this.#value()
     else this.#content(char, following)
+  }
+
+  #checkLimits(): void {
+    const { depth, nodes } = this.#limits
+    if (this.#flows.length + this.#indents.length > depth + 1) {
+      throw new YamlProblem(this.#cursor.mark, `more than ${depth} levels of nesting`)
+    }
+    if (this.#tokens.length > nodes * TOKENS_PER_NODE) {
+      throw new YamlProblem(this.#cursor.mark, `more than ${nodes} keys and values`)
+    }
+  }
+
+  /** Whether a colon before `following` separates key and value, as in {"a":1}, and does not begin a word, as in [::1]. */
+  #isValueSign(following: string): boolean {
+    if (isGap(following)) return true
+    if (!this.#isInFlow) return false
+    const last = this.#tokens.at(-1)?.kind
+    return isFlowSign(following) || last === 'scalar' || last === 'flow sequence end' || last === 'flow mapping end'
   }
 
   #skipToToken(): void {
     const cursor = this.#cursor
     for (;;) {
       if (cursor.column === 0 && cursor.peek() === '\ufeff') cursor.take()
-      const mayTab = this.#isInFlow || !this.#mayKeyBegin
+      const isIndentation = cursor.column === 0 && !this.#isInFlow
+      const mayTab = !isIndentation || cursor.isRestEmpty()
       cursor.takeWhile((char) => char === ' ' || (mayTab && char === '\t'))
+      if (cursor.peek() === '\t' && cursor.column > Math.max(this.#indent, 0) && !BEGINS_ENTRY.test(cursor.rest())) {
+        cursor.takeWhile(isBlank)
+      }
       if (cursor.peek() === '#') cursor.takeWhile((char) => !isBreak(char))
       if (cursor.takeBreak() === '') return
       if (!this.#isInFlow) this.#mayKeyBegin = true
@@ -178,7 +218,8 @@ class Scanner {
   #value(): void {
     const key = this.#keys.at(-1)
     const { mark, index } = this.#cursor
-    if (key && key.at.line === mark.line && index - key.index <= MAX_KEY_LENGTH) {
+    const isShort = key?.at.line === mark.line && index - key.index <= MAX_KEY_LENGTH
+    if (key && (isShort || this.#flows.at(-1) === 'flow mapping')) {
       const isFirst = !this.#isInFlow && this.#indent < key.at.column
       if (isFirst) this.#indents.push(key.at.column)
       const before: readonly Punctuation[] = isFirst ? ['block mapping', 'key'] : ['key']
@@ -210,21 +251,20 @@ class Scanner {
     const line = this.#cursor.takeWhile((char) => !isBreak(char))
     const [, handle, suffix] = /^%TAG[ \t]+(!(?:[\w-]*!)?)[ \t]+(\S+)[ \t]*(?:#.*)?$/.exec(line) ?? []
     if (handle !== undefined && suffix !== undefined) this.#tokens.push({ kind: 'tag directive', handle, suffix, at })
-    else if (!/^%YAML[ \t]+1\.\d{1,2}[ \t]*(?:#.*)?$/.test(line)) {
-      throw new YamlProblem(at, 'found a directive that is neither %YAML 1.1 nor %TAG')
-    }
+    else if (/^%TAG\b/.test(line)) throw new YamlProblem(at, 'did not find expected handle and prefix after %TAG')
   }
 
   #openFlow(kind: 'flow sequence' | 'flow mapping'): void {
     this.#saveKey()
     this.#keys.push(undefined)
+    this.#flows.push(kind)
     this.#mayKeyBegin = true
     this.#add(kind)
   }
 
   #closeFlow(kind: 'flow sequence end' | 'flow mapping end'): void {
     this.#dropKey()
-    if (this.#isInFlow) this.#keys.pop()
+    if (this.#flows.pop()) this.#keys.pop()
     this.#mayKeyBegin = false
     this.#add(kind)
   }
@@ -240,41 +280,55 @@ class Scanner {
       this.#tokens.push({ kind: 'scalar', text: scanBlock(cursor, this.#indent), isPlain: false, at })
       return
     }
-    const isPlain = char === '-' ? !isBlank(following) : !'?:,[]{}#&*!|>\'"%@`\t'.includes(char)
-    const isPlainInBlock = !this.#isInFlow && (char === '?' || char === ':')
-    if (!isPlain && !isPlainInBlock && !'*&!\'"'.includes(char)) {
+    const isPlain = char === '-' ? !isBlank(following) : !',[]{}#&*!|>\'"%@`\t'.includes(char)
+    if (!isPlain && !'*&!\'"'.includes(char)) {
       const hint = START_HINTS.get(char) ?? ''
       throw new YamlProblem(at, `found character that cannot start any token${hint}`)
     }
+    const place = this.#plainPlace()
     this.#saveKey()
     this.#mayKeyBegin = false
     if (char === '*' || char === '&') {
-      this.#tokens.push({ kind: char === '*' ? 'alias' : 'anchor', name: this.#name(), at })
+      const kind = char === '*' ? 'alias' : 'anchor'
+      this.#tokens.push({ kind, name: this.#name(kind), at })
     } else if (char === '!') this.#tokens.push({ kind: 'tag', ...this.#tag(), at })
     else if (char === "'" || char === '"') {
       this.#tokens.push({ kind: 'scalar', text: scanQuoted(cursor), isPlain: false, at })
     } else {
-      const { text, hasBreak } = scanPlain(cursor, this.#indent + 1, this.#isInFlow)
-      if (hasBreak) this.#mayKeyBegin = true
+      const { text, hasBreak } = scanPlain(cursor, this.#indent + 1, place)
+      if (hasBreak && !this.#isInFlow) this.#mayKeyBegin = true
       this.#tokens.push({ kind: 'scalar', text, isPlain: true, at })
     }
   }
 
-  #name(): string {
-    const start = this.#cursor.mark
-    this.#cursor.take()
-    const name = this.#cursor.takeWhile((char) => /[\w-]/.test(char))
-    const after = this.#cursor.peek()
-    if (name !== '' && (isGap(after) || '?:,]}%@`'.includes(after))) return name
-    throw new YamlProblem(start, 'did not find expected alphabetic or numeric character in the name of an anchor')
+  #plainPlace(): PlainPlace {
+    if (!this.#isInFlow) return 'block'
+    return this.#flows.at(-1) === 'flow mapping' && this.#mayKeyBegin ? 'flow key' : 'flow'
+  }
+
+  #name(kind: 'alias' | 'anchor'): string {
+    const cursor = this.#cursor
+    const start = cursor.mark
+    cursor.take()
+    let length = 0
+    while (!isGap(cursor.peek(length)) && !isFlowSign(cursor.peek(length))) length++
+    if (length === 0) throw new YamlProblem(start, 'did not find expected name of an anchor')
+    const name = cursor.take(cursor.peek(length - 1) === ':' ? length - 1 : length)
+    // In `*a: 1` the alias is a key, unless an anchor has the colon in its name.
+    const hasColon = cursor.peek() === ':' && (kind === 'anchor' || this.#anchors.has(`${name}:`))
+    const whole = hasColon ? name + cursor.take() : name
+    if (kind === 'anchor') this.#anchors.add(whole)
+    return whole
   }
 
   #tag(): { readonly handle: string; readonly suffix: string } {
     const start = this.#cursor.mark
-    const text = this.#cursor.takeWhile((char) => /[\w\-;/?:@&=+$,.!~*'()[\]%<>]/.test(char))
+    const endsAtSign = this.#isInFlow && this.#cursor.peek(1) !== '<'
+    const isEnd = (char: string) => isGap(char) || (endsAtSign && isFlowSign(char))
+    const text = this.#cursor.takeWhile((char) => !isEnd(char) && /[\w\-;/?:@&=+$,.!~*'()[\]%<>]/.test(char))
     const [, whole] = /^!<([^<>]+)>$/.exec(text) ?? []
     const [, handle, suffix] = /^(!(?:[\w-]*!)?)([^<>]*)$/.exec(text) ?? []
-    if (!isGap(this.#cursor.peek()) || (whole === undefined && handle === undefined)) {
+    if (!isEnd(this.#cursor.peek()) || (whole === undefined && handle === undefined)) {
       throw new YamlProblem(start, 'did not find expected whitespace or line break after a tag')
     }
     return whole === undefined ? { handle: handle!, suffix: decodeTag(suffix!, start) } : { handle: '', suffix: whole }

@@ -17,10 +17,11 @@ export class YamlProblem extends Error {
 }
 
 export const isBlank = (char: string): boolean => char === ' ' || char === '\t'
-export const isBreak = (char: string): boolean =>
-  char === '\n' || char === '\r' || char === '\u0085' || char === '\u2028' || char === '\u2029'
+const isSeparator = (char: string): boolean => char === '\u0085' || char === '\u2028' || char === '\u2029'
+export const isBreak = (char: string): boolean => char === '\n' || char === '\r' || isSeparator(char)
 /** '' stands for the end of the text. */
 export const isGap = (char: string): boolean => char === '' || isBlank(char) || isBreak(char)
+export const isFlowSign = (char: string): boolean => char !== '' && ',[]{}'.includes(char)
 
 export class TextCursor {
   readonly #text: string
@@ -44,9 +45,27 @@ export class TextCursor {
     return { line: this.#line, column: this.#column }
   }
 
-  /** Returns the character `ahead` positions after the cursor, or '' after the end of the text. */
+  /**
+   * Returns the character `ahead` positions after the cursor, or '' after the end of the text. Unicode's line separators
+   * are letters in YAML 1.2, so one that stands before a word is shown as a letter.
+   */
   peek(ahead = 0): string {
-    return this.#text[this.#index + ahead] ?? ''
+    const char = this.#text[this.#index + ahead] ?? ''
+    return isSeparator(char) && !isGap(this.#text[this.#index + ahead + 1] ?? '') ? '_' : char
+  }
+
+  /** The rest of this line. */
+  rest(): string {
+    let count = 0
+    while (this.peek(count) !== '' && !isBreak(this.peek(count))) count++
+    return this.#text.slice(this.#index, this.#index + count)
+  }
+
+  /** Whether only blanks and a comment are left on this line. */
+  isRestEmpty(): boolean {
+    let count = 0
+    while (isBlank(this.peek(count))) count++
+    return isGap(this.peek(count)) || this.peek(count) === '#'
   }
 
   /** Returns the next characters and moves past them. They must not contain a line break. */

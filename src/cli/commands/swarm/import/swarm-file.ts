@@ -12,7 +12,7 @@ import { parseYaml, type YamlLimits } from '../../../compose/parse-yaml.ts'
 import { writeYaml, type YamlMap, type YamlValue } from '../../../compose/write-yaml.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { closest } from '../../../line/suggest.ts'
-import { readText } from '../../../line/text-file.ts'
+import { decodeText, readBytes } from '../../../line/text-file.ts'
 import { jsonOf, yamlMap } from './json-yaml.ts'
 import type { Places } from './places.ts'
 
@@ -114,7 +114,7 @@ export function readSwarmFile(path: string): SwarmFile {
   if (sizeBytes > 2 * SWARM_FILE_LIMITS.bytes) throw tooLarge(path, sizeBytes)
   let text: string
   try {
-    text = readText(path)
+    text = decodeText(readBytes(path, 2 * SWARM_FILE_LIMITS.bytes), path)
   } catch (error) {
     if (error instanceof ValueError) throw new CliError(error.message)
     throw error
