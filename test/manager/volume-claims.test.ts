@@ -12,6 +12,7 @@ import { abandonMove, withMove } from '../../src/manager/volumes/moves.ts'
 import { failedCopy } from '../../src/manager/volumes/next-step.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { targetObstacle } from '../../src/manager/volumes/targets.ts'
+import { groupOf, namesOf } from '../../src/manager/volumes/volume-users.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
   COPIED,
@@ -310,4 +311,11 @@ t.test('a scale up from one replica warns that replicas may share the volume', a
   t.match(serviceWarnings(spec([DATA], 2), spec([DATA])), [/replicas of .* write to one volume data/])
   t.same(serviceWarnings(spec([DATA], 3), spec([DATA], 2)), [])
   t.same(serviceWarnings(spec([labelled({ writers: '1' })], 2), spec([DATA])), [])
+})
+
+t.test('the volumes of a removed service move together', async (t) => {
+  const c = await start(spec([DATA, { ...DATA, Source: 'log', Target: '/log' }]))
+  await report(c, 'n1', {}, { name: 'log', stamp: 's2' })
+  await remove(c, 'db')
+  t.same(namesOf(groupOf(c.store, record(c))).toSorted(), ['data', 'log'])
 })

@@ -7,6 +7,7 @@ import type { FoundCopies, FoundVolume } from '../../src/api/volumes/orders.ts'
 import { clusterEvent } from '../../src/manager/control/events.ts'
 import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
+import { updated } from '../../src/manager/volumes/binding.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
@@ -231,4 +232,16 @@ t.test('a volume that is replaced on a node that is down is not offered as a cho
   t.match(volumeProblems(c.store, record(c), 0), [/volume use n1\/data/])
   await c.takeDown('n1')
   t.notMatch(volumeProblems(c.store, record(c), 0).join(), /volume use/)
+})
+
+t.test('a copy of 0.2.0 that a recovery has passed over becomes kept data', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: RECOVERED })
+  const at = (second: number): string => `2026-01-01T00:00:0${second}.000000000Z`
+  await c.write([updated(record(c), { recovery: { fromHostname: 'n9', takenAt: at(2), lostAt: at(4), at: at(5) } })])
+  const strays = async (second: number) => {
+    const has = [{ id: record(c).id, generations: [second], details: [{ takenAt: at(second) }] }]
+    return (await reportWithCopies(c, 'n3', [], has)).strays.length
+  }
+  t.same([await strays(1), await strays(3), await strays(6)], [0, 1, 0])
 })

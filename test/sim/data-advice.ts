@@ -112,6 +112,9 @@ export class DataAdvice {
     if (recovered && node && !text.includes('cannot take it') && (!chosen || random.float() < 0.5))
       return commands.recover(recovered, node)
     if (chosen) return commands.use(chosen)
+    const [, apart, together] = /volume move (\S+) (\S+)` brings/.exec(text) ?? []
+    const stray = volumeAt(apart)
+    if (stray && together) return commands.move(stray, together)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
     const hopeless = calmMs >= GIVE_UP_AFTER_MS ? volumeAt(/volume rm --force ([\w./-]+)/.exec(text)?.[1]) : undefined

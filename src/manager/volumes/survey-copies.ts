@@ -2,7 +2,7 @@
 // of it. Pure.
 
 import type { Volume } from '../../api/objects.ts'
-import { contains, type Lineage, replaces } from '../../api/volumes/lineage.ts'
+import { contains, firstLineage, type Lineage, replaces } from '../../api/volumes/lineage.ts'
 import type { FoundCopies } from '../../api/volumes/orders.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -42,6 +42,13 @@ export function eachCopy(copies: readonly FoundCopies[]): readonly FoundCopy[] {
 export function surveyCopies(view: StoreView, nodeId: string, copies: readonly FoundCopies[]): CopySurvey {
   const found = eachCopy(copies).toSorted(newestFirst)
   const owners = new Map(found.map((copy) => [copy, ownerOf(view, nodeId, copy)]))
+  const passedOver = found.flatMap((copy) => {
+    const owner = owners.get(copy)
+    const isNewest = !found.some((other) => !other.lineage && isBefore(copy, other))
+    return owner && isNewest && isPassedOver(owner, copy)
+      ? [{ ...copy, lineage: firstLineage(owner.spec.Name, copy.id) }]
+      : []
+  })
   const owned = groupBy(found, (copy) => owners.get(copy)?.id ?? '')
   const ownerless = owned.get('') ?? []
   const listed = new Map<string, VolumeCopy | undefined>()
@@ -64,7 +71,10 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
   return {
     listed,
     orphans: heads.filter(({ lineage }) => !lineage || !(isReplaced(lineage) || isKept(lineage))),
-    strays: heads.flatMap(({ lineage, ...copy }) => (lineage && isReplaced(lineage) ? [{ ...copy, lineage }] : [])),
+    strays: [
+      ...heads.flatMap(({ lineage, ...copy }) => (lineage && isReplaced(lineage) ? [{ ...copy, lineage }] : [])),
+      ...passedOver,
+    ],
   }
 }
 
@@ -73,8 +83,15 @@ export function asListed(
   nodeId: string,
   copy: FoundCopy,
 ): VolumeCopy {
-  // An older swarmd does not say when it took a copy. It did so after the one that the record knows.
-  const takenAt = copy.takenAt || (copies.find((one) => one.nodeId === nodeId)?.takenAt ?? meta.createdAt)
+  // An older swarmd does not say when it took a copy. It did so after the earlier ones that the record knows, on whichever node.
+  const earlier = copies.filter((one) => one.nodeId === nodeId || one.generation < copy.generation)
+  const takenAt =
+    copy.takenAt ||
+    (earlier
+      .map((one) => one.takenAt)
+      .sort()
+      .at(-1) ??
+      meta.createdAt)
   return { nodeId, generation: copy.generation, takenAt, pauseMs: 0, ...(copy.id !== id && { storedAs: copy.id }) }
 }
 
@@ -93,6 +110,11 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
   const owner = descendant?.[0].slots.length && !source?.[0].slots.length ? descendant : (source ?? descendant)
   // A volume that an older swarmd has installed begins a new line, and keeps the copies that its record lists.
   return owner?.[0] ?? (related.length === 0 && named && isUsable(named, nodeId, copy) ? named : undefined)
+}
+
+/** Whether a recovery has taken an older copy than this one. Without a lineage, only its time can say so. */
+function isPassedOver({ recovery }: Volume, { lineage, takenAt }: FoundCopy): boolean {
+  return !lineage && recovery !== undefined && recovery.takenAt < takenAt && takenAt < recovery.at
 }
 
 function relatives(view: StoreView, lineage: Lineage): readonly (readonly [Volume, Lineage])[] {

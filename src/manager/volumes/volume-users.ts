@@ -111,17 +111,24 @@ export function groupOf(view: StoreView, first: Volume): VolumeGroup {
 }
 
 function partnersOf(view: StoreView, volume: Volume): readonly Volume[] {
-  return usersOf(view, volume).flatMap(({ service, slot }) =>
+  const users = usersOf(view, volume)
+  const beside = (service: string, slot: number): readonly Volume[] =>
     view
-      .volumesOfSlot(service.spec.Name ?? '', slot)
-      .filter(
-        (other) =>
-          other !== volume &&
-          other.nodeId === volume.nodeId &&
-          !other.move &&
-          usersOf(view, other).some((user) => user.service === service),
-      ),
+      .volumesOfSlot(service, slot)
+      .filter((other) => other !== volume && other.nodeId === volume.nodeId && !other.move)
+  // The next deployment of a removed service needs its volumes on one node too.
+  if (isLeft(view, volume))
+    return volume.slots.flatMap(({ service, slot }) => beside(service, slot).filter((other) => isLeft(view, other)))
+  return users.flatMap(({ service, slot }) =>
+    beside(service.spec.Name ?? '', slot).filter((other) =>
+      usersOf(view, other).some((user) => user.service === service),
+    ),
   )
+}
+
+/** Whether only removed services have a claim on data that could move. */
+function isLeft(view: StoreView, { slots, storage }: Volume): boolean {
+  return storage === 'plain' && !slots.some(({ service }) => view.byName('service', service))
 }
 
 /** The group that the task's slot returns to on the task's node; undefined if there is none. */

@@ -8,7 +8,7 @@ import type { StoreView } from '../store/types.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { newestUsableCopy, takeoverOf } from './recovery.ts'
-import { targetObstacle } from './targets.ts'
+import { moveObstacle, targetObstacle } from './targets.ts'
 import {
   ago,
   choiceText,
@@ -19,7 +19,16 @@ import {
   volumeReference,
   writtenText,
 } from './volume-texts.ts'
-import { groupOf, isKept, isLost, lineageOf, recoveryGroup, tasksMounting, wholeCopies } from './volume-users.ts'
+import {
+  groupOf,
+  isKept,
+  isLost,
+  lineageOf,
+  recoveryGroup,
+  tasksMounting,
+  usersOf,
+  wholeCopies,
+} from './volume-users.ts'
 
 /** @param obstacle why the volume's node does not take the task; empty if the node is not the cause */
 export function waitText(view: StoreView, volume: Volume, obstacle: string, nowMs: number): string {
@@ -62,7 +71,16 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
   if (node?.status.state === 'ready' && volume.presence !== 'missing') {
     if (isUnheard(view, node.id)) return []
     const label = volume.spec.Name.startsWith('/') ? 'binds' : 'volumes'
+    const apart = usersOf(view, volume)
+      .flatMap(({ service, slot }) => view.volumesOfSlot(service.spec.Name ?? '', slot))
+      .filter((other) => other.nodeId !== volume.nodeId && other.storage === 'plain' && usersOf(view, other).length > 0)
+    const [stray] = apart.filter((other) => !isLost(view, other) && !moveObstacle(view, groupOf(view, other), node.id))
     return [
+      ...(stray
+        ? [
+            `\`swarmctl volume move ${volumeReference(view, stray)} ${nodeName(view, node.id)}\` brings the slot's volumes together`,
+          ]
+        : []),
       ...(volume.storage === 'plain' ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`] : []),
       `the service's label io.swarmctl.${label}=anywhere starts without the data`,
     ]
