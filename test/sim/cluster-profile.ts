@@ -30,6 +30,8 @@ export interface ClusterProfile {
   readonly growthEveryMs: number
   /** the leader stands still once before the faults begin */
   readonly stallsLeader: boolean
+  /** a worker restarts its swarmd, and then reboots, before the faults begin */
+  readonly rebootsWorker: boolean
   /** all machines begin at feature level 5, and are upgraded one by one */
   readonly startsOld: boolean
   /** how often the cluster is restored from a backup or forced anew while faults last */
@@ -118,7 +120,7 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     shutdownEveryMs: every(0.3, 10_000, 60_000),
     stallEveryMs: every(0.3, 10_000, 60_000),
     growthEveryMs: every(0.2, 20_000, 60_000),
-    stallsLeader: random.float() < 0.1,
+    ...beforeFaults(random.float(), 0.1),
     startsOld: false,
     rewinds: 0,
     joinShare: 1,
@@ -156,10 +158,14 @@ export function drawDataProfile(random: SeededRandom): ClusterProfile {
     growthEveryMs: every(0.2, 20_000, 60_000),
     downMs: between(10_000, 60_000),
     partitionMs: between(10_000, 60_000),
-    stallsLeader: random.float() < 0.15,
+    ...beforeFaults(random.float(), 0.15),
     startsOld: random.float() < 0.15,
     rewinds: random.float() < 0.5 ? 1 + random.below(3) : 0,
     losesMajority: false,
     joinShare: 0.3,
   }
+}
+
+function beforeFaults(drawn: number, share: number): Pick<ClusterProfile, 'stallsLeader' | 'rebootsWorker'> {
+  return { stallsLeader: drawn < share, rebootsWorker: drawn > 0.95 }
 }

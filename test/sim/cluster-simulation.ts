@@ -10,6 +10,7 @@ import { ClusterFaults } from './cluster-faults.ts'
 import { admit, type Formation, formCluster } from './cluster-formation.ts'
 import { type Operation, Operator, type OperatorContext } from './cluster-operator.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster-profile.ts'
+import { rebootWorker } from './cluster-reboot.ts'
 import { Requests } from './cluster-requests.ts'
 import { Rewinds } from './cluster-rewinds.ts'
 import { stallLeader } from './cluster-stall.ts'
@@ -131,7 +132,7 @@ class ClusterSimulation {
 
   async #calm(): Promise<void> {
     const cluster = this.#cluster
-    const { calmMs, stallsLeader } = cluster.profile
+    const { calmMs, stallsLeader, rebootsWorker } = cluster.profile
     this.#phase = 'calm'
     this.#lateMs = cluster.clock.nowMs() + calmMs / 3
     this.#operateLater(0)
@@ -140,6 +141,7 @@ class ClusterSimulation {
     this.#phase = 'stall'
     this.#availability.forget()
     if (stallsLeader) await stallLeader(cluster, this.#random)
+    if (rebootsWorker) await rebootWorker(cluster, this.#random)
   }
 
   async #storm(): Promise<void> {

@@ -22,6 +22,8 @@ export type ClusterProperty =
   | 'the last data is never deleted'
   | 'a recovery keeps its promises'
   | 'a stall counts against nobody'
+  | 'a planned stop costs no task'
+  | 'a shutdown is noticed at once'
   | 'nothing fails unseen'
   | 'nothing stops that is served'
   | 'an address is free when nobody has it'

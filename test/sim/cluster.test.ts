@@ -48,6 +48,16 @@ t.test('the five rules of data hold under an operator who restores, scales, rena
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 
+t.test('a restart of swarmd costs no task, and a shutdown is noticed at once', async (t) => {
+  const result = await simulateCluster({
+    seed: 2,
+    drawProfile: drawDataProfile,
+    profile: { rebootsWorker: true, stormMs: 0, rewinds: 0 },
+  })
+  t.equal(report(result), 'converged')
+  t.ok(result.marks['a worker reboots without other faults'])
+})
+
 t.test('a seed repeats its run exactly', async (t) => {
   const profile = { ...SHORT, stormMs: 10_000, volumeOperationShare: 0.4 }
   const first = await simulateCluster({ seed: 7, profile })
