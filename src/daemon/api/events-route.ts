@@ -18,6 +18,8 @@ import type { ServerContext } from './server-context.ts'
 
 /** A client that reads too slowly is disconnected when more than this waits to be sent. */
 export const MAX_BUFFERED_BYTES = 4 * 1024 * 1024
+/** The engine ends its stream at `until` by itself. Its earlier events may still be on their way then. */
+const ENGINE_END_MS = 2000
 const MAX_LINE_CHARACTERS = 1024 * 1024
 
 /** Parses a Unix time with an optional fraction into milliseconds; undefined if it is empty. */
@@ -114,7 +116,7 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
   }
   for (const event of recorded(hub, filters, span)) write(encodeEvent(event))
   const stop = hub.subscribe((event) => {
-    if (matchesEvent(filters, event)) write(encodeEvent(event))
+    if (event.wallMs <= (span.untilMs ?? event.wallMs) && matchesEvent(filters, event)) write(encodeEvent(event))
   })
   const ended = new AbortController()
   passLines(
@@ -126,7 +128,7 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
   call.signal.addEventListener('abort', () => ended.abort(), { once: true })
   try {
     if (span.untilMs === undefined) await untilAborted(ended.signal)
-    else await sleep(clock, Math.max(0, span.untilMs - clock.wallMs()), ended.signal)
+    else await sleep(clock, Math.max(0, span.untilMs - clock.wallMs()) + ENGINE_END_MS, ended.signal)
   } finally {
     stop()
     outgoing.destroy()
