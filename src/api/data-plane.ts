@@ -74,6 +74,8 @@ export interface OverlayEndpoint {
    * service's virtual address, published ports and DNS names do not lead to it.
    */
   readonly serving: boolean
+  /** true: the task is on its way to `serving`; undefined in records from older managers */
+  readonly starting?: boolean
   /**
    * true: the container's node is down, so other nodes close existing connections to the container. undefined: the node
    * is up.
@@ -110,6 +112,8 @@ export interface OverlayService {
   readonly networkId: string
   readonly name: string
   readonly aliases: readonly string[]
+  /** undefined for a service without a stack, and in records from older managers */
+  readonly stack?: string
   /** IPv4 and IPv6 addresses; empty if the service uses DNS round robin (`dnsrr`) instead */
   readonly virtualIps: readonly string[]
   readonly ports: readonly PublishedPort[]

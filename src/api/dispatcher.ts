@@ -52,6 +52,11 @@ export interface AttachmentRequest {
   readonly aliases: readonly string[]
   /** addresses that the user requests, at most one IPv4 and one IPv6 address; empty: the manager chooses */
   readonly addresses: readonly string[]
+  /**
+   * Id of an attachment of this node that gets the name and the aliases, in place of a new one. `addresses` are its own, so that an older
+   * manager refuses the request with NO_ADDRESS.
+   */
+  readonly renames?: string
 }
 
 export type AttachmentAnswer =

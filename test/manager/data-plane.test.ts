@@ -640,6 +640,27 @@ t.test('1,000 services × 10 tasks × 100 nodes: a change costs only the nodes t
     )
 })
 
+t.test("records say which tasks are starting, and a service's stack", async (t) => {
+  const cluster = await Dispatched.start(numbered(1))
+  const spec = {
+    Name: 'shop_db',
+    Labels: { 'com.docker.stack.namespace': 'shop' },
+    TaskTemplate: { Networks: [{ Target: 'front' }] },
+  }
+  const tasks = [
+    { status: statusOf('starting') },
+    {},
+    { status: statusOf('starting'), desiredState: 'shutdown' } as const,
+  ].map((over, at) => attached(`t${at}`, 'n1', { front: [`10.0.1.1${at}/24`] }, over))
+  await cluster.write(creation(overlay('front', '10.0.1.0/24'), aService('s1', { spec }), ...tasks))
+  const records = tasks.map(({ id }) => deriveRecord(cluster.store, { kind: 'end-point', id: `${id}/front` }))
+  t.strictSame(
+    records.map((one) => one?.kind === 'end-point' && one.endpoint.starting),
+    [true, undefined, undefined],
+  )
+  t.match(deriveRecord(cluster.store, { kind: 'overlay-service', id: 's1/front' }), { service: { stack: 'shop' } })
+})
+
 t.test('a plain container can be attached to an attachable network and detached again', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.changeNode('n1', () => ({ number: 1 }))
@@ -679,6 +700,16 @@ t.test('a plain container can be attached to an attachable network and detached 
   t.same(listTasks(cluster.store, new Map()), [], 'it is no task of anybody’s')
   t.match(networkDetails(cluster.store, cluster.store.get('network', 'front')!, true), {
     Services: { '': { VIP: /^$/, Tasks: [{ Name: 'probe', EndpointIP: '10.0.1.2' }] } },
+  })
+
+  const rename = (nodeId: string) => {
+    const request = { network: 'front', containerName: 'other', aliases: ['short'], addresses: [], renames: id }
+    return cluster.clock.wait(attachments.attach(nodeId, request), 30_000, 'an answer')
+  }
+  t.match(await rename('n2'), { kind: 'refused', code: 'NO_SUCH_OBJECT' }, 'only its node renames it')
+  t.match(await rename('n1'), { kind: 'attached', attachmentId: id })
+  t.match(deriveRecord(cluster.store, { kind: 'end-point', id: `${id}/front` }), {
+    endpoint: { name: 'other', aliases: ['short'], addresses: ['10.0.1.2', 'fd00:1::2'], serving: true },
   })
 
   t.match(await attach('front', ['10.0.1.77']), { kind: 'attached', addresses: ['10.0.1.77/24', 'fd00:1::3/64'] })

@@ -36,7 +36,9 @@ export class Attachments {
   /** Never throws: the answer contains the error. */
   async attach(nodeId: string, request: AttachmentRequest): Promise<AttachmentAnswer> {
     try {
-      return await this.#attach(nodeId, request)
+      return await (request.renames === undefined
+        ? this.#attach(nodeId, request)
+        : this.#rename(nodeId, request.renames, request))
     } catch (error) {
       return refusedFor(error)
     }
@@ -93,6 +95,29 @@ export class Attachments {
     const message =
       given?.status.error || `network ${network.spec.Name ?? network.id} did not provide an address in time`
     return { kind: 'refused', code: 'NO_ADDRESS', message }
+  }
+
+  async #rename(
+    nodeId: string,
+    attachmentId: string,
+    { containerName, aliases }: AttachmentRequest,
+  ): Promise<AttachmentAnswer> {
+    const { view, proposer } = this.#options
+    for (let attempt = 1; ; attempt++) {
+      const task = view.get('task', attachmentId)
+      const given = task && isAttachment(task) && task.nodeId === nodeId ? task.attachments[0] : undefined
+      const network = given && view.get('network', given.networkId)
+      if (!task || !given || !network) throw new CodedError('NO_SUCH_OBJECT', `attachment ${attachmentId} not found`)
+      const Networks = (task.spec.Networks ?? []).map((wanted) => ({ ...wanted, Aliases: aliases }))
+      const spec = { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerName }, Networks }
+      const object = { ...task, spec, attachments: [{ ...given, aliases }] }
+      try {
+        await proposer.propose([{ kind: 'update', object, expectedVersion: task.meta.version }])
+        return { kind: 'attached', attachmentId, network, addresses: given.addresses }
+      } catch (error) {
+        if (errorCode(error) !== 'OUT_OF_SEQUENCE' || attempt === ATTEMPTS) throw error
+      }
+    }
   }
 
   /** Waits until the allocator has decided or the timeout has passed, then returns the task. */

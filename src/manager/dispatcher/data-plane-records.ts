@@ -14,6 +14,7 @@ import { type Network, type Node, type Service, type Task, taskName } from '../.
 import { publishAddresses } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
 import { MTU_OPTION } from '../../api/validation/payload.ts'
 import { isAttachment, isEncrypted } from '../store/indexes.ts'
@@ -42,6 +43,10 @@ export function isServing(task: Task): boolean {
 /** Whether the task runs but has to stop: the state DRAINING. */
 export function isDraining(task: Task): boolean {
   return task.status.state === 'running' && isToStop(task)
+}
+
+function isStarting(task: Task): boolean {
+  return compareTaskStates(task.status.state, 'running') < 0 && !isToStop(task)
 }
 
 function isToStop(task: Task): boolean {
@@ -129,6 +134,7 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     hostname: hostnameOf(task, node),
     aliases: isAttachment(task) ? attachment.aliases : [],
     serving: isServing(task) && !lost,
+    ...(isStarting(task) && !lost && { starting: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
     ...(node.awayUntil !== undefined && { leaving: true }),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
@@ -168,6 +174,7 @@ function serviceRecord(view: RecordView, serviceId: string, networkId: string): 
     networkId,
     name: spec.Name ?? '',
     aliases: attachment?.Aliases ?? [],
+    ...(spec.Labels?.[STACK_LABEL] && { stack: spec.Labels[STACK_LABEL] }),
     virtualIps: (endpoint?.virtualIps ?? []).flatMap((ip) =>
       ip.networkId === networkId ? [addressOnly(ip.address)] : [],
     ),

@@ -175,6 +175,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
           containerName: text(request.containerName, 'containerName'),
           aliases: texts(request.aliases, 'aliases'),
           addresses: texts(request.addresses, 'addresses'),
+          ...(request.renames !== undefined && { renames: text(request.renames, 'renames') }),
         },
       }
     }
