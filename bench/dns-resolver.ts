@@ -11,6 +11,7 @@ import { SystemClock } from '../src/lib/clock.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SystemRandom } from '../src/lib/random.ts'
 import { DnsServer } from '../src/overlay/dns/dns-server.ts'
+import { EngineNames } from '../src/overlay/dns/engine-names.ts'
 import { DesiredStore } from '../src/overlay/records/desired-state.ts'
 
 const SERVICES = 1000
@@ -64,6 +65,7 @@ const server = new DnsServer({
   tcp: [],
   state: () => store.state,
   locals: () => [{ endpointId: 'e', engineNetworkId: 'n', networkId, mac: '', addresses: ['127.0.0.1'] }],
+  engine: { names: new EngineNames(), settling: () => undefined },
   hostNameServers: () => [],
   clock: new SystemClock(),
   random: new SystemRandom(),

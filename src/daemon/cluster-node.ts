@@ -176,7 +176,7 @@ export class ClusterNode {
       clock,
       log,
     })
-    this.attachments = new ContainerAttachments({ directory, agent: this.#agent, executor: this.#executor, log })
+    this.attachments = new ContainerAttachments({ agent: this.#agent, executor: this.#executor, log })
   }
 
   get nodeId(): string {

@@ -1,28 +1,19 @@
 // Attaches plain containers (`docker run --network`) to the cluster's attachable networks. The agent asks the managers for an attachment,
 // and the executor creates the network on the engine. When the container is gone, `tidy` releases the attachment and its addresses.
+// Until then, it keeps the attachment's names equal to the container's.
 
-import { createHash } from 'node:crypto'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import type { AttachmentRequest } from '../api/dispatcher.ts'
 import type { Task } from '../api/objects.ts'
-import { errorMessage } from '../lib/errors.ts'
+import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Attached } from '../worker/attachments.ts'
-import {
-  type ContainerNetworks,
-  type NetworkWishes,
-  type ResolverWishes,
-  resolvConf,
-} from '../worker/docker/task-networks.ts'
+import type { AttachedContainer } from '../worker/docker/attachments-in-use.ts'
+import type { ContainerNetworks, NetworkWishes } from '../worker/docker/task-networks.ts'
 import type { AttachmentAccess } from './api/cluster-access.ts'
 
-/** Folder for the containers' /etc/resolv.conf files, in the cluster's directory. */
-const RESOLVERS = 'resolvers'
+const SHORT_ID_LENGTH = 12
 
 export interface ContainerAttachmentsOptions {
-  /** where the node stores its cluster's state */
-  readonly directory: string
   readonly agent: {
     attach(request: AttachmentRequest): Promise<Attached>
     detach(attachmentId: string): Promise<void>
@@ -31,7 +22,7 @@ export interface ContainerAttachmentsOptions {
   readonly executor: {
     hold(holder: string, wishes: NetworkWishes): Promise<ContainerNetworks>
     release(holder: string): void
-    attachmentsInUse(attachments: readonly Task[]): Promise<ReadonlySet<string>>
+    attachmentsInUse(attachments: readonly Task[]): Promise<ReadonlyMap<string, AttachedContainer>>
     watchDepartures(listener: () => void, signal: AbortSignal): Promise<void>
   }
   readonly log: Log
@@ -41,6 +32,8 @@ export class ContainerAttachments implements AttachmentAccess {
   readonly #options: ContainerAttachmentsOptions
   /** ids of attachments whose container is still being created */
   readonly #pending = new Set<string>()
+  /** by id of the attachment: the name that an older leader has refused */
+  readonly #refused = new Map<string, string>()
   #sweeping: Promise<void> | undefined
   #again = false
 
@@ -64,6 +57,7 @@ export class ContainerAttachments implements AttachmentAccess {
    */
   async detach(attachmentId: string): Promise<void> {
     this.#pending.delete(attachmentId)
+    this.#refused.delete(attachmentId)
     await this.#options.agent.detach(attachmentId).catch((error: unknown) => {
       this.#options.log.debug(
         { attachmentId, reason: errorMessage(error) },
@@ -76,27 +70,21 @@ export class ContainerAttachments implements AttachmentAccess {
     return this.#options.executor.hold(holder, wishes)
   }
 
-  async resolvConf(nameServer: string, wishes: ResolverWishes): Promise<string> {
-    const hostFile = await readFile('/etc/resolv.conf', 'utf8').catch(() => '')
-    const text = resolvConf(nameServer, wishes, hostFile)
-    // The file's name is a hash of its content: containers with equal settings share a file, and a restarted container finds its file
-    // again.
-    const folder = join(this.#options.directory, RESOLVERS)
-    const path = join(folder, `${createHash('sha256').update(text).digest('hex').slice(0, 16)}.conf`)
-    await mkdir(folder, { recursive: true })
-    const old = await readFile(path, 'utf8').catch(() => undefined)
-    if (old !== text) await writeFile(path, text, { mode: 0o644 })
-    return path
-  }
-
   release(holder: string): void {
     this.#options.executor.release(holder)
   }
 
   /** ids of this node's attachments whose container exists or is being created */
   async inUse(): Promise<ReadonlySet<string>> {
-    const used = await this.#options.executor.attachmentsInUse(this.#options.agent.attachments())
-    return new Set([...used, ...this.#pending])
+    const attachments = this.#options.agent.attachments()
+    const used = await this.#options.executor.attachmentsInUse(attachments)
+    // a container may have been renamed while no manager answered
+    const isStale = (attachment: Task) => {
+      const container = used.get(attachment.id)
+      return container && renaming(attachment, container)
+    }
+    if (attachments.some(isStale)) void this.tidy()
+    return new Set([...used.keys(), ...this.#pending])
   }
 
   /** Until `signal` aborts: releases attachments as soon as their containers are gone. */
@@ -117,8 +105,45 @@ export class ContainerAttachments implements AttachmentAccess {
       this.#again = false
       const attachments = this.#options.agent.attachments()
       if (attachments.length === 0) continue
-      const used = await this.inUse().catch(() => undefined) // after an error, the agent tries again later
-      for (const { id } of used ? attachments : []) if (!used?.has(id)) await this.detach(id)
+      const pending = new Set(this.#pending)
+      // after an error, the agent tries again later
+      const used = await this.#options.executor.attachmentsInUse(attachments).catch(() => undefined)
+      for (const attachment of used ? attachments : []) {
+        const container = used?.get(attachment.id)
+        if (container) await this.#rename(attachment, container)
+        else if (!pending.has(attachment.id) && !this.#pending.has(attachment.id)) await this.detach(attachment.id)
+      }
     }
+  }
+
+  async #rename(attachment: Task, container: AttachedContainer): Promise<void> {
+    const request = renaming(attachment, container)
+    if (!request || this.#refused.get(attachment.id) === container.name) return
+    try {
+      await this.#options.agent.attach(request)
+    } catch (error) {
+      if (errorCode(error) === 'NO_ADDRESS') this.#refused.set(attachment.id, container.name)
+      this.#options.log.debug(
+        { attachmentId: attachment.id, reason: errorMessage(error) },
+        'could not rename a network attachment',
+      )
+    }
+  }
+}
+
+/** The request that gives an attachment the name and the short id of its container; undefined if it has both. */
+export function renaming(
+  { id, spec, attachments: [given] }: Task,
+  container: AttachedContainer,
+): AttachmentRequest | undefined {
+  const shortId = container.id.slice(0, SHORT_ID_LENGTH)
+  if (!given || container.name === '') return undefined
+  if (spec.NetworkAttachmentSpec?.ContainerID === container.name && given.aliases.includes(shortId)) return undefined
+  return {
+    network: given.networkId,
+    containerName: container.name,
+    aliases: [...new Set([...given.aliases, shortId])],
+    addresses: given.addresses.map((address) => address.split('/')[0] ?? ''),
+    renames: id,
   }
 }

@@ -241,7 +241,9 @@ function newDataPlane(options: DaemonOptions, clock: Clock, log: Log): NetClient
   const runDirectory = join(options.execRoot, 'net')
   const netProcess = { stateDirectory: join(options.dataRoot, 'net'), runDirectory, log }
   const program = netProgram()
+  const engine = parseEngineAddress(options.engine)
   return new NetClient({
+    engine: engine.kind === 'unix' ? { socketPath: engine.path } : { host: engine.host, port: engine.port },
     socketPath: join(runDirectory, CONTROL_FILE),
     stateDirectory: netProcess.stateDirectory,
     program,

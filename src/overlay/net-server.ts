@@ -12,9 +12,12 @@ import type { Random } from '../lib/random.ts'
 import { VERSION } from '../lib/version.ts'
 import type { DataPlaneFacts, DrainOptions } from './control/client.ts'
 import { type ControlCalls, type VersionAnswer, WATCH_MS } from './control/control-protocol.ts'
+import { ContainerInteriors } from './driver/container-interiors.ts'
+import { EngineContainers } from './driver/engine-containers.ts'
 import { createMethodServer } from './driver/http-methods.ts'
 import { ipamDriverMethods } from './driver/ipam-driver.ts'
 import { type Answer, type Method, networkDriverMethods } from './driver/network-driver.ts'
+import { Commands } from './kernel/commands.ts'
 import { NodeDataPlane } from './node-data-plane.ts'
 import { runProbes } from './probe/probe-runner.ts'
 import { buildOf } from './process/build-of.ts'
@@ -24,7 +27,6 @@ import { driverName } from './process/instance.ts'
 import { type NetOptions, optionArguments } from './process/net-options.ts'
 import { serveFrom } from './process/raw-socket.ts'
 import { DNS_ADDRESS, dataPlaneConfig, EGRESS_GATEWAY, EGRESS_SUBNET } from './records/data-plane-config.ts'
-import type { DesiredChange } from './records/desired-state.ts'
 import { WitnessPost } from './witness/witness-post.ts'
 
 export interface NetServerOptions {
@@ -56,9 +58,25 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   })
   process.on('SIGTERM', () => stop())
   await holder.start()
-  const dataPlane = new NodeDataPlane({ stateDirectory: options.stateDirectory, instance, holder, clock, random, log })
+  const containers: EngineContainers = new EngineContainers({
+    location: () => dataPlane.engine.location,
+    onRead: (endpointIds) => void interiors.started(endpointIds),
+    log,
+  })
+  const { stateDirectory } = options
+  const dataPlane = new NodeDataPlane({ stateDirectory, instance, holder, containers, clock, random, log })
+  const interiors = new ContainerInteriors({
+    state: () => dataPlane.state,
+    locals: () => dataPlane.engine.locals(),
+    containers,
+    commands: new Commands({ dataPlane: '', host: '' }, clock),
+    clock,
+    log,
+  })
   // Clients can already connect to the holder's sockets. Their calls wait until the servers below accept them.
   await dataPlane.open()
+  if (dataPlane.engine.endpoints.size > 0) containers.wake()
+  void interiors.restore()
   const build = await buildOf(program)
   const facts: DataPlaneFacts = {
     driver: driverName(instance),
@@ -66,10 +84,11 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     egressSubnet: EGRESS_SUBNET,
     egressGateway: EGRESS_GATEWAY,
   }
-  const driver = driverMethods(dataPlane)
+  const driver = driverMethods(dataPlane, containers, interiors)
   const witness = new WitnessPost({ stateDirectory: options.stateDirectory, clock, log })
   const control = controlMethods({
     dataPlane,
+    containers,
     witness,
     program,
     namespace: `/run/netns/${dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT }).namespace}`,
@@ -83,6 +102,8 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   log.info({ pid: process.pid, holder: holder.pid, instance, version: VERSION }, 'swarmd-net is ready')
   await stopped
   await witness.close()
+  containers.close()
+  interiors.close()
   holder.close()
   for (const server of servers) {
     server.close()
@@ -100,15 +121,23 @@ async function serve(holder: HolderLink, name: string, server: Server): Promise<
   return server
 }
 
-function driverMethods(dataPlane: NodeDataPlane): Readonly<Record<string, Method>> {
+function driverMethods(
+  dataPlane: NodeDataPlane,
+  containers: EngineContainers,
+  interiors: ContainerInteriors,
+): Readonly<Record<string, Method>> {
   return {
-    'Plugin.Activate': () => ({ Implements: ['NetworkDriver', 'IpamDriver'] }),
+    'Plugin.Activate': () => {
+      containers.wake()
+      return { Implements: ['NetworkDriver', 'IpamDriver'] }
+    },
     ...networkDriverMethods({
       engine: dataPlane.engine,
       state: () => dataPlane.state,
       network: (networkId) => dataPlane.network(networkId),
       attach: (local) => dataPlane.attach(local),
       detach: (endpointId) => dataPlane.detach(endpointId),
+      interiors,
       get ipv6() {
         return dataPlane.ipv6
       },
@@ -122,6 +151,7 @@ interface ControlParts {
   /** Path of the data plane's network namespace. */
   readonly namespace: string
   readonly dataPlane: NodeDataPlane
+  readonly containers: EngineContainers
   readonly witness: WitnessPost
   readonly holder: HolderLink
   readonly version: () => VersionAnswer
@@ -136,6 +166,7 @@ type Calls = {
 
 function controlMethods({
   dataPlane,
+  containers,
   program,
   namespace,
   witness,
@@ -145,7 +176,9 @@ function controlMethods({
   const nothing = {}
   const calls: Calls = {
     Version: () => version(),
-    Apply: async (change: DesiredChange) => {
+    Apply: async ({ engine, ...change }) => {
+      dataPlane.engine.location = engine // saved with the first container
+      containers.wake()
       await dataPlane.apply(change)
       return nothing
     },

@@ -10,6 +10,7 @@ import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Turns } from '../lib/turns.ts'
 import type { DataPlaneStatistics, DrainOptions } from './control/client.ts'
+import type { EngineView } from './dns/dns-clients.ts'
 import { NameService } from './dns/name-service.ts'
 import { EngineState } from './driver/engine-state.ts'
 import { Leftovers } from './driver/leftovers.ts'
@@ -44,6 +45,7 @@ export interface NodeDataPlaneOptions {
   readonly stateDirectory: string
   readonly instance: number
   readonly holder: HolderLink
+  readonly containers: EngineView
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -95,7 +97,7 @@ export class NodeDataPlane {
     this.engine = new EngineState(join(stateDirectory, 'engine.json'), log)
     this.#ports = new ReservedPorts({ ownerOf: ownerOfPort, addresses: hostAddresses, sctpEndpoints, log })
     const [state, locals] = [() => this.state, () => this.engine.locals()]
-    this.#names = new NameService({ state, locals, holder, clock, random, log })
+    this.#names = new NameService({ state, locals, engine: options.containers, holder, clock, random, log })
     this.#leftovers = new Leftovers({ engine: this.engine, forget: (endpointId) => this.detach(endpointId) })
     this.#encryption = new Encryption({
       config: { instance },

@@ -138,10 +138,8 @@ t.test("a task's resolv.conf and hosts are those of its networks", async (t) => 
   const inner = await global('oa-hidden', '--network', 'oa-inner', 'hello:1')
   const file = async (inside: Inside, path: string) => (await inside.exec('cat', path)).stdout
   const one = on(n2, named)
-  t.equal(
-    await file(one, '/etc/resolv.conf'),
-    'nameserver 169.254.77.53\nsearch lan.example\noptions timeout:3 ndots:0\n',
-  )
+  t.match(await file(one, '/etc/resolv.conf'), /^nameserver 127\.0\.0\.11$/m)
+  t.match(await file(one, '/etc/resolv.conf'), /^search lan\.example\n(.*\n)?options timeout:3 ndots:0$/m)
   const { IPAddress: address } = (await inspect(n2, one.containerId)).NetworkSettings.Networks['oa-names'] ?? {}
   const hosts = (await file(one, '/etc/hosts')).split('\n')
   t.ok(hosts.includes('10.9.9.9\tdb'), hosts.join())
@@ -149,8 +147,9 @@ t.test("a task's resolv.conf and hosts are those of its networks", async (t) => 
     hosts.filter((line) => /\bweb\.example\b/.test(line)),
     [`${address}\tweb.example web`],
   )
-  const gateway = (await inspectNetwork(n1, 'oa-inner')) as ShownNetwork & { IPAM: { Config: { Gateway: string }[] } }
-  t.match(await file(on(n2, inner), '/etc/resolv.conf'), `nameserver ${gateway.IPAM.Config[0]?.Gateway}\n`)
+  const { IPAM } = (await inspectNetwork(n1, 'oa-inner')) as ShownNetwork & { IPAM: { Config: { Gateway: string }[] } }
+  const asked = await on(n2, inner).exec('nslookup', '-type=a', 'oa-hidden.', IPAM.Config[0]?.Gateway ?? '')
+  t.equal(asked.code, 0, 'the gateway answers too, which tasks of older versions ask')
   t.notMatch((await on(n2, inner).exec('ip', 'route')).stdout, /default/, 'no default route on an internal network')
   await removeService('oa-named', 'oa-hidden')
 })

@@ -5,7 +5,8 @@ import dnsPacket from 'dns-packet'
 import fc from 'fast-check'
 import t from 'tap'
 import type { DataPlaneRecord, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../src/api/data-plane.ts'
-import { answerOf } from '../../src/overlay/dns/answer.ts'
+import { answerOf, type NameScope } from '../../src/overlay/dns/answer.ts'
+import { type EngineAttachment, EngineNames, parseLink } from '../../src/overlay/dns/engine-names.ts'
 import { nameServersOf } from '../../src/overlay/dns/host-name-servers.ts'
 import {
   encodeFault,
@@ -70,6 +71,9 @@ const endpoint = (fields: Partial<OverlayEndpoint>): DataPlaneRecord => ({
 class World {
   readonly store = new DesiredStore()
   readonly table = new NameTable()
+  engine = new EngineNames()
+  /** The asking container, apart from its cluster networks. */
+  scope: Omit<NameScope, 'networkIds'> = { engineNetworkIds: [], links: [], stack: '' }
 
   constructor(...records: readonly DataPlaneRecord[]) {
     this.set(network('front', 'front', ['10.0.1.0/24', 'fd00:1::/64']), network('back', 'my.back', ['10.0.2.0/24']))
@@ -91,19 +95,22 @@ class World {
   /** The addresses or names in the answer, or its error. */
   ask(
     name: string,
-    type: 'A' | 'AAAA' | 'PTR' | 'MX' = 'A',
+    type: 'A' | 'AAAA' | 'PTR' | 'MX' | 'SOA' | 'NS' | 'TXT' | 'CAA' | 'SRV' = 'A',
     networks: readonly string[] = ['front'],
   ): readonly string[] | string {
-    const number = { A: 1, AAAA: 28, PTR: 12, MX: 15 }[type]
     const packet = dnsPacket.encode({ type: 'query', id: 7, questions: [{ name, type, class: 'IN' }] })
     const parsed = parseMessage(packet)
     if (parsed.kind !== 'query') return parsed.kind
-    const answer = answerOf(this.table, networks, parsed.query)
+    const answer = answerOf(
+      { cluster: this.table, engine: this.engine },
+      { ...this.scope, networkIds: networks },
+      parsed.query,
+    )
     if (!answer) return 'elsewhere'
     const reply = decodeReply(packet, parsed.query, answer)
     if (reply.rcode !== 'NOERROR') return reply.rcode
     return (reply.answers ?? []).map((each) => {
-      if (each.type !== type) throw new Error(`${each.type} for ${type} ${number}`)
+      if (each.type !== type) throw new Error(`${each.type} for ${type}`)
       return String((each as { data: unknown }).data)
     })
   }
@@ -478,6 +485,99 @@ t.test('time to live of a forwarded answer', async (t) => {
   t.equal(read({ flags: 2, authorities: [soa] })?.ttlSeconds, 0, 'SERVFAIL')
   t.equal(read({ answers: [a(30)], id: 8 }), undefined, 'another id')
   t.equal(read({ questions: [{ name: 'b.example', type: 'A' }] }), undefined, 'another question')
+})
+
+t.test('a question about the zone of an alias goes to other name servers', async (t) => {
+  const world = new World(service({ aliases: ['example.com'], virtualIps: ['10.0.1.2'] }))
+  for (const type of ['SOA', 'NS', 'TXT', 'CAA', 'SRV'] as const)
+    t.equal(world.ask('example.com', type), 'elsewhere', type)
+  t.same([world.ask('example.com'), world.ask('example.com', 'MX')], [['10.0.1.2'], []])
+})
+
+t.test("a short name means the service of the asker's own stack", async (t) => {
+  const database = (stack: string, networkId: string, prefix: string) => {
+    const serviceId = `${stack}-db`
+    return [
+      service({ serviceId, networkId, name: `${stack}_db`, aliases: ['db', 'sql'], stack, virtualIps: [`${prefix}0`] }),
+      endpoint({ taskId: serviceId, serviceId, networkId, name: `${stack}_db.1`, addresses: [`${prefix}1`] }),
+    ]
+  }
+  const world = new World(
+    ...database('Shop', 'front', '10.0.1.2'),
+    ...database('blog', 'front', '10.0.1.3'),
+    ...database('wiki', 'back', '10.0.2.4'),
+  )
+  const from = (stack: string, name: string) => {
+    world.scope = { ...world.scope, stack }
+    return world.ask(name, 'A', ['front', 'back'])
+  }
+  t.same(from('Shop', 'db'), ['10.0.1.20'])
+  for (const name of ['tasks.db', 'all.tasks.db', '1.db']) t.same(from('blog', name), ['10.0.1.31'], name)
+  t.same(from('wiki', 'db'), ['10.0.2.40'], 'also if an earlier network has the name')
+  t.same(from('blog', 'shop_db'), ['10.0.1.20'], 'the full name of the other')
+  const both = ['10.0.1.20', '10.0.1.30']
+  t.same([from('', 'db'), from('other', 'db')], [both, both], 'for askers without such a service, as in Docker')
+  t.same([from('blog', 'sql'), from('blog', 'db.front')], [both, both], 'a shared alias stays shared')
+})
+
+t.test('all.tasks.NAME has the tasks that are not healthy yet, but none that stops', async (t) => {
+  const task = (slot: number, fields: Partial<OverlayEndpoint>) =>
+    endpoint({ taskId: `t${slot}`, slot, name: `web.${slot}`, addresses: [`10.0.1.1${slot}`], ...fields })
+  const world = new World(
+    service({}),
+    task(1, {}),
+    task(2, { serving: false, starting: true }),
+    task(3, { serving: false }),
+  )
+  t.same(world.ask('tasks.web'), ['10.0.1.11'])
+  for (const name of ['all.tasks.web', 'all.tasks.web.front']) t.same(world.ask(name), ['10.0.1.11', '10.0.1.12'], name)
+  t.equal(world.ask('all.tasks.other'), 'elsewhere')
+})
+
+t.test("names on the engine's own networks come after those of the cluster, and links before both", async (t) => {
+  const on = (
+    networkId: string,
+    address: string,
+    names: readonly string[],
+    kind: EngineAttachment['kind'] = 'own',
+  ) => ({
+    id: address,
+    nameServers: [],
+    attachments: [
+      {
+        endpointId: address,
+        networkId,
+        networkName: `app_${networkId}`,
+        kind,
+        isInternal: false,
+        addresses: [address],
+        names,
+        links: [],
+      },
+    ],
+  })
+  const world = new World(VIRTUAL)
+  world.engine = new EngineNames([
+    on('default', '172.18.0.2', ['app-Store-1', 'store']),
+    on('default', '172.18.0.3', ['app-store-2', 'store', 'web']),
+    on('foreign', '172.19.0.2', ['secret']),
+    on('docker0', '172.17.0.2', ['nameless'], 'bridge'),
+  ])
+  const links = [
+    { ...parseLink('/app-store-2:/asker/www'), networkId: 'default' },
+    { ...parseLink('web:Site'), networkId: 'front' },
+    { ...parseLink('gone:store'), networkId: 'default' },
+  ]
+  world.scope = { engineNetworkIds: ['default', 'docker0'], links, stack: '' }
+  t.same(world.ask('store'), ['172.18.0.2', '172.18.0.3'])
+  t.same([world.ask('app-store-1.app_default'), world.ask('store', 'AAAA')], [['172.18.0.2'], []])
+  t.same(world.ask('2.0.18.172.in-addr.arpa', 'PTR'), ['app-Store-1.app_default'])
+  t.same([world.ask('web'), world.ask('web.app_default')], [['10.0.1.2'], ['172.18.0.3']])
+  t.same([world.ask('www'), world.ask('site')], [['172.18.0.3'], ['10.0.1.2']])
+  t.same(
+    [world.ask('secret'), world.ask('nameless'), world.ask('2.0.19.172.in-addr.arpa', 'PTR')],
+    Array(3).fill('elsewhere'),
+  )
 })
 
 t.test('name servers of resolv.conf', async (t) => {

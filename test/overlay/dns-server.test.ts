@@ -10,6 +10,7 @@ import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { DnsServer } from '../../src/overlay/dns/dns-server.ts'
+import { EngineNames } from '../../src/overlay/dns/engine-names.ts'
 import { DesiredStore, EGRESS_NETWORK_ID, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
@@ -135,6 +136,7 @@ class World {
     attachment('closed', 'inside', INSIDE_SERVER, ['127.0.2.7']),
   ]
   hostServers: readonly string[] = HOST_SERVERS
+  readonly engine = { names: new EngineNames(), settling: (): Promise<unknown> | undefined => undefined }
   readonly clock = new VirtualClock()
   #server!: DnsServer
   #port = 0
@@ -168,6 +170,7 @@ class World {
       tcp: [tcp],
       state: () => this.store.state,
       locals: () => this.locals,
+      engine: this.engine,
       hostNameServers: () => this.hostServers,
       clock: this.clock,
       random: new SeededRandom(1),
@@ -333,7 +336,7 @@ t.test('the name server on its sockets', async (t) => {
 
   await t.test('a container sees the names of its own networks; other clients are refused', async (t) => {
     t.same((await world.ask('secret', INTERNAL)).data, ['127.0.2.9'])
-    t.equal((await world.ask('vip', INTERNAL)).rcode, 'REFUSED', 'another network, and no access to the outside')
+    t.equal((await world.ask('vip', INTERNAL)).rcode, 'SERVFAIL', 'another network, and no access to the outside')
     t.equal((await world.ask('vip', STRANGER)).rcode, 'REFUSED')
     t.same(await world.askTcp(['vip'], STRANGER).catch(() => []), [])
     t.equal(world.stats.strangers > 0, true)
@@ -474,9 +477,24 @@ t.test('the name server on its sockets', async (t) => {
       'one on its network, without access to the outside',
     )
     t.same((await world.ask('secret', INSIDE_SERVER)).data, ['127.0.2.9'], 'names of the cluster come first')
-    t.equal((await world.ask('j.example.com', INTERNAL)).rcode, 'REFUSED')
+    t.equal((await world.ask('j.example.com', INTERNAL)).rcode, 'SERVFAIL')
     t.same(inside.asked, ['udp i.example.com A'])
     t.same(first.asked, [])
+  })
+
+  await t.test("the engine's name servers are asked, and a query waits for what the engine announces", async (t) => {
+    const attachment = { networkId: 'app', networkName: 'app', isInternal: false, names: ['store'], links: [] }
+    const attachments = [
+      { ...attachment, endpointId: 'frontweb', kind: 'cluster', addresses: [] },
+      { ...attachment, endpointId: 'other', kind: 'own', addresses: ['172.18.0.2'] },
+    ] as const
+    world.engine.settling = async () => {
+      await Promise.resolve()
+      world.engine.names = new EngineNames([{ id: 'c', nameServers: ['169.254.77.53'], attachments }], ['127.0.2.7'])
+    }
+    t.same((await world.ask('store')).data, ['172.18.0.2'])
+    t.same((await world.ask('engine.example.com', INTERNAL)).data, ['192.0.2.7'])
+    Object.assign(world.engine, { names: new EngineNames(), settling: () => undefined })
   })
 
   await t.test('invalid packets do no harm', async (t) => {

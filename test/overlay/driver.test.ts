@@ -3,10 +3,13 @@ import t, { type Test } from 'tap'
 import type { OverlayNetwork } from '../../src/api/data-plane.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
+import { engineSettings } from '../../src/overlay/driver/engine-name-servers.ts'
 import { EngineState } from '../../src/overlay/driver/engine-state.ts'
 import { ipamDriverMethods } from '../../src/overlay/driver/ipam-driver.ts'
 import { Leftovers } from '../../src/overlay/driver/leftovers.ts'
+import { LINK_NAME_KEY, linkNaming } from '../../src/overlay/driver/link-name.ts'
 import { type Answer, networkDriverMethods } from '../../src/overlay/driver/network-driver.ts'
+import { correctedHosts } from '../../src/overlay/driver/own-name.ts'
 import { DesiredStore, EGRESS_NETWORK_ID } from '../../src/overlay/records/desired-state.ts'
 import { ENDPOINT_SIBLINGS_KEY, NETWORK_ID_KEY } from '../../src/overlay/records/driver-options.ts'
 
@@ -70,6 +73,11 @@ async function driver(t: Test, options: DriverOptions = {}) {
         kernel.push(`attach ${local.endpointId.slice(0, 2)} ${local.addresses.join(' ')}`)
       },
       detach: async (endpointId) => void kernel.push(`detach ${endpointId.slice(0, 2)}`),
+      interiors: {
+        joined: async (_, linkName) => linkNaming(linkName, false).prefix,
+        placed: async () => {},
+        left: async () => {},
+      },
       ipv6: options.ipv6 ?? false,
     }),
     ...ipamDriverMethods(engine),
@@ -258,4 +266,35 @@ t.test('what a crash left behind is removed after a while, not at once', async (
   t.same([...engine.egress], ['100.96.0.2', '100.96.0.4'])
   t.same(await sweep(700, id('1')), ['100.96.0.4'], 'an address without an end point')
   t.equal(kernel.at(-1), 'forgot 2')
+})
+
+t.test('a link gets its wanted name from the prefix if it can, and else by a later change', async (t) => {
+  const { join, engine } = await driver(t)
+  const { joined } = await join(EGRESS, id('1'), '100.96.0.2/16', { [LINK_NAME_KEY]: 'ethgw0' })
+  t.match(joined, { InterfaceName: { DstPrefix: 'ethgw' } })
+  t.same(linkNaming('lan', true), { prefix: 'swc', rename: 'lan' })
+  t.same(linkNaming('eth0', true), { prefix: 'swc', rename: 'eth0' }, 'another link may come first')
+  t.same(linkNaming('lan', false), { prefix: 'eth', rename: undefined }, 'an older engine ignores it, as in Docker')
+  for (const name of ['a b', 'x\nlink del eth0', '..', 'a/b', 'n'.repeat(16)]) {
+    await t.rejects(join(NET, id('2'), '10.0.1.20/24', { [LINK_NAME_KEY]: name }), { code: 'INVALID_REQUEST' })
+  }
+  t.notOk(engine.endpoints.has(id('2')))
+})
+
+t.test("the engine's name servers come from its flags or its daemon.json", async (t) => {
+  t.same(engineSettings(['dockerd'], '{"dns": ["10.0.0.2", "fd00::2", "nonsense", 7], "data-root": "/srv/docker"}'), {
+    dataRoot: '/srv/docker',
+    nameServers: ['10.0.0.2', 'fd00::2'],
+  })
+  const flags = ['dockerd', '--dns', '10.0.0.3', '--dns-search=lan', '--dns=10.0.0.4,10.0.0.5', '--data-root=/d']
+  t.same(engineSettings(flags, ''), { dataRoot: '/d', nameServers: ['10.0.0.3', '10.0.0.4', '10.0.0.5'] })
+  for (const config of ['', 'null', '[', '{"dns": "10.0.0.2"}']) {
+    t.same(engineSettings([], config), { dataRoot: '/var/lib/docker', nameServers: [] }, config)
+  }
+})
+
+t.test('the addresses of the way out leave a hosts file, and an extra host at its gateway stays', async (t) => {
+  const kept = ['127.0.0.1\tlocalhost', '100.96.0.1\thost', '# 100.96.0.7', '10.0.1.20\tweb', '']
+  const hosts = [...kept.slice(0, 3), '::ffff:100.96.0.7\tweb', 'fd73::7\tweb', '::ffff:10.0.1.20\tweb', ''].join('\n')
+  t.equal(correctedHosts(hosts, ['100.96.0.0/16', 'fd73::/96']), kept.join('\n'))
 })

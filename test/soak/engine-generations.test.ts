@@ -103,7 +103,7 @@ t.test(
         )
       const { stdout: routes } = await from.exec('ip', 'route')
       t.equal(routes.split('\n').filter((line) => line.startsWith('default')).length, 1, `one way out ${where}`)
-      t.match((await from.exec('cat', '/etc/resolv.conf')).stdout, 'nameserver 169.254.77.53\n', where)
+      t.match((await from.exec('cat', '/etc/resolv.conf')).stdout, 'nameserver 127.0.0.11\n', where)
       t.ok(await pings(from, lab.clientAddress), `the outside ${where}`)
       for (const to of web) {
         for (const address of (await addressesOf(to)).filter((one) => /^(10\.|fd00:46:)/.test(one))) {

@@ -1,4 +1,4 @@
-// The engine networks of a task's container, and the content of its resolv.conf and hosts.
+// The engine networks of a task's container, and the content of its hosts file.
 
 import { mkdtempSync } from 'node:fs'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -17,7 +17,7 @@ import { numbered } from '../../src/worker/docker/free-port.ts'
 import { asksForGateway, gatewayIn, withGateway } from '../../src/worker/docker/host-gateway.ts'
 import { LocalNetworks } from '../../src/worker/docker/local-networks.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
-import { containerNetworks, hostsFile, resolvConf, withSiblings } from '../../src/worker/docker/task-networks.ts'
+import { containerNetworks, hostsFile, withSiblings } from '../../src/worker/docker/task-networks.ts'
 import { META, makeOrder, makeTask } from './task-factory.ts'
 
 const FACTS = {
@@ -71,6 +71,7 @@ function orderOf(names: readonly string[], { ports, predefined, spec }: Wishes =
 }
 
 const plan = (names: readonly string[], wishes?: Wishes) => containerNetworks(orderOf(names, wishes), FACTS)
+const IFNAME = 'com.docker.network.endpoint.ifname'
 const HOST_PORT: PortConfig = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }
 
 t.test(
@@ -99,7 +100,7 @@ t.test(
       ],
       endpoints: [
         ['front-net', { IPAMConfig: { IPv4Address: '10.0.1.9' }, Aliases: ['www'] }],
-        ['swarmctl_egress', {}],
+        ['swarmctl_egress', { DriverOpts: { [IFNAME]: 'ethgw0' } }],
       ],
       nameServer: '169.254.77.53',
       addresses: ['10.0.1.9'],
@@ -198,14 +199,14 @@ t.test(
       given?.endpoints.map(([name, { DriverOpts }]) => [name, DriverOpts]),
       [
         ['front-net', undefined],
-        ['ingress', { 'io.swarmctl.ports': 'tcp/8080/80' }],
+        ['ingress', { [IFNAME]: 'ethgw0', 'io.swarmctl.ports': 'tcp/8080/80' }],
       ],
     )
     const body = containerBody(order, {
       spec: { Image: 'x' },
       files: [],
       dockerSocket: undefined,
-      networks: { endpoints: {}, count: 0, ports, skipResolver: false },
+      networks: { endpoints: {}, count: 0, ports, nameServer: FACTS.dnsAddress },
     })
     t.match(body, { Labels: { 'io.swarmctl.ports': 'tcp/8080/80' }, ExposedPorts: { '80/tcp': {} } })
     t.notHas(body.HostConfig, { PortBindings: Object }, 'the engine is not to hold the port')
@@ -236,8 +237,8 @@ t.test('a port without a number gets a free one', async (t) => {
 t.test('a task’s own name servers are passed to the driver on each of its networks', async (t) => {
   const given = plan(['front', 'dual'], { spec: { DNSConfig: { Nameservers: ['9.9.9.9', '1.1.1.1'] } } })
   t.strictSame(
-    given?.endpoints.map(([, { DriverOpts }]) => DriverOpts),
-    Array.from({ length: 3 }, () => ({ 'io.swarmctl.dns': '9.9.9.9,1.1.1.1' })),
+    given?.endpoints.map(([, { DriverOpts }]) => DriverOpts?.['io.swarmctl.dns']),
+    Array(3).fill('9.9.9.9,1.1.1.1'),
   )
 })
 
@@ -264,7 +265,7 @@ t.test('a container whose networks are connected one by one has a label with the
       spec: { Image: 'x' },
       files: [],
       dockerSocket: undefined,
-      networks: { endpoints: { ...endpoints }, count: 2, skipResolver: false },
+      networks: { endpoints: { ...endpoints }, count: 2, nameServer: FACTS.dnsAddress },
     })
   const one = body({ 'front-net': {} })
   t.match(one, { NetworkingConfig: { EndpointsConfig: { 'front-net': {} } }, HostConfig: { NetworkMode: 'front-net' } })
@@ -272,28 +273,22 @@ t.test('a container whose networks are connected one by one has a label with the
   t.notHas(body({ 'front-net': {}, other: {} }), { Labels: { [NETWORK_COUNT_LABEL]: String } })
 })
 
-t.test("an older engine's own resolver is disabled in the container, before the task's own options", async (t) => {
-  const body = (skipResolver: boolean, Options: readonly string[]) =>
-    containerBody(orderOf(['front']), {
-      spec: { Image: 'x', DNSConfig: { Options: [...Options] } },
-      files: [],
-      dockerSocket: undefined,
-      networks: { endpoints: { 'front-net': {} }, count: 1, skipResolver },
-    }).HostConfig as { readonly DnsOptions?: readonly string[] }
-  t.strictSame(body(true, ['ndots:3']).DnsOptions, ['ndots:', 'ndots:3'])
-  t.strictSame(body(false, ['ndots:3']).DnsOptions, ['ndots:3'])
-  t.equal(body(false, []).DnsOptions, undefined)
+t.test("the engine's resolver forwards to the data plane, and keeps the task's other settings", async (t) => {
+  const { HostConfig } = containerBody(orderOf(['front']), {
+    spec: { Image: 'x', DNSConfig: { Nameservers: ['9.9.9.9'], Options: ['ndots:3'] } },
+    files: [],
+    dockerSocket: undefined,
+    networks: { endpoints: { 'front-net': {} }, count: 1, nameServer: FACTS.dnsAddress },
+  })
+  t.hasStrict(HostConfig, { Dns: [FACTS.dnsAddress], DnsOptions: ['ndots:3'] })
 })
 
-t.test("resolv.conf contains the node's search domains and options unless the task sets its own", async (t) => {
-  const host = 'nameserver 1.1.1.1\nsearch old.example\noptions ndots:5 edns0\nsearch lan example.com\n'
-  const none = { search: [], options: [] }
-  t.equal(resolvConf('10.0.1.1', none, host), 'nameserver 10.0.1.1\nsearch lan example.com\noptions edns0 ndots:0\n')
-  t.equal(
-    resolvConf('10.0.1.1', { search: ['a.b'], options: ['ndots:2'] }, host),
-    'nameserver 10.0.1.1\nsearch a.b\noptions ndots:2\n',
-  )
-  t.equal(resolvConf('10.0.1.1', { search: ['.'], options: [] }, ''), 'nameserver 10.0.1.1\noptions ndots:0\n')
+t.test("a task's options of a network reach the driver, except for swarmd's own", async (t) => {
+  const order = orderOf(['front'])
+  const DriverOpts = { [IFNAME]: 'lan', 'io.swarmctl.ports': 'tcp/22/22' }
+  const task = { ...order.task, spec: { ...order.task.spec, Networks: [{ Target: 'front', DriverOpts }] } }
+  t.strictSame(containerNetworks({ ...order, task }, FACTS)?.endpoints[0]?.[1].DriverOpts, { [IFNAME]: 'lan' })
+  t.equal(plan(['ingress'])?.endpoints[0]?.[1].DriverOpts, undefined, 'the only link of a task is eth0')
 })
 
 t.test('hosts lists the container with its cluster addresses, and the requested extra hosts', async (t) => {

@@ -15,7 +15,7 @@ import type { VolumeLoops } from '../../manager/control/volume-upkeep.ts'
 import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.ts'
 import type { StoredSnapshot } from '../../raft/raft-storage.ts'
 import type { Attached } from '../../worker/attachments.ts'
-import type { ContainerNetworks, NetworkWishes, ResolverWishes } from '../../worker/docker/task-networks.ts'
+import type { ContainerNetworks, NetworkWishes } from '../../worker/docker/task-networks.ts'
 import type { OwnData } from '../../worker/own-data.ts'
 import type { EngineVolumes } from '../../worker/volumes/engine-volumes.ts'
 
@@ -110,13 +110,6 @@ export interface AttachmentAccess {
    * @throws {CodedError} TASK_FAILED with the reason
    */
   hold(holder: string, wishes: NetworkWishes): Promise<ContainerNetworks>
-  /**
-   * Writes a file that a container mounts as /etc/resolv.conf, so that the container asks swarmd's name server instead of the engine's. The
-   * engine's name server would also return addresses on networks that swarmd hides from users. The file stays as long as the node is in the
-   * cluster.
-   * @returns the path of the file
-   */
-  resolvConf(nameServer: string, wishes: ResolverWishes): Promise<string>
   release(holder: string): void
 }
 

@@ -3,6 +3,8 @@
 
 import { addressesHere } from '../../api/publish-addresses.ts'
 import { parseAddress } from '../../lib/cidr.ts'
+import { LINK_NAME_KEY, WAY_OUT_PREFIX } from '../../overlay/driver/link-name.ts'
+import { DNS_ADDRESS } from '../../overlay/records/data-plane-config.ts'
 import type { HostModePort } from '../../overlay/records/desired-state.ts'
 import {
   EGRESS_NETWORK_NAME,
@@ -61,6 +63,13 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
   const files = taskId === '' ? '/swarm/resolvers/' : `/task-files/${taskId}/`
   const visible = (mount: unknown) => !(asText(mount) || asText(asObject(mount).Source)).includes(files)
   const host = asObject(container.HostConfig)
+  const isCreatedOnCluster =
+    asList(host.Dns).includes(DNS_ADDRESS) ||
+    networks.some(
+      ([name, settings]) =>
+        name === host.NetworkMode && shownEndpoint(name, asObject(settings), { ...names, idOf })[0]?.[2],
+    )
+  const orNull = (list: readonly unknown[]) => (list.length > 0 || taskId === '' ? list : null)
   const isTask = taskId !== '' && networks.length > 0
   return {
     ...container,
@@ -74,10 +83,11 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
       HostConfig: {
         ...host,
         ...(isTask && isChanged && { NetworkMode: 'default' }),
-        // For a plain container, the engine knows only swarmd's name server. The name servers that the user gave are in the options of a
-        // network endpoint.
-        ...(taskId === '' && host.Dns !== undefined && { Dns: ownNameServers(networks) }),
-        ...(taskId !== '' && host.DnsOptions !== undefined && { DnsOptions: ownOptions(host.DnsOptions) }),
+        // The engine then knows only swarmd's name server. Those that the user gave are in the options of an end point.
+        ...(isCreatedOnCluster && host.Dns !== undefined && { Dns: orNull(ownNameServers(networks)) }),
+        ...(taskId !== '' && host.DnsOptions !== undefined && { DnsOptions: orNull(ownOptions(host.DnsOptions)) }),
+        ...(taskId !== '' && host.PortBindings === null && { PortBindings: {} }),
+        ...(taskId !== '' && host.Ulimits === null && { Ulimits: [] }),
         ...(host.Binds !== undefined && { Binds: shownBinds(host.Binds, visible) }),
         ...(host.Mounts !== undefined && { Mounts: asList(host.Mounts).filter(visible) }),
       },
@@ -145,10 +155,12 @@ function shownEndpoint(
     [ENDPOINT_DNS_KEY]: _dns,
     [ENDPOINT_PORTS_KEY]: _ports,
     [ENDPOINT_SIBLINGS_KEY]: _siblings,
-    ...options
+    ...rest
   } = asObject(settings.DriverOpts)
-  const hasOptions = Object.keys(options).length > 0
-  const DriverOpts = settings.DriverOpts === undefined ? {} : { DriverOpts: hasOptions ? options : null }
+  const { [LINK_NAME_KEY]: linkName, ...unnamed } = rest
+  const options = linkName === `${WAY_OUT_PREFIX}0` ? unnamed : rest
+  const hasOnlyOurs = Object.keys(options).length === 0 && Object.keys(asObject(settings.DriverOpts)).length > 0
+  const DriverOpts = settings.DriverOpts ? { DriverOpts: hasOnlyOurs ? null : options } : {}
   return [[part?.name ?? name, { ...settings, ...DriverOpts, NetworkID }, true]]
 }
 

@@ -27,7 +27,6 @@ export function plainContainerRoutes(server: ServerContext): readonly Route[] {
 const NOT_USER_DEFINED: ReadonlySet<string> = new Set(['', 'default', 'bridge', 'host', 'none'])
 const ENGINES_OWN: ReadonlySet<string> = new Set(['bridge', 'host', 'none'])
 const NAME_ATTEMPTS = 5
-const RESOLV_CONF = '/etc/resolv.conf'
 
 function isUserDefined(mode: string): boolean {
   return !NOT_USER_DEFINED.has(mode) && !mode.startsWith('container:')
@@ -61,7 +60,8 @@ async function create(server: ServerContext, call: Call): Promise<void> {
     const first = modePart ?? (settings.has(mode) ? mode : anyPart)
     const rewritten = {
       ...body,
-      HostConfig: { ...(await withResolver(attachments, host, networks.nameServer)), NetworkMode: first },
+      // With a network of the engine, the container may leave the cluster's networks and must still reach its name servers.
+      HostConfig: { ...host, ...(own.length === 0 && { Dns: [networks.nameServer] }), NetworkMode: first },
       NetworkingConfig: { EndpointsConfig: { [first]: settings.get(first) ?? {} } },
     }
     const answer = await createNamed(server, call, { body: rewritten, name, isChosen: given === '' })
@@ -75,19 +75,6 @@ async function create(server: ServerContext, call: Call): Promise<void> {
     }
     return passOn(call, answer)
   })
-}
-
-/** Makes the container use swarmd's resolver instead of the engine's, unless it mounts its own resolv.conf. */
-async function withResolver(attachments: AttachmentAccess, host: JsonObject, nameServer: string): Promise<JsonObject> {
-  const binds = asList(host.Binds).map((bind) => asText(bind).split(':')[1])
-  const mounts = asList(host.Mounts).map((mount) => asText(asObject(mount).Target))
-  const ours = { ...host, Dns: [nameServer] }
-  if ([...binds, ...mounts].includes(RESOLV_CONF)) return ours
-  const search = asList(host.DnsSearch).map(asText)
-  const options = asList(host.DnsOptions).map(asText)
-  const Source = await attachments.resolvConf(nameServer, { search, options })
-  // `z`: with SELinux, the engine gives the file a label that containers may read. Without SELinux, the option has no effect.
-  return { ...ours, Binds: [...asList(host.Binds), `${Source}:${RESOLV_CONF}:ro,z`] }
 }
 
 /** Creates the container. If swarmd chose its name and another container already has that name, tries another one. */

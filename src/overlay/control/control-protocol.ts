@@ -6,6 +6,7 @@ import type { DataPlaneReport } from '../../api/data-plane.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
 import type { WitnessOrder } from '../../api/witness.ts'
 import type { TlsCredentials } from '../../lib/tls.ts'
+import type { EngineLocation } from '../driver/engine-api.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
 import type { DataPlaneFacts, DataPlaneStatistics, DrainOptions } from './client.ts'
 
@@ -30,13 +31,16 @@ export interface WitnessCall {
   readonly order: WitnessOrder
   /** The node's certificate and key. swarmd-net keeps them in memory only. */
   readonly credentials: TlsCredentials
-  readonly engine: { readonly socketPath: string } | { readonly host: string; readonly port: number }
+  readonly engine: EngineLocation
   readonly hasLiveRestore: boolean
 }
 
 export interface ControlCalls {
   readonly Version: { readonly request: object; readonly answer: VersionAnswer }
-  readonly Apply: { readonly request: DesiredChange; readonly answer: object }
+  readonly Apply: {
+    readonly request: DesiredChange & { readonly engine?: EngineLocation | undefined }
+    readonly answer: object
+  }
   /** Answers as soon as the report's serial number differs from `serial`, or after WATCH_MS. */
   readonly Watch: { readonly request: { readonly serial: number }; readonly answer: ReportAnswer }
   readonly Report: { readonly request: object; readonly answer: ReportAnswer }

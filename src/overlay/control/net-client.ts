@@ -23,6 +23,8 @@ import { type ControlCalls, type VersionAnswer, WITNESS_ANSWER_MS, type WitnessC
 export interface NetClientOptions {
   readonly socketPath: string
   readonly stateDirectory: string
+  /** Where the Docker Engine listens. Without it, containers do not resolve names on the engine's own networks. */
+  readonly engine?: WitnessCall['engine']
   /** Path of the swarmd-net program that was installed with this swarmd. */
   readonly program: string
   /** Returns the hash of the file `program`. A running swarmd-net that was started from another build is replaced. */
@@ -233,7 +235,7 @@ export class NetClient implements DataPlane, WitnessControl {
 
   /** Sends all pending changes. Changes that arrive during a call are merged and sent with the next call. */
   async #send(): Promise<void> {
-    const { clock, log, socketPath } = this.#options
+    const { clock, log, socketPath, engine } = this.#options
     let waiters: Waiter[] = []
     let pauseMs = RETRY_MIN_MS
     const take = (): DesiredChange | undefined => {
@@ -249,7 +251,7 @@ export class NetClient implements DataPlane, WitnessControl {
         const { pid } = await this.#connect()
         if (pid !== this.#syncedPid) this.#syncedPid = 0
         const change = take()
-        if (change) await callControl(socketPath, 'Apply', change, this.#closed.signal)
+        if (change) await callControl(socketPath, 'Apply', { ...change, engine }, this.#closed.signal)
         this.#syncedPid = pid
         for (const { resolve } of waiters) resolve()
         waiters = []

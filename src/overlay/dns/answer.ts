@@ -1,30 +1,79 @@
 // Answers a container's DNS query if the name belongs to one of the container's networks. The caller forwards all other queries.
 
 import { formatAddress } from '../../lib/cidr.ts'
+import type { EngineNames } from './engine-names.ts'
 import { CLASS_ANY, CLASS_IN, encodeName, encodeRecord, type Query, RCODE, type Reply, TYPE } from './message.ts'
-import type { NameTable } from './name-table.ts'
+import { type Found, type NameTable, named } from './name-table.ts'
 
 /** The part of a reply that can be cached, since it is the same for all containers on the same networks. */
 export type OwnAnswer = Pick<Reply, 'rcode' | 'records'>
 
-/** `undefined`: the name does not belong to the cluster. */
+/** An alias that only one container knows (`--link`). */
+export interface Link {
+  readonly alias: string
+  readonly target: string
+  /** The network on which `target` is looked up: its id in the cluster, or else the engine's. */
+  readonly networkId: string
+}
+
+/** The names that a container can resolve. */
+export interface NameScope {
+  /** Its cluster networks, sorted by name. The ingress and egress networks are left out, since they have no names. */
+  readonly networkIds: readonly string[]
+  /** Its user-defined networks of the engine, sorted by name. As in Docker, they come after those of the cluster. */
+  readonly engineNetworkIds: readonly string[]
+  readonly links: readonly Link[]
+  /** Empty unless it is a task of a stack. */
+  readonly stack: string
+}
+
+export interface Names {
+  readonly cluster: NameTable
+  readonly engine: EngineNames
+}
+
+/**
+ * As in Docker, all other types are forwarded even for a container's name: it may be the alias of a public domain, whose zone a program
+ * looks for. MX has an empty answer, so that mail goes to the name's address.
+ */
+const OWN_TYPES: ReadonlySet<number> = new Set([TYPE.A, TYPE.AAAA, TYPE.MX])
+
+/** `undefined`: the query is for other name servers. */
 export function answerOf(
-  table: NameTable,
-  networkIds: readonly string[],
+  names: Names,
+  scope: NameScope,
   query: Pick<Query, 'name' | 'type' | 'class'>,
 ): OwnAnswer | undefined {
   const { name, type } = query
   if (query.class !== CLASS_IN && query.class !== CLASS_ANY) return undefined
   const address = reverseAddress(name)
   if (address !== undefined) {
-    const names = table.findNames(networkIds, address)
-    return names && reverseAnswer(names, type)
+    const local = names.engine.findName(scope.engineNetworkIds, address)
+    const owners = names.cluster.findNames(scope.networkIds, address) ?? (local === undefined ? undefined : [local])
+    return owners && reverseAnswer(owners, type)
   }
-  const found = table.find(networkIds, name)
+  if (!OWN_TYPES.has(type)) return undefined
+  const found = find(names, scope, name)
   if (found.kind === 'unknown') return undefined
   if (found.kind === 'nonexistent') return { rcode: RCODE.NXDOMAIN, records: [] }
-  const records = found.addresses.filter((each) => type === TYPE.ANY || type === each.type)
+  const records = found.addresses.filter((each) => type === each.type)
   return { rcode: RCODE.NOERROR, records: records.map(({ record }) => record) }
+}
+
+function find(names: Names, scope: NameScope, name: string): Found {
+  for (const { alias, target, networkId } of scope.links) {
+    if (alias !== name) continue
+    const found = findOn(names, { networkIds: [networkId], engineNetworkIds: [networkId], stack: '' }, target)
+    if (found.kind !== 'unknown') return found
+  }
+  return findOn(names, scope, name)
+}
+
+function findOn({ cluster, engine }: Names, scope: Omit<NameScope, 'links'>, name: string): Found {
+  const found = cluster.find(scope.networkIds, name, scope.stack)
+  if (found.kind === 'addresses' && found.addresses.length > 0) return found
+  const local = engine.find(scope.engineNetworkIds, name)
+  return local ? { kind: 'addresses', addresses: named(local, 0) } : found
 }
 
 function reverseAnswer(names: readonly string[], type: number): OwnAnswer {

@@ -4,16 +4,26 @@
 
 import { formatAddress, parseAddress } from '../../lib/cidr.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { RESOLVER_ADDRESS } from '../kernel/container-resolver.ts'
+import { DNS_ADDRESS } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
-import type { OwnAnswer } from './answer.ts'
+import type { Link, NameScope, OwnAnswer } from './answer.ts'
+import { type EngineContainer, type EngineNames, parseLink } from './engine-names.ts'
+
+/** What the name server knows of the engine's containers; see EngineContainers. */
+export interface EngineView {
+  readonly names: EngineNames
+  settling(concern?: {
+    readonly containerId: string
+    readonly networkIds: readonly string[]
+  }): Promise<unknown> | undefined
+}
 
 /** A container as the name server sees it. Containers with the same networks and name servers share one object. */
-export interface DnsClient {
-  /**
-   * Networks whose names the container can resolve, sorted by name. The ingress and egress networks are left out, since
-   * they have no names.
-   */
-  readonly networkIds: readonly string[]
+export interface DnsClient extends NameScope {
+  readonly isTask: boolean
+  /** Empty if the engine has not told of the container. It tells of few tasks. */
+  readonly containerId: string
   /** Whether queries for names outside the cluster are forwarded. False for containers that cannot reach the outside. */
   readonly forwards: boolean
   /** Name servers for names outside the cluster; empty: the host's name servers. */
@@ -27,24 +37,33 @@ export interface KeptAnswer extends OwnAnswer {
   turn: number
 }
 
-export class DnsClients {
-  readonly #state: () => DesiredState
-  readonly #locals: () => Iterable<LocalAttachment>
-  #byAddress: Map<string, DnsClient> | undefined
+export interface DnsClientsOptions {
+  readonly state: () => DesiredState
+  readonly locals: () => Iterable<LocalAttachment>
+  readonly engine: Pick<EngineView, 'names'>
+}
 
-  constructor(options: { readonly state: () => DesiredState; readonly locals: () => Iterable<LocalAttachment> }) {
-    this.#state = options.state
-    this.#locals = options.locals
+export class DnsClients {
+  readonly #options: DnsClientsOptions
+  #byAddress: Map<string, DnsClient> | undefined
+  /** The engine's names from which `#byAddress` was made. */
+  #names: EngineNames | undefined
+
+  constructor(options: DnsClientsOptions) {
+    this.#options = options
   }
 
-  /** Must be called after a change of the networks, and after a container has joined or left one. */
+  /** Must be called after a change of the networks or of this node's tasks, and after a container has joined or left a network. */
   invalidate(): void {
     this.#byAddress = undefined
   }
 
   /** `undefined`: no container on this node has the address. */
   find(address: string): DnsClient | undefined {
-    this.#byAddress ??= this.#build()
+    const { names } = this.#options.engine
+    if (names !== this.#names) this.invalidate()
+    this.#names = names
+    this.#byAddress ??= this.#build(names)
     return this.#byAddress.get(address) ?? this.#byAddress.get(plainAddress(address))
   }
 
@@ -52,38 +71,83 @@ export class DnsClients {
     return new Set(this.#byAddress?.values())
   }
 
-  #build(): Map<string, DnsClient> {
-    const { networks } = this.#state()
+  #build(names: EngineNames): Map<string, DnsClient> {
+    const state = this.#options.state()
     const containers = new Map<string, LocalAttachment[]>()
-    for (const local of this.#locals()) {
+    for (const local of this.#options.locals()) {
       const container = local.sandbox || local.endpointId
       const others = containers.get(container)
       if (others) others.push(local)
       else containers.set(container, [local])
     }
+    const stacks = stacksOfTasks(state)
     const alike = new Map<string, DnsClient>()
     const byAddress = new Map<string, DnsClient>()
-    const isGateway = ({ networkId }: LocalAttachment) =>
-      networkId === EGRESS_NETWORK_ID || networks.get(networkId)?.ingress === true
-    // Every container on a network that is not internal can reach the outside. Its way out may be missing in
-    // `attachments`: a container with host-mode ports uses a bridge network of the engine.
-    const hasWayOut = (local: LocalAttachment) => isGateway(local) || networks.get(local.networkId)?.internal === false
     for (const attachments of containers.values()) {
-      const networkIds = attachments
-        .filter((local) => !isGateway(local))
-        .map(({ networkId }) => ({ id: networkId, name: networks.get(networkId)?.name ?? '' }))
-        .sort((a, b) => compareText(a.name, b.name))
-        .map(({ id }) => id)
-      const forwards = attachments.some(hasWayOut)
-      const nameServers = [...new Set(attachments.flatMap((local) => local.nameServers ?? []))]
-      const key = JSON.stringify([networkIds, forwards, nameServers])
-      const client = alike.get(key) ?? { networkIds, forwards, nameServers, answers: new Map() }
+      const addresses = attachments.flatMap((local) => local.addresses.map(plainAddress))
+      const stack = addresses.map((address) => stacks.get(address)).find((one) => one !== undefined)
+      const made = { ...clientOf(attachments, state, names), isTask: stack !== undefined, stack: stack ?? '' }
+      const key = JSON.stringify(made)
+      const client = alike.get(key) ?? { ...made, answers: new Map() }
       alike.set(key, client)
-      for (const address of attachments.flatMap((local) => local.addresses))
-        byAddress.set(plainAddress(address), client)
+      for (const address of addresses) byAddress.set(address, client)
     }
     return byAddress
   }
+}
+
+/** The stack of each task on this node, by the task's addresses; empty for a task without a stack. */
+function stacksOfTasks({ self, endpoints, services }: DesiredState): ReadonlyMap<string, string> {
+  const stacks = new Map<string, string>()
+  for (const { nodeNumber, serviceId, networkId, addresses } of endpoints.values()) {
+    if (nodeNumber !== self?.number || serviceId === '') continue
+    const stack = services.get(`${serviceId}/${networkId}`)?.stack ?? ''
+    for (const address of addresses) stacks.set(plainAddress(address), stack)
+  }
+  return stacks
+}
+
+function clientOf(
+  attachments: readonly LocalAttachment[],
+  { networks }: DesiredState,
+  names: EngineNames,
+): Omit<DnsClient, 'isTask' | 'stack' | 'answers'> {
+  const container = attachments.map(({ endpointId }) => names.containerOf(endpointId)).find(Boolean)
+  const isGateway = ({ networkId }: LocalAttachment) =>
+    networkId === EGRESS_NETWORK_ID || networks.get(networkId)?.ingress === true
+  const nameOf = ({ networkId }: LocalAttachment) => networks.get(networkId)?.name ?? ''
+  const overlays = attachments.filter((local) => !isGateway(local)).sort((a, b) => compareText(nameOf(a), nameOf(b)))
+  const others = (container?.attachments ?? [])
+    .filter(({ kind }) => kind !== 'cluster')
+    .sort((a, b) => compareText(a.networkName, b.networkName))
+  // Every container on a network that is not internal can reach the outside. Its way out may be missing in
+  // `attachments`: a container with host-mode ports uses a bridge network of the engine.
+  const hasWayOut = (local: LocalAttachment) => isGateway(local) || networks.get(local.networkId)?.internal === false
+  // swarmd gives most containers this name server as their own
+  const gateways = overlays.flatMap(({ networkId }) => networks.get(networkId)?.subnets ?? [])
+  const ours = new Set([DNS_ADDRESS, RESOLVER_ADDRESS, ...gateways.map(({ gateway }) => gateway)])
+  const asked = [...attachments.flatMap((local) => local.nameServers ?? []), ...(container?.nameServers ?? [])]
+  const wished = [asked, names.nameServers].map((list) => list.filter((server) => !ours.has(server)))
+  // Localhost means the container itself. From here, it is reached at its address on an overlay.
+  const itself = overlays.flatMap(({ addresses }) => addresses).find((address) => !address.includes(':'))
+  const nameServers = (wished.find((list) => list.length > 0) ?? []).map((server) =>
+    server === '127.0.0.1' || server === '::1' ? (itself ?? server) : server,
+  )
+  return {
+    containerId: container?.id ?? '',
+    networkIds: overlays.map(({ networkId }) => networkId),
+    engineNetworkIds: others.flatMap(({ kind, networkId }) => (kind === 'own' ? [networkId] : [])),
+    links: container ? linksOf(container, attachments) : [],
+    forwards: attachments.some(hasWayOut) || others.some(({ isInternal }) => !isInternal),
+    nameServers: [...new Set(nameServers)],
+  }
+}
+
+function linksOf(container: EngineContainer, locals: readonly LocalAttachment[]): readonly Link[] {
+  return container.attachments.flatMap(({ endpointId, networkId, links }) => {
+    const clusterId = locals.find((local) => local.endpointId === endpointId)?.networkId
+    return links.map((link) => ({ ...parseLink(link), networkId: clusterId ?? networkId }))
+  })
 }
 
 const MAPPED = '::ffff:'

@@ -5,13 +5,13 @@
 import type dgram from 'node:dgram'
 import type net from 'node:net'
 import type { DataPlaneKey } from '../../api/data-plane.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { answerOf } from './answer.ts'
-import { type DnsClient, DnsClients, type KeptAnswer } from './dns-clients.ts'
+import { type DnsClient, DnsClients, type EngineView, type KeptAnswer } from './dns-clients.ts'
 import { Forwarder, type ForwarderStats } from './forwarder.ts'
 import { type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
@@ -33,13 +33,14 @@ import { serveTcp } from './tcp-session.ts'
 export interface DnsServerOptions {
   /**
    * Two bound sockets. One is bound to DNS_ADDRESS, so that answers come from that address. The other is bound to
-   * all addresses, for containers on internal networks, which send their queries to their network's gateway address.
+   * all addresses, for queries to the gateway address of an overlay.
    */
   readonly udp: readonly dgram.Socket[]
   /** Must be created with `allowHalfOpen`, since clients may end their side of a connection before they have all answers. */
   readonly tcp: readonly net.Server[]
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
+  readonly engine: EngineView
   readonly hostNameServers: () => readonly string[]
   readonly clock: Clock
   readonly random: Random
@@ -65,6 +66,8 @@ const CONNECTIONS_MAX = 500
 const CONNECTIONS_EACH_MAX = 50
 /** Limit of one container's forwarded queries that wait for an answer. */
 const FORWARDED_EACH_MAX = 200
+/** How long a query waits for a change that the engine has announced. */
+const SETTLE_MS = 1000
 /** Zone transfers and similar query types. They are not forwarded, since their answers may consist of several messages. */
 const META_TYPES: ReadonlySet<number> = new Set([249, 250, 251, 252, 253, 254])
 
@@ -85,8 +88,8 @@ export class DnsServer {
 
   constructor(options: DnsServerOptions) {
     this.#options = options
-    const { state, locals, clock, random, forwardPort = 53 } = options
-    this.#clients = new DnsClients({ state, locals })
+    const { state, locals, engine, clock, random, forwardPort = 53 } = options
+    this.#clients = new DnsClients({ state, locals, engine })
     const everywhere = options.udp.find((socket) => socket.address().address === '0.0.0.0') ?? options.udp[0]
     this.#inside = new OverlayTransport({ socket: everywhere, port: forwardPort })
     const either =
@@ -123,8 +126,11 @@ export class DnsServer {
    * @param keys keys of the changed records; `undefined`: any record may have changed
    */
   changed(keys: readonly DataPlaneKey[] | undefined): void {
-    this.#table.update(this.#options.state(), keys)
-    if (!keys || keys.some(({ kind }) => kind === 'overlay-network')) this.#clients.invalidate()
+    const state = this.#options.state()
+    this.#table.update(state, keys)
+    const concernsClients = ({ kind, id }: DataPlaneKey) =>
+      kind === 'end-point' ? state.endpoints.get(id)?.nodeNumber === state.self?.number : kind !== 'peer'
+    if (!keys || keys.some(concernsClients)) this.#clients.invalidate()
   }
 
   /** Must be called after a container has joined or left a network. */
@@ -191,8 +197,33 @@ export class DnsServer {
     if (query.edns && query.edns.version > 0) {
       return encodeReply(message, query, bare(RCODE.BADVERS, true), limitBytes)
     }
+    const settling = this.#settling(client, query)
+    if (!settling || !this.#forwardShares.take(address))
+      return this.#reply(address, client, { query, message }, limitBytes)
+    const over = new AbortController()
+    return Promise.race([settling, sleep(this.#options.clock, SETTLE_MS, over.signal)]).then(() => {
+      over.abort()
+      this.#forwardShares.release(address)
+      return this.#reply(address, this.#clients.find(address) ?? client, { query, message }, limitBytes)
+    })
+  }
+
+  /** A program may ask before the engine has told of its container, or of the sibling that has just started. */
+  #settling(client: DnsClient, query: Query): Promise<unknown> | undefined {
+    const { containerId, engineNetworkIds: networkIds, isTask } = client
+    if (containerId === '') return isTask ? undefined : this.#options.engine.settling()
+    return this.#ownAnswer(client, query) ? undefined : this.#options.engine.settling({ containerId, networkIds })
+  }
+
+  #reply(
+    address: string,
+    client: DnsClient,
+    asked: { readonly query: Query; readonly message: Buffer },
+    limitBytes: number,
+  ): Buffer | Promise<Buffer> {
+    const { query, message } = asked
     const own = this.#ownAnswer(client, query)
-    if (!own) return this.#forward(address, client, { query, message }, limitBytes)
+    if (!own) return this.#forward(address, client, asked, limitBytes)
     const first = own.records.length > 1 ? own.turn++ % own.records.length : 0
     const reply = { rcode: own.rcode, records: own.records, first, authoritative: true, recursion: true }
     return this.#counted(encodeReply(message, query, reply, limitBytes))
@@ -206,7 +237,7 @@ export class DnsServer {
     const key = `${query.type} ${query.class} ${query.name}`
     const kept = client.answers.get(key)
     if (kept) return kept
-    const fresh = answerOf(this.#table, client.networkIds, query)
+    const fresh = answerOf({ cluster: this.#table, engine: this.#options.engine.names }, client, query)
     if (!fresh) return undefined
     if (client.answers.size >= KEPT_MAX) client.answers.clear()
     const answer: KeptAnswer = { ...fresh, turn: this.#turn++ }
@@ -222,11 +253,7 @@ export class DnsServer {
   ): Buffer | Promise<Buffer> {
     const { query, message } = asked
     const servers = this.#serversOf(client)
-    // REFUSED says that this server can't help; NXDOMAIN would say that the name does not exist.
-    // Docker answers REFUSED, too.
-    if (!servers || META_TYPES.has(query.type)) {
-      return encodeReply(message, query, bare(RCODE.REFUSED, false), limitBytes)
-    }
+    if (META_TYPES.has(query.type)) return encodeReply(message, query, bare(RCODE.REFUSED, false), limitBytes)
     const finish = (cached: Cached | undefined) =>
       cached
         ? this.#counted(encodeForwarded(cached.response, asked, { ageSeconds: cached.ageSeconds, limitBytes }))
@@ -239,17 +266,16 @@ export class DnsServer {
     })
   }
 
-  /** Name servers to which a container's query is forwarded. Empty: none can be reached. `undefined`: forwarding is not allowed. */
-  #serversOf({ networkIds, nameServers, forwards }: DnsClient): readonly NameServer[] | undefined {
+  /** Name servers to which a container's query is forwarded. Empty: none can be reached, or forwarding is not allowed. */
+  #serversOf({ networkIds, nameServers, forwards }: DnsClient): readonly NameServer[] {
     const own = nameServers.flatMap((server): readonly NameServer[] => {
       const inside = this.#table.findServers(networkIds, server)
       if (inside) return inside.map((address) => ({ address, inside: true }))
       // a loopback address means the container itself, which cannot be reached from here
       return forwards && !isLoopback(server) ? [{ address: server, inside: false }] : []
     })
-    if (own.length > 0) return own
-    if (!forwards) return undefined
-    return nameServers.length > 0 ? [] : this.#options.hostNameServers().map((address) => ({ address, inside: false }))
+    if (!forwards || nameServers.length > 0) return own
+    return this.#options.hostNameServers().map((address) => ({ address, inside: false }))
   }
 
   #counted(reply: Buffer): Buffer {

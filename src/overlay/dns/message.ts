@@ -1,7 +1,7 @@
 // Parses and encodes DNS messages (RFC 1035, and EDNS of RFC 6891). Written by hand for speed, since the name
 // server runs in the same thread as the rest of the data plane. Functions that parse received messages never throw.
 
-export const TYPE = { A: 1, SOA: 6, PTR: 12, AAAA: 28, OPT: 41, ANY: 255 } as const
+export const TYPE = { A: 1, SOA: 6, PTR: 12, MX: 15, AAAA: 28, OPT: 41, ANY: 255 } as const
 export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5, BADVERS: 16 } as const
 export const CLASS_IN = 1
 export const CLASS_ANY = 255

@@ -7,6 +7,7 @@ import type { Random } from '../../lib/random.ts'
 import type { HolderLink } from '../process/holder-link.ts'
 import { type DataPlaneConfig, DNS_ADDRESS, namespacePath } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import type { EngineView } from './dns-clients.ts'
 import { DnsServer } from './dns-server.ts'
 import { dropDnsSockets, namespaceId, openDnsSockets } from './dns-sockets.ts'
 import { HostNameServers } from './host-name-servers.ts'
@@ -14,6 +15,7 @@ import { HostNameServers } from './host-name-servers.ts'
 export interface NameServiceOptions {
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
+  readonly engine: EngineView
   readonly holder: HolderLink
   readonly clock: Clock
   readonly random: Random
@@ -38,11 +40,11 @@ export class NameService {
 
   /** @throws {CodedError} SOCKET_FAILED */
   async open(config: DataPlaneConfig): Promise<void> {
-    const { holder, state, locals, clock, random, log } = this.#options
+    const { holder, state, locals, engine, clock, random, log } = this.#options
     const namespace = namespacePath(config)
     const { udp, tcp, serve } = await openDnsSockets(holder, namespace, config.dnsAddress)
     const hostNameServers = () => this.#nameServers.current()
-    this.#server = new DnsServer({ udp, tcp: [tcp], state, locals, hostNameServers, clock, random, log })
+    this.#server = new DnsServer({ udp, tcp: [tcp], state, locals, engine, hostNameServers, clock, random, log })
     await serve()
     this.#namespace = await namespaceId(namespace)
   }

@@ -66,6 +66,7 @@ interface Zone {
 const UNKNOWN: Found = { kind: 'unknown' }
 const NONEXISTENT: Found = { kind: 'nonexistent' }
 const TASKS = 'tasks.'
+const ALL_TASKS = 'all.tasks.'
 const SLOT = /^([1-9]\d{0,8})\.(.+)$/
 
 export class NameTable {
@@ -100,10 +101,13 @@ export class NameTable {
   /**
    * @param networkIds networks of the client; if several of them have the name, the first one is used
    * @param name in the notation of Query.name
+   * @param stack the client's stack: a short name of its services means them, even if others have the name too
    */
-  find(networkIds: readonly string[], name: string): Found {
+  find(networkIds: readonly string[], name: string, stack = ''): Found {
     if (name.endsWith(BACKEND_SUFFIX)) return this.#backends(name.slice(0, -BACKEND_SUFFIX.length))
     const zones = networkIds.flatMap((id) => this.#zones.get(id) ?? [])
+    const own = zones.map((zone) => findAmong((short) => ofStack(zone, short, stack), name)).reduce(better, UNKNOWN)
+    if (own.kind !== 'unknown') return own
     let best: Found = UNKNOWN
     for (const zone of zones) {
       best = better(best, findIn(zone, name))
@@ -243,27 +247,40 @@ export class NameTable {
 }
 
 function findIn(zone: Zone, name: string): Found {
-  const services = zone.services.get(name)
-  if (services) {
-    const virtual = [...services].flatMap((service) => service.virtual)
-    if (virtual.length === 0) return serving([...services].flatMap(balanced))
+  const found = findAmong((each) => zone.services.get(each), name)
+  const hosts = found.kind === 'addresses' ? undefined : zone.hosts.get(name)
+  return hosts ? serving([...hosts]) : found
+}
+
+/** The service of a stack that has this name in the stack's file. */
+function ofStack(zone: Zone, short: string, stack: string): Iterable<ServiceNode> | undefined {
+  if (stack === '') return undefined
+  const services = [...(zone.services.get(`${nameKey(stack)}_${short}`) ?? [])]
+  const own = services.filter(({ record, names }) => record?.stack === stack && names.includes(short))
+  return own.length > 0 ? own : undefined
+}
+
+/** Finds the forms of a name that begin with the name of a service. */
+function findAmong(servicesOf: (name: string) => Iterable<ServiceNode> | undefined, name: string): Found {
+  const services = [...(servicesOf(name) ?? [])]
+  if (services.length > 0) {
     // Several services can share an alias. Services without a virtual address contribute the addresses of their tasks.
-    const direct = [...services].filter((service) => service.virtual.length === 0)
+    const direct = services.filter(({ virtual }) => virtual.length === 0)
     const others = serving(direct.flatMap(balanced)).addresses
-    return { kind: 'addresses', addresses: [...virtual, ...others] }
+    return { kind: 'addresses', addresses: [...services.flatMap(({ virtual }) => virtual), ...others] }
   }
-  const all = name.startsWith(TASKS) ? zone.services.get(name.slice(TASKS.length)) : undefined
-  if (all) return serving([...all].flatMap(({ tasks }) => [...tasks.values()]))
-  const match = SLOT.exec(name)
-  const slotted = match ? zone.services.get(match[2]!) : undefined
-  const slot = Number(match?.[1])
-  const inSlot = slotted
-    ? [...slotted].flatMap(({ tasks }) => [...tasks.values()]).filter((n) => n.record.slot === slot)
-    : []
-  if (inSlot.length > 0) return serving(inSlot)
-  const hosts = zone.hosts.get(name)
-  if (hosts) return serving([...hosts])
-  return slotted ? NONEXISTENT : UNKNOWN
+  const tasksAfter = (prefix: string) => {
+    const found = name.startsWith(prefix) ? servicesOf(name.slice(prefix.length)) : undefined
+    return found && [...found].flatMap(({ tasks }) => [...tasks.values()])
+  }
+  const tasks = tasksAfter(TASKS)
+  if (tasks) return serving(tasks)
+  const all = tasksAfter(ALL_TASKS)?.filter(({ record }) => record.serving || record.starting)
+  if (all) return { kind: 'addresses', addresses: all.flatMap(({ addresses }) => addresses) }
+  const slot = SLOT.exec(name)?.[1]
+  const inSlot = slot === undefined ? undefined : tasksAfter(`${slot}.`)?.filter((n) => n.record.slot === Number(slot))
+  if (!inSlot) return UNKNOWN
+  return inSlot.length > 0 ? serving(inSlot) : NONEXISTENT
 }
 
 /** The tasks that get the service's new connections. */
@@ -306,7 +323,7 @@ function distinct(names: readonly string[]): readonly string[] {
   return [...new Set(names.filter((name) => name !== '').map(nameKey))]
 }
 
-function named(addresses: readonly string[], ttlSeconds: number): readonly NamedAddress[] {
+export function named(addresses: readonly string[], ttlSeconds: number): readonly NamedAddress[] {
   return addresses.flatMap((text) => {
     const parsed = parseAddress(text)
     if (!parsed) return []

@@ -7,6 +7,7 @@ import { dirname } from 'node:path'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
+import type { EngineLocation } from './engine-api.ts'
 
 export interface EngineNetwork {
   readonly id: string
@@ -21,11 +22,14 @@ export interface EngineEndpoint {
   readonly joined: boolean
   /** Number of our driver's networks that the container joins when it starts; absent: 1. */
   readonly siblings?: number
+  /** The name that the link is to have in the container; absent: the engine numbers it. */
+  readonly linkName?: string
 }
 
 interface Saved {
   readonly format: number
   readonly networks: readonly EngineNetwork[]
+  readonly location?: EngineLocation | undefined
   /** Only files of older versions have `endpoints` and `egress` here; now they are in SavedContainers. */
   readonly endpoints?: readonly EngineEndpoint[]
   readonly egress?: readonly string[]
@@ -51,6 +55,8 @@ export class EngineState {
   /** End points by the engine's id. */
   readonly endpoints = new Map<string, EngineEndpoint>()
   readonly egress = new Set<string>()
+  /** Where the engine listens; `undefined` until swarmd has said it. */
+  location: EngineLocation | undefined
   #writing: Promise<void> | undefined
   #again = false
   /** Networks as last written to disk. Their file is written again only when they change. */
@@ -63,6 +69,7 @@ export class EngineState {
 
   async load(): Promise<void> {
     const saved = await this.#read<Saved>(this.#path)
+    this.location = saved?.location
     for (const network of saved?.networks ?? []) this.networks.set(network.id, network)
     const containers = (await this.#read<SavedContainers>(`${this.#path}${CONTAINERS_SUFFIX}`)) ?? saved
     for (const endpoint of containers?.endpoints ?? []) this.endpoints.set(endpoint.local.endpointId, endpoint)
@@ -104,7 +111,11 @@ export class EngineState {
         endpoints: [...this.endpoints.values()],
         egress: [...this.egress],
       }
-      const networks = JSON.stringify({ format: FORMAT, networks: [...this.networks.values()] } satisfies Saved)
+      const networks = JSON.stringify({
+        format: FORMAT,
+        networks: [...this.networks.values()],
+        location: this.location,
+      } satisfies Saved)
       await replace(`${this.#path}${CONTAINERS_SUFFIX}`, JSON.stringify(containers), false)
       if (networks === this.#savedNetworks) continue
       // synced, since after a power loss the engine still has its networks but does not announce them again

@@ -22,7 +22,9 @@ import {
   siblingsOf,
   upstreamsOf,
 } from '../records/driver-options.ts'
+import type { ContainerInteriors } from './container-interiors.ts'
 import type { EngineState } from './engine-state.ts'
+import { isLinkName, LINK_NAME_KEY } from './link-name.ts'
 
 /** What the drivers need from the data plane. */
 export interface DriverHost {
@@ -33,6 +35,7 @@ export interface DriverHost {
   /** Creates the container's link. The engine then moves one end of the link from the host's namespace into the container. */
   readonly attach: (local: LocalAttachment) => Promise<unknown>
   readonly detach: (endpointId: string) => Promise<void>
+  readonly interiors: Pick<ContainerInteriors, 'joined' | 'placed' | 'left'>
   /** Whether containers get IPv6 addresses on the gateway network. */
   readonly ipv6: boolean
 }
@@ -51,7 +54,7 @@ export function networkDriverMethods(host: DriverHost): Readonly<Record<string, 
     'NetworkDriver.CreateNetwork': (request) => createNetwork(host, request),
     'NetworkDriver.DeleteNetwork': (request) => deleteNetwork(host, request),
     'NetworkDriver.CreateEndpoint': (request) => createEndpoint(host, request),
-    'NetworkDriver.EndpointOperInfo': () => ({ Value: {} }),
+    'NetworkDriver.EndpointOperInfo': (request) => describeEndpoint(host, request),
     'NetworkDriver.DeleteEndpoint': (request) => deleteEndpoint(host, request),
     'NetworkDriver.Join': (request) => join(host, siblings, request),
     'NetworkDriver.Leave': (request) => leave(host, siblings, request),
@@ -98,6 +101,13 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
     .map((address) => text(address).split('/')[0] ?? '')
     .filter((address) => parseAddress(address) !== undefined)
   if (addresses.length === 0) throw new CodedError('NO_ADDRESS', 'the end point has no address')
+  const linkName = text(record(request.Options)[LINK_NAME_KEY])
+  if (linkName !== '' && !isLinkName(linkName)) {
+    throw new CodedError(
+      'INVALID_REQUEST',
+      `${LINK_NAME_KEY} must have 1 to 15 letters, digits or characters of "_.@-"`,
+    )
+  }
   const wishedMac = text(given.MacAddress)
   const mac = wishedMac || endpointMac(addresses)
   // after a crash of the engine, a stale end point may still have the address
@@ -117,11 +127,23 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
     ...(ports.length > 0 && { ports }),
   }
   const siblings = siblingsOf(record(request.Options)[ENDPOINT_SIBLINGS_KEY])
-  host.engine.endpoints.set(endpointId, { local, joined: false, ...(siblings > 1 && { siblings }) })
+  host.engine.endpoints.set(endpointId, {
+    local,
+    joined: false,
+    ...(siblings > 1 && { siblings }),
+    ...(linkName !== '' && { linkName }),
+  })
   await host.engine.save()
   const ipv6 = gateway && host.ipv6 && !given.AddressIPv6 ? { AddressIPv6: gateway.addressV6(addresses[0] ?? '') } : {}
   // the engine refuses answers that repeat values from its request
   return { Interface: { ...(!wishedMac && { MacAddress: mac }), ...ipv6 } }
+}
+
+/** The engine asks this after each Join, when it has placed the link. */
+async function describeEndpoint(host: DriverHost, request: Answer): Promise<Answer> {
+  const known = host.engine.endpoints.get(text(request.EndpointID))
+  if (known?.joined) await host.interiors.placed(known.local)
+  return { Value: {} }
 }
 
 async function deleteEndpoint(host: DriverHost, request: Answer): Promise<Answer> {
@@ -175,9 +197,10 @@ async function join(host: DriverHost, siblings: Siblings, request: Answer): Prom
     siblings.add(sandbox, link)
     await host.engine.save()
   }
+  const DstPrefix = await host.interiors.joined(local, known.linkName)
   const { gateway } = networkOf(host, request)
   return {
-    InterfaceName: { SrcName: containerPort(endpointId), DstPrefix: 'eth' },
+    InterfaceName: { SrcName: containerPort(endpointId), DstPrefix },
     ...(gateway
       ? { Gateway: gateway.address, ...(host.ipv6 && { GatewayIPv6: gatewayIpv6(gateway.address) }) }
       : { DisableGatewayService: true }),
@@ -193,14 +216,14 @@ async function leave(host: DriverHost, siblings: Siblings, request: Answer): Pro
   const known = host.engine.endpoints.get(endpointId)
   siblings.forget(known?.local.sandbox ?? '')
   if (known) host.engine.endpoints.set(endpointId, { ...known, joined: false })
-  await Promise.all([host.detach(endpointId), host.engine.save()])
+  await Promise.all([host.detach(endpointId), known && host.interiors.left(known.local), host.engine.save()])
   return {}
 }
 
 async function forget(host: DriverHost, endpointId: string): Promise<void> {
   const known = host.engine.endpoints.get(endpointId)
   host.engine.endpoints.delete(endpointId)
-  if (known?.joined) await host.detach(endpointId)
+  if (known?.joined) await Promise.all([host.detach(endpointId), host.interiors.left(known.local)])
 }
 
 interface GatewayOf {

@@ -3,7 +3,7 @@
 // when the link was deleted and must be replaced.
 
 import { access } from 'node:fs/promises'
-import { errorMessage } from '../../lib/errors.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { attachmentMac, containerPort } from '../records/data-plane-config.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
@@ -38,6 +38,32 @@ export async function setContainerMtu(
     log.info({ endpointId, before: link.mtu, after: mtu }, "changed the MTU of a container's link to its network's")
   } catch (error) {
     log.warn({ endpointId, mtu, reason: errorMessage(error) }, "could not change the MTU of a container's link")
+  }
+}
+
+/** Never throws: after an error the link keeps its name. */
+export async function renameContainerLink(
+  commands: Commands,
+  local: LocalAttachment,
+  name: string,
+  log: Log,
+): Promise<void> {
+  const { endpointId, sandbox = '' } = local
+  try {
+    const links = await linksOf(commands, sandbox)
+    const old = links.find(({ address }) => address === macOf(local))?.ifname
+    if (old === undefined) return
+    if (links.some(({ ifname }) => ifname === name)) throw new CodedError('NAME_IN_USE', 'another link has the name')
+    const keep = ['sysctl', '-qew', `net.ipv6.conf.${old}.keep_addr_on_down=1`]
+    await commands.host('nsenter', [`--net=${sandbox}`, ...keep])
+    await inside(commands, sandbox, [
+      `link set dev ${old} down`,
+      `link set dev ${old} name ${name} up`,
+      // the engine finds the link by its old name when it takes the link out
+      `link property add dev ${name} altname ${old}`,
+    ])
+  } catch (error) {
+    log.warn({ endpointId, name, reason: errorMessage(error) }, "could not rename a container's link")
   }
 }
 

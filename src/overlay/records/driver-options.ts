@@ -21,11 +21,7 @@ export const EGRESS_NETWORK_NAME = 'swarmctl_egress'
 export const PORTS_NETWORK_ID = 'ports'
 export const PORTS_NETWORK_NAME = 'swarmctl_ports'
 
-/**
- * An invalid resolver option (HostConfig.DnsOptions). It keeps engines before version 25 from starting their own
- * resolver in a container. That would take a quarter of the container's start time, although no query reaches this
- * resolver. The option must be the first of the list. The engine logs an error about it.
- */
+/** An invalid resolver option (HostConfig.DnsOptions) that tasks of older versions have. It kept the engine from starting its resolver. */
 export const NO_ENGINE_RESOLVER = 'ndots:'
 
 export const ENDPOINT_DNS_KEY = DNS_DRIVER_OPTION

@@ -104,12 +104,13 @@ ${memberMaps()}
     iifname "${GATEWAY_TUNNEL}" ct original zone set ether saddr map @zones
     iifname "${GATEWAY_TUNNEL_ENCRYPTED}" ct original zone set ether saddr map @zones_sealed
     ip daddr ${dnsAddress} udp dport 53 notrack
+    udp dport 53 iifname "br*" iifname != "${GATEWAY_BRIDGE}" fib daddr type local notrack
   }
 
   # DNS questions are not tracked: each comes from another port, so that they would fill the connection table.
   chain raw_output {
     type filter hook output priority raw; policy accept;
-    ip saddr ${dnsAddress} udp sport 53 notrack
+    udp sport 53 notrack
   }
 
   # Replies go back through the entry node from which the connection came.

@@ -1,10 +1,19 @@
 // Finds out which attachments belong to a plain container (`docker run --network`) that still exists, running or not.
 
 import type { Task } from '../../api/objects.ts'
+import { TASK_ID_LABEL } from './container-body.ts'
 import type { EngineClient } from './engine-client.ts'
+
+export interface AttachedContainer {
+  readonly id: string
+  readonly name: string
+}
 
 /** The fields that are read from GET /containers/json. */
 interface ConnectedContainer {
+  readonly Id: string
+  /** `/NAME`, and `/OTHER/ALIAS` for each link to the container */
+  readonly Names: readonly string[] | null
   readonly NetworkSettings: {
     readonly Networks: Readonly<
       Record<string, { readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null }>
@@ -14,28 +23,39 @@ interface ConnectedContainer {
 
 /**
  * @param networkIds ids of the cluster networks, by the name of the engine network that belongs to each
- * @returns ids of the attachments whose container exists
+ * @returns the containers that exist, by the ids of their attachments
  */
 export async function attachmentsInUse(
   engine: EngineClient,
   networkIds: ReadonlyMap<string, string>,
   attachments: readonly Task[],
-): Promise<ReadonlySet<string>> {
+): Promise<ReadonlyMap<string, AttachedContainer>> {
   const containers = await engine.json<readonly ConnectedContainer[]>({
     method: 'GET',
     path: '/containers/json',
     query: { all: true },
   })
-  const used = new Set(
-    containers.flatMap(({ NetworkSettings: settings }) =>
-      Object.entries(settings?.Networks ?? {}).flatMap(([name, { IPAMConfig: given }]) =>
-        [given?.IPv4Address, given?.IPv6Address].map((address) => `${networkIds.get(name)}/${address}`),
-      ),
+  const byAddress = new Map<string, AttachedContainer>()
+  for (const { Id: id, Names, NetworkSettings: settings } of containers) {
+    const name = Names?.find((path) => path.lastIndexOf('/') === 0)?.slice(1) ?? ''
+    for (const [network, { IPAMConfig: given }] of Object.entries(settings?.Networks ?? {})) {
+      for (const address of [given?.IPv4Address, given?.IPv6Address]) {
+        byAddress.set(`${networkIds.get(network)}/${address}`, { id, name })
+      }
+    }
+  }
+  return new Map(
+    attachments.flatMap(({ id, attachments: [attachment] }) =>
+      (attachment?.addresses ?? []).flatMap((address) => {
+        const container = byAddress.get(`${attachment?.networkId}/${address.split('/')[0]}`)
+        return container ? [[id, container] as const] : []
+      }),
     ),
   )
-  const isUsed = ({ attachments }: Task) =>
-    attachments.some(({ networkId, addresses }) =>
-      addresses.some((address) => used.has(`${networkId}/${address.split('/')[0]}`)),
-    )
-  return new Set(attachments.filter(isUsed).map(({ id }) => id))
+}
+
+/** @param line an event of the engine */
+export function isStartOfTask(line: string): boolean {
+  const { Action, Actor } = JSON.parse(line) as { Action: string; Actor: { Attributes: object | null } }
+  return Action === 'start' && TASK_ID_LABEL in (Actor.Attributes ?? {})
 }

@@ -13,7 +13,7 @@ import type {
   TaskSpec,
 } from '../../api/spec.ts'
 import type { HostModePort } from '../../overlay/records/desired-state.ts'
-import { ENDPOINT_PORTS_KEY, NO_ENGINE_RESOLVER, portsOption } from '../../overlay/records/driver-options.ts'
+import { ENDPOINT_PORTS_KEY, portsOption } from '../../overlay/records/driver-options.ts'
 import { type TaskOrder, taskFailed } from '../executor.ts'
 import { withContainerExtras } from './container-extras.ts'
 import { hostPorts, predefinedNetworks } from './task-networks.ts'
@@ -47,11 +47,8 @@ export interface BodyNetworks {
    * later
    */
   readonly count: number
-  /**
-   * True: the engine does not start its own DNS resolver, which would take long. The container's resolv.conf names the
-   * data plane's name server instead.
-   */
-  readonly skipResolver: boolean
+  /** see ContainerNetworks; the task's own name servers are in the options of its end points */
+  readonly nameServer: string
 }
 
 /**
@@ -118,9 +115,9 @@ export function containerBody(order: TaskOrder, options: ContainerBodyOptions): 
       CapAdd: spec.CapabilityAdd,
       CapDrop: spec.CapabilityDrop,
       OomScoreAdj: spec.OomScoreAdj,
-      Dns: spec.DNSConfig?.Nameservers,
+      Dns: networks ? [networks.nameServer] : spec.DNSConfig?.Nameservers,
       DnsSearch: spec.DNSConfig?.Search,
-      DnsOptions: [...(networks?.skipResolver ? [NO_ENGINE_RESOLVER] : []), ...(spec.DNSConfig?.Options ?? [])],
+      DnsOptions: spec.DNSConfig?.Options,
       ExtraHosts: extraHosts(spec.Hosts ?? []),
       SecurityOpt: securityOptions(spec.Privileges ?? {}),
       LogConfig: logConfig(task.spec.LogDriver ?? task.logDriver),

@@ -18,7 +18,7 @@ import {
 } from '../executor.ts'
 import { loadConfig, proxyContainerSpec, proxyFolder } from '../proxy/caddy-admin.ts'
 import { holdConnections } from '../proxy/hold-connections.ts'
-import { attachmentsInUse } from './attachments-in-use.ts'
+import { type AttachedContainer, attachmentsInUse, isStartOfTask } from './attachments-in-use.ts'
 import {
   bindsEngineSocket,
   type ContainerBody,
@@ -214,7 +214,7 @@ export class DockerExecutor implements Executor {
     const atOnce = several ? all : all.slice(0, 1)
     const body = containerBody(order, {
       spec,
-      files: [...files, ...(networks ? await this.#networkFiles.write(task.id, spec, networks) : [])],
+      files: [...files, ...(networks ? await this.#networkFiles.write(task.id, spec, networks, security) : [])],
       needsLabels: security.needsLabels,
       dockerSocket,
       hostAddresses: hostAddresses(),
@@ -222,7 +222,7 @@ export class DockerExecutor implements Executor {
         endpoints: Object.fromEntries(atOnce),
         count: all.length,
         ports: networks.ports,
-        skipResolver: !several,
+        nameServer: networks.nameServer,
       },
     })
     const containerId = await this.#create(task, body)
@@ -373,16 +373,16 @@ export class DockerExecutor implements Executor {
   }
 
   /**
-   * Calls `listener` when a container was removed or has left a network, and when such an event may have been missed. Runs until `signal`
+   * Calls `listener` when a container was removed or renamed, has left a network or has started without a task, and when such an event may have been missed. Runs until `signal`
    * aborts.
    */
   async watchDepartures(listener: () => void, signal: AbortSignal): Promise<void> {
-    const filters = { type: ['container', 'network'], event: ['destroy', 'disconnect'] }
+    const filters = { type: ['container', 'network'], event: ['destroy', 'disconnect', 'rename', 'start'] }
     while (!signal.aborted) {
       try {
         const events = await this.#engine.stream({ method: 'GET', path: '/events', query: { filters }, signal })
         this.#departed(listener)
-        for await (const _line of lines(events)) this.#departed(listener)
+        for await (const line of lines(events)) if (!isStartOfTask(line)) this.#departed(listener)
       } catch (error) {
         if (!signal.aborted)
           this.#options.log.debug({ reason: errorMessage(error) }, 'could not follow the removal of containers')
@@ -396,8 +396,8 @@ export class DockerExecutor implements Executor {
     listener()
   }
 
-  /** Returns the ids of the attachments whose plain container exists, running or not. */
-  async attachmentsInUse(attachments: readonly Task[]): Promise<ReadonlySet<string>> {
+  /** Returns the plain containers, running or not, by the ids of their attachments. */
+  async attachmentsInUse(attachments: readonly Task[]): Promise<ReadonlyMap<string, AttachedContainer>> {
     return attachmentsInUse(this.#engine, await this.#networks.names(), attachments)
   }
 

@@ -1,14 +1,14 @@
-// Writes a task's resolv.conf and hosts as files on this machine, which are bound into its container.
+// Writes a task's /etc/hosts as a file on this machine, which is bound into its container.
 
-import { readFile } from 'node:fs/promises'
+import { chown } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { extraHosts, type FileMount } from './container-body.ts'
+import type { EngineSecurity } from './engine-security.ts'
 import { asksForGateway, type HostGateway, withGateway } from './host-gateway.ts'
 import type { TaskFiles } from './task-files.ts'
-import { type ContainerNetworks, hostsFile, resolvConf } from './task-networks.ts'
+import { type ContainerNetworks, hostsFile } from './task-networks.ts'
 
-const RESOLV_CONF = '/etc/resolv.conf'
 const HOSTS = '/etc/hosts'
 
 /** A task whose hosts file contains gateway addresses that the engine has not confirmed yet. */
@@ -29,18 +29,20 @@ export class NetworkFiles {
   }
 
   /**
-   * Writes both files, except those that the task mounts itself. If the container's host name is not known yet, call `name` later to add
-   * it.
+   * Writes the file, unless the task mounts its own. If the container's host name is not known yet, call `name` later to add it. As in
+   * Docker, the container's root may change the file unless the root file system is read-only.
    */
-  async write(taskId: string, spec: ContainerSpec, networks: ContainerNetworks): Promise<readonly FileMount[]> {
-    const { Search: search, Options: options } = spec.DNSConfig ?? {}
-    const hostFile = await readFile(RESOLV_CONF, 'utf8').catch(() => '')
-    const resolver = resolvConf(networks.nameServer, { search: search ?? [], options: options ?? [] }, hostFile)
-    const own = new Set((spec.Mounts ?? []).map(({ Target }) => Target))
-    return [
-      { source: await this.#files.put(taskId, 'resolv.conf', resolver), target: RESOLV_CONF },
-      { source: await this.name(taskId, spec, networks, spec.Hostname ?? ''), target: HOSTS },
-    ].filter(({ target }) => !own.has(target))
+  async write(
+    taskId: string,
+    spec: ContainerSpec,
+    networks: ContainerNetworks,
+    { rootUid, rootGid }: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
+  ): Promise<readonly FileMount[]> {
+    const files = [...(spec.Configs ?? []), ...(spec.Secrets ?? [])].map(({ File }) => File?.Name)
+    if ([...files, ...(spec.Mounts ?? []).map(({ Target }) => Target)].includes(HOSTS)) return []
+    const source = await this.name(taskId, spec, networks, spec.Hostname ?? '')
+    await chown(source, rootUid, rootGid)
+    return [{ source, target: HOSTS, isWritable: !spec.ReadOnly }]
   }
 
   /** Writes the hosts file with the container's host name. @returns the file's path */

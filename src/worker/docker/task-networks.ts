@@ -1,12 +1,14 @@
 // Decides which networks of the engine a task's container uses, with which addresses and name server. Also creates the content of the
-// container's resolv.conf and hosts files.
+// container's hosts file.
 
 import type { Attachment, Network, Task } from '../../api/objects.ts'
 import type { PortConfig } from '../../api/spec.ts'
 import { blockBits } from '../../lib/address-block.ts'
 import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/cidr.ts'
+import { compareText } from '../../lib/compare-text.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { DataPlaneFacts } from '../../overlay/control/client.ts'
+import { LINK_NAME_KEY, WAY_OUT_PREFIX } from '../../overlay/driver/link-name.ts'
 import { EGRESS_NETWORK_ID, type HostModePort } from '../../overlay/records/desired-state.ts'
 import {
   EGRESS_NETWORK_NAME,
@@ -38,8 +40,10 @@ export interface LocalNetwork {
 export interface EndpointSettings {
   readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string }
   readonly Aliases?: readonly string[]
-  readonly DriverOpts?: Readonly<Record<string, string>>
+  readonly DriverOpts?: DriverOptions
 }
+
+type DriverOptions = Readonly<Record<string, string>>
 
 export interface ContainerNetworks {
   /** networks that must exist while the container does */
@@ -48,6 +52,10 @@ export interface ContainerNetworks {
    * by name of the engine network; older engines accept only the first one in the request that creates the container
    */
   readonly endpoints: readonly (readonly [name: string, settings: EndpointSettings])[]
+  /**
+   * The data plane's name server, for HostConfig.Dns. Engines before 28 may start the container's program before swarmd-net has taken
+   * over 127.0.0.11; the engine's resolver then forwards to this address.
+   */
   readonly nameServer: string
   /** addresses that /etc/hosts gives for the container's own host name */
   readonly addresses: readonly string[]
@@ -75,6 +83,8 @@ export interface NetworkWishes {
   readonly ports?: readonly HostModePort[]
   /** the container's own name servers (`--dns`) */
   readonly nameServers: readonly string[]
+  /** the user's options of end points, by id of the network */
+  readonly driverOptions?: ReadonlyMap<string, DriverOptions>
 }
 
 /**
@@ -96,9 +106,17 @@ export function containerNetworks(
       publishesOnHost: hostPorts(task).length > 0,
       ports,
       nameServers: task.spec.ContainerSpec?.DNSConfig?.Nameservers ?? [],
+      driverOptions: new Map(
+        (task.spec.Networks ?? []).map(({ Target = '', DriverOpts }) => [Target, usersOptions(DriverOpts)]),
+      ),
     },
     facts,
   )
+}
+
+/** A spec cannot set the options that swarmd uses itself, such as those that publish ports. */
+function usersOptions(options: DriverOptions | null | undefined): DriverOptions {
+  return Object.fromEntries(Object.entries(options ?? {}).filter(([key]) => !key.startsWith('io.swarmctl.')))
 }
 
 /** @throws {CodedError} TASK_FAILED; NETWORK_NOT_ASSIGNED (retryable) until this node has received the network */
@@ -129,19 +147,24 @@ export function networksFor(wishes: NetworkWishes, facts: DataPlaneFacts): Conta
   const publishes = !isInternal && !onIngress && wishes.publishesOnHost
   const hasOther = others.length > 0
   const egress = !onIngress && !isInternal && !publishes && !hasOther
-  const driverOptions = nameServerOption(wishes.nameServers)
   const own = [...(egress ? [egressNetwork(facts)] : []), ...(publishes && !hasOther ? [PORTS_NETWORK] : [])]
-  const ownSettings = own.map(({ name, driver }) => [name, driver ? driverOptions : {}] as const)
   const overlays = places.filter(({ network }) => !network.spec.Ingress)
-  const shown = overlays.length > 0 ? overlays : places
+  // Older engines number the links in this order, so that the own name resolves to `eth0`.
+  const shown = overlays.length > 0 ? overlays.toSorted((a, b) => compareText(a.local.name, b.local.name)) : places
+  const common = wishes.nameServers.length > 0 ? { [ENDPOINT_DNS_KEY]: upstreamsOption(wishes.nameServers) } : {}
+  const wayOut = {
+    ...common,
+    ...(overlays.length > 0 && { [LINK_NAME_KEY]: `${WAY_OUT_PREFIX}0` }),
+    ...(ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(ports) }),
+  }
+  const optionsOf = ({ id, spec }: Network) => (spec.Ingress ? wayOut : { ...wishes.driverOptions?.get(id), ...common })
   return {
     networks: [...places.map(({ local }) => local), ...own],
     endpoints: [
       ...[...overlays, ...places.filter(({ network }) => network.spec.Ingress)].map(
-        ({ network, local, settings }) =>
-          [local.name, { ...settings, ...withPorts(driverOptions, network.spec.Ingress ? ports : []) }] as const,
+        ({ network, local, settings }) => [local.name, withOptions(settings, optionsOf(network))] as const,
       ),
-      ...ownSettings,
+      ...own.map(({ name, driver }) => [name, withOptions({}, driver ? wayOut : {})] as const),
       ...others.map((name) => [name, {}] as const),
     ],
     nameServer: onIngress || egress ? facts.dnsAddress : (places[0]?.local.subnets[0]?.gateway ?? facts.dnsAddress),
@@ -177,9 +200,8 @@ export function withSiblings({ endpoints, networks }: ContainerNetworks): Contai
   )
 }
 
-function withPorts(options: EndpointSettings, ports: readonly HostModePort[]): EndpointSettings {
-  if (ports.length === 0) return options
-  return { DriverOpts: { ...options.DriverOpts, [ENDPOINT_PORTS_KEY]: portsOption(ports) } }
+function withOptions(settings: EndpointSettings, DriverOpts: DriverOptions): EndpointSettings {
+  return Object.keys(DriverOpts).length > 0 ? { ...settings, DriverOpts } : settings
 }
 
 /** Publishes host-mode ports of containers on cluster networks: unlike an overlay, this bridge network of the engine can publish ports. */
@@ -188,7 +210,10 @@ const PORTS_NETWORK: LocalNetwork = {
   name: PORTS_NETWORK_NAME,
   driver: undefined,
   subnets: [],
-  options: { 'com.docker.network.bridge.enable_icc': 'false' },
+  options: {
+    'com.docker.network.bridge.enable_icc': 'false',
+    'com.docker.network.container_iface_prefix': WAY_OUT_PREFIX,
+  },
 }
 
 /** The requested host-mode ports; a published port of 0 means any free one. */
@@ -258,38 +283,6 @@ function egressNetwork({ driver, egressSubnet, egressGateway }: DataPlaneFacts):
     subnets: [{ subnet: egressSubnet, gateway: egressGateway }],
     options: { [NETWORK_ID_KEY]: EGRESS_NETWORK_ID, [NETWORK_VNI_KEY]: '0', [NETWORK_GATEWAY_KEY]: 'true' },
   }
-}
-
-function nameServerOption(servers: readonly string[]): EndpointSettings {
-  return servers.length > 0 ? { DriverOpts: { [ENDPOINT_DNS_KEY]: upstreamsOption(servers) } } : {}
-}
-
-export interface ResolverWishes {
-  readonly search: readonly string[]
-  readonly options: readonly string[]
-}
-
-/**
- * The content of resolv.conf, as the engine writes it for user-defined networks. It contains the node's search domains and options, unless
- * others are requested.
- */
-export function resolvConf(nameServer: string, wishes: ResolverWishes, hostFile: string): string {
-  const wanted = (words: readonly string[], keyword: string) => (words.length > 0 ? words : lastLine(hostFile, keyword))
-  const search = wanted(wishes.search, 'search').filter((domain) => domain !== '.')
-  const options = wanted(wishes.options, 'options')
-  const own = wishes.options.length > 0 ? options : options.filter((option) => !option.startsWith('ndots:'))
-  const ndots = own.some((option) => option.startsWith('ndots:')) ? [] : ['ndots:0']
-  const lines = [
-    `nameserver ${nameServer}`,
-    ...(search.length > 0 ? [`search ${search.join(' ')}`] : []),
-    ...(own.length + ndots.length > 0 ? [`options ${[...own, ...ndots].join(' ')}`] : []),
-  ]
-  return `${lines.join('\n')}\n`
-}
-
-function lastLine(file: string, keyword: string): readonly string[] {
-  const lines = file.split('\n').map((line) => line.trim().split(/\s+/))
-  return lines.findLast(([first]) => first === keyword)?.slice(1) ?? []
 }
 
 const HOSTS = `127.0.0.1	localhost

@@ -1,0 +1,83 @@
+// The names that only this node's engine knows: containers on its own networks, such as the bridge of a Compose project, and the
+// aliases of `--link`.
+
+import { nameKey } from './message.ts'
+
+export interface EngineAttachment {
+  /** The engine's ids. */
+  readonly endpointId: string
+  readonly networkId: string
+  readonly networkName: string
+  /** `own`: a user-defined network of the engine; `bridge`: its default bridge, which has no names; `cluster`: one of swarmd's. */
+  readonly kind: 'own' | 'bridge' | 'cluster'
+  readonly isInternal: boolean
+  readonly addresses: readonly string[]
+  /** The container's name comes first. */
+  readonly names: readonly string[]
+  /** As in EndpointSettings.Links: `name`, `name:alias` or `/name:/container/alias`. */
+  readonly links: readonly string[]
+}
+
+export interface EngineContainer {
+  readonly id: string
+  /** HostConfig.Dns */
+  readonly nameServers: readonly string[]
+  readonly attachments: readonly EngineAttachment[]
+}
+
+interface Zone {
+  readonly name: string
+  readonly addresses: Map<string, string[]>
+  readonly owners: Map<string, string>
+}
+
+export class EngineNames {
+  /** The name servers of the engine's configuration. */
+  readonly nameServers: readonly string[]
+  readonly #byEndpoint = new Map<string, EngineContainer>()
+  readonly #zones = new Map<string, Zone>()
+
+  constructor(containers: Iterable<EngineContainer> = [], nameServers: readonly string[] = []) {
+    this.nameServers = nameServers
+    for (const container of containers) {
+      for (const attachment of container.attachments) {
+        this.#byEndpoint.set(attachment.endpointId, container)
+        if (attachment.kind === 'own') this.#add(attachment)
+      }
+    }
+  }
+
+  containerOf(endpointId: string): EngineContainer | undefined {
+    return this.#byEndpoint.get(endpointId)
+  }
+
+  /** The addresses of `NAME` or `NAME.NETWORK` on the first of these networks that has the name. */
+  find(networkIds: readonly string[], name: string): readonly string[] | undefined {
+    const zones = networkIds.flatMap((id) => this.#zones.get(id) ?? [])
+    const qualified = (zone: Zone) => {
+      const suffix = `.${nameKey(zone.name)}`
+      return name.endsWith(suffix) ? zone.addresses.get(name.slice(0, -suffix.length)) : undefined
+    }
+    return [...zones.map((zone) => zone.addresses.get(name)), ...zones.map(qualified)].find(Boolean)
+  }
+
+  /** Returns `CONTAINER.NETWORK`. */
+  findName(networkIds: readonly string[], address: string): string | undefined {
+    return networkIds.map((id) => this.#zones.get(id)?.owners.get(address)).find(Boolean)
+  }
+
+  #add({ networkId, networkName, addresses, names }: EngineAttachment): void {
+    const zone: Zone = this.#zones.get(networkId) ?? { name: networkName, addresses: new Map(), owners: new Map() }
+    this.#zones.set(networkId, zone)
+    for (const name of new Set(names.map(nameKey))) {
+      zone.addresses.set(name, [...(zone.addresses.get(name) ?? []), ...addresses])
+    }
+    for (const address of addresses) zone.owners.set(address, `${names[0]}.${networkName}`)
+  }
+}
+
+/** Both names of a link, in the notation of Query.name. */
+export function parseLink(link: string): { readonly alias: string; readonly target: string } {
+  const [target = '', alias = target] = link.split(':').map((path) => path.slice(path.lastIndexOf('/') + 1))
+  return { alias: nameKey(alias), target: nameKey(target) }
+}

@@ -1,0 +1,51 @@
+// The few requests that swarmd-net sends to the Docker Engine. They name no API version, so that every engine answers in its own.
+
+import { get, type IncomingMessage } from 'node:http'
+import { createInterface } from 'node:readline'
+import { json } from 'node:stream/consumers'
+import { CodedError } from '../../lib/errors.ts'
+
+export type EngineLocation = { readonly socketPath: string } | { readonly host: string; readonly port: number }
+
+type Filters = Readonly<Record<string, readonly string[]>>
+
+export function filtered(path: string, filters: Filters): string {
+  return `${path}${path.includes('?') ? '&' : '?'}filters=${encodeURIComponent(JSON.stringify(filters))}`
+}
+
+/** `undefined`: the object does not exist. @throws {CodedError} ENGINE_ERROR; system errors */
+export async function askEngine<T>(engine: EngineLocation, path: string, signal: AbortSignal): Promise<T | undefined> {
+  const response = await open(engine, path, signal)
+  return response && ((await json(response)) as T)
+}
+
+/** Resolves when the engine has begun to send its events. They end with the engine. Throws as `askEngine`. */
+export async function engineEvents(
+  engine: EngineLocation,
+  filters: Filters,
+  listener: (event: unknown) => void,
+  signal: AbortSignal,
+): Promise<{ readonly ended: Promise<void> }> {
+  const input = await open(engine, filtered('/events', filters), signal)
+  if (!input) throw new CodedError('ENGINE_ERROR', 'the Docker Engine has no events')
+  createInterface({ input })
+    .on('error', () => {}) // the stream closes, which ends the events
+    .on('line', (line) => {
+      try {
+        listener(JSON.parse(line))
+      } catch (error) {
+        input.destroy(error instanceof Error ? error : undefined)
+      }
+    })
+  return { ended: new Promise((resolve) => input.once('close', resolve)) }
+}
+
+async function open(engine: EngineLocation, path: string, signal: AbortSignal): Promise<IncomingMessage | undefined> {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    get({ ...engine, path, signal, agent: false }, resolve).on('error', reject)
+  })
+  if (response.statusCode === 200) return response
+  response.destroy()
+  if (response.statusCode === 404) return undefined
+  throw new CodedError('ENGINE_ERROR', `the Docker Engine answered ${path} with status ${response.statusCode}`)
+}

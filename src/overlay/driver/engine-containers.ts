@@ -1,0 +1,271 @@
+// Follows the running containers of the Docker Engine, for the names that only the engine knows. Tasks on cluster networks alone are
+// left out, since the cluster's records say all about them. While the engine is away, the last state stays.
+
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { type EngineAttachment, type EngineContainer, EngineNames } from '../dns/engine-names.ts'
+import { NETWORK_ID_KEY } from '../records/driver-options.ts'
+import { askEngine, type EngineLocation, engineEvents, filtered } from './engine-api.ts'
+import { engineNameServers } from './engine-name-servers.ts'
+
+/** The fields that are read from GET /networks. */
+interface ListedNetwork {
+  readonly Id: string
+  readonly Name: string
+  readonly Internal: boolean
+  readonly Labels: Readonly<Record<string, string>> | null
+  readonly IPAM: { readonly Config: readonly { readonly Subnet?: string }[] | null }
+}
+
+interface Settings {
+  readonly NetworkID: string
+  readonly EndpointID: string
+  readonly IPAddress: string
+  readonly GlobalIPv6Address: string
+  readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null
+  readonly Aliases?: readonly string[] | null
+  /** from API 1.44 on */
+  readonly DNSNames?: readonly string[] | null
+  readonly Links?: readonly string[] | null
+}
+
+/** The fields that are read from GET /containers/json. */
+interface ListedContainer {
+  readonly Id: string
+  readonly Labels: Readonly<Record<string, string>> | null
+  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, Settings>> | null } | null
+}
+
+interface InspectedContainer extends Pick<ListedContainer, 'Id' | 'NetworkSettings'> {
+  readonly Name: string
+  readonly HostConfig: { readonly Dns: readonly string[] | null }
+}
+
+interface EngineEvent {
+  readonly Type: string
+  readonly Action: string
+  readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> }
+}
+
+/** One run of the engine. */
+interface Run {
+  readonly engine: EngineLocation
+  readonly signal: AbortSignal
+  readonly tasks: Set<string>
+  readonly networks: Map<string, ListedNetwork>
+  /** Empty until the engine answers requests. It calls its network drivers before that. */
+  dataRoot: string
+}
+
+interface Reading {
+  readonly done: Promise<void>
+  /** Networks that the container has joined or left. */
+  readonly networkIds: ReadonlySet<string>
+}
+
+export interface EngineContainersOptions {
+  readonly location: () => EngineLocation | undefined
+  /** Called when a plain container was read. */
+  readonly onRead: (endpointIds: readonly string[]) => void
+  readonly log: Log
+}
+
+const TASK_LABEL = 'com.docker.swarm.task.id'
+const EVENTS = { type: ['container', 'network'], event: ['create', 'destroy', 'rename', 'connect', 'disconnect'] }
+
+export class EngineContainers {
+  readonly #options: EngineContainersOptions
+  readonly #containers = new Map<string, EngineContainer>()
+  /** By the container's id. */
+  readonly #readings = new Map<string, Reading>()
+  readonly #closed = new AbortController()
+  #nameServers: readonly string[] = []
+  #names: EngineNames | undefined
+  #run: Run | undefined
+  /** Set until the first list of a run is read. */
+  #listing: Promise<void> | undefined
+  #isWanted = false
+
+  constructor(options: EngineContainersOptions) {
+    this.#options = options
+  }
+
+  /** Another object after each change. */
+  get names(): EngineNames {
+    this.#names ??= new EngineNames(this.#containers.values(), this.#nameServers)
+    return this.#names
+  }
+
+  /**
+   * Connects to the engine unless it is connected. Call this at each sign of the engine. There is no timer for it, because systemd would
+   * start an engine that its owner has stopped.
+   */
+  wake(): void {
+    const engine = this.#options.location()
+    this.#isWanted = this.#run !== undefined && this.#run.dataRoot === ''
+    if (!engine || this.#run || this.#closed.signal.aborted) return
+    void this.#follow(engine)
+  }
+
+  /**
+   * Resolves when `names` has the changes that the engine has announced; `undefined`: it has them.
+   * @param concern only changes of this container and of these networks count; `undefined`: all
+   */
+  settling(concern?: {
+    readonly containerId: string
+    readonly networkIds: readonly string[]
+  }): Promise<unknown> | undefined {
+    const open = [...this.#readings].flatMap(([id, { done, networkIds }]) =>
+      !concern || id === concern.containerId || concern.networkIds.some((one) => networkIds.has(one)) ? [done] : [],
+    )
+    if (this.#listing && !concern) open.push(this.#listing)
+    return open.length > 0 ? Promise.all(open) : undefined
+  }
+
+  /** The engine's hosts file of a container; `undefined` while the engine does not answer. */
+  hostsPath(containerId: string): string | undefined {
+    return this.#run?.dataRoot ? `${this.#run.dataRoot}/containers/${containerId}/hosts` : undefined
+  }
+
+  /** Finds the container that was created with this address. Unlike an inspection, this works while the container starts. */
+  async containerWith(networkId: string, address: string, signal: AbortSignal): Promise<string | undefined> {
+    const run = this.#run
+    if (!run?.dataRoot) return undefined
+    const [listed = [], network] = await Promise.all([
+      askEngine<readonly ListedContainer[]>(run.engine, '/containers/json?all=1', signal),
+      networkOf({ ...run, signal }, networkId),
+    ])
+    return listed.find(({ Labels, NetworkSettings }) => {
+      const given = NetworkSettings?.Networks?.[network?.Name ?? '']?.IPAMConfig
+      return !Labels?.[TASK_LABEL] && [given?.IPv4Address, given?.IPv6Address].includes(address)
+    })?.Id
+  }
+
+  /** The subnets of the engine's networks that have one of these ids in the cluster. */
+  async subnetsOf(clusterIds: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+    if (!this.#run?.dataRoot) return []
+    const path = filtered('/networks', { label: [NETWORK_ID_KEY] })
+    const networks = (await askEngine<readonly ListedNetwork[]>(this.#run.engine, path, signal)) ?? []
+    return networks
+      .filter(({ Labels }) => clusterIds.includes(Labels?.[NETWORK_ID_KEY] ?? ''))
+      .flatMap(({ IPAM }) => (IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []))
+  }
+
+  close(): void {
+    this.#closed.abort()
+  }
+
+  async #follow(engine: EngineLocation): Promise<void> {
+    const over = new AbortController()
+    const signal = AbortSignal.any([over.signal, this.#closed.signal])
+    const run: Run = { engine, signal, tasks: new Set(), networks: new Map(), dataRoot: '' }
+    this.#run = run
+    try {
+      const { ended } = await engineEvents(engine, EVENTS, (event) => this.#onEvent(run, event as EngineEvent), signal)
+      const listed = this.#list(run)
+      this.#listing = listed.catch(() => {})
+      await listed
+      this.#listing = undefined
+      this.#isWanted = false
+      await ended
+    } catch (error) {
+      this.#options.log.debug({ reason: errorMessage(error) }, 'could not follow the containers of the Docker Engine')
+    }
+    over.abort()
+    this.#run = this.#listing = undefined
+    if (this.#isWanted) this.wake()
+  }
+
+  async #list(run: Run): Promise<void> {
+    const { engine, signal } = run
+    const info = await askEngine<{ readonly DockerRootDir: string }>(engine, '/info', signal)
+    run.dataRoot = info?.DockerRootDir ?? ''
+    this.#nameServers = await engineNameServers(run.dataRoot)
+    this.#names = undefined
+    const unread = new Set(this.#containers.keys())
+    const listed = (await askEngine<readonly ListedContainer[]>(engine, '/containers/json?all=1', signal)) ?? []
+    for (const { Id, Labels } of listed) if (Labels?.[TASK_LABEL]) run.tasks.add(Id)
+    for (const { Id, NetworkSettings } of listed) {
+      for (const { NetworkID, EndpointID } of Object.values(NetworkSettings?.Networks ?? {})) {
+        if (EndpointID !== '' && (await hasNames(run, Id, NetworkID))) unread.add(Id)
+      }
+    }
+    for (const id of unread) await this.#read(run, id, '')
+  }
+
+  #onEvent(run: Run, { Type, Action, Actor: { ID, Attributes } }: EngineEvent): void {
+    if (Type === 'network') {
+      if (Attributes.container) void this.#read(run, Attributes.container, ID)
+      else run.networks.delete(ID)
+    } else if (Action === 'rename') void this.#read(run, ID, '')
+    else if (Action === 'destroy') run.tasks.delete(ID)
+    else if (Attributes[TASK_LABEL]) run.tasks.add(ID)
+  }
+
+  /**
+   * Reads a container again, after the readings of it that are under way. Never rejects.
+   * @param networkId the network that it has joined or left; empty: none
+   */
+  #read(run: Run, id: string, networkId: string): Promise<void> {
+    const before = this.#readings.get(id)
+    const done = (before?.done ?? Promise.resolve())
+      .then(async () => {
+        if (networkId === '' || (await hasNames(run, id, networkId))) await this.#inspect(run, id)
+      })
+      .catch((error: unknown) => {
+        this.#options.log.debug({ containerId: id, reason: errorMessage(error) }, 'could not inspect a container')
+      })
+      .finally(() => {
+        if (this.#readings.get(id)?.done === done) this.#readings.delete(id)
+      })
+    this.#readings.set(id, { done, networkIds: new Set([...(before?.networkIds ?? []), networkId]) })
+    return done
+  }
+
+  /** The engine answers only when it has finished the start or change of the container. */
+  async #inspect(run: Run, id: string): Promise<void> {
+    const found = await askEngine<InspectedContainer>(run.engine, `/containers/${id}/json`, run.signal)
+    const attachments: EngineAttachment[] = []
+    for (const settings of Object.values(found?.NetworkSettings?.Networks ?? {})) {
+      const network = settings.EndpointID === '' ? undefined : await networkOf(run, settings.NetworkID)
+      if (found && network) attachments.push(attachmentOf(found, settings, network))
+    }
+    if (attachments.length === 0) this.#containers.delete(id)
+    else this.#containers.set(id, { id, nameServers: found?.HostConfig.Dns ?? [], attachments })
+    this.#names = undefined
+    if (!run.tasks.has(id)) this.#options.onRead(attachments.map(({ endpointId }) => endpointId))
+  }
+}
+
+/** Whether the container's presence on this network can matter for names. */
+async function hasNames(run: Run, containerId: string, networkId: string): Promise<boolean> {
+  if (!run.tasks.has(containerId)) return true
+  const network = await networkOf(run, networkId)
+  return network === undefined || kindOf(network) === 'own'
+}
+
+async function networkOf({ engine, networks, signal }: Run, id: string): Promise<ListedNetwork | undefined> {
+  const known = networks.get(id)
+  if (known) return known
+  const [found] = (await askEngine<readonly ListedNetwork[]>(engine, filtered('/networks', { id: [id] }), signal)) ?? []
+  if (found) networks.set(id, found)
+  return found
+}
+
+function kindOf({ Name, Labels }: ListedNetwork): EngineAttachment['kind'] {
+  if (Labels?.[NETWORK_ID_KEY]) return 'cluster'
+  return Name === 'bridge' ? 'bridge' : 'own'
+}
+
+function attachmentOf(container: InspectedContainer, settings: Settings, network: ListedNetwork): EngineAttachment {
+  return {
+    endpointId: settings.EndpointID,
+    networkId: network.Id,
+    networkName: network.Name,
+    kind: kindOf(network),
+    isInternal: network.Internal,
+    addresses: [settings.IPAddress, settings.GlobalIPv6Address].filter(Boolean),
+    names: [container.Name.replace(/^\//, ''), ...(settings.DNSNames ?? settings.Aliases ?? [])],
+    links: settings.Links ?? [],
+  }
+}

@@ -1,0 +1,71 @@
+// Finds the name servers that the Docker Engine is configured with: `dns` in daemon.json, or `dockerd --dns`. The engine's API does not
+// show them.
+
+import { readdir, readFile, readlink } from 'node:fs/promises'
+import { isIP } from 'node:net'
+import { resolve } from 'node:path'
+
+const DEFAULT_CONFIG = '/etc/docker/daemon.json'
+const DEFAULT_DATA_ROOT = '/var/lib/docker'
+
+/**
+ * Never throws: the list is empty if the engine has no name servers of its own.
+ * @param dataRoot the engine's DockerRootDir, which tells it from other engines on this machine
+ */
+export async function engineNameServers(dataRoot: string): Promise<readonly string[]> {
+  const engines = await Promise.all((await enginePids()).map(settingsOfProcess))
+  const own = engines.find((engine) => `${dataRoot}/`.startsWith(`${engine.dataRoot}/`)) ?? engines[0]
+  return (own ?? engineSettings([], await text(DEFAULT_CONFIG))).nameServers
+}
+
+export interface EngineSettings {
+  readonly dataRoot: string
+  readonly nameServers: readonly string[]
+}
+
+/** @param config content of the engine's daemon.json */
+export function engineSettings(argv: readonly string[], config: string): EngineSettings {
+  const { dns, 'data-root': root } = parsed(config)
+  const servers = [...flagValues(argv, 'dns').flatMap((list) => list.split(',')), ...(Array.isArray(dns) ? dns : [])]
+  return {
+    dataRoot: flagValues(argv, 'data-root').at(-1) ?? (typeof root === 'string' ? root : DEFAULT_DATA_ROOT),
+    nameServers: servers.filter((server): server is string => typeof server === 'string' && isIP(server) !== 0),
+  }
+}
+
+/** Engines in containers are left out: they have another network namespace. */
+async function enginePids(): Promise<readonly string[]> {
+  const namespaceOf = (pid: string) => readlink(`/proc/${pid}/ns/net`).catch(() => '')
+  const own = await namespaceOf('self')
+  const pids: string[] = []
+  for (const pid of await readdir('/proc').catch(() => [])) {
+    const isEngine = /^\d+$/.test(pid) && (await text(`/proc/${pid}/comm`)) === 'dockerd\n'
+    if (isEngine && (await namespaceOf(pid)) === own) pids.push(pid)
+  }
+  return pids
+}
+
+async function settingsOfProcess(pid: string): Promise<EngineSettings> {
+  const argv = (await text(`/proc/${pid}/cmdline`)).split('\0')
+  const file = flagValues(argv, 'config-file').at(-1) ?? DEFAULT_CONFIG
+  return engineSettings(argv, await text(resolve(`/proc/${pid}/cwd`, file)))
+}
+
+function flagValues(argv: readonly string[], name: string): readonly string[] {
+  return argv.flatMap((word, at) => {
+    if (word === `--${name}`) return argv[at + 1] ?? []
+    return word.startsWith(`--${name}=`) ? word.slice(name.length + 3) : []
+  })
+}
+
+function parsed(config: string): Readonly<Record<string, unknown>> {
+  try {
+    return { ...JSON.parse(config.replace(/^\uFEFF/, '')) }
+  } catch {
+    return {}
+  }
+}
+
+function text(path: string): Promise<string> {
+  return readFile(path, 'utf8').catch(() => '')
+}

@@ -1,0 +1,38 @@
+// The engine lists all addresses of a container under its host name in /etc/hosts, also that of its hidden way out. A program that
+// looks up its own name could then announce an address that nobody reaches. Docker 29 also writes the IPv4 addresses of
+// a network driver as IPv6 addresses, `::ffff:10.0.1.5`. Tasks have a hosts file from swarmd instead.
+
+import { constants, open } from 'node:fs/promises'
+import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+
+/** The container can write to the file. */
+const FILE_BYTES_MAX = 1024 * 1024
+
+/** Writes IPv4 addresses plainly, and removes the lines of addresses in these subnets, except for their gateways. */
+export function correctedHosts(hosts: string, subnets: readonly string[]): string {
+  const cidrs = subnets.flatMap((subnet) => parseCidr(subnet) ?? [])
+  const isHidden = (line: string) => {
+    const address = parseAddress(line.split('\t', 1)[0] ?? '')
+    return address && cidrs.some((cidr) => containsAddress(cidr, address) && address.value !== cidr.base + 1n)
+  }
+  return hosts
+    .replace(/^::ffff:(?=[\d.]+\t)/gm, '')
+    .split('\n')
+    .filter((line) => !isHidden(line))
+    .join('\n')
+}
+
+/** Changes the file in place, because it may be mounted. @throws system errors */
+export async function correctHostsFile(path: string, subnets: readonly string[]): Promise<void> {
+  const file = await open(path, constants.O_RDWR | constants.O_NOFOLLOW)
+  try {
+    if ((await file.stat()).size > FILE_BYTES_MAX) return
+    const before = await file.readFile('latin1')
+    const after = correctedHosts(before, subnets)
+    if (after === before) return
+    await file.write(after, 0, 'latin1')
+    await file.truncate(after.length)
+  } finally {
+    await file.close()
+  }
+}

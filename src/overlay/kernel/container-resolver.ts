@@ -1,0 +1,70 @@
+// Leads a container's DNS queries for 127.0.0.11 to the data plane's name server, by rules in the container's own network namespace.
+// The engine's resolver at that address knows only the containers of its own node, and ends with the engine.
+
+import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { DNS_ADDRESS } from '../records/data-plane-config.ts'
+import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+
+/** Docker's address of the name server in each container on a user-defined network. */
+export const RESOLVER_ADDRESS = '127.0.0.11'
+
+export interface ResolverPath {
+  /** The container's address from which its queries are sent. */
+  readonly source: string
+  readonly server: string
+}
+
+const TABLE = 'ip swarmctl'
+const LOOPBACK = '127.0.0.1'
+/** Replaces RESOLVER_ADDRESS in the queries whose source was replaced, so that their answers can be told from all others. */
+const STAND_IN = '127.77.53.11'
+
+/**
+ * Chooses how a container reaches the name server; `undefined`: it has no IPv4 address on the data plane. The gateway of an overlay
+ * comes first, since it stays reachable when a VPN client takes the default route.
+ */
+export function resolverPath(
+  attachments: readonly LocalAttachment[],
+  { networks }: Pick<DesiredState, 'networks'>,
+): ResolverPath | undefined {
+  const paths = attachments.flatMap(({ networkId, addresses }): readonly ResolverPath[] => {
+    const source = addresses.find((address) => !address.includes(':'))
+    const parsed = parseAddress(source ?? '')
+    if (source === undefined || !parsed) return []
+    const network = networks.get(networkId)
+    const own = (network && !network.ingress ? network.subnets : []).find(({ subnet }) => {
+      const cidr = parseCidr(subnet)
+      return cidr && containsAddress(cidr, parsed)
+    })
+    return [{ source, server: own?.gateway ?? DNS_ADDRESS }]
+  })
+  return paths.find(({ server }) => server !== DNS_ADDRESS) ?? paths[0]
+}
+
+/**
+ * The `nft` script that replaces the container's rules; without a path, it removes them. The kernel routes no packet from or to
+ * 127.0.0.1 over a link, so this address is replaced before routing and restored after it. `route_localnet` would be simpler, but it
+ * opens the container's loopback ports to its neighbours.
+ */
+export function resolverScript(path: ResolverPath | undefined): string {
+  const removal = `table ${TABLE}\ndelete table ${TABLE}\n`
+  if (!path) return removal
+  const { source, server } = path
+  const both = (rule: (protocol: string) => string) => ['udp', 'tcp'].map(rule).join('\n    ')
+  return `${removal}table ${TABLE} {
+  chain queries {
+    type route hook output priority -300;
+    ${both((protocol) => `ip saddr ${LOOPBACK} ip daddr ${RESOLVER_ADDRESS} ${protocol} dport 53 ip saddr set ${source} ip daddr set ${STAND_IN}`)}
+  }
+  chain server {
+    type nat hook output priority -110;
+    ip daddr ${STAND_IN} dnat to ${server}
+    ${both((protocol) => `ip saddr ${source} ip daddr ${RESOLVER_ADDRESS} ${protocol} dport 53 dnat to ${server}`)}
+  }
+  chain answers {
+    type filter hook input priority 200;
+    ip saddr ${STAND_IN} ip saddr set ${RESOLVER_ADDRESS} ip daddr set ${LOOPBACK}
+  }
+}
+`
+}
