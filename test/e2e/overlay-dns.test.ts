@@ -1,13 +1,18 @@
 // All names of services, tasks, containers and addresses, resolved by real containers through the name server in their resolv.conf.
-// Other names come from the node's name servers or the container's own.
+// Other names come from the node's name servers or the container's own. The short form of the twin test compares all that a container
+// sees with what it saw on Docker's Swarm.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
+import { callApi } from '../../lab/engine-api.ts'
 import { firstOutput } from '../../lab/first-output.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { parseAddress } from '../../src/lib/cidr.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
+import { differingLines, unexplained } from '../twin/differences.ts'
+import { observe, UPSTREAM } from '../twin/observe.ts'
+import { RECORDED_SUBJECTS, readRecording, withoutInspection } from '../twin/recording.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { addressesOf, type Inside, insideOf } from './support/inside.ts'
 
@@ -204,7 +209,7 @@ t.test('unknown names and record types', async (t) => {
 
 t.test('a container sees the names of its own networks, and an internal network does not forward others', async (t) => {
   const [address] = await addressesOf(inner).then((all) => all.filter((one) => one.startsWith('10.201.2.')))
-  t.match((await inner.exec('cat', '/etc/resolv.conf')).stdout, /^nameserver 10\.201\.2\.1$/m)
+  t.match((await inner.exec('cat', '/etc/resolv.conf')).stdout, /^nameserver 127\.0\.0\.11$/m)
   t.same(
     await ask(
       inner,
@@ -214,7 +219,7 @@ t.test('a container sees the names of its own networks, and an internal network 
       ['A', 'dns-web'],
       ['A', 'www.host.test'],
     ),
-    [[address], [address], [address], 'EREFUSED', 'EREFUSED'],
+    [[address], [address], [address], 'ESERVFAIL', 'ESERVFAIL'],
   )
   t.not(typeof (await askOne(asker, 'A', 'dns-db')), 'object')
 })
@@ -264,6 +269,14 @@ t.test('plain containers on an attachable network', async (t) => {
   t.same(await ask(tool, reverse(addresses[2] ?? '')), [['dns-far.dns-open']])
   const foreign = `dns-web.1.${asker.taskId}`
   t.not(typeof (await askOne(tool, 'A', foreign)), 'object', 'of a task on the same node and another network')
+  await cluster.docker(lab.host('n2'), 'rename', 'dns-far', 'dns-moved')
+  names[2] = 'dns-moved'
+  await cluster.waitFor(
+    'the new name resolves',
+    async () => (await askOne(tool, 'A', 'dns-moved'))[0] === addresses[2],
+    WAIT_MS,
+  )
+  t.not(typeof (await askOne(tool, 'A', 'dns-far')), 'object', 'the old name of a running container')
 })
 
 t.test('a new task is found at once, a removed one no longer', async (t) => {
@@ -290,6 +303,17 @@ t.test('a new task is found at once, a removed one no longer', async (t) => {
   const gone = asker.exec('node', '-e', WATCH, '2')
   await cluster.docker(n1, 'service', 'scale', '-d', 'dns-rr=2')
   t.equal((await gone).code, 0, 'the third is gone')
+})
+
+t.test("containers see what they see on Docker's Swarm, apart from the documented differences", async (t) => {
+  const before = (await n1.exec(['cat', '/etc/resolv.conf'])).stdout
+  t.teardown(() => setResolvConf(n1, before))
+  await setResolvConf(n1, `nameserver ${lab.clientAddress}\nsearch ${UPSTREAM.search}\noptions ${UPSTREAM.option}\n`)
+  const ours = await observe({ cluster, here: n1, there: lab.host('n2') }, RECORDED_SUBJECTS)
+  const { apiVersion, facts } = readRecording()
+  const { ApiVersion } = JSON.parse((await callApi(n1.paths.engineSocket, { path: '/version' })).body)
+  const compared = ApiVersion === apiVersion ? (all: typeof facts) => all : withoutInspection
+  t.same(unexplained(differingLines(compared(facts), compared(ours))), [])
 })
 
 t.test("other names come from the name servers of the node, or the container's own", async (t) => {
@@ -319,7 +343,7 @@ t.test("other names come from the name servers of the node, or the container's o
     'ENOTFOUND',
     'ENODATA',
   ])
-  t.match((await own.exec('cat', '/etc/resolv.conf')).stdout, /^search own\.test\noptions timeout:2 ndots:0$/m)
+  t.match((await own.exec('cat', '/etc/resolv.conf')).stdout, /^search own\.test\n(.*\n)?options timeout:2 ndots:0$/m)
   const [answered, searched, ours] = await ask(own, ['A', 'www.test'], ['lookup', 'short'], ['A', 'dns-rr'])
   t.same([answered, searched], [[OWN_ANSWER], [OWN_ANSWER]])
   t.equal(ours?.length, 2, 'names of the cluster come first')

@@ -1,6 +1,7 @@
 /**
  * A name server outside the cluster: `node name-server.js LISTEN ADDRESS` answers A questions for names below `.test` with ADDRESS over
- * UDP and TCP, and has no other records. Prints `ready` when it listens, and ends with its standard input.
+ * UDP and TCP. Of other records it has only those that describe a zone: SOA, NS, TXT and CAA.
+ * Prints `ready` when it listens, and ends with its standard input.
  */
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -12,6 +13,14 @@ const NXDOMAIN = 3
 
 const [listen = '', address = ''] = process.argv.slice(2)
 
+const recordsOf = (name: string): dnsPacket.Answer[] => [
+  { type: 'A', name, ttl: 1, data: address },
+  { type: 'SOA', name, ttl: 1, data: { mname: 'ns.test', rname: 'owner.test' } },
+  { type: 'NS', name, ttl: 1, data: 'ns.test' },
+  { type: 'TXT', name, ttl: 1, data: 'upstream' },
+  { type: 'CAA', name, ttl: 1, data: { tag: 'issue', value: 'ca.test' } },
+]
+
 function answer(message: Buffer): Buffer {
   const { id = 0, questions = [] } = dnsPacket.decode(message)
   const [question] = questions
@@ -21,7 +30,7 @@ function answer(message: Buffer): Buffer {
     id,
     flags: dnsPacket.RECURSION_AVAILABLE | (known ? 0 : NXDOMAIN),
     questions,
-    answers: known && question.type === 'A' ? [{ type: 'A', name: question.name, ttl: 1, data: address }] : [],
+    answers: known ? recordsOf(question.name).filter(({ type }) => type === question.type) : [],
   })
 }
 
