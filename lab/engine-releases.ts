@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { projectRoot } from './layout.ts'
-import { run } from './run.ts'
+import { must, run } from './run.ts'
 
 /** The daemon.json that gives an older engine the image store that Engine 29 has by default. */
 export const CONTAINERD_STORE = { features: { 'containerd-snapshotter': true } } as const
@@ -28,6 +28,11 @@ export async function unpackedEngines(
     roots.set(host, engine.includes('/') ? engineFolder(engine) : await unpackedRelease(engine, log))
   }
   return roots
+}
+
+/** The mirror of Debian that this machine's apt uses. */
+export async function debianMirror(): Promise<string> {
+  return (await must(['bash', join(projectRoot, 'lab/debian-mirror.sh')])).trim()
 }
 
 function engineFolder(path: string): string {

@@ -114,6 +114,8 @@ lab_programs() {
     need ping iputils-ping
     need pkill procps
     need restic restic
+    need rpm rpm
+    need rpmlint rpmlint
     need setfacl acl
     need setfattr attr
     need socat socat

@@ -9,6 +9,8 @@ cd "$(dirname "$0")/.."
 prefix=${PREFIX:-/usr/local}
 dest=${DESTDIR:-}
 lib=$prefix/lib/swarmctl
+# Not below lib: SELinux labels files there as libraries, which systemd may not start.
+libexec=$prefix/libexec/swarmctl
 socket=/run/swarmd/swarmd.sock
 units=${UNITS:-/etc/systemd/system}
 systemd=
@@ -25,7 +27,7 @@ if [ -z "$dest" ] && [ "$(id -u)" != 0 ] && ! [ -w "$prefix" ]; then
   fail "$prefix cannot be written to: run it again with sudo, or with PREFIX=\$HOME/.local"
 fi
 if [ -f dist/node ]; then
-  node=$lib/node
+  node=$libexec/node
   tool=$PWD/dist/node
   # When packaging for another architecture, dist/node does not run here.
   "$tool" --version >/dev/null 2>&1 || tool=$(command -v node) || fail "dist/node does not run on this machine ($(uname -m))"
@@ -58,20 +60,30 @@ place() { # MODE TARGET: standard input becomes TARGET
   chmod "$1" "$dest$2.new"
   mv -f "$dest$2.new" "$dest$2" # a running program keeps its file
 }
+link() { # TARGET LINK
+  folder "$(dirname "$2")"
+  note "$2"
+  ln -sfn "$1" "$dest$2"
+}
+# Released versions had their programs in lib, and a running swarmd-net starts its next server from there.
+place_program() { # NAME: standard input becomes the program
+  place 755 "$libexec/$1"
+  link "../../libexec/swarmctl/$1" "$lib/$1"
+}
 [ -z "$dest" ] || mkdir -p "$dest"
 folder "$lib"
 printf %s "$pending" >>"$manifest"
 
+# First what the programs need, because a running swarmd-net may start them at any moment.
+[ ! -f dist/node ] || place_program node <dist/node
+for addon in dist/classic-level-*.node; do place 755 "$libexec/${addon#dist/}" <"$addon"; done
 for program in swarmctl swarmd swarmd-net; do
   # The full path of node, because sudo and systemd may have another PATH. For "--" see scripts/bundle-program.mjs.
-  sed "1s|.*|#!$node --|" "dist/$program.mjs" | place 755 "$lib/$program.mjs"
-  [ ! -f "dist/$program.mjs.LEGAL.txt" ] || place 644 "$lib/$program.mjs.LEGAL.txt" <"dist/$program.mjs.LEGAL.txt"
-  folder "$prefix/bin"
-  note "$prefix/bin/$program"
-  ln -sfn "../lib/swarmctl/$program.mjs" "$dest$prefix/bin/$program"
+  sed "1s|.*|#!$node --|" "dist/$program.mjs" | place_program "$program.mjs"
+  [ ! -f "dist/$program.mjs.LEGAL.txt" ] || place 644 "$libexec/$program.mjs.LEGAL.txt" <"dist/$program.mjs.LEGAL.txt"
+  link "../libexec/swarmctl/$program.mjs" "$prefix/bin/$program"
 done
-for addon in dist/classic-level-*.node; do place 755 "$lib/${addon#dist/}" <"$addon"; done
-[ ! -f dist/node ] || place 755 "$lib/node" <dist/node
+rm -f "$dest$lib"/classic-level-*.node "$dest$lib"/*.LEGAL.txt # of a released version
 
 complete() { # SHELL TARGET
   local script
@@ -90,7 +102,7 @@ echo "installed swarmctl and swarmd below $dest$prefix"
 start="$prefix/bin/swarmd -H unix://$socket"
 if [ -n "$systemd" ] && [ "$(id -u)" = 0 ] || [ -n "$dest" ]; then
   for name in swarmd.service swarmd-net.service swarmd-net.socket swarmd-net-plugin.socket; do
-    sed "s|@LIB@|$lib|; s|@BIN@|$prefix/bin|" "packaging/systemd/$name" | place 644 "$units/$name"
+    sed "s|@BIN@|$prefix/bin|" "packaging/systemd/$name" | place 644 "$units/$name"
   done
 fi
 if [ -n "$systemd" ] && [ "$(id -u)" = 0 ]; then

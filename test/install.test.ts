@@ -1,6 +1,15 @@
 // "make install" into a folder, as a packager runs it, and "make uninstall".
 
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -39,6 +48,37 @@ t.test('man pages describe every command and option', async (t) => {
   t.match(page('man8/swarmd.8'), /\\-\\-metrics\\-addr/)
   t.match(page('man8/swarmd-net.8'), /\\-\\-state\\-dir/)
 })
+
+t.test(
+  "systemd's programs lie in libexec, where SELinux lets it start them, and their released paths work",
+  async (t) => {
+    for (const name of ['swarmd', 'swarmd-net']) {
+      const unit = readFileSync(join(folder, `root/etc/systemd/system/${name}.service`), 'utf8')
+      const started = realpathSync(join(folder, 'root', /^ExecStart=(\S+)/m.exec(unit)?.[1] ?? ''))
+      t.equal(started, join(realpathSync(installed('')), `libexec/swarmctl/${name}.mjs`))
+      t.equal(realpathSync(installed(`lib/swarmctl/${name}.mjs`)), started)
+    }
+  },
+)
+
+t.test(
+  'the .rpm owns every file, and no folder of the system',
+  { skip: !existsSync('/usr/bin/rpmbuild') },
+  async (t) => {
+    const [tree, top] = [join(folder, 'tree'), join(folder, 'rpm')]
+    mkdirSync(join(tree, 'etc/default'), { recursive: true })
+    writeFileSync(join(tree, 'etc/default/swarmd'), '')
+    await must(['cp', '-a', installed(''), tree])
+    const spec = readFileSync(join(projectRoot, 'packaging/rpm/swarmctl.spec'), 'utf8')
+    writeFileSync(join(folder, 'spec'), spec.replaceAll('@UNITS@', '').replaceAll('@VERSION@', '1'))
+    const settings = [`_topdir ${top}`, `tree ${tree}`, '_rpmfilename made.rpm', '_binary_payload w0.ufdio']
+    // fails for a file that the package does not list
+    await must(['rpmbuild', '-bb', ...settings.flatMap((each) => ['--define', each]), join(folder, 'spec')])
+    const format = '[%{FILEMODES:perms} %{FILENAMES}\\n]'
+    const listed = await must(['rpm', '--dbpath', top, '-qp', '--queryformat', format, join(top, 'RPMS/made.rpm')])
+    t.same(listed.match(/(?<=^d\S+ ).*/gm), ['/usr/lib/swarmctl', '/usr/libexec/swarmctl'])
+  },
+)
 
 t.test('"make uninstall" removes all files', async (t) => {
   await run('uninstall.sh')

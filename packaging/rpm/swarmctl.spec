@@ -3,7 +3,9 @@ Version: @VERSION@
 Release: 1
 Summary: Cluster manager for Docker Engines, compatible with Docker Swarm
 License: Apache-2.0
-Requires: iproute, nftables, iptables, conntrack-tools, procps-ng, util-linux
+Group: System Environment/Daemons
+Packager: The swarmctl authors <swarmctl@localhost>
+Requires: iproute, nftables, iptables, conntrack-tools, procps-ng, util-linux, libstdc++.so.6()(64bit)
 Recommends: (docker-ce or moby-engine), wireguard-tools, rsync
 # the programs are finished: no stripping, no build ids, no search for what scripts need
 AutoReqProv: no
@@ -18,11 +20,12 @@ and published ports on every node.
 
 %install
 cp -a %{tree}/. %{buildroot}
+# Only its own folders: the package "filesystem" owns /usr/bin and /usr/lib with other modes, and rpm refuses such a conflict.
+(cd %{buildroot} && find usr -type d -name swarmctl -prune -print -o ! -type d -print) | sed 's|^|/|' >files
 
-%files
+%files -f files
 %defattr(-,root,root,-)
 %config(noreplace) /etc/default/swarmd
-/usr
 
 %post
 @UNITS@
@@ -40,3 +43,7 @@ fi
 
 %postun
 ! [ -d /run/systemd/system ] || systemctl daemon-reload
+
+%changelog
+* %(LC_ALL=C date -u +'%%a %%b %%d %%Y') The swarmctl authors <swarmctl@localhost> - @VERSION@-1
+- See /usr/share/doc/swarmctl/changelog.gz

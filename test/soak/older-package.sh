@@ -10,7 +10,7 @@ trap 'rm -rf "$work"' EXIT
 git archive "$1" src scripts package.json | tar -x -C "$work"
 (cd "$work" && node scripts/bundle.mjs)
 dpkg-deb --raw-extract dist/packages/swarmctl_*"$(dpkg --print-architecture)".deb "$work/tree"
-lib=$work/tree/usr/lib/swarmctl
+lib=$work/tree/usr/libexec/swarmctl
 for program in swarmctl swarmd swarmd-net; do
   { head -n 1 "$lib/$program.mjs" && tail -n +2 "$work/dist/$program.mjs"; } >"$work/program"
   cat "$work/program" >"$lib/$program.mjs"

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { removeCgroups } from '../../lab/cgroups.ts'
+import { debianMirror } from '../../lab/engine-releases.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
 import { ARCHITECTURE } from '../e2e/support/package-machine.ts'
@@ -38,9 +39,12 @@ t.teardown(async () => {
   rmSync(root, { recursive: true })
 })
 await must([join(projectRoot, 'scripts/package.sh'), '--quick', ARCHITECTURE])
-await must(['mmdebstrap', '--quiet', '--variant=minbase', `--include=${PACKAGES}`, 'bookworm', root], {
-  timeoutMs: LIMIT_MS,
-})
+await must(
+  ['mmdebstrap', '--quiet', '--variant=minbase', `--include=${PACKAGES}`, 'bookworm', root, await debianMirror()],
+  {
+    timeoutMs: LIMIT_MS,
+  },
+)
 cpSync(join(projectRoot, 'dist/packages'), join(root, 'packages'), { recursive: true })
 cpSync(join(projectRoot, 'test/soak/systemd-machine.sh'), join(root, 'packages/try.sh'))
 mkdirSync(join(root, 'etc/docker'), { recursive: true })

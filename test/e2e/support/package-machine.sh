@@ -1,11 +1,11 @@
 #!/bin/bash
 # What an administrator does with the packages that lie beside this script, on a Debian without Node.js. Prints "fact: …" after
 # what went well, and ends at the first thing that did not. older.deb is the package that is upgraded from.
-#   package-machine.sh [--bare] PACKAGE...    deb, archive, rpm; --bare: apt installs what the packages need
+#   package-machine.sh [--bare] PACKAGE...    deb, archive, rpm, released (upgrades from the packages in released/); --bare: apt installs what the packages need
 set -eEuo pipefail
 export DEBIAN_FRONTEND=noninteractive
 cd "$(dirname "$0")"
-trap 'echo "line $LINENO: $BASH_COMMAND" >&2; tail -n 20 /var/log/{swarmd,dockerd}.log /run/swarmd/net/*.log >&2 || :' ERR
+trap 'failed="line $LINENO: $BASH_COMMAND"; tail -n 20 /var/log/{swarmd,dockerd}.log /run/swarmd/net/*.log >&2 || :; echo "$failed" >&2' ERR
 
 fact() { echo "fact: $*"; }
 wait_for() {
@@ -106,6 +106,7 @@ archive() {
 }
 
 rpm() {
+  command rpm --install --force-debian --justdb filesystem/*.rpm
   command rpm --install --force-debian --nodeps ./*.rpm >/dev/null
   deploy
   fact 'the .rpm runs a stack'
@@ -115,6 +116,40 @@ rpm() {
   command rpm --erase --force-debian --nodeps swarmctl
   [ ! -e /usr/bin/swarmctl ]
   fact 'the .rpm is removed once the node has left'
+}
+
+# upgrade OLD NEW REMOVE    three commands
+upgrade() {
+  local before server
+  $1 >/dev/null
+  deploy
+  before=$(tasks)
+  $2 >/dev/null
+  # The old data plane still runs, and starts its next server from the path that it knows.
+  server=$(pgrep -f 'swarmd-net.mjs serve')
+  kill -KILL "$server"
+  wait_for has_other_server
+  stop_swarmd
+  start_swarmd
+  wait_for answers
+  [ "$(tasks)" = "$before" ]
+  swarmctl service update --quiet --force "$(swarmctl service ls --quiet | head -n 1)" >/dev/null
+  wait_for answers
+  leave
+  $3 >/dev/null
+  [ -z "$(find /usr -path '*swarmctl*' -print -quit)" ]
+}
+has_other_server() { pgrep -f 'swarmd-net.mjs serve' | grep -qvx "$server"; }
+
+released() {
+  local rpm='command rpm --force-debian --nodeps'
+  upgrade 'dpkg --install released/swarmctl_*.deb' 'dpkg --install swarmctl_*.deb' 'dpkg --purge swarmctl'
+  fact 'the released .deb is upgraded'
+  tar -C released -xzf released/swarmctl-*.tar.gz
+  upgrade 'released/swarmctl-*/install.sh' 'swarmctl-*/install.sh' 'swarmctl-*/uninstall.sh'
+  fact 'the released archive is upgraded'
+  upgrade "$rpm --install released/*.rpm" "$rpm --upgrade ./*.rpm" "$rpm --erase swarmctl"
+  fact 'the released .rpm is upgraded'
 }
 
 ip link set lo up
