@@ -119,7 +119,7 @@ export class AssignmentSet {
   }
 
   /**
-   * Collects all objects that the task's container needs; undefined while a config or a secret's payload is missing.
+   * Collects all objects that the task's container needs; undefined while a config, a secret's payload or the registry login is missing.
    */
   order(task: Task, node: { readonly id: string; readonly description: NodeDescription }): TaskOrder | undefined {
     const secrets = new Map<string, Secret>()
@@ -146,6 +146,7 @@ export class AssignmentSet {
       if (found?.kind === 'network') networks.set(id, found.network)
     }
     const auth = this.get({ kind: 'registry-auth', id: task.serviceId })
+    if (auth?.kind === 'registry-auth' && auth.auth === '') return undefined
     return {
       task,
       node: {

@@ -88,13 +88,14 @@ export function fromRecords(records: Iterable<readonly [key: string, value: Uint
 }
 
 /**
- * What the storage keeps of an assigned object; undefined: nothing. A secret is kept without its payload, so it counts as missing after a
- * restart. Registry credentials are not kept. Data plane records are not kept either, because there are many and the data plane stores them
+ * What the storage keeps of an assigned object; undefined: nothing. A secret is kept without its payload and a registry login without its
+ * header, so they count as missing after a restart. Data plane records are not kept, because there are many and the data plane stores them
  * itself.
  */
 function durable(assigned: Assigned): { readonly key: AssignedKey; readonly assigned: Assigned } | undefined {
   switch (assigned.kind) {
     case 'registry-auth':
+      return { key: { kind: 'registry-auth', id: assigned.serviceId }, assigned: { ...assigned, auth: '' } }
     case 'peer':
     case 'overlay-network':
     case 'end-point':

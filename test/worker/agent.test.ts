@@ -413,6 +413,23 @@ t.test('a task waits for its secrets, whose payload and credentials never reach 
   await second.stop()
 })
 
+t.test('a pull that a restart interrupts waits for its login', async (t) => {
+  const { manager, startAgent, until, network, clock, engine } = world({ behaviour: () => ({ pullMs: 2_000 }) })
+  const m1 = manager('m1')
+  m1.assigned = [assigned(makeTask({ id: 'a' })), { kind: 'registry-auth', serviceId: 'service1', auth: 'CREDENTIALS' }]
+  const first = startAgent([m1])
+  await until(() => m1.state('a') === 'preparing', 'the pull')
+  await clock.advance(500)
+  await first.stop()
+  network.cut('worker1', 'm1')
+  const second = startAgent([m1])
+  await clock.advance(10_000)
+  t.equal(engine.containers().length, 0, 'nothing is pulled without it')
+  network.heal('worker1', 'm1')
+  await until(() => m1.state('a') === 'running', 'the task')
+  await second.stop()
+})
+
 t.test('a changed description is reported, an unchanged one is not', async (t) => {
   const { manager, startAgent, until, labels, clock } = world()
   const m1 = manager('m1')
