@@ -2,7 +2,16 @@
 
 import t from 'tap'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
-import { captured, chosen, firstLineage, granted, installed, type Lineage } from '../../src/api/volumes/lineage.ts'
+import {
+  captured,
+  chosen,
+  confirmed,
+  firstLineage,
+  granted,
+  installed,
+  isSetBack,
+  type Lineage,
+} from '../../src/api/volumes/lineage.ts'
 import type { FoundCopies, FoundVolume } from '../../src/api/volumes/orders.ts'
 import { clusterEvent } from '../../src/manager/control/events.ts'
 import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
@@ -10,6 +19,7 @@ import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
+import { volumeReference } from '../../src/manager/volumes/volume-texts.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
   COPIED,
@@ -244,4 +254,44 @@ t.test('a copy of 0.2.0 that a recovery has passed over becomes kept data', asyn
     return (await reportWithCopies(c, 'n3', [], has)).strays.length
   }
   t.same([await strays(1), await strays(3), await strays(6)], [0, 1, 0])
+})
+
+t.test('after a restore, a copy shows that the disk of its volume was set back', async (t) => {
+  for (const isCopyFirst of [true, false]) {
+    const c = await restored()
+    await hear(c, 'n3', [])
+    if (!isCopyFirst) await hear(c, 'n1', [{ lineage: first.own }])
+    await reportWithCopies(c, 'n2', [], copies(record(c).id, second.copy))
+    await hear(c, 'n1', [{ lineage: first.own }])
+    await hear(c, 'n2', [], copies(record(c).id, second.copy))
+    t.equal(await places(c), '')
+    t.match(waitText(c), /replaced by other or older data; `swarmctl volume move --from-copy n1\/data n2`/)
+  }
+})
+
+t.test('a writer that runs on gets a new state once a minute', async (t) => {
+  const running = write(firstLineage('data', 's1'))
+  t.equal(confirmed(running, '', '2026-01-01T00:00:59Z'), running)
+  t.ok(isSetBack(running, confirmed(running, '', '2026-01-01T00:01:00Z')))
+})
+
+t.test('data that has begun afresh since the backup is no rival of its own copy', async (t) => {
+  const c = await restored()
+  const afresh = capture(granted(firstLineage('data', 's9'), { serviceName: 'db', slot: 1 }, '2026-01-02T00:00:00Z'))
+  await hear(c, 'n1', [{ stamp: 's9', lineage: { ...afresh.own, writtenAt: '2026-01-03T00:00:00Z' } }])
+  await hear(c, 'n2', [], copies('other', afresh.copy))
+  await hear(c, 'n3', [])
+  t.equal(await places(c), '')
+  t.match(
+    waitText(c),
+    /replaced by other .*volume use n1\/data` starts on the data there \(last known write 2026-01-03/,
+  )
+})
+
+t.test('advice names a node by its id while its machine has two nodes', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', {})
+  for (const id of ['n1', 'n2'])
+    await c.changeNode(id, ({ description }) => ({ description: { ...description, Hostname: 'twice' } }))
+  t.equal(volumeReference(c.store, record(c)), 'n1/data')
 })

@@ -95,7 +95,10 @@ export class DataAdvice {
     const { random } = this.#formation
     const commands = this.#commands
     const pick = <T>(items: readonly T[]): T | undefined => items[random.below(items.length)]
-    const volumeAt = (reference = '') => pick(matchingVolumes(view, reference))
+    const volumeAt = (reference = '') => {
+      const [volume, ...others] = matchingVolumes(view, reference)
+      return others.length === 0 ? volume : undefined
+    }
     const choices = commands.problems.filter((problem) => choicesIn(problem).length > 0)
     const overrun = view.list('volume').find(({ problem }) => problem?.overrun)
     if (overrun && !this.#retried.has(overrun.problem!.at) && random.float() < 0.5) {

@@ -2,6 +2,7 @@
 // store can be older than the disks, after a restore. Comparing two lineages needs no clock.
 
 import { createHash } from 'node:crypto'
+import { parseTime } from '../../lib/clock.ts'
 
 /** From this feature level on, managers decide by lineages. */
 export const LINEAGE_FEATURE_LEVEL = 6
@@ -11,6 +12,8 @@ const MAX_PAST = 32
 const MAX_WRITERS = 16
 export const MAX_HOLDERS = 16
 const MAX_TEXT = 255
+/** Each new state costs a write to the store. */
+const STATE_EVERY_MS = 60_000
 
 export interface Lineage {
   /** the same in all data that descends from one volume */
@@ -71,10 +74,15 @@ export function granted(
   return { ...changed(lineage), grants: lineage.grants + 1, writers, writtenAt: at }
 }
 
-/** A writer that runs on under a new history counts as a new grant: its writes are no longer those of a node that was cut off. */
+/**
+ * When a survey finds a writer running. A new state lets the cluster notice a disk that is set back to before it. Under a new history, the
+ * writer counts as a new grant: its writes are no longer those of a node that was cut off.
+ */
 export function confirmed(lineage: Lineage, history: string, at: string): Lineage {
-  if (lineage.history === history || history === '') return lineage
-  return { ...changed(lineage), grants: lineage.grants + 1, history, writtenAt: at }
+  if (lineage.history !== history && history !== '')
+    return { ...changed(lineage), grants: lineage.grants + 1, history, writtenAt: at }
+  const isRecent = Math.abs(parseTime(at) - parseTime(lineage.writtenAt)) < STATE_EVERY_MS
+  return isRecent ? lineage : { ...changed(lineage), writtenAt: at }
 }
 
 export function changed(lineage: Lineage): Lineage {

@@ -3,6 +3,7 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { VolumePruneJson } from '../../api/volumes/json.ts'
+import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { contains, covers, type Lineage } from '../../api/volumes/lineage.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import type { FoundCopies, FoundVolume, Inventory } from '../../api/volumes/orders.ts'
@@ -10,7 +11,7 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { removed, updated } from '../volumes/binding.ts'
-import { isContested, relativesOf } from '../volumes/lines.ts'
+import { contestedVolumes, isContested, relativesOf } from '../volumes/lines.ts'
 import type { NodeOrders } from '../volumes/node-orders.ts'
 import { eachCopy, type FoundCopy } from '../volumes/survey-copies.ts'
 import type { Surveyor } from '../volumes/surveyor.ts'
@@ -173,7 +174,8 @@ export async function pruneVolumes(context: UpkeepContext): Promise<VolumePruneJ
   for (const volume of view.list('volume').filter(isKept)) {
     const [reference, answer] = [volumeReference(view, volume), answers.get(volume.nodeId)]
     if (currentState(view, volume) !== 'kept') continue
-    if (typeof answer !== 'object' || !isRedundant(volume, answers)) Spared.push(reference)
+    const isOpen = contestedVolumes(view, volume.spec.Labels[KEPT_LABEL]!).length > 0
+    if (isOpen || typeof answer !== 'object' || !isRedundant(volume, answers)) Spared.push(reference)
     else {
       // Two kept volumes with the same writes must not vouch for each other.
       answers.set(volume.nodeId, { ...answer, volumes: answer.volumes.filter(({ name }) => name !== volume.spec.Name) })

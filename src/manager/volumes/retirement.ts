@@ -10,7 +10,7 @@ import { rivalsOf } from './lines.ts'
 import { hasReaders } from './misplaced-tasks.ts'
 import { isFromCopy } from './moves.ts'
 import { sourceObstacle, targetsOf } from './targets.ts'
-import { divergenceText, nodeName, toSecond, volumeReference } from './volume-texts.ts'
+import { divergenceText, nodeName, nodeReference, toSecond, volumeReference } from './volume-texts.ts'
 import { groupOf, namesOf, tasksMounting, usersOf, type VolumeGroup, wholeCopies } from './volume-users.ts'
 
 /** How long after a change of a node the managers may need to act on it, for example to hear from it after an election. */
@@ -73,7 +73,7 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
   const obstacle = sourceObstacle(view, group)
   if (node.spec.Availability === 'drain') return whileDrained(view, group, node, obstacle)
   if (obstacle) return stuck(view, group, obstacle)
-  const drain = `swarmctl node update --availability drain --detach=false ${nodeName(view, node.id)}`
+  const drain = `swarmctl node update --availability drain --detach=false ${nodeReference(view, node.id)}`
   return { Passes: false, State: 'its node is not drained', Loss, Advice: [`\`${drain}\` moves the node's volumes`] }
 }
 
@@ -198,7 +198,7 @@ function lossOf(view: StoreView, group: VolumeGroup, nodeId: string): string {
 }
 
 function recoverAdvice(view: StoreView, [first]: VolumeGroup, copy: VolumeCopy): string {
-  const command = `swarmctl volume move --from-copy ${volumeReference(view, first)} ${nodeName(view, copy.nodeId)}`
+  const command = `swarmctl volume move --from-copy ${volumeReference(view, first)} ${nodeReference(view, copy.nodeId)}`
   return `\`${command}\` starts from the copy of ${toSecond(copy.takenAt)}`
 }
 

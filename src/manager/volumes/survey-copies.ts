@@ -2,11 +2,12 @@
 // of it. Pure.
 
 import type { Volume } from '../../api/objects.ts'
-import { contains, firstLineage, type Lineage, replaces } from '../../api/volumes/lineage.ts'
+import { contains, firstLineage, isSetBack, type Lineage, replaces } from '../../api/volumes/lineage.ts'
 import type { FoundCopies } from '../../api/volumes/orders.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
+import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { groupOf, lineageOf, storedAs } from './volume-users.ts'
 
@@ -22,6 +23,8 @@ export interface FoundCopy {
 export interface CopySurvey {
   /** by the id of a record: the copy that it should list for the node; undefined: none */
   readonly listed: ReadonlyMap<string, VolumeCopy | undefined>
+  /** by the id of a record: its lineage, if a copy shows that the volume has had a later state than the record knows */
+  readonly reached: ReadonlyMap<string, Lineage>
   /** for each volume without a record, its newest copy */
   readonly orphans: readonly FoundCopy[]
   /** copies of a replaced branch with writes that the valid data lacks, which should become kept volumes */
@@ -52,6 +55,7 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
   const owned = groupBy(found, (copy) => owners.get(copy)?.id ?? '')
   const ownerless = owned.get('') ?? []
   const listed = new Map<string, VolumeCopy | undefined>()
+  const reached = new Map<string, Lineage>()
   for (const volume of new Set([...view.volumesCopiedTo(nodeId), ...owners.values()])) {
     if (!volume) continue
     const own =
@@ -62,15 +66,28 @@ export function surveyCopies(view: StoreView, nodeId: string, copies: readonly F
     const isWhole = ({ generation }: FoundCopy): boolean =>
       groupOf(view, volume).every(({ id }) => owned.get(id)?.some((copy) => copy.generation === generation))
     const best = own.find(isWhole) ?? own[0]
+    const [known, later] = [lineageOf(volume), own[0]?.lineage]
+    if (known && later && isSetBack(known, later))
+      reached.set(volume.id, { ...known, state: later.state, writtenAt: later.writtenAt })
     listed.set(volume.id, best && (listing(volume, nodeId, best) ?? asListed(volume, nodeId, best)))
   }
   const heads = ownerless.filter((copy) => !ownerless.some((other) => isBefore(copy, other)))
   const isReplaced = (lineage: Lineage): boolean => relatives(view, lineage).some(([, own]) => replaces(own, lineage))
   const isKept = (lineage: Lineage): boolean =>
     view.volumesKeptFrom(lineage.name).some((kept) => kept.lineage && contains(kept.lineage, lineage))
+  const isOfReplacement = ({ name, branch }: Lineage): boolean =>
+    view
+      .volumesNamed(name)
+      .some(
+        (volume) =>
+          volume.isReplaced && volume.replacement?.branch === branch && !isDown(view.get('node', volume.nodeId)),
+      )
   return {
     listed,
-    orphans: heads.filter(({ lineage }) => !lineage || !(isReplaced(lineage) || isKept(lineage))),
+    reached,
+    orphans: heads.filter(
+      ({ lineage }) => !lineage || !(isReplaced(lineage) || isKept(lineage) || isOfReplacement(lineage)),
+    ),
     strays: [
       ...heads.flatMap(({ lineage, ...copy }) => (lineage && isReplaced(lineage) ? [{ ...copy, lineage }] : [])),
       ...passedOver,

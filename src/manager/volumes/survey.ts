@@ -140,16 +140,20 @@ class SurveyPass {
 
   mendCopies(inventory: Inventory): CopySurvey['strays'] {
     const [view, nodeId] = [this.#view, this.#nodeId]
-    const { listed, orphans, strays } = surveyCopies(view, nodeId, inventory.copies)
+    const { listed, reached, orphans, strays } = surveyCopies(view, nodeId, inventory.copies)
     for (const [id, copy] of listed) {
       const volume = view.get('volume', id)!
-      if (volume.move || volume.copies.find((one) => one.nodeId === nodeId) === copy) continue
+      const lineage = reached.get(id)
+      if (volume.move || (volume.copies.find((one) => one.nodeId === nodeId) === copy && !lineage)) continue
       if (this.#isUnsettled(volume.spec.Name, copy !== undefined)) continue
       const others = volume.copies.filter((one) => one.nodeId !== nodeId)
       // The volume has moved on from here, in a history that a restore has ended.
       const place =
         copy && volume.nodeId === nodeId && ({ nodeId: lostNode(volume.stamp || volume.id), awaits: 'copies' } as const)
-      this.#add(volume, updated(volume, { copies: copy ? [copy, ...others] : others, ...place }))
+      this.#add(
+        volume,
+        updated(volume, { copies: copy ? [copy, ...others] : others, ...place, ...(lineage && { lineage }) }),
+      )
     }
     if (!hasLineages(view)) return []
     for (const copy of orphans) {

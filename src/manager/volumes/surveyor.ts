@@ -195,6 +195,9 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
     if (old.move && !next.move) return [old.nodeId, old.move.toNodeId, ...next.copies.map(({ nodeId }) => nodeId)]
     if (next.leftBehind.length < old.leftBehind.length)
       return [next.nodeId, ...old.leftBehind.map(({ nodeId }) => nodeId)]
+    // A copy that was found again may have a later state than the volume, whose disk was set back.
+    const isFoundLater = next.lineage?.state !== old.lineage?.state && next.lineage?.stillAt === old.lineage?.stillAt
+    if (isFoundLater && next.copies.length > 0) return [next.nodeId]
     if (next.problem && next.problem.at !== old.problem?.at) return [next.nodeId]
   }
   return []

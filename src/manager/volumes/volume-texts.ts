@@ -5,6 +5,7 @@ import type { VolumeRecovery } from '../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import type { StoreView } from '../store/types.ts'
+import { unheardNodes } from './history.ts'
 import { rivalsOf } from './lines.ts'
 import { isLost, lineageOf, tasksMounting, wholeCopies } from './volume-users.ts'
 
@@ -14,9 +15,15 @@ export function nodeName(view: StoreView, nodeId: string): string {
   return view.get('node', nodeId)?.description.Hostname || nodeId
 }
 
+/** The node as commands take it. A machine that has joined again shares its name with its former node. */
+export function nodeReference(view: StoreView, nodeId: string): string {
+  const name = nodeName(view, nodeId)
+  return view.list('node').some(({ id, description }) => id !== nodeId && description.Hostname === name) ? nodeId : name
+}
+
 /** `n3/shop_data`, as commands take it. */
 export function volumeReference(view: StoreView, { nodeId, spec }: Volume): string {
-  return `${nodeName(view, nodeId)}/${spec.Name}`
+  return `${nodeReference(view, nodeId)}/${spec.Name}`
 }
 
 /** RFC 3339; empty if unknown. @param isMounted whether a task that has not ended mounts the volume */
@@ -34,29 +41,38 @@ export function ago(time: string, nowMs: number): string {
 export function divergenceText(view: StoreView, volume: Volume): string {
   const all = [volume, ...rivalsOf(view, volume)]
   const references = all.map((one) => volumeReference(view, one)).sort()
-  return `${references.join(' and ')} have diverged, and each may have writes that the other lacks; ${choiceText(view, all)}`
+  const silent = unheardNodes(view).find(({ id }) => !all.some(({ nodeId }) => nodeId === id))
+  const doubt = silent
+    ? `node ${nodeName(view, silent.id)} has not reported since the restore, and may have newer data than both; `
+    : ''
+  return `${references.join(' and ')} have diverged, and each may have writes that the other lacks; ${doubt}${choiceText(view, all)}`
 }
 
 export function choiceText(view: StoreView, volumes: readonly Volume[]): string {
   const choices = [...choicesAmong(view, volumes)].map(([command, volume]) => {
     const isInUse =
       !isLost(view, volume) && tasksMounting(view, volume.nodeId, [volume.spec.Name], 'writing').length > 0
-    return `\`${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume)}`
+    return `\`${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume, !command.includes('--from-copy'))}`
   })
   return `${choices.sort().join('; ')}; the other data is then kept`
 }
 
 /** The volumes by the command that chooses them. */
 export function choicesAmong(view: StoreView, volumes: readonly Volume[]): ReadonlyMap<string, Volume> {
-  const commandFor = (volume: Volume): string => {
+  const commandFor = (volume: Volume): string | undefined => {
     const [copy] = isLost(view, volume) ? wholeCopies([volume]) : []
-    if (copy) return `move --from-copy ${volumeReference(view, volume)} ${nodeName(view, copy.nodeId)}`
+    if (copy) return `move --from-copy ${volumeReference(view, volume)} ${nodeReference(view, copy.nodeId)}`
     // A volume that is gone from its node can be chosen only as what the node has kept of it.
     const isGone = volume.presence === 'missing' && !volume.isReplaced
     const kept = view.volumesKeptFrom(volume.spec.Name).findLast(({ nodeId }) => isGone && nodeId === volume.nodeId)
-    return `use ${volumeReference(view, kept ?? volume)}`
+    return isGone && !kept ? undefined : `use ${volumeReference(view, kept ?? volume)}`
   }
-  return new Map(volumes.slice(0, MAX_CHOICES).map((volume) => [`swarmctl volume ${commandFor(volume)}`, volume]))
+  const choices = new Map<string, Volume>()
+  for (const volume of volumes.slice(0, MAX_CHOICES)) {
+    const command = commandFor(volume)
+    if (command) choices.set(`swarmctl volume ${command}`, volume)
+  }
+  return choices
 }
 
 /** An RFC 3339 time without its fraction. */
@@ -64,9 +80,9 @@ export function toSecond(time: string): string {
   return `${time.slice(0, 19)}Z`
 }
 
-/** Empty if unknown. */
-export function writtenText(volume: Volume): string {
-  const writtenAt = lineageOf(volume)?.writtenAt
+/** Empty if unknown. @param isUsed the text is for `volume use`, which takes what lies on the node */
+export function writtenText(volume: Volume, isUsed = true): string {
+  const writtenAt = (volume.isReplaced && isUsed ? volume.replacement : lineageOf(volume))?.writtenAt
   return writtenAt ? ` (last known write ${toSecond(writtenAt)})` : ''
 }
 

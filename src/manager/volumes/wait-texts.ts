@@ -15,6 +15,7 @@ import {
   divergenceText,
   lastUsedAt,
   nodeName,
+  nodeReference,
   toSecond,
   volumeReference,
   writtenText,
@@ -55,8 +56,10 @@ export function waitText(view: StoreView, volume: Volume, obstacle: string, nowM
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {
   const node = nodeName(view, nodeId)
-  const text = `waiting for node ${node}, which has not reported its volumes since the restore and may have newer data of ${name}: start it, or let it rejoin`
-  return view.get('node', nodeId) ? `${text}; \`swarmctl node rm --force ${node}\` gives the node up` : text
+  const text = `waiting for node ${node}, which has not reported its volumes since the restore and may have newer data of ${name}`
+  return view.get('node', nodeId)
+    ? `${text}: start it, or let it rejoin; \`swarmctl node rm --force ${nodeReference(view, nodeId)}\` gives the node up`
+    : `${text}: it has joined after the backup, so let its machine join again, and go on by hand once every machine is back`
 }
 
 export function ambiguityText(view: StoreView, volumes: readonly [Volume, ...Volume[]]): string {
@@ -78,7 +81,7 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
     return [
       ...(stray
         ? [
-            `\`swarmctl volume move ${volumeReference(view, stray)} ${nodeName(view, node.id)}\` brings the slot's volumes together`,
+            `\`swarmctl volume move ${volumeReference(view, stray)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
           ]
         : []),
       ...(volume.storage === 'plain' ? [`\`swarmctl volume move ${reference} NODE\` moves the volume`] : []),
@@ -91,7 +94,7 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
   )
   const group = recoveryGroup(view, volume)
   const copy = newestUsableCopy(view, group) ?? wholeCopies(group)[0]
-  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without the data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
+  const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without ${volume.isReplaced ? 'the missing' : 'the'} data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
   if (!copy) return [...others, giveUp]
   const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length
@@ -101,7 +104,7 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
       ? [`a copy takes over at ${toSecond(formatTime(takeover.atMs))}`]
       : []),
     ...(takeover?.kind === 'never' && takeover.reason ? [`no copy takes over by itself: ${takeover.reason}`] : []),
-    `\`swarmctl volume move --from-copy ${reference} ${nodeName(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}${obstacle && `, but that node cannot take it yet: ${obstacle}`}`,
+    `\`swarmctl volume move --from-copy ${reference} ${nodeReference(view, copy.nodeId)}\` starts from the copy of ${ago(copy.takenAt, nowMs)}${isAlone ? ', which does not match the other volumes of the task' : ''}${obstacle && `, but that node cannot take it yet: ${obstacle}`}`,
     ...others,
     `${giveUp}, and deletes its copies`,
   ]

@@ -33,7 +33,7 @@ export class VolumeReport {
   async withLineages(found: readonly CatalogVolume[], order: Order<'list'>): Promise<readonly CatalogVolume[]> {
     const { containers, marks, clock } = this.#options
     const { history = '', maxSizeAgeMs } = order
-    const written = history === '' ? new Set<string>() : await containers.written()
+    const written = found.some(({ lineage }) => lineage) ? await containers.written() : new Set<string>()
     const at = formatTime(clock.wallMs())
     const volumes: CatalogVolume[] = []
     for (const volume of found) {
