@@ -1,11 +1,13 @@
 // Reads the flags --tls, --tlsverify, --tlscacert, --tlscert and --tlskey, with the defaults, rules and error texts of dockerd. Without
 // certificate files, swarmd uses certificates from the cluster's CA.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { createSecureContext, type TlsOptions } from 'node:tls'
+import { LIMITS } from '../api/limits.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import { readFileWithin } from '../lib/read-file.ts'
 
 export interface TlsFlags {
   readonly tls?: boolean | undefined
@@ -79,7 +81,7 @@ function authority(file: string): Buffer {
 /** Reads a file. Errors have the same texts as in Go. */
 function read(file: string): Buffer {
   try {
-    return readFileSync(file)
+    return readFileWithin(file, LIMITS.textFileBytes)
   } catch (error) {
     const code = errorCode(error)
     const why = code === 'ENOENT' ? 'no such file or directory' : code === 'EACCES' ? 'permission denied' : undefined

@@ -47,6 +47,8 @@ const DIFFERENCES: Readonly<Record<string, { readonly reason: string; readonly s
   ...Object.fromEntries(
     [
       'a dollar sign alone',
+      'a port twice',
+      'a variable twice in a list',
       'a port with an unknown key',
       'a published port as text',
       'environment with a boolean',

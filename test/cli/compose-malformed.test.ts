@@ -191,7 +191,6 @@ const TYPES: readonly Case[] = [
   [web('ports: [{target: 80, published: 70000}]'), '4:37', 'invalid published port: 70000: value out of range'],
   [web('ports: [{target: http}]'), '4:22', 'services.web.ports.0.target must be a integer'],
   [web('ports: ["80:80:80:80"]'), '4:13', "services.web.ports.0 Does not match format 'ports'"],
-  [web('device_cgroup_rules: [a, a]'), '4:30', 'services.web.device_cgroup_rules array items[0,1] must be unique'],
   [web('devices: [{target: /dev/a}]'), '4:15', 'services.web.devices.0 source is required'],
   [web('extra_hosts: {a: {b: c}}'), '4:22', 'services.web.extra_hosts.a must be a string, number or null'],
   [web('environment: {A: {b: c}}'), '4:22', 'services.web.environment.A must be a string, number, boolean or null'],

@@ -78,6 +78,21 @@ t.test('a file without an end is refused, whichever flag or key names it', async
   )
 })
 
+t.test('an archive of thousands of empty blocks is refused', async (t) => {
+  const zeros = write('zeros.tar', '\0'.repeat(512 * 8_000))
+  isRefused(t, await swarmctl(['context', 'import', 'prod', zeros], { HOME: folder }), /no metadata found/)
+})
+
+t.test('repeated items, days and an empty published port are read as by Compose', async (t) => {
+  const ports = 'ports: [{target: 80, published: "$NONE"}, 81, 81]'
+  const { stdout } = await config(
+    web(`environment: [A=1, A=2, A=1], dns: [1.1.1.1, 8.8.8.8, 1.1.1.1], stop_grace_period: 1w1.5d1h, ${ports}`),
+  )
+  t.match(stdout, /dns:\n +- 1.1.1.1\n +- 8.8.8.8\n +environment:\n +A: "1"\n/)
+  t.match(stdout, 'stop_grace_period: 205h0m0s')
+  t.same(stdout.match(/(?:target|published): \d+/g), ['target: 80', 'target: 81'])
+})
+
 t.test('a long chain of dependencies is read', async (t) => {
   const chain = `services:\n${lines(5_000, (at) => `  s${at}: {image: x, depends_on: [s${at === 4_999 ? 4_998 : at + 1}]}`)}`
   t.match(await config(chain), { exitCode: 0, stderr: /^\S+ services "s4998", "s4999" depend on each other[^\n]*\n$/ })
@@ -87,6 +102,17 @@ t.test('dollar signs and files of variables are read as by Compose', async (t) =
   const variables = write('forms.env', "1ST=a\nlist[0]=b\nA:c\nB='it\\'s'\nC='D:\\'\n")
   const { stdout } = await config(web(`env_file: [{path: ${variables}}], user: '5$ $(id) $1 ^a$'`))
   for (const line of ['1ST: a', 'list[0]: b', 'A: c', "B: it's", 'C: D:\\', 'user: 5$']) t.match(stdout, line)
+})
+
+t.test('a comment may be in a code page, but a value may not', async (t) => {
+  const latin1 = (name: string, text: string): string => {
+    writeFileSync(join(folder, name), Buffer.from(text, 'latin1'))
+    return join(folder, name)
+  }
+  const read = (text: string) => swarmctl(['stack', 'config', '-c', latin1('latin.yml', text)], { HOME: folder })
+  latin1('latin.env', '# für alle\nA=1\n')
+  t.match(await read(`# Größe\n${web('env_file: latin.env').trimEnd()} # schön\n`), { exitCode: 0, stdout: /A: "1"/ })
+  isRefused(t, await read(web('user: "a # schön"')), /latin.yml:2:\d+: the text is not UTF-8/)
 })
 
 t.test('a crash prints its error, and no line of the program', async (t) => {

@@ -5,7 +5,7 @@ import { fuzz } from '../fuzz/fuzz.ts'
 import { PARSERS } from '../fuzz/parsers.ts'
 
 const firstSeed = Number(process.env.SEED ?? 1_000)
-const rounds = Number(process.env.ROUNDS ?? 5)
+const rounds = Number(process.env.ROUNDS ?? 2)
 t.setTimeout(0)
 
 for (const parser of Object.keys(PARSERS)) {

@@ -2,12 +2,12 @@
 // line, so that tar, gzip and jq can read it. It contains all secrets and the private key of the root certificate.
 
 import { createHash } from 'node:crypto'
-import { finished, pipeline } from 'node:stream/promises'
+import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { createGzip, gunzip } from 'node:zlib'
-import { extract } from 'tar-stream'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { readTar, type TarEntry } from '../../lib/read-tar.ts'
 import { type TarFile, tarParts } from '../../lib/tar.ts'
 import { VERSION } from '../../lib/version.ts'
 import { formatFor, type ObjectKind, type StoreObject } from '../objects.ts'
@@ -113,27 +113,10 @@ export async function readBackup(archive: Uint8Array): Promise<Backup> {
   return { manifest, index: manifest.index, objects }
 }
 
-interface UnpackedFile {
-  readonly name: string
-  readonly data: Buffer
-}
-
-async function unpack(archive: Uint8Array): Promise<readonly UnpackedFile[]> {
+async function unpack(archive: Uint8Array): Promise<readonly TarEntry[]> {
   try {
     const tar = await promisify(gunzip)(archive, { maxOutputLength: MAX_BACKUP_BYTES + 1024 * 1024 })
-    const files: UnpackedFile[] = []
-    const entries = extract()
-    entries.on('entry', ({ name }, body, next) => {
-      const chunks: Buffer[] = []
-      body.on('data', (chunk: Buffer) => chunks.push(chunk))
-      body.on('end', () => {
-        files.push({ name, data: Buffer.concat(chunks) })
-        next()
-      })
-    })
-    entries.end(tar)
-    await finished(entries)
-    return files
+    return await readTar(tar)
   } catch (error) {
     if (errorCode(error) === 'ERR_BUFFER_TOO_LARGE') throw tooLarge()
     throw damagedBackup(errorMessage(error), error)

@@ -2,16 +2,15 @@
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { finished } from 'node:stream/promises'
-import { extract } from 'tar-stream'
 import { LIMITS } from '../../api/limits.ts'
 import { accessNameProblem } from '../../api/remote-access.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { readFileWithin, readStdinWithin } from '../../lib/read-file.ts'
+import { readTar } from '../../lib/read-tar.ts'
 import { contextFile, contextTlsFolder } from '../docker/context-store.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
-import { readFileWithin, readStdinWithin } from '../line/read-file.ts'
 
 const TLS_FILES = /^tls\/docker\/(ca|cert|key)\.pem$/
 
@@ -48,23 +47,12 @@ async function read(context: Context, source: string): Promise<Buffer> {
 }
 
 async function unpack(archive: Uint8Array): Promise<ReadonlyMap<string, Buffer>> {
-  const files = new Map<string, Buffer>()
-  const entries = extract()
-  entries.on('entry', ({ name, type }, body, next) => {
-    const chunks: Buffer[] = []
-    body.on('data', (chunk: Buffer) => chunks.push(chunk))
-    body.on('end', () => {
-      if (type === 'file') files.set(name, Buffer.concat(chunks))
-      next()
-    })
-  })
   try {
-    entries.end(archive)
-    await finished(entries)
+    const files = (await readTar(archive)).filter(({ isFile }) => isFile)
+    return new Map(files.map(({ name, data }) => [name, data]))
   } catch (error) {
     throw new CliError(`invalid context: ${errorMessage(error)}`)
   }
-  return files
 }
 
 function parseMeta(data: Buffer): object {

@@ -5,6 +5,7 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { GoStruct } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { readFileStart, readStreamStart } from '../../lib/read-file.ts'
 import type { SecretJson } from '../docker/api-types.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
@@ -19,7 +20,6 @@ import {
   quietFlag,
   textType,
 } from '../line/flags.ts'
-import { readFileStart, readStreamStart } from '../line/read-file.ts'
 import { inspect } from '../output/inspect.ts'
 import { joinLabels, type Listing, renderListing, row } from '../output/listing.ts'
 import type { StructShape } from '../output/shapes/shape.ts'

@@ -4,12 +4,14 @@
 import { isAbsolute, join } from 'node:path'
 import { compareText } from '../../lib/compare-text.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
+import { groupBy } from '../../lib/group-by.ts'
 import { countPorts, parsePublications } from '../commands/service/ports.ts'
 import { given, located, textOf } from './fields.ts'
 import type { Lookup } from './interpolate.ts'
 import { ComposeError, type Entry, isNull, type MapNode, type Node, type Position, place, type Scalar } from './node.ts'
-import { castText, childShape, type Shape, scalarShape } from './shape.ts'
+import { castText, childShape, chosen, type Shape, scalarShape } from './shape.ts'
 import type { StackSize } from './stack-size.ts'
+import { identity } from './validate.ts'
 import { parseVolumeSpec } from './volume-spec.ts'
 
 export interface CanonicalOptions {
@@ -67,8 +69,15 @@ export function canonical(root: MapNode, shape: Shape, options: CanonicalOptions
 
 function walk(node: Node, shape: Shape | undefined, path: readonly string[], options: CanonicalOptions): Node {
   const change = node.tag === 'reset' || isNull(node) ? undefined : changeAt(path)
-  const inside = descend(node, shape, path, options)
+  // Of several pairs with one key the last counts, so none of them may be left out.
+  const inside = descend(change === pairsToMap ? node : withoutRepeats(node, shape), shape, path, options)
   return change ? keepTag(node, change(inside, options)) : inside
+}
+
+function withoutRepeats(node: Node, shape: Shape | undefined): Node {
+  const inner = shape && chosen(shape, node)
+  if (node.kind !== 'list' || inner?.kind !== 'list' || !inner.isUnique) return node
+  return { ...node, items: [...groupBy(node.items, identity).values()].map(([first]) => first!) }
 }
 
 function descend(node: Node, shape: Shape | undefined, path: readonly string[], options: CanonicalOptions): Node {
@@ -253,6 +262,9 @@ function ports(item: Node, size: StackSize): readonly Node[] {
 function longPort(item: MapNode, size: StackSize): readonly Node[] {
   const published = given(item, 'published')
   if (published?.kind !== 'scalar' || typeof published.value !== 'string') return [item]
+  // The variable in "${PORT}" may be unset.
+  if (published.value === '')
+    return [{ ...item, entries: new Map([...item.entries].filter(([key]) => key !== 'published')) }]
   const [, first, last] = /^([0-9]+)(?:-([0-9]+))?$/.exec(published.value) ?? []
   if (first === undefined) {
     throw new ComposeError(

@@ -3,7 +3,7 @@
 // docker. In all other cases, values can contain quotes, comments and variables.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { linesOf, readText } from '../line/text-file.ts'
+import { isOnlyInCommentLines, linesOf, readText } from '../line/text-file.ts'
 import { type Lookup, substitute, TemplateProblem } from './interpolate.ts'
 import type { StackSize } from './stack-size.ts'
 
@@ -29,7 +29,7 @@ export function readEnvFile(path: string, lookup: Lookup, size: StackSize): Read
 }
 
 function countedLines(path: string, size: StackSize): readonly string[] {
-  const text = readText(path)
+  const text = readText(path, isOnlyInCommentLines)
   const lines = linesOf(text)
   size.add(lines.length, text.length)
   return lines

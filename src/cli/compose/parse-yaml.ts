@@ -1,6 +1,7 @@
 // Parses YAML into a tree with positions. Anchors and merge keys are resolved, and duplicate keys are an error.
 
 import { LIMITS } from '../../api/limits.ts'
+import type { IsHarmless } from '../line/text-file.ts'
 import { ComposeError, type Entry, type MapNode, type MergeTag, type Node, type Position, place } from './node.ts'
 import { parseDocument, type WrittenNode, type WrittenPair } from './yaml/parse-document.ts'
 import { type Resolved, resolvePlain } from './yaml/resolve-scalar.ts'
@@ -49,6 +50,21 @@ export function parseYaml(text: string, file: string, limits: YamlLimits = COMPO
     if (error instanceof YamlProblem) {
       throw new ComposeError(builder.position(error.at), `yaml: ${error.message}${hiddenSpace(text, error.at)}`)
     }
+    throw error
+  }
+}
+
+export const isOnlyInYamlComments: IsHarmless = (damaged) => {
+  const isWhole = (node: WrittenNode): boolean => {
+    if (node.kind === 'list') return node.items.every(isWhole)
+    if (node.kind === 'map') return node.pairs.every(({ key, value }) => isWhole(key) && isWhole(value))
+    return node.kind === 'alias' || !node.text.includes('\ufffd')
+  }
+  try {
+    const { root } = parseDocument(damaged, { depth: MAX_DEPTH, nodes: COMPOSE_LIMITS.nodes })
+    return root !== undefined && isWhole(root)
+  } catch (error) {
+    if (error instanceof YamlProblem) return false
     throw error
   }
 }

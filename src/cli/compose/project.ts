@@ -16,7 +16,7 @@ import { interpolate, type Lookup } from './interpolate.ts'
 import { mergeFiles, mergeServices, withoutTags } from './merge.ts'
 import { nearest } from './near-miss.ts'
 import { ComposeError, type Entry, field, type MapNode, type Node, type Position, place } from './node.ts'
-import { parseYaml } from './parse-yaml.ts'
+import { isOnlyInYamlComments, parseYaml } from './parse-yaml.ts'
 import type { StackSize } from './stack-size.ts'
 import { findUses, refuseForbidden } from './uses.ts'
 import { identity, validate } from './validate.ts'
@@ -114,7 +114,7 @@ class Project {
     const text =
       this.#texts.get(file.path) ??
       located({ at }, () => {
-        const read = readText(file.path)
+        const read = readText(file.path, isOnlyInYamlComments)
         this.#settings.size.add(0, read.length)
         return read
       })

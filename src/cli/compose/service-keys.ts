@@ -254,6 +254,7 @@ const build = choice(
       ssh: pairs,
       cache_to: list(text),
       no_cache: bool,
+      no_cache_filter: choice(text, list(text)),
       additional_contexts: pairs,
       provenance: scalar('string', 'boolean'),
       sbom: scalar('string', 'boolean'),

@@ -3,7 +3,7 @@
 
 import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { parseDuration } from '../../lib/go-text/units.ts'
+import { parseLongDuration } from '../../lib/go-text/units.ts'
 import { countPorts } from '../commands/service/ports.ts'
 import { nearest } from './near-miss.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
@@ -54,11 +54,7 @@ function check(node: Node, shape: Shape, path: readonly string[]): readonly Prob
       return checkScalar(node, inner).flatMap((text) => problem(text))
     case 'list': {
       const items = node.kind === 'list' ? node.items : []
-      const twice = inner.isUnique ? firstTwice(items) : undefined
-      return [
-        ...(twice ? problem(`array items[${twice[0]},${twice[1]}] must be unique`, items[twice[1]]!.at) : []),
-        ...items.flatMap((item, i) => check(item, inner.items, [...path, String(i)])),
-      ]
+      return items.flatMap((item, i) => check(item, inner.items, [...path, String(i)]))
     }
     case 'map':
       return node.kind === 'map' ? checkMap(node, inner, path) : []
@@ -106,7 +102,7 @@ function checkScalar(node: Node, shape: ScalarShape): readonly string[] {
   const text = scalarText(node)
   if (shape.format) {
     try {
-      if (shape.format === 'duration') parseDuration(text)
+      if (shape.format === 'duration') parseLongDuration(text)
       else checkPort(text)
     } catch (error) {
       if (!(error instanceof ValueError)) throw error
@@ -126,17 +122,6 @@ function checkPort(text: string): void {
   // A port that is written as a text can only have the short form of --publish.
   if (text.includes('=')) throw new ValueError(`invalid containerPort: ${text}`)
   countPorts(text)
-}
-
-function firstTwice(items: readonly Node[]): readonly [number, number] | undefined {
-  const seen = new Map<string, number>()
-  for (const [i, item] of items.entries()) {
-    const key = identity(item)
-    const earlier = seen.get(key)
-    if (earlier !== undefined) return [earlier, i]
-    seen.set(key, i)
-  }
-  return undefined
 }
 
 /** Returns a text that is the same for all nodes with the same content. */

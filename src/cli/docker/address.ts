@@ -8,7 +8,7 @@ import { errorMessage } from '../../lib/errors.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flag.ts'
 import type { Flags } from '../line/flags.ts'
-import { decodeText } from '../line/text-file.ts'
+import { readText } from '../line/text-file.ts'
 import { contextFile, contextTlsFolder } from './context-store.ts'
 import type { DockerConfig } from './docker-config.ts'
 import { parseSshUrl } from './ssh-url.ts'
@@ -112,7 +112,7 @@ function tlsFromFlags(flags: Flags, environment: Environment, config: DockerConf
 
 function readPem(path: string): string {
   try {
-    return decodeText(readFileSync(path), path)
+    return readText(path)
   } catch (error) {
     throw new CliError(`unable to resolve docker endpoint: ${errorMessage(error)}`)
   }

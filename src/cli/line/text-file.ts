@@ -1,20 +1,27 @@
 // Reads text files as editors save them: UTF-8, or UTF-16 with a byte-order mark. Files in other encodings are refused,
-// because the cluster would receive other characters than the user sees in the editor.
+// because the cluster would receive other characters than the user sees in the editor. Comments may have any encoding.
 
 import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { readFileWithin } from './read-file.ts'
+import { readFileWithin } from '../../lib/read-file.ts'
 
 const LINE_END = /\r\n|\n|\r/
 const AS_UTF8 = 'save the file as UTF-8'
 /** The characters 0x80 to 0x9F of Windows-1252. Its other characters are the same as in Latin-1. */
 const WINDOWS_LETTERS = '€ ‚ƒ„…†‡ˆ‰Š‹Œ Ž  ‘’“”•–—˜™š›œ žŸ'
 
+/** Gets a text with U+FFFD for each byte that is not UTF-8, and says whether these stand only where they have no effect. */
+export type IsHarmless = (damaged: string) => boolean
+
+/** For files in which a line that begins with # is a comment. */
+export const isOnlyInCommentLines: IsHarmless = (damaged) =>
+  linesOf(damaged).every((line) => !line.includes('\ufffd') || line.trimStart().startsWith('#'))
+
 /** @throws {ValueError} with Go's text for the reason, or with the position of the first byte that is not UTF-8 */
-export function readText(path: string): string {
-  return decodeText(readBytes(path), path)
+export function readText(path: string, isHarmless?: IsHarmless): string {
+  return decodeText(readBytes(path), path, isHarmless)
 }
 
 /** @throws {ValueError} with Go's text for the reason, or if the file is too large */
@@ -33,7 +40,7 @@ export function readBytes(path: string, maxBytes: number = LIMITS.textFileBytes)
 }
 
 /** Removes a byte-order mark. @throws {ValueError} with file, line and encoding if the encoding is not supported */
-export function decodeText(bytes: Buffer, file: string): string {
+export function decodeText(bytes: Buffer, file: string, isHarmless?: IsHarmless): string {
   const encoding = encodingOf(bytes)
   const refuse = (reason: string) => new ValueError(`${file}:1:1: the text is ${reason}: ${AS_UTF8}`)
   if (encoding === 'UTF-32') throw refuse('UTF-32')
@@ -42,6 +49,8 @@ export function decodeText(bytes: Buffer, file: string): string {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
     if (encoding !== 'utf-8') throw refuse('damaged UTF-16')
+    const damaged = new TextDecoder().decode(bytes)
+    if (isHarmless?.(damaged)) return damaged
     throw new ValueError(`${file}:${firstInvalid(bytes)}: ${AS_UTF8}`)
   }
 }

@@ -11,7 +11,7 @@ services:
       device_read_iops: [{path: /dev/sda, rate: 120}]
       device_write_bps: [{path: /dev/sda, rate: 1024k}]
       device_write_iops: [{path: /dev/sda, rate: 30}]
-    build: {context: ., additional_contexts: [a=b], args: [a=b], cache_from: [a], cache_to: [b], dockerfile: D, dockerfile_inline: FROM x, entitlements: [a], extra_hosts: [a=1.1.1.1], isolation: default, labels: [a=b], network: host, no_cache: true, platforms: [linux/amd64], privileged: true, provenance: true, pull: true, sbom: true, secrets: [{source: s, target: t, uid: "1", gid: "1", mode: 0400}], shm_size: 1m, ssh: [default], tags: [a], target: t, ulimits: {nofile: {soft: 1, hard: 2}}}
+    build: {context: ., additional_contexts: [a=b], args: [a=b], cache_from: [a], cache_to: [b], dockerfile: D, dockerfile_inline: FROM x, entitlements: [a], extra_hosts: [a=1.1.1.1], isolation: default, labels: [a=b], network: host, no_cache: true, no_cache_filter: [a], platforms: [linux/amd64], privileged: true, provenance: true, pull: true, sbom: true, secrets: [{source: s, target: t, uid: "1", gid: "1", mode: 0400}], shm_size: 1m, ssh: [default], tags: [a], target: t, ulimits: {nofile: {soft: 1, hard: 2}}}
     cgroup: private
     cpu_count: 2
     cpu_percent: 50

@@ -19,7 +19,7 @@ import { formatAddress, parseAddress } from '../../../lib/cidr.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut, parseInt64, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
-import { decodeText, linesOf } from '../../line/text-file.ts'
+import { decodeText, isOnlyInCommentLines, linesOf } from '../../line/text-file.ts'
 
 const READ_FOR_ALL = 0o444
 const LONG_SYNTAX = /\w+=\w+(,\w+=\w+)*/
@@ -355,7 +355,7 @@ export function parseEnvFile(
 ): string[] {
   const invalid = (message: string) => new ValueError(`invalid env file (${name}): ${message}`)
   const lines: string[] = []
-  for (const raw of linesOf(decodeText(content, name))) {
+  for (const raw of linesOf(decodeText(content, name, isOnlyInCommentLines))) {
     const line = raw.trimStart()
     if (line === '' || line.startsWith('#')) continue
     const { before: key, found } = cut(line, '=')

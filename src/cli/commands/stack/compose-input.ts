@@ -4,8 +4,10 @@ import { resolve } from 'node:path'
 import { LIMITS } from '../../../api/limits.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
+import { readStdinWithin } from '../../../lib/read-file.ts'
 import { loadCompose, projectDirectory } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
+import { isOnlyInYamlComments } from '../../compose/parse-yaml.ts'
 import type { ComposeFile } from '../../compose/project.ts'
 import { BUILD_REASON } from '../../compose/service-keys.ts'
 import { parseReference } from '../../docker/reference.ts'
@@ -13,7 +15,6 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
 import { type Flags, textsType } from '../../line/flags.ts'
-import { readStdinWithin } from '../../line/read-file.ts'
 import { decodeText, readText } from '../../line/text-file.ts'
 
 export const composeFlags: readonly Flag[] = [
@@ -49,7 +50,7 @@ export async function readCompose(
     files.push(
       name === '-'
         ? { name: 'stdin', text: await readStdin(context) }
-        : { name, text: orExplain(() => readText(name)), path: resolve(name) },
+        : { name, text: orExplain(() => readText(name, isOnlyInYamlComments)), path: resolve(name) },
     )
   }
   const { model, warnings } = loadCompose(files, {
@@ -97,7 +98,7 @@ function orExplain<T>(read: () => T): T {
 
 async function readStdin(context: Context): Promise<string> {
   try {
-    return decodeText(await readStdinWithin(context.stdin, LIMITS.textFileBytes), 'stdin')
+    return decodeText(await readStdinWithin(context.stdin, LIMITS.textFileBytes), 'stdin', isOnlyInYamlComments)
   } catch (error) {
     throw error instanceof ValueError ? new CliError(error.message) : error
   }

@@ -1,7 +1,7 @@
 // Reads a file up to a limit. Its size says nothing about devices and pipes, such as /dev/zero, so the limit applies to the reading.
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
-import { ValueError } from '../../lib/go-text/strconv.ts'
+import { ValueError } from './go-text/strconv.ts'
 
 const CHUNK_BYTES = 64 * 1024
 
