@@ -85,6 +85,7 @@ export class LocalManager {
     this.#client = new PeerClient({ credentials, clock })
     this.#transport = new ConnectionRaftTransport({
       id: membership.raftId,
+      address: membership.advertiseAddress,
       dialer: new WsDialer({ credentials, clock }),
       clock,
       random,

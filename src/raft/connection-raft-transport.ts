@@ -50,6 +50,8 @@ export const DEFAULT_TRANSPORT_LIMITS: TransportLimits = {
 
 export interface ConnectionRaftTransportOptions {
   readonly id: RaftId
+  /** where this member listens now; default: its address in the configuration */
+  readonly address?: string
   readonly dialer: Dialer
   readonly clock: Clock
   readonly random: Random
@@ -74,10 +76,12 @@ export class ConnectionRaftTransport implements RaftTransport {
   readonly #pong: Uint8Array
   #members = new Map<RaftId, string>()
   /**
-   * Addresses that peers have stated when they connected. A new member needs them to answer its leader, because it does
-   * not know the cluster's configuration yet.
+   * Addresses that peers have stated when they connected. They count before those in the configuration: a new member does
+   * not know it yet, and a member that is behind could otherwise not answer a leader whose address has changed.
    */
   readonly #hints = new Map<RaftId, string>()
+  /** The address that the configuration has last replaced, by member. A peer that still states it does not know better. */
+  readonly #replaced = new Map<RaftId, string>()
   readonly #removed = new Set<RaftId>()
   #handlers: TransportHandlers | undefined
 
@@ -95,13 +99,18 @@ export class ConnectionRaftTransport implements RaftTransport {
   setMembers(members: readonly Member[]): void {
     const before = this.#members
     this.#members = new Map(members.map(({ id, address }) => [id, address]))
-    for (const id of before.keys()) {
+    for (const [id, address] of before) {
+      if (this.#members.get(id) !== address) this.#replaced.set(id, address)
       if (this.#members.has(id)) continue
       this.#removed.add(id)
       for (const incoming of this.#incoming)
         if (incoming.from === id) incoming.connection.close(CLOSE_REMOVED, 'removed from the cluster')
     }
     for (const id of this.#members.keys()) this.#removed.delete(id)
+    this.#closeOutdatedLinks()
+  }
+
+  #closeOutdatedLinks(): void {
     for (const [id, link] of this.#links) {
       if (this.#addressOf(id) === link.address && !this.#removed.has(id)) continue
       this.#links.delete(id)
@@ -209,6 +218,7 @@ export class ConnectionRaftTransport implements RaftTransport {
       if (other.from === frame.from && other.snapshot === incoming.snapshot) this.#close(other, 1000, 'replaced')
     incoming.from = frame.from
     if (frame.address !== '') this.#hints.set(frame.from, frame.address)
+    this.#closeOutdatedLinks()
     this.#links.get(frame.from)?.wake()
     if (!incoming.snapshot) {
       this.#answer(incoming.connection)
@@ -260,12 +270,13 @@ export class ConnectionRaftTransport implements RaftTransport {
   }
 
   #addressOf(id: RaftId): string | undefined {
-    return this.#members.get(id) ?? this.#hints.get(id)
+    const hint = this.#hints.get(id)
+    return hint === undefined || hint === this.#replaced.get(id) ? (this.#members.get(id) ?? hint) : hint
   }
 
   #hello(to: RaftId): Hello {
-    const { id } = this.#options
-    return { kind: 'hello', from: id, to, address: this.#members.get(id) ?? '' }
+    const { id, address = this.#members.get(id) ?? '' } = this.#options
+    return { kind: 'hello', from: id, to, address }
   }
 
   #target(id: RaftId, address: string): { readonly address: string; readonly nodeId?: string } {

@@ -61,6 +61,7 @@ class World {
   transport(id: string, limits: ConstructorParameters<typeof ConnectionRaftTransport>[0]['limits'] = {}) {
     const transport = new ConnectionRaftTransport({
       id,
+      address: `${id}:1`,
       dialer: this.network.dialer(id),
       clock: this.clock,
       random: this.random.fork(),
@@ -217,6 +218,19 @@ t.test('messages arrive in order, over one connection for each direction, many i
     Array.from({ length: 100 }, (_, i) => `a:heartbeat:${Math.floor(i / 2) + 1}`),
   )
   t.same(world.heard.get('a'), ['b:heartbeat:99'])
+})
+
+t.test('a member with an outdated configuration answers a peer at its new address', async (t) => {
+  const world = new World()
+  const [a, b] = [world.transport('a'), world.transport('b')]
+  for (const transport of [a, b]) transport.setMembers([{ id: 'a', address: 'former:1' }, ...members('b')])
+  const reply: Message = { from: 'b', to: 'a', term: 1, kind: 'heartbeat-reply', readContext: 0 }
+  b.send('a', [reply])
+  a.send('b', [heartbeat(1)])
+  await world.clock.advance(100)
+  b.send('a', [reply])
+  await world.clock.advance(100)
+  t.same(world.heard.get('a'), ['b:heartbeat-reply:1'])
 })
 
 t.test('a peer that does not know the sender answers to the address in its hello', async (t) => {
