@@ -3,10 +3,23 @@
 // defaults.
 
 import { isAgeRecipient } from '../lib/age-recipient.ts'
-import { formatCidr, overlaps, parseCidr } from '../lib/cidr.ts'
+import { overlaps, parseCidr } from '../lib/cidr.ts'
 import { durationMs } from '../lib/go-text/units.ts'
-import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX, NODE_SUBNETS } from './defaults.ts'
+import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX } from './defaults.ts'
 import { HTTP_SETTINGS } from './http/http-settings.ts'
+import {
+  DEFAULT_NODE_RANGES,
+  ENTRY_ADDRESS_LABEL,
+  ENTRY_BYTE_MAX,
+  isEntryAddress,
+  isNodeSubnet,
+  NODE_RANGES_FEATURE_LEVEL,
+  NODE_SUBNET_LABEL,
+  NODE_SUBNET_PREFIXES,
+  PRIVATE_SPACE,
+  subnetWithin,
+  UNROUTED_SPACE,
+} from './node-ranges.ts'
 import { ACCESS_LABEL_PREFIX } from './remote-access.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
 import { BINDS_LABEL, PLACE_RULE, VOLUMES_LABEL, WAIT_LABEL, WAIT_RULE } from './volumes/labels.ts'
@@ -203,23 +216,37 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
     featureLevel: EVERY_LEVEL,
     summary: 'the subnet of the ingress network, in which each node has a block',
     byDefault: `${DEFAULT_INGRESS_SUBNET}, or another one that the first node has no route into`,
-    accepted: `an IPv4 subnet of /8 to /${INGRESS_PREFIX_MAX} of private or shared addresses (10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, 198.18.0.0/15) outside of ${NODE_SUBNETS}, as ${DEFAULT_INGRESS_SUBNET}`,
+    accepted: `an IPv4 subnet of /8 to /${INGRESS_PREFIX_MAX} of private or shared addresses (${UNROUTED_SPACE.join(', ')}) outside of ${DEFAULT_NODE_RANGES.subnet}, as ${DEFAULT_INGRESS_SUBNET}`,
     examples: [DEFAULT_INGRESS_SUBNET, '172.31.0.0/16'],
     later:
       'remove the network with `swarmctl network rm ingress`, and create it again with `swarmctl network create -d overlay --ingress --subnet SUBNET ingress`',
     accepts: isIngressSubnet,
   },
+  {
+    label: NODE_SUBNET_LABEL,
+    featureLevel: NODE_RANGES_FEATURE_LEVEL,
+    summary: 'the subnet that each node uses for its containers’ way out and for WireGuard',
+    byDefault: `${DEFAULT_NODE_RANGES.subnet}, or another one that the first node has no route into`,
+    accepted: `an IPv4 subnet of /${NODE_SUBNET_PREFIXES.min} to /${NODE_SUBNET_PREFIXES.max} of private or shared addresses (${UNROUTED_SPACE.join(', ')})`,
+    examples: [DEFAULT_NODE_RANGES.subnet, '10.238.0.0/15'],
+    accepts: isNodeSubnet,
+  },
+  {
+    label: ENTRY_ADDRESS_LABEL,
+    featureLevel: NODE_RANGES_FEATURE_LEVEL,
+    summary: 'the address to which each host redirects published ports',
+    byDefault: `${DEFAULT_NODE_RANGES.entryAddress}, or another one that the first node has no route to`,
+    accepted: `a private IPv4 address (${PRIVATE_SPACE.join(', ')}) that ends in 1 to ${ENTRY_BYTE_MAX}`,
+    examples: [DEFAULT_NODE_RANGES.entryAddress, '10.237.254.77'],
+    accepts: isEntryAddress,
+  },
   ...HTTP_SETTINGS,
 ]
 
-const INGRESS_SPACE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', '198.18.0.0/15']
-
 function isIngressSubnet(value: string): boolean {
-  const cidr = parseCidr(value)
-  const own = parseCidr(NODE_SUBNETS)
-  if (cidr?.family !== 4 || !own || formatCidr(cidr) !== value || cidr.prefix > INGRESS_PREFIX_MAX) return false
-  const space = INGRESS_SPACE.map(parseCidr).find((one) => one && overlaps(one, cidr))
-  return space !== undefined && space.prefix <= cidr.prefix && !overlaps(own, cidr)
+  const cidr = subnetWithin(value, UNROUTED_SPACE)
+  const own = parseCidr(DEFAULT_NODE_RANGES.subnet)
+  return cidr !== undefined && own !== undefined && cidr.prefix <= INGRESS_PREFIX_MAX && !overlaps(own, cidr)
 }
 
 /**

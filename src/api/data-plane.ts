@@ -169,12 +169,22 @@ export interface DataPlaneReport {
   readonly encryptionProblem: string
   /** destinations of the host's routes in CIDR notation, without the routes of the data plane itself */
   readonly routes: readonly string[]
+  /** `NodeRanges.subnet` as the data plane knows it; undefined from older versions, and from a data plane that does not work */
+  readonly nodeSubnet?: string
   /**
    * What does not work on this node, for example because another program uses a published port or the kernel lacks a
    * feature.
    */
   readonly problems: readonly DataPlaneProblem[]
 }
+
+/** Whether the report comes from a version that always uses DEFAULT_NODE_RANGES. */
+export function hasFixedRanges({ port, nodeSubnet }: DataPlaneReport): boolean {
+  return port > 0 && nodeSubnet === undefined
+}
+
+/** Problem code: the host has lost an address at which other nodes reach the node, and the node could not follow. */
+export const ADDRESS_GONE = 'ADDRESS_GONE'
 
 /**
  * Problem code: the node does not open a port, because the port is published only on addresses that the node does not

@@ -28,11 +28,6 @@ export const OTHER_INGRESS_SUBNETS: readonly string[] = [
   '198.18.0.0/15',
   '10.240.0.0/12',
 ]
-/**
- * Addresses that the data plane of every node uses internally: 100.96.0.0/16 for containers that only need outgoing
- * connections, 100.97.0.0/16 for WireGuard.
- */
-export const NODE_SUBNETS = '100.96.0.0/15'
 /** The smallest ingress subnet is a /24. A smaller one has no room for several nodes with a block of addresses each. */
 export const INGRESS_PREFIX_MAX = 24
 export const MINIMUM_CERTIFICATE_EXPIRY_NS = 3600 * SECOND_NS

@@ -7,6 +7,7 @@ import type { CleanUpSettings, TaskSocketKind } from './cluster-settings.ts'
 import type { DataPlaneRecord, DataPlaneReport } from './data-plane.ts'
 import type { SitesMessage } from './http/site.ts'
 import type { ProbeRequest } from './network-check.ts'
+import type { NodeRanges } from './node-ranges.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { NodeDescription } from './spec.ts'
 import type { VolumeNote, VolumeOrder } from './volumes/orders.ts'
@@ -220,6 +221,8 @@ export type ManagerMessage =
       readonly cleanUp?: CleanUpSettings
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
       readonly dataPathPort?: number
+      /** undefined from older managers: the default ones */
+      readonly nodeRanges?: NodeRanges
     }
 
 /** WebSocket close codes of a session, from the range for private use. */

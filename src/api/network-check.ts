@@ -46,6 +46,8 @@ export interface ProbeResult {
 
 export interface ProbeAnswer {
   readonly results: readonly ProbeResult[]
+  /** Only set if no link of the host has the address of the node's tunnels: that address, and some of the host's own. */
+  readonly lacksAddress?: { readonly address: string; readonly others: readonly string[] }
 }
 
 // The answer of the HTTP API to swarmctl, with names in Docker's style.

@@ -1,6 +1,7 @@
 // This machine as a node of one cluster. A node is always a worker, and also a manager while its certificate says so (manager-role.ts). To
 // change a node's role, the cluster tells the node to renew its certificate.
 
+import { setMaxListeners } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupState } from '../api/backup/backup-archive.ts'
@@ -27,6 +28,7 @@ import { EngineClient } from '../worker/docker/engine-client.ts'
 import { keepGatewayBridge } from '../worker/docker/gateway-bridge.ts'
 import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
+import { type AddressNews, AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { hostOf, localAddress } from './addresses.ts'
 import { Engine } from './api/engine.ts'
 import { ContainerAttachments } from './container-attachments.ts'
@@ -48,6 +50,8 @@ export interface ClusterNodeOptions extends Machine {
   readonly identityFile: IdentityFile
   readonly membership: Membership
   readonly membershipFile: MembershipFile
+  /** Called when the machine has got other addresses. The node must then be replaced by one that has them. */
+  readonly onAddresses: (next: MemberAddresses) => void
 }
 
 const REJOIN_CONNECT_MS = 5000
@@ -287,12 +291,16 @@ export class ClusterNode {
     const { directory, disk, engine, clock, log } = this.#options
     await mkdir(directory, { recursive: true, mode: 0o700 })
     const scope = new Scope(signal)
+    setMaxListeners(0, scope.signal) // more loops listen to the signal than Node.js allows without a warning
     scope.spawn('agent', (running) => this.#agent.run({ signal: running }))
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('volumes', (running) => this.volumes.run(running))
     scope.spawn('clean-up', (running) => this.#cleanUp.run(running))
     scope.spawn('gateway bridge', (running) =>
       keepGatewayBridge({ engine: new EngineClient(engine), clock, log }, running),
+    )
+    scope.spawn('addresses', (running) =>
+      new AddressWatch(this.#options).run((news) => this.#onAddressNews(news), running),
     )
     scope.spawn('certificate', (running) => this.#renewer.run({ signal: running }))
     scope.spawn('manager', (running) => this.#managerRole.run(running))
@@ -341,16 +349,24 @@ export class ClusterNode {
 
   /**
    * Connects to this node's own manager at a local address, because the advertised address may not work from this machine, for example
-   * behind a NAT.
+   * behind a NAT, or the stored one is an earlier address of this machine.
    */
   #withLocalManager(dialer: Dialer): Dialer {
     const { advertiseAddress, listenAddress } = this.#options.membership
     return {
       dial: (options) => {
-        const isOwn = this.#managerRole.hasManager && options.address === advertiseAddress
+        const isOwn =
+          this.#managerRole.hasManager && (options.address === advertiseAddress || options.nodeId === this.nodeId)
         return dialer.dial(isOwn ? { ...options, address: localAddress(listenAddress) } : options)
       },
     }
+  }
+
+  #onAddressNews({ next, problems }: AddressNews): void {
+    for (const { code, message } of problems)
+      this.#options.log.error({ code, reason: message }, 'this node has lost an address')
+    this.#agent.setOwnProblems(problems)
+    if (next) this.#options.onAddresses(next)
   }
 
   /** The root CA that this node trusts, and the issuer of its certificate. */

@@ -6,6 +6,7 @@ import type { Cluster, Network, Node } from '../api/objects.ts'
 import type { Random } from '../lib/random.ts'
 import { createKey, createRequest } from '../lib/x509.ts'
 import { ingressNetwork } from '../manager/allocator/ingress-network.ts'
+import { withNodeRanges } from '../manager/allocator/node-range-choice.ts'
 import { createCluster, createFirstNode } from '../manager/ca/create-cluster.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/membership/feature-level.ts'
 import { hostOf, type NodeAddresses } from './addresses.ts'
@@ -23,20 +24,20 @@ export interface NewCluster {
 export interface NewClusterOptions {
   readonly request: InitRequest
   readonly addresses: NodeAddresses
-  /** CIDRs that this machine already reaches by its own routes; the ingress network avoids them */
+  /** CIDRs that this machine already reaches by its own routes; the ingress network and the nodes' own ranges avoid them */
   readonly routes: readonly string[]
   readonly wallMs: number
   readonly random: Random
 }
 
-/** @throws {CodedError} INVALID_ARGUMENT if the requested ingress subnet overlaps with a route */
+/** @throws {CodedError} INVALID_ARGUMENT if a requested subnet overlaps with a route */
 export function newCluster({ request, addresses, routes, wallMs, random }: NewClusterOptions): NewCluster {
   const { spec, defaultAddressPools, subnetSize, dataPathPort, availability } = request
   const cluster = createCluster({
     wallMs,
     random,
     featureLevel: OWN_FEATURE_LEVEL,
-    spec,
+    spec: withNodeRanges(spec, routes),
     defaultAddressPools,
     subnetSize,
     dataPathPort,

@@ -10,6 +10,7 @@ import { unlessAborted } from '../lib/scope.ts'
 import { Turns } from '../lib/turns.ts'
 import { parseUnlockKey } from '../manager/ca/unlock-key.ts'
 import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
+import { AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { chooseAddresses, DEFAULT_LISTEN_ADDRESS, machineAddresses, type NodeAddresses } from './addresses.ts'
 import type { ClusterState, InitRequest, JoinRequest, RestoreRequest } from './api/cluster-access.ts'
 import { notInSwarm, notManager, swarmExists } from './api/node-state.ts'
@@ -55,6 +56,7 @@ export class Swarmd {
   #joiningAs: string | undefined
   /** Whether this manager's keys on disk are encrypted, and nobody has entered the unlock key since swarmd started. */
   #locked = false
+  #isClosing = false
   /** Runs init, join, leave and unlock one after the other. */
   readonly #turns = new Turns()
   #stop: (error: unknown) => void = () => {}
@@ -128,7 +130,7 @@ export class Swarmd {
       return
     }
     const identity = await this.#identityFile.load()
-    if (identity) this.#runner.start(this.#newNode(identity, membership))
+    if (identity) this.#runner.start(this.#newNode(identity, await this.#withPresentAddresses(membership)))
   }
 
   /**
@@ -137,6 +139,7 @@ export class Swarmd {
    */
   async close(): Promise<void> {
     const { clock, log } = this.#options
+    this.#isClosing = true
     await this.#turns.idle()
     await this.node?.depart()
     const late = new AbortController()
@@ -228,9 +231,9 @@ export class Swarmd {
       const identity = await this.#identityFile.load(parseUnlockKey(key))
       const membership = await this.#membershipFile.read()
       if (!identity || !membership) throw notInSwarm()
+      const node = this.#newNode(identity, await this.#withPresentAddresses(membership))
       this.#locked = false
       this.#options.log.info({ nodeId: identity.nodeId }, 'unlocked')
-      const node = this.#newNode(identity, membership)
       this.#runner.start(node)
       await this.#runner.waitUntil(() => node.manager?.status() !== undefined, UNLOCK_TIMEOUT_MS)
     })
@@ -284,14 +287,41 @@ export class Swarmd {
   }
 
   #newNode(identity: Identity, membership: Membership): ClusterNode {
-    return new ClusterNode({
+    const node: ClusterNode = new ClusterNode({
       ...this.#options,
       directory: this.#directory,
       identity,
       identityFile: this.#identityFile,
       membership,
       membershipFile: this.#membershipFile,
+      onAddresses: (next) => void this.#turns.take(() => this.#restartAt(node, next)).catch(this.#stop),
     })
+    return node
+  }
+
+  /** The machine may have got other addresses while swarmd was stopped, and a manager cannot listen on one that is gone. */
+  async #withPresentAddresses(membership: Membership): Promise<Membership> {
+    const news = await new AddressWatch({ ...this.#options, directory: this.#directory, membership }).look()
+    return news?.next ? this.#moved(membership, news.next) : membership
+  }
+
+  /** Replaces the node by one with other addresses. Its containers keep running. */
+  async #restartAt(node: ClusterNode, next: MemberAddresses): Promise<void> {
+    if (node !== this.node || this.#isClosing) return
+    await this.#runner.stop()
+    const identity = await this.#identityFile.load(this.#identityFile.unlockKey)
+    const membership = await this.#membershipFile.read()
+    if (identity && membership) this.#runner.start(this.#newNode(identity, await this.#moved(membership, next)))
+  }
+
+  async #moved(before: Membership, next: MemberAddresses): Promise<Membership> {
+    const membership = { ...before, ...next }
+    await this.#membershipFile.write(membership)
+    this.#options.log.warn(
+      { before: before.advertiseAddress, ...next },
+      'this node follows a new address of its machine',
+    )
+    return membership
   }
 
   /**

@@ -136,7 +136,7 @@ export class ConsensusMember {
   }
 
   async #ask(what: MemberCall, signal: AbortSignal, maxAttempts = Number.POSITIVE_INFINITY): Promise<void> {
-    const { raftId, address, clock, log } = this.#options
+    const { manager, raftId, address, clock, log } = this.#options
     const request = { raftId, address, featureLevel: OWN_FEATURE_LEVEL }
     let leader: ManagerAddress | undefined
     for (let attempt = 0; !signal.aborted && attempt < maxAttempts; attempt++) {
@@ -144,6 +144,9 @@ export class ConsensusMember {
       const target = leader ?? managers[attempt % Math.max(managers.length, 1)]
       leader = undefined
       try {
+        // The only manager has nobody to ask, and a leader with a new address cannot reach itself at the stored one.
+        if (what === 'refresh' && manager.isLeader)
+          return await manager.refreshMember({ ...request, nodeId: manager.nodeId })
         if (target) {
           await this.#options.ask(target, what, request, signal)
           return

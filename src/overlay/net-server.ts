@@ -26,7 +26,7 @@ import { CONTROL_SOCKET, PLUGIN_SOCKET } from './process/holder-protocol.ts'
 import { driverName } from './process/instance.ts'
 import { type NetOptions, optionArguments } from './process/net-options.ts'
 import { serveFrom } from './process/raw-socket.ts'
-import { DNS_ADDRESS, dataPlaneConfig, EGRESS_GATEWAY, EGRESS_SUBNET } from './records/data-plane-config.ts'
+import { DNS_ADDRESS, dataPlaneConfig } from './records/data-plane-config.ts'
 import { WitnessPost } from './witness/witness-post.ts'
 
 export interface NetServerOptions {
@@ -78,11 +78,9 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   if (dataPlane.engine.endpoints.size > 0) containers.wake()
   void interiors.restore()
   const build = await buildOf(program)
-  const facts: DataPlaneFacts = {
-    driver: driverName(instance),
-    dnsAddress: DNS_ADDRESS,
-    egressSubnet: EGRESS_SUBNET,
-    egressGateway: EGRESS_GATEWAY,
+  const facts = (): DataPlaneFacts => {
+    const { egressSubnet, egressGateway } = dataPlane.config
+    return { driver: driverName(instance), dnsAddress: DNS_ADDRESS, egressSubnet, egressGateway }
   }
   const driver = driverMethods(dataPlane, containers, interiors)
   const witness = new WitnessPost({ stateDirectory: options.stateDirectory, clock, log })
@@ -93,7 +91,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     program,
     namespace: `/run/netns/${dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT }).namespace}`,
     holder,
-    version: () => ({ version: VERSION, build, pid: process.pid, holderPid: holder.pid, instance, facts }),
+    version: () => ({ version: VERSION, build, pid: process.pid, holderPid: holder.pid, instance, facts: facts() }),
   })
   const servers = [
     await serve(holder, PLUGIN_SOCKET, createMethodServer({ methods: driver, bodyBytesMax: PLUGIN_BYTES_MAX, log })),

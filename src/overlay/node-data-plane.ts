@@ -3,7 +3,9 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { AddressedPort, DataPlaneKey, PublishedPort } from '../api/data-plane.ts'
+import { isDeepStrictEqual } from 'node:util'
+import type { AddressedPort, DataPlaneKey, DataPlaneProblem, PublishedPort } from '../api/data-plane.ts'
+import { DEFAULT_NODE_RANGES, halvesOf } from '../api/node-ranges.ts'
 import { type Clock, sleep, type Timer } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -110,10 +112,11 @@ export class NodeDataPlane {
       self: () => this.state.self,
       command: () => this.#kernel?.hostCommand,
       parts: () => ({
-        port: this.#configFor(this.state.self?.dataPathPort ?? DEFAULT_PORT).dataPathPort,
+        port: this.config.dataPathPort,
+        nodeSubnet: (this.state.self?.ranges ?? DEFAULT_NODE_RANGES).subnet,
         encryptionKeys: this.#encryption.publicKeys(),
         encryptionProblem: this.#encryption.problem(),
-        problems: this.#ports.problems,
+        problems: [...this.#ports.problems, ...this.#egressProblems()],
       }),
     })
     this.#queue = new StepQueue((keys) => this.#runStep(keys))
@@ -133,6 +136,22 @@ export class NodeDataPlane {
 
   get state(): DesiredState {
     return this.#store.state
+  }
+
+  /**
+   * The settings that the kernel should have now. Containers keep their addresses, so the egress network keeps its subnet until the
+   * engine removes it.
+   */
+  get config(): DataPlaneConfig {
+    const { instance } = this.#options
+    const { self } = this.state
+    const egress = [...this.engine.networks.values()].findLast(({ networkId }) => networkId === EGRESS_NETWORK_ID)
+    const dataPathPort = (self?.dataPathPort || DEFAULT_PORT) + PORTS_PER_INSTANCE * instance
+    return dataPlaneConfig({ instance, dataPathPort, ranges: self?.ranges, egressSubnet: egress?.subnets[0] })
+  }
+
+  get #hasOldConfig(): boolean {
+    return !isDeepStrictEqual(this.#config, this.config)
   }
 
   /** Loads the state that was saved last, and applies it to the kernel. After a failure, the next audit tries again. */
@@ -183,6 +202,7 @@ export class NodeDataPlane {
       }
       await sleep(clock, 50)
     }
+    if (networkId === EGRESS_NETWORK_ID && this.#hasOldConfig) await this.#queue.take(undefined)
     await this.#queue.settled()
   }
 
@@ -288,8 +308,8 @@ export class NodeDataPlane {
       await this.#takeDown()
       return
     }
-    const config = this.#configFor(self.dataPathPort)
-    if (!this.#kernel || this.#config?.dataPathPort !== config.dataPathPort) {
+    const { config } = this
+    if (!this.#kernel || this.#hasOldConfig) {
       await this.#kernel?.close()
       // If `open` fails below, `#kernel` must stay empty, so that the next attempt creates it again.
       this.#kernel = undefined
@@ -302,7 +322,9 @@ export class NodeDataPlane {
       const kernel = new KernelDataPlane({ config, servedPorts: this.#ports.served, clock, log, onDrift })
       await kernel.open(this.state, [...this.engine.locals()])
       this.#kernel = kernel
-      await this.#names.open(config)
+      await this.#names.audit(config)
+      this.#names.changed(keys)
+      this.#report.post()
       return
     }
     const portsMayDiffer = !keys || keys.some(({ kind }) => kind === 'overlay-service' || kind === 'overlay-network')
@@ -313,9 +335,11 @@ export class NodeDataPlane {
     this.#names.changed(keys)
   }
 
-  #configFor(clusterPort: number): DataPlaneConfig {
-    const { instance } = this.#options
-    return dataPlaneConfig({ instance, dataPathPort: (clusterPort || DEFAULT_PORT) + PORTS_PER_INSTANCE * instance })
+  #egressProblems(): readonly DataPlaneProblem[] {
+    const { egressSubnet } = this.config
+    if (egressSubnet === halvesOf(this.state.self?.ranges ?? DEFAULT_NODE_RANGES).egress) return []
+    const message = `containers on this node still have addresses in ${egressSubnet}, from the former node subnet: drain the node to move them`
+    return [{ code: 'OLD_NODE_SUBNET', message, subject: '' }]
   }
 
   /** All ports that services publish through the ingress network. */
@@ -351,7 +375,7 @@ export class NodeDataPlane {
    * True if the node has left its cluster but its data plane is still in the kernel, because an earlier process ended during the removal.
    */
   #isRemovalUnfinished(): boolean {
-    return this.state.revision > 0 && existsSync(namespacePath(this.#configFor(DEFAULT_PORT)))
+    return this.state.revision > 0 && existsSync(namespacePath(this.config))
   }
 
   async #takeDown(): Promise<void> {
@@ -363,7 +387,7 @@ export class NodeDataPlane {
     await kernel?.close()
     // If the network namespace is missing, remove nothing: there is no data plane, and links with the same names may
     // belong to another program.
-    const config = this.#config ?? this.#configFor(DEFAULT_PORT)
+    const config = this.#config ?? this.config
     if (kernel || existsSync(namespacePath(config))) await KernelDataPlane.remove(config)
   }
 
@@ -384,7 +408,8 @@ export class NodeDataPlane {
     const checksTunnels = this.#audits++ % TUNNEL_AUDITS === 0
     const comparesKernel = this.#kernel?.isAuditDue ?? checksTunnels
     try {
-      if (this.#queue.isBehind || (this.state.self && !this.#kernel)) await this.#queue.take(undefined)
+      if (this.#queue.isBehind || (this.state.self && (!this.#kernel || this.#hasOldConfig)))
+        await this.#queue.take(undefined)
       await this.#queue.settled()
       if (this.#kernel) {
         // Check the encryption more often than the kernel: the check costs nothing if no network is encrypted.

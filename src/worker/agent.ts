@@ -3,7 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
-import type { DataPlaneReport } from '../api/data-plane.ts'
+import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import {
   type AttachmentRequest,
@@ -12,6 +12,7 @@ import {
   type ManagerMessage,
   type StreamRequest,
 } from '../api/dispatcher.ts'
+import { DEFAULT_NODE_RANGES } from '../api/node-ranges.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { compareTaskStates, type NodeDescription } from '../api/spec.ts'
 import { PLANNED_STOP_MS } from '../api/witness.ts'
@@ -114,7 +115,10 @@ export class Agent {
   readonly #attachments: Attachments
   #proxies: ProxyKeeper | undefined
   #link: DataPlaneLink | undefined
+  /** The data plane's last report, and the same with `#ownProblems`. */
+  #dataPlaneReport: DataPlaneReport | undefined
   #report: DataPlaneReport | undefined
+  #ownProblems: readonly DataPlaneProblem[] = []
   #toldReport: DataPlaneReport | undefined
   /** feature level of the manager in the current session */
   #managerLevel = 0
@@ -501,7 +505,10 @@ export class Agent {
         this.#departure?.bypassed(message.taskIds)
         return
       case 'cluster':
-        this.#link?.setDataPathPort(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT)
+        this.#link?.setSettings(
+          message.dataPathPort ?? DEFAULT_DATA_PATH_PORT,
+          message.nodeRanges ?? DEFAULT_NODE_RANGES,
+        )
         this.#picker.update(message.managers)
         this.#writer.add([{ kind: 'managers', managers: this.#picker.managers }])
         this.#options.onClusterChange(message)
@@ -533,8 +540,16 @@ export class Agent {
     this.#statuses.add(id, { ...status, state: 'running', message: 'attached', timestamp })
   }
 
+  /** Sets the problems of this node's network that only swarmd knows. Managers get them with the data plane's report. */
+  setOwnProblems(problems: readonly DataPlaneProblem[]): void {
+    if (problems.length + this.#ownProblems.length === 0) return
+    this.#ownProblems = problems
+    if (this.#dataPlaneReport) this.#onReport(this.#dataPlaneReport)
+  }
+
   #onReport(report: DataPlaneReport): void {
-    this.#report = report
+    this.#dataPlaneReport = report
+    this.#report = { ...report, problems: [...this.#ownProblems, ...report.problems].slice(0, MAX_REPORTED) }
     this.#sendReport()
   }
 

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey, type OverlayEndpoint } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
+import { DEFAULT_NODE_RANGES, type NodeRanges } from '../api/node-ranges.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -41,6 +42,7 @@ export class DataPlaneLink {
   /** new end points whose address is still used by another container on this node */
   readonly #held = new Map<string, DataPlaneKey>()
   #dataPathPort = DEFAULT_DATA_PATH_PORT
+  #ranges = DEFAULT_NODE_RANGES
   #everythingKnown = false
   #sendComplete = true
   #revision: number
@@ -56,9 +58,11 @@ export class DataPlaneLink {
     this.#revision = options.clock.wallMs()
   }
 
-  setDataPathPort(port: number): void {
-    if (port === this.#dataPathPort) return
+  /** Takes the cluster's settings that concern the data plane. */
+  setSettings(port: number, ranges: NodeRanges): void {
+    if (port === this.#dataPathPort && isDeepStrictEqual(ranges, this.#ranges)) return
     this.#dataPathPort = port
+    this.#ranges = ranges
     this.#sendComplete = true
     this.#wake()
   }
@@ -141,7 +145,8 @@ export class DataPlaneLink {
   #self(): Self | undefined {
     const { nodeId } = this.#options
     const peer = this.#wanted.state.peers.get(nodeId)
-    return peer && { nodeId, number: peer.number, address: peer.address, dataPathPort: this.#dataPathPort }
+    const ranges = isDeepStrictEqual(this.#ranges, DEFAULT_NODE_RANGES) ? {} : { ranges: this.#ranges }
+    return peer && { nodeId, number: peer.number, address: peer.address, dataPathPort: this.#dataPathPort, ...ranges }
   }
 
   #take(self: Self): DesiredChange {

@@ -3,6 +3,7 @@
 
 import type { DataPlaneReport } from '../api/data-plane.ts'
 import type { ProbeAnswer } from '../api/network-check.ts'
+import { DEFAULT_NODE_RANGES } from '../api/node-ranges.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { CodedError } from '../lib/errors.ts'
 import { untilAborted } from '../lib/scope.ts'
@@ -18,6 +19,7 @@ export const QUIET_REPORT: DataPlaneReport = {
   encryptionKeys: [],
   encryptionProblem: '',
   routes: [],
+  nodeSubnet: DEFAULT_NODE_RANGES.subnet,
   problems: [],
 }
 
@@ -66,6 +68,8 @@ export class SimulatedDataPlane implements DataPlane {
         throw new CodedError('DATA_PLANE_ORDER', `revision ${change.revision} is not higher than the last one`)
       this.#kernel.apply(change)
       this.changes.push(change)
+      const { subnet } = change.self?.ranges ?? DEFAULT_NODE_RANGES
+      if (subnet !== this.#report.nodeSubnet) this.say({ nodeSubnet: subnet })
     })()
     this.#queue = mine.catch(() => {})
     return mine

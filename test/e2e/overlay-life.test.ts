@@ -1,7 +1,6 @@
 // The data plane while its host changes: engines that are killed or restarted while containers run, other MTUs, a cold boot in
 // either order, and two nodes in one network namespace.
 
-import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -14,6 +13,7 @@ import { Cluster } from './support/cluster.ts'
 import { addressesOf, fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
 import { ask } from './support/outside.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
+import { beside, steady } from './support/steady.ts'
 
 const WAIT_MS = 120_000
 const PORT = 8080
@@ -68,8 +68,9 @@ for (const [how, act] of [
   t.test(`with live-restore, ${how} of the engine breaks no connection, and new tasks start afterwards`, async (t) => {
     const web = await running('life-web', 2)
     const before = on(web, n2).containerId
-    const inner = steady(await beside(on(web, n1)), await overlayAddress(on(web, n2)))
-    const outer = steady(lab.clientArgv([]), n2.address)
+    const inner = steady(await beside(on(web, n1)), 'tcp', await overlayAddress(on(web, n2)), PORT)
+    const outer = steady(lab.clientArgv([]), 'tcp', n2.address, PORT)
+    for (const { end } of [inner, outer]) t.teardown(end)
     await cluster.waitFor('both connections answer', async () => inner.answers() > 1 && outer.answers() > 1, WAIT_MS)
     await act()
     const seen = { inner: inner.answers(), outer: outer.answers() }
@@ -92,37 +93,6 @@ for (const [how, act] of [
       WAIT_MS,
     )
   })
-}
-
-/** Prefix of a command that runs in the container's network namespace. `docker exec` would end with the engine. */
-async function beside({ host, containerId }: Inside): Promise<readonly string[]> {
-  const pid = (await host.docker(['inspect', '-f', '{{.State.Pid}}', containerId])).stdout.trim()
-  return host.execArgv(['nsenter', `--net=/proc/${pid}/ns/net`])
-}
-
-interface Steady {
-  readonly answers: () => number
-  readonly isOpen: () => boolean
-}
-
-/** Sends a request four times a second on one connection. @param prefix of the command line */
-function steady(prefix: readonly string[], address: string): Steady {
-  const script = `
-    const socket = require('net').connect(${PORT}, '${address}')
-    socket.on('data', (data) => process.stdout.write(String(data).includes('200 OK') ? 'y' : ''))
-    socket.on('error', () => process.exit(1)).on('close', () => process.exit(1))
-    setInterval(() => socket.write('GET / HTTP/1.1\\r\\nHost: x\\r\\n\\r\\n'), 250)
-    process.stdin.on('end', () => process.exit(0)).resume()
-  `
-  const argv = [...prefix, process.execPath]
-  const [command = '', ...args] = [...argv, '-e', script]
-  const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
-  t.teardown(() => child.stdin.end())
-  let count = 0
-  child.stdout.on('data', (data: Buffer) => {
-    count += data.length
-  })
-  return { answers: () => count, isOpen: () => child.exitCode === null && child.signalCode === null }
 }
 
 t.test('an overlay follows the MTU of the links below it', async (t) => {

@@ -2,7 +2,6 @@
 
 import t from 'tap'
 import { clusterSettingProblem, INGRESS_SUBNET_LABEL } from '../../src/api/cluster-settings.ts'
-import { NODE_SUBNETS } from '../../src/api/defaults.ts'
 import { type Network, type Task, taskName } from '../../src/api/objects.ts'
 import { blockOf } from '../../src/lib/address-block.ts'
 import {
@@ -21,7 +20,6 @@ import { allocateNetwork } from '../../src/manager/allocator/subnets.ts'
 import { networkWarnings } from '../../src/manager/control/networks.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { Store } from '../../src/manager/store/store.ts'
-import { EGRESS_SUBNET, WIREGUARD_SUBNET } from '../../src/overlay/records/data-plane-config.ts'
 import { aCluster, aNetwork, aNode } from '../support/objects.ts'
 import { AllocatorBench } from './support/allocator-bench.ts'
 
@@ -128,8 +126,6 @@ t.test('the ingress network avoids the first host’s routes, or has the request
   const bad = ['', 'x', '8.8.0.0/16', '10.0.0.1/16', '10.0.0.0/25', '100.64.0.0/10', '100.97.0.0/16', 'fd00::/64']
   for (const one of bad)
     t.match(clusterSettingProblem({ [INGRESS_SUBNET_LABEL]: one }), /must be an IPv4 subnet of/, one)
-  for (const [subnet] of [[EGRESS_SUBNET], [WIREGUARD_SUBNET]])
-    t.ok(overlaps(parseCidr(NODE_SUBNETS)!, parseCidr(subnet!)!), 'what nodes use themselves is kept free')
 })
 
 t.test('a new ingress network gets the configured subnet, and no other network does', async (t) => {

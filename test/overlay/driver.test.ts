@@ -200,7 +200,10 @@ t.test('repeated calls, and calls that are missing after a crash, do no harm', a
 
 t.test('networks, end points and allocated addresses survive a restart', async (t) => {
   const { join, call, path } = await driver(t)
-  const pool = await call('IpamDriver.RequestPool', { Pool: '100.96.0.0/16' })
+  const pool = await call('IpamDriver.RequestPool', {
+    Pool: '100.96.0.0/16',
+    Options: { [NETWORK_ID_KEY]: EGRESS_NETWORK_ID },
+  })
   await call('IpamDriver.RequestAddress', { PoolID: pool.PoolID })
   await join(NET, id('1'), '10.0.1.20/24')
   const again = new EngineState(path, silentLog)
@@ -236,7 +239,10 @@ t.test('IPAM accepts all subnets and addresses of the cluster, even overlapping 
 
 t.test('addresses on the egress network are reused late', async (t) => {
   const { call, engine } = await driver(t)
-  const { PoolID } = await call('IpamDriver.RequestPool', { Pool: '100.96.0.0/16' })
+  const { PoolID } = await call('IpamDriver.RequestPool', {
+    Pool: '100.96.0.0/16',
+    Options: { [NETWORK_ID_KEY]: EGRESS_NETWORK_ID },
+  })
   const next = async () => String((await call('IpamDriver.RequestAddress', { PoolID })).Address)
   t.same([await next(), await next()], ['100.96.0.2/16', '100.96.0.3/16'])
   await call('IpamDriver.ReleaseAddress', { PoolID, Address: '100.96.0.2' })
@@ -248,7 +254,10 @@ t.test('addresses on the egress network are reused late', async (t) => {
 
 t.test('what a crash left behind is removed after a while, not at once', async (t) => {
   const { call, join, engine, kernel } = await driver(t)
-  const { PoolID } = await call('IpamDriver.RequestPool', { Pool: '100.96.0.0/16' })
+  const { PoolID } = await call('IpamDriver.RequestPool', {
+    Pool: '100.96.0.0/16',
+    Options: { [NETWORK_ID_KEY]: EGRESS_NETWORK_ID },
+  })
   for (const [EndpointID, Address] of [
     [id('1'), '100.96.0.2/16'],
     [id('2'), '100.96.0.3/16'],

@@ -89,7 +89,7 @@ t.test('names and numbers', async (t) => {
   })
   t.equal(encryptedPortOf(65_000), 64_000)
   t.equal(bridgePort('0123456789abcdef'), 'fh0123456789a')
-  t.equal(wireguardAddress(300), '100.97.1.44')
+  t.equal(wireguardAddress('100.97.0.0/16', 300), '100.97.1.44')
   t.equal(gatewayIpv6('100.64.2.1'), 'fd73:7761:726d:1::6440:201')
   t.match(gatewayBlock(INGRESS, 300), {
     subnet: '100.66.88.0/23',

@@ -3,6 +3,7 @@
 import { createServer } from 'node:net'
 import t from 'tap'
 import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../src/api/data-plane.ts'
+import { ADDRESS_GONE } from '../../src/api/data-plane.ts'
 import type { ProbeResult } from '../../src/api/network-check.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { type CheckedNode, checkResult, planCheck } from '../../src/manager/control/network-check.ts'
@@ -10,6 +11,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { planProbes } from '../../src/overlay/probe/probe-plan.ts'
 import { probe } from '../../src/overlay/probe/prober.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
+import { QUIET_REPORT } from '../../src/worker/simulated-data-plane.ts'
 import { aCluster, aNetwork, aNode, aTask, statusOf } from '../support/objects.ts'
 
 const NAMESPACE = '/run/netns/swarmctl'
@@ -245,6 +247,21 @@ t.test('failures are explained', async (t) => {
     /^n1 cannot reach manager n2 at 10\.77\.0\.2:2377\/tcp: a firewall seems to drop it$/,
   ])
   t.match(problems(result('control', '', 'n2', { state: 'refused' })), [/rejects it, or swarmd does not listen/])
+})
+
+t.test('a node that lacks its address is named as the cause, in both directions and instead of a port', async (t) => {
+  const [n1, n2] = [store.get('node', 'n1')!, store.get('node', 'n2')!]
+  const lacksAddress = { address: '10.77.0.2', others: ['10.77.0.42'] }
+  const said = (node: typeof n2, ...more: readonly ProbeResult[]) =>
+    checkResult(store, [
+      { node: n1, answer: { results: [result('network', 'secret', 'n2', NOTHING), ...more] } },
+      { node, answer: { results: [result('network', 'front', 'n1', NOTHING)], lacksAddress } },
+    ]).Problems
+  const cause = /nothing passes: n2 announces 10\.77\.0\.2, but has 10\.77\.0\.42: if its address has changed/
+  t.match(said(n2), [cause, cause])
+  t.match(said(n2, result('network', 'ingress', 'n2'))[0], 'WireGuard', 'a NAT that works is not the cause')
+  const dataPath = { ...QUIET_REPORT, problems: [{ code: ADDRESS_GONE, message: 'it is gone', subject: '' }] }
+  t.match(said({ ...n2, dataPath }), [/n2 reports: it is gone$/, /n2 reports: it is gone$/])
 })
 
 t.test('a task that waits for its restart is not a network failure', async (t) => {

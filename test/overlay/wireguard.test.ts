@@ -42,7 +42,14 @@ function plan(
   ages: Record<string, number> = {},
 ): Tunnels {
   const self = { nodeId: `node${number}`, number }
-  return planTunnels({ config, self, peers, keys: own, handshakeAges: new Map(Object.entries(ages)) })
+  return planTunnels({
+    config,
+    subnet: '100.97.0.0/16',
+    self,
+    peers,
+    keys: own,
+    handshakeAges: new Map(Object.entries(ages)),
+  })
 }
 
 t.test('parses its own announcements, and ignores invalid ones', async (t) => {
@@ -200,7 +207,7 @@ t.test('reads the output of wg, and writes its configuration', async (t) => {
 t.test('devices get their address and routes, and foreign ones are removed', async (t) => {
   const tunnels = plan(1, keys(1), [peer(2, keys(1))])
   const observed = (part: Partial<ObservedLinks>): ObservedLinks => ({
-    blackhole: true,
+    blackholes: [],
     devices: new Map([['swc-wg0a', { mtu: 1420, up: true, addresses: ['100.97.0.1/32'] }]]),
     routes: new Map([['100.97.0.2', 'swc-wg0a']]),
     ...part,

@@ -12,6 +12,7 @@ import { dataPlaneComplaints } from './cluster-data-plane.ts'
 import { mayWait } from './cluster-dependencies.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { isSound } from './cluster-programs.ts'
+import { rangeComplaints } from './cluster-ranges.ts'
 import { volumeComplaints, waitsForVolume } from './cluster-volumes.ts'
 
 /** @returns texts for people; empty if everything is right */
@@ -29,6 +30,7 @@ export function complaints(machines: readonly SimMachine[], seenOrphans: Set<str
     ...volumeComplaints(leader.store),
     ...ofContainers(leader, machines, seenOrphans),
     ...dataPlaneComplaints(leader.store, machines),
+    ...rangeComplaints(leader.store, machines),
   ]
 }
 

@@ -5,7 +5,7 @@ import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import type { Network, Node, Service } from '../../src/api/objects.ts'
 import { publishLabel } from '../../src/api/publish-addresses.ts'
 import { DRAIN_LABEL, RESTART_MAX_DELAY_LABEL } from '../../src/api/service-labels.ts'
-import type { Labels, PortConfig, ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
+import type { Labels, PortConfig, ServiceSpec, SwarmSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { staticAddresses, staticAddressLabel } from '../../src/api/static-addresses.ts'
 import { formatAddress, parseCidr } from '../../src/lib/cidr.ts'
 import { CodedError } from '../../src/lib/errors.ts'
@@ -23,6 +23,7 @@ import { noExternalCa } from '../support/no-external-ca.ts'
 import { loginAt } from './cluster-logins.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
 import { PROGRAMS, type Registry } from './cluster-programs.ts'
+import { NODE_SUBNETS, withNodeSubnet } from './cluster-ranges.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
 const NANOS_PER_MS = 1e6
@@ -45,18 +46,20 @@ export interface Operation {
   readonly perform: (context: OperatorContext) => Promise<unknown>
 }
 
-const ROOT_ROTATION: Operation = {
-  text: 'rotate the root',
-  scope: { kind: 'other' },
-  perform: async (context) => {
+function clusterUpdate(text: string, change: (spec: SwarmSpec) => SwarmSpec): Operation {
+  const perform = async (context: OperatorContext) => {
     const cluster = requireCluster(context.view)
-    const { CAConfig } = cluster.spec
-    const spec = { ...cluster.spec, CAConfig: { ...CAConfig, ForceRotate: (CAConfig?.ForceRotate ?? 0) + 1 } }
     const rotate = { workerToken: false, managerToken: false, unlockKey: false }
     const newToken = (digest: string) => makeJoinToken(digest, context.random)
-    await updateCluster(context, cluster.meta.version, spec, rotate, newToken, noExternalCa)
-  },
+    await updateCluster(context, cluster.meta.version, change(cluster.spec), rotate, newToken, noExternalCa)
+  }
+  return { text, scope: { kind: 'other' }, perform }
 }
+
+const ROOT_ROTATION = clusterUpdate('rotate the root', ({ CAConfig, ...spec }) => ({
+  ...spec,
+  CAConfig: { ...CAConfig, ForceRotate: (CAConfig?.ForceRotate ?? 0) + 1 },
+}))
 
 /** As `docker stack rm`, which does not wait between a service and its networks. */
 async function removeAsStack(context: OperatorContext, { id, spec }: Service): Promise<void> {
@@ -95,7 +98,12 @@ export class Operator {
     const { view } = context
     // The operator of data has the services with volumes.
     const services = view.list('service').filter(({ spec }) => !spec.TaskTemplate?.ContainerSpec?.Mounts)
-    if (this.#random.float() < 0.03) return ROOT_ROTATION
+    const share = this.#random.float()
+    if (share < 0.03) return ROOT_ROTATION
+    if (share < 0.06) {
+      const subnet = this.#pick(NODE_SUBNETS)!
+      return clusterUpdate(`move the nodes to ${subnet}`, (spec) => withNodeSubnet(spec, subnet))
+    }
     if (!calm && this.#random.float() < this.#profile.nodeOperationShare) return this.#nodeOperation(context)
     if (services.length === 0 || (services.length < this.#profile.maxServices && this.#random.float() < 0.3))
       return this.#create(context)

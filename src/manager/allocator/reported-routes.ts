@@ -2,9 +2,9 @@
 // behind that route any more.
 
 import type { DataPlaneProblem } from '../../api/data-plane.ts'
-import { NODE_SUBNETS } from '../../api/defaults.ts'
+import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node } from '../../api/objects.ts'
-import { type Cidr, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
+import { type Cidr, containsCidr, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
 import { subnetsOf } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -39,24 +39,30 @@ export function reportedRoutes(view: Pick<StoreView, 'list'>): readonly Reported
 }
 
 /**
- * Finds a node's routes that overlap with cluster networks, or with the subnet that every node uses for its containers.
- * Returns one problem for each such route.
+ * Finds a node's routes that overlap with cluster networks, or with the subnet that every node uses for itself. A route within one that
+ * has a problem gets none, because a VPN has a route for each of its peers.
  */
-export function overlapProblems(view: Pick<StoreView, 'list'>, routes: readonly string[]): readonly DataPlaneProblem[] {
+export function overlapProblems(
+  view: Pick<StoreView, 'list' | 'cluster'>,
+  routes: readonly string[],
+): readonly DataPlaneProblem[] {
   const networks = view.list('network')
-  const own = parseCidr(NODE_SUBNETS)
-  return routes.flatMap((route): readonly DataPlaneProblem[] => {
-    const cidr = parseRoute(route)
-    if (!cidr) return []
+  const { subnet: nodeSubnet } = nodeRangesOf(view.cluster()?.spec)
+  const own = parseCidr(nodeSubnet)
+  const problems: DataPlaneProblem[] = []
+  const told: Cidr[] = []
+  const tell = (cidr: Cidr, over: string, subject: string): void => {
+    const message = `the route ${formatCidr(cidr)} of this host overlaps with ${over} do not reach what is behind it`
+    problems.push({ code: 'ROUTE_OVERLAP', message, subject })
+    told.push(cidr)
+  }
+  for (const cidr of routes.flatMap((route) => parseRoute(route) ?? []).sort((a, b) => a.prefix - b.prefix)) {
+    if (told.some((wider) => containsCidr(wider, cidr))) continue
     const [network, ...more] = networks.filter((one) => subnetsOf(one).some((subnet) => overlaps(subnet, cidr)))
     const others = more.length > 0 ? ` and ${more.length} more` : ''
-    const over = network
-      ? `network ${network.spec.Name ?? network.id}${others}: containers there do`
-      : own && overlaps(own, cidr)
-        ? `${NODE_SUBNETS}, which swarmd uses on every node: containers on overlay networks do`
-        : undefined
-    if (over === undefined) return []
-    const message = `the route ${route} of this host overlaps with ${over} not reach what is behind it`
-    return [{ code: 'ROUTE_OVERLAP', message, subject: network?.id ?? '' }]
-  })
+    if (network) tell(cidr, `network ${network.spec.Name ?? network.id}${others}: containers there`, network.id)
+    if (own && overlaps(own, cidr))
+      tell(cidr, `${nodeSubnet}, which swarmd uses on every node: containers on overlay networks`, '')
+  }
+  return problems
 }

@@ -9,9 +9,9 @@ import {
   DEFAULT_INGRESS_SUBNET,
   DEFAULT_SUBNET_SIZE,
   INGRESS_PREFIX_MAX,
-  NODE_SUBNETS,
   OTHER_INGRESS_SUBNETS,
 } from '../../api/defaults.ts'
+import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
 import type { IpamConfig, NetworkSpec } from '../../api/spec.ts'
 import { VXLAN_IDS_OPTION } from '../../api/validation/payload.ts'
@@ -64,8 +64,8 @@ export function allocateNetwork(
   for (const { cidr } of given) {
     const clash = overlappingNetwork(others, [cidr])
     if (clash) return overlap(cidr, clash)
-    if (overlapsOwn(cidr)) {
-      const message = `${OVERLAP}: subnet ${formatCidr(cidr)} overlaps with ${NODE_SUBNETS}, which swarmd uses on every node`
+    if (overlapsOwn(view, cidr)) {
+      const message = `${OVERLAP}: subnet ${formatCidr(cidr)} overlaps with ${nodeRangesOf(view.cluster()?.spec).subnet}, which swarmd uses on every node`
       return { kind: 'refused', code: 'SUBNET_OVERLAP', message }
     }
   }
@@ -112,8 +112,8 @@ interface Given {
 
 const OVERLAP = 'Pool overlaps with other one on this address space'
 
-function overlapsOwn(cidr: Cidr): boolean {
-  const own = parseCidr(NODE_SUBNETS)
+function overlapsOwn(view: Pick<StoreView, 'cluster'>, cidr: Cidr): boolean {
+  const own = parseCidr(nodeRangesOf(view.cluster()?.spec).subnet)
   return own !== undefined && overlaps(own, cidr)
 }
 
@@ -127,10 +127,11 @@ function ingressSubnet(
   avoid: readonly Cidr[],
 ): Cidr | undefined {
   const told = ingressSubnetOf(view.cluster()?.spec)
-  if (told !== undefined) return parseCidr(told)
+  const configured = told === undefined ? undefined : parseCidr(told)
+  if (configured && !overlapsOwn(view, configured)) return configured
   const free = [DEFAULT_INGRESS_SUBNET, ...OTHER_INGRESS_SUBNETS].flatMap((text) => {
     const cidr = parseCidr(text)
-    return cidr && !overlappingNetwork(networks, [cidr]) ? [cidr] : []
+    return cidr && !overlappingNetwork(networks, [cidr]) && !overlapsOwn(view, cidr) ? [cidr] : []
   })
   const clear = free.find((cidr) => !avoid.some((one) => overlaps(one, cidr)))
   return clear ?? free[0] ?? parseCidr(DEFAULT_INGRESS_SUBNET)
@@ -180,7 +181,8 @@ function nextSubnet(
 ): Cidr | undefined {
   const { pools, size } = poolsOf(view)
   // Other networks never get the ingress network's subnet, so that users can remove and recreate the ingress network.
-  const kept = [ingressSubnetOf(view.cluster()?.spec) ?? DEFAULT_INGRESS_SUBNET, NODE_SUBNETS]
+  const { subnet, entryAddress } = nodeRangesOf(view.cluster()?.spec)
+  const kept = [ingressSubnetOf(view.cluster()?.spec) ?? DEFAULT_INGRESS_SUBNET, subnet, `${entryAddress}/32`]
   const taken = [...networks.flatMap(subnetsOf), ...avoid, ...kept.flatMap((text) => parseCidr(text) ?? [])].sort(
     byBase,
   )

@@ -6,6 +6,7 @@ import type { Cluster, RootCa } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { validateSwarmSpec } from '../../api/validation/payload.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { requireMovableRanges } from '../allocator/node-range-choice.ts'
 import { changedRootCa } from '../ca/ca-config.ts'
 import type { ExternalSigner } from '../ca/external-ca.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
@@ -45,6 +46,7 @@ export async function updateCluster(
     const current = requireCluster(view)
     if (version !== current.meta.version || version !== cluster.meta.version) throw outOfSequence()
     requireClusterLabelLevels(current, wanted.Labels)
+    requireMovableRanges(view, wanted)
     const object: Cluster = {
       ...current,
       spec: withoutSigner(wanted),

@@ -1,6 +1,7 @@
 // `swarmctl network check`: which nodes test which connections, and what their answers mean. Pure.
 
 import { isIP } from 'node:net'
+import { ADDRESS_GONE } from '../../api/data-plane.ts'
 import type { ManagerAddress } from '../../api/dispatcher.ts'
 import type {
   NetworkCheckJson,
@@ -40,6 +41,7 @@ export interface CheckedNode {
 export function checkResult(view: StoreView, checked: readonly CheckedNode[]): NetworkCheckJson {
   const probes: NetworkProbeJson[] = []
   const problems: string[] = []
+  const causes = addressCauses(checked)
   for (const { node, answer } of checked) {
     const from = nameOf(node)
     if ('error' in answer) {
@@ -51,7 +53,8 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
       const to = nameOf(view.get('node', result.to)!)
       const network = result.kind === 'network' ? view.get('network', result.networkId) : undefined
       if (network) probes.push(probeJson(result, network, from, to))
-      const problem = problemOf(result, { from, to, network, view, results: answer.results })
+      const cause = causes.get(result.to) ?? (result.kind === 'network' ? causes.get(node.id) : undefined)
+      const problem = problemOf(result, { from, to, network, view, results: answer.results, cause })
       if (problem !== '') problems.push(problem)
     }
   }
@@ -66,6 +69,30 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
     Probes: probes,
     Problems: problems,
   }
+}
+
+/**
+ * By node id: what is wrong with the address of a node at which no other node reaches it. Others then drop the node's packets too, because
+ * they come from an unknown address.
+ */
+function addressCauses(checked: readonly CheckedNode[]): ReadonlyMap<string, string> {
+  const results = checked.flatMap(({ answer }) => ('error' in answer ? [] : answer.results))
+  const reached = new Set(
+    results.filter(({ kind, answered }) => kind === 'network' && answered > 0).map(({ to }) => to),
+  )
+  return new Map(
+    checked.flatMap(({ node, answer }): readonly (readonly [string, string])[] => {
+      if (reached.has(node.id)) return []
+      const gone = node.dataPath?.problems.find(({ code }) => code === ADDRESS_GONE)
+      if (gone) return [[node.id, `${nameOf(node)} reports: ${gone.message}`]]
+      const lack = 'error' in answer ? undefined : answer.lacksAddress
+      if (!lack) return []
+      const { address, others } = lack
+      const has = `${nameOf(node)} announces ${address}, but has ${others.join(', ') || 'no address'}`
+      const nat = `behind a NAT, ${address} must lead to it and be the source of its packets, with UDP ${node.dataPath?.port} let through`
+      return [[node.id, `${has}: if its address has changed, let it leave and join again; ${nat}`]]
+    }),
+  )
 }
 
 function probeJson(result: ProbeResult, network: Network, from: string, to: string): NetworkProbeJson {
@@ -96,10 +123,12 @@ interface Circumstances {
   readonly network: Network | undefined
   readonly view: StoreView
   readonly results: readonly ProbeResult[]
+  /** what is wrong with the address of one of the two nodes */
+  readonly cause: string | undefined
 }
 
 /** Text for users with a hint what to check; empty if the connection works. */
-function problemOf(result: ProbeResult, { from, to, network, view, results }: Circumstances): string {
+function problemOf(result: ProbeResult, { from, to, network, view, results, cause }: Circumstances): string {
   const { kind, state, address, sent, answered, mtu } = result
   if (kind === 'control') {
     if (state === 'open') return ''
@@ -109,7 +138,7 @@ function problemOf(result: ProbeResult, { from, to, network, view, results }: Ci
         : state === 'refused'
           ? 'a firewall rejects it, or swarmd does not listen there'
           : 'there is no route'
-    return `${from} cannot reach manager ${to} at ${address}/tcp: ${hint}`
+    return `${from} cannot reach manager ${to} at ${address}/tcp: ${cause ?? hint}`
   }
   if (!network) return ''
   const by = isIP(address) === 6 ? ' by IPv6' : ''
@@ -122,7 +151,7 @@ function problemOf(result: ProbeResult, { from, to, network, view, results }: Ci
     case 'unreachable': {
       const stopped = stoppedTaskAt(view, network.id, address)
       if (stopped) return `${where} nothing could be tested: ${stoppedHint(stopped, address)}`
-      return `${where} nothing passes: ${unreachableHint(result, network, view, results, to)}`
+      return `${where} nothing passes: ${cause ?? unreachableHint(result, network, view, results, to)}`
     }
     default:
       return ''

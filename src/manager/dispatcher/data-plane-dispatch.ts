@@ -1,7 +1,8 @@
 // The dispatcher's work for data planes: sends records to the nodes that need them. Before a task stops, it also makes
 // all nodes withdraw the task's end points, which means that they send the task no new connections.
 
-import type { DataPlaneReport } from '../../api/data-plane.ts'
+import { type DataPlaneReport, hasFixedRanges } from '../../api/data-plane.ts'
+import { DEFAULT_NODE_RANGES, NODE_SUBNET_LABEL, nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
@@ -20,8 +21,17 @@ export function withDataPath(view: StoreView, node: Node, report: DataPlaneRepor
   const dataPath = report && nextDataPath(node.dataPath, report)
   if (!dataPath) return node
   const problems = dataPath.problems.filter(({ code }) => code !== 'ROUTE_OVERLAP')
-  return { ...node, dataPath: { ...dataPath, problems: [...problems, ...overlapProblems(view, dataPath.routes)] } }
+  const all = [...problems, ...overlapProblems(view, dataPath.routes)]
+  // An older version would send its encrypted packets to addresses that no other node has.
+  const isLeftBehind =
+    hasFixedRanges(dataPath) && nodeRangesOf(view.cluster()?.spec).subnet !== DEFAULT_NODE_RANGES.subnet
+  return { ...node, dataPath: { ...dataPath, ...(isLeftBehind && CANNOT_ENCRYPT), problems: all } }
 }
+
+const CANNOT_ENCRYPT = {
+  encryptionKeys: [],
+  encryptionProblem: `this version of swarmd does not know the setting ${NODE_SUBNET_LABEL}: upgrade it`,
+} as const
 
 /**
  * The report to store. If the data plane does not answer, only the problems are updated: its last keys and port stay,

@@ -10,6 +10,7 @@ import {
   type StreamRequest,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
+import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
@@ -123,7 +124,7 @@ export class Dispatcher {
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const scope = new Scope(signal)
     this.#scope = scope
-    const unsubscribe = this.#options.subscribe((events) => this.#changed(events))
+    const unsubscribe = this.#options.subscribe((events) => this.#changed(scope, events))
     let sweep: Timer | undefined
     const schedule = (): void => {
       sweep = this.#clock.setTimer(SWEEP_INTERVAL_MS, () => {
@@ -454,7 +455,7 @@ export class Dispatcher {
     scope.spawn('node update', () => mine)
   }
 
-  #changed(events: readonly StoreEvent[]): void {
+  #changed(scope: Scope, events: readonly StoreEvent[]): void {
     let clusterChanged = false
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
@@ -467,6 +468,11 @@ export class Dispatcher {
       if (event.objectKind === 'node') clusterChanged = this.#nodeChanged(event) || clusterChanged
       if (event.objectKind === 'cluster') clusterChanged = concernsWorkers(event) || clusterChanged
       if (event.objectKind === 'service') this.#serviceChanged(event)
+    }
+    // A new ingress network can end a node's overlap with a route, without a new report.
+    if (events.some(({ new: next }) => next?.kind === 'network' && next.spec.Ingress)) {
+      for (const nodeId of this.#sessions.keys())
+        this.#write(scope, nodeId, (node) => withDataPath(this.#view, node, node.dataPath))
     }
     if (!clusterChanged) return
     for (const session of this.#sessions.values()) {
@@ -515,6 +521,7 @@ export class Dispatcher {
       taskSocket: taskSocketOf(cluster?.spec),
       cleanUp: cleanUpOf(cluster?.spec),
       dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
+      nodeRanges: nodeRangesOf(cluster?.spec),
     })
   }
 }
@@ -530,7 +537,8 @@ function concernsWorkers({ old, new: next }: StoreEvent): boolean {
   const after = next?.kind === 'cluster' ? next : undefined
   const roots = (cluster: typeof before) => JSON.stringify(cluster && trustDigests(cluster))
   if (before?.rootCa !== after?.rootCa && roots(before) !== roots(after)) return true
-  const settings = (spec: SwarmSpec | undefined) => JSON.stringify([taskSocketOf(spec), cleanUpOf(spec)])
+  const settings = (spec: SwarmSpec | undefined) =>
+    JSON.stringify([taskSocketOf(spec), cleanUpOf(spec), nodeRangesOf(spec)])
   return settings(before?.spec) !== settings(after?.spec)
 }
 

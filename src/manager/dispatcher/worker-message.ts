@@ -89,6 +89,7 @@ function parseDataPath(value: unknown): DataPlaneReport {
     routes: list(report.routes, 'routes', MAX_REPORTED, (route) => text(route, 'route')).filter(
       (route) => parseCidr(route) !== undefined,
     ),
+    ...(report.nodeSubnet !== undefined && { nodeSubnet: text(report.nodeSubnet, 'nodeSubnet') }),
     problems: list(report.problems, 'problems', MAX_REPORTED, (each) => {
       const problem = fields(each, 'problem')
       return {

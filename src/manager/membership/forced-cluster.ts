@@ -4,6 +4,7 @@ import { swarmSpecWithDefaults } from '../../api/defaults.ts'
 import type { Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
+import { requireMovableRanges } from '../allocator/node-range-choice.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
 
@@ -33,6 +34,7 @@ export function forcedChanges(
   const cluster = view.cluster()
   if (cluster) {
     const spec = mergedSpec(cluster.spec, given)
+    requireMovableRanges(view, spec)
     const locks = spec.EncryptionConfig?.AutoLockManagers === true
     const unlockKey = locks ? cluster.unlockKey || newUnlockKey(random) : ''
     const featureLevel = Math.max(cluster.featureLevel, manager.featureLevel)

@@ -91,6 +91,10 @@ export class NetClient implements DataPlane, WitnessControl {
   }
 
   async facts(): Promise<DataPlaneFacts> {
+    const { pid, facts } = await this.#connect()
+    if (pid === this.#syncedPid || !this.#sending) return facts
+    // The first state brings the cluster's ranges.
+    await this.#allSent(this.#closed.signal)
     return (await this.#connect()).facts
   }
 

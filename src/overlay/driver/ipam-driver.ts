@@ -1,9 +1,9 @@
 // Docker's remote IPAM driver. The managers allocate addresses and swarmd passes them to the engine, so this driver
 // accepts every address that the engine requests. It allocates addresses itself only on the node's egress network.
 
-import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { type Cidr, containsAddress, formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { EGRESS_GATEWAY, EGRESS_SUBNET } from '../records/data-plane-config.ts'
+import { EGRESS_NETWORK_ID } from '../records/desired-state.ts'
 import { NETWORK_ID_KEY } from '../records/driver-options.ts'
 import type { EngineState } from './engine-state.ts'
 import { type Answer, type Method, record, text } from './network-driver.ts'
@@ -35,12 +35,12 @@ function requestPool(request: Answer): Answer {
 }
 
 async function requestAddress(engine: EngineState, request: Answer): Promise<Answer> {
-  const { subnet, text: subnetText } = poolOf(request)
+  const subnet = poolOf(request)
   const wished = text(request.Address)
   const isGateway = text(record(request.Options).RequestAddressType) === GATEWAY_REQUEST
   if (wished) return answer(wished, subnet)
   if (isGateway) return answer(formatAddress({ family: subnet.family, value: subnet.base + 1n }), subnet)
-  if (subnetText === EGRESS_SUBNET) return answer(await allocateEgress(engine, subnet), subnet)
+  if (isEgress(request)) return answer(await allocateEgress(engine, subnet), subnet)
   throw new CodedError(
     'NO_ADDRESS',
     "the cluster allocates this network's addresses: create the container through swarmd's API, not the engine's",
@@ -48,7 +48,7 @@ async function requestAddress(engine: EngineState, request: Answer): Promise<Ans
 }
 
 async function releaseAddress(engine: EngineState, request: Answer): Promise<Answer> {
-  if (subnetOf(request) === EGRESS_SUBNET && engine.egress.delete(text(request.Address))) await engine.save()
+  if (isEgress(request) && engine.egress.delete(text(request.Address))) await engine.save()
   return {}
 }
 
@@ -57,34 +57,28 @@ async function allocateEgress(engine: EngineState, subnet: Cidr): Promise<string
   const first = subnet.base + 1n
   const count = 2n ** BigInt(32 - subnet.prefix) - 2n
   if (BigInt(engine.egress.size) >= count - 1n) {
-    throw new CodedError('EGRESS_FULL', `no free address in ${EGRESS_SUBNET} for containers on this node`)
+    throw new CodedError('EGRESS_FULL', `no free address in ${formatCidr(subnet)} for containers on this node`)
   }
-  const last = parseAddress([...engine.egress].at(-1) ?? EGRESS_GATEWAY)
+  const last = parseAddress([...engine.egress].at(-1) ?? '')
   let value = last && containsAddress(subnet, last) ? last.value : first
   for (;;) {
     value = first + ((value - first + 1n) % count)
     const address = formatAddress({ family: 4, value })
-    if (address === EGRESS_GATEWAY || engine.egress.has(address)) continue
+    if (value === first || engine.egress.has(address)) continue
     engine.egress.add(address)
     await engine.save()
     return address
   }
 }
 
-interface Pool {
-  readonly subnet: Cidr
-  readonly text: string
+function isEgress(request: Answer): boolean {
+  return text(request.PoolID).startsWith(`${EGRESS_NETWORK_ID}@`)
 }
 
-function subnetOf(request: Answer): string {
-  return text(request.PoolID).split('@')[1] ?? ''
-}
-
-function poolOf(request: Answer): Pool {
-  const subnetText = subnetOf(request)
-  const subnet = parseCidr(subnetText)
+function poolOf(request: Answer): Cidr {
+  const subnet = parseCidr(text(request.PoolID).split('@')[1] ?? '')
   if (!subnet) throw new CodedError('INVALID_POOL', `no pool has the id "${text(request.PoolID)}"`)
-  return { subnet, text: subnetText }
+  return subnet
 }
 
 function answer(address: string, subnet: Cidr): Answer {

@@ -5,13 +5,7 @@
 import { endpointMac } from '../../api/data-plane.ts'
 import { parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
-import {
-  containerPort,
-  EGRESS_GATEWAY,
-  EGRESS_SUBNET,
-  gatewayBlock,
-  gatewayIpv6,
-} from '../records/data-plane-config.ts'
+import { containerPort, egressGatewayOf, gatewayBlock, gatewayIpv6 } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import {
   ENDPOINT_DNS_KEY,
@@ -23,7 +17,7 @@ import {
   upstreamsOf,
 } from '../records/driver-options.ts'
 import type { ContainerInteriors } from './container-interiors.ts'
-import type { EngineState } from './engine-state.ts'
+import type { EngineNetwork, EngineState } from './engine-state.ts'
 import { isLinkName, LINK_NAME_KEY } from './link-name.ts'
 
 /** What the drivers need from the data plane. */
@@ -44,7 +38,6 @@ export type Answer = Readonly<Record<string, unknown>>
 export type Method = (request: Answer, signal: AbortSignal) => Promise<Answer> | Answer
 
 const GENERIC_OPTIONS = 'com.docker.network.generic'
-const EGRESS_PREFIX_V6 = 96 + Number(EGRESS_SUBNET.split('/')[1])
 
 export function networkDriverMethods(host: DriverHost): Readonly<Record<string, Method>> {
   const nothing = (): Answer => ({})
@@ -236,13 +229,14 @@ function networkOf(host: DriverHost, request: Answer) {
   const id = idOf(request.NetworkID)
   const network = host.engine.networks.get(id)
   if (!network) throw new CodedError('NO_NETWORK', `unknown network ${id}`)
-  return { network, gateway: gatewayOf(host.state(), network.networkId) }
+  return { network, gateway: gatewayOf(host.state(), network) }
 }
 
 /** `undefined`: containers have no default route through this network. */
-function gatewayOf(state: DesiredState, networkId: string): GatewayOf | undefined {
+function gatewayOf(state: DesiredState, { networkId, subnets: [subnet = ''] }: EngineNetwork): GatewayOf | undefined {
   if (networkId === EGRESS_NETWORK_ID) {
-    return { address: EGRESS_GATEWAY, addressV6: (ipv4) => `${gatewayIpv6(ipv4)}/${EGRESS_PREFIX_V6}` }
+    const prefixV6 = 96 + (parseCidr(subnet)?.prefix ?? 0)
+    return { address: egressGatewayOf(subnet), addressV6: (ipv4) => `${gatewayIpv6(ipv4)}/${prefixV6}` }
   }
   const network = state.networks.get(networkId)
   const block = network?.ingress && state.self ? gatewayBlock(network, state.self.number) : undefined

@@ -17,11 +17,10 @@ import {
   bridgePort,
   containerPort,
   type DataPlaneConfig,
-  EGRESS_GATEWAY,
-  EGRESS_SUBNET,
   encryptedPeerMark,
   encryptedRoutingTable,
   GATEWAY_BRIDGE,
+  GATEWAY_BRIDGE_MAC,
   GATEWAY_TUNNEL,
   GATEWAY_TUNNEL_ENCRYPTED,
   type GatewayBlock,
@@ -46,7 +45,7 @@ export interface Surroundings {
   readonly config: DataPlaneConfig
   readonly ipv6: boolean
   readonly self: Self | undefined
-  /** Whether a link of the host has `self.address`. Behind a NAT none has it. */
+  /** Whether `self.address` belongs to the host, and not to a NAT. */
   readonly hasAddress: boolean
   readonly networks: ReadonlyMap<string, OverlayNetwork>
   readonly peersByNumber: ReadonlyMap<number, Peer>
@@ -97,15 +96,14 @@ export function deriveBase(around: Surroundings): readonly KernelEntry[] {
       mask: PEER_MARK_BIT,
       table: MAIN_TABLE,
     })),
-    // a fixed MAC, since containers remember it and must reach the bridge even after the gateway network was replaced
-    { kind: 'link', device: GATEWAY_BRIDGE, make: { kind: 'bridge', mac: endpointMac([EGRESS_GATEWAY]) } },
+    { kind: 'link', device: GATEWAY_BRIDGE, make: { kind: 'bridge', mac: GATEWAY_BRIDGE_MAC } },
     deviceEntry(GATEWAY_BRIDGE, mtu),
     linkLocal(GATEWAY_BRIDGE),
-    { kind: 'address', device: GATEWAY_BRIDGE, address: `${EGRESS_GATEWAY}/${prefixOf(EGRESS_SUBNET)}` },
+    { kind: 'address', device: GATEWAY_BRIDGE, address: `${config.egressGateway}/${prefixOf(config.egressSubnet)}` },
     {
       kind: 'address',
       device: GATEWAY_BRIDGE,
-      address: `${gatewayIpv6(EGRESS_GATEWAY)}/${96 + prefixOf(EGRESS_SUBNET)}`,
+      address: `${gatewayIpv6(config.egressGateway)}/${96 + prefixOf(config.egressSubnet)}`,
     },
   ]
   if (!self || !gateway || !block) return entries
@@ -116,7 +114,7 @@ export function deriveBase(around: Surroundings): readonly KernelEntry[] {
   )
   if (around.encryptedGateway) {
     const encryptedMtu = overlayMtu({ ...gateway, encrypted: true }, around.underlayMtu, self.address)
-    const local = wireguardAddress(self.number)
+    const local = wireguardAddress(config.wireguardSubnet, self.number)
     entries.push(
       ...gatewayTunnel(GATEWAY_TUNNEL_ENCRYPTED, gateway.vni, local, config.encryptedPort, block, encryptedMtu),
     )
@@ -198,7 +196,7 @@ export function deriveNetwork(network: OverlayNetwork, around: Surroundings): re
   const bridge = bridgeName(network)
   const tunnel = tunnelName(network)
   const mtu = networkMtu(network, around)
-  const local = network.encrypted ? wireguardAddress(self.number) : tunnelSource(self, around)
+  const local = network.encrypted ? wireguardAddress(config.wireguardSubnet, self.number) : tunnelSource(self, around)
   const port = network.encrypted ? config.encryptedPort : config.dataPathPort
   return [
     { kind: 'link', device: bridge, make: { kind: 'bridge', mac: bridgeMac(network) } },
@@ -276,7 +274,7 @@ export function deriveLocal(local: LocalAttachment, around: Surroundings): reado
 }
 
 export function placementOf(local: LocalAttachment, around: Surroundings): Placement {
-  const { networks, block, ipv6 } = around
+  const { config, networks, block, ipv6 } = around
   const network = networks.get(local.networkId)
   if (network && !network.ingress) {
     const subnets = network.subnets.flatMap(({ subnet }) => parseCidr(subnet) ?? [])
@@ -287,7 +285,9 @@ export function placementOf(local: LocalAttachment, around: Surroundings): Place
     })
     return { addresses, gateways: [] }
   }
-  const [gateway, prefix] = network ? [block?.address, block?.prefix] : [EGRESS_GATEWAY, prefixOf(EGRESS_SUBNET)]
+  const [gateway, prefix] = network
+    ? [block?.address, block?.prefix]
+    : [config.egressGateway, prefixOf(config.egressSubnet)]
   if (gateway === undefined || prefix === undefined) return { addresses: [], gateways: [] }
   const addresses = local.addresses.filter((address) => !address.includes(':'))
   const v6 = ipv6 ? addresses.map((address) => `${gatewayIpv6(address)}/${96 + prefix}`) : []
@@ -341,7 +341,7 @@ function tunnelEntry(
   encrypted: boolean,
   { config, self }: Surroundings,
 ): KernelEntry {
-  const target = tunnelTarget(peer, encrypted)
+  const target = tunnelTarget(config, peer, encrypted)
   const own = encrypted ? config.encryptedPort : config.dataPathPort
   const port = target.port === own ? 0 : target.port
   // Another node on the same host has the same address as this node. The kernel would pass tunnel packets for this

@@ -36,8 +36,7 @@ export class HostLink {
   }
 
   /**
-   * Adds `entryAddress` to a link that an older version created without this address. Must be called before
-   * rules that use the address are loaded.
+   * Adds `entryAddress` to a link that was created without this address. Must be called before rules that use the address are loaded.
    */
   async renew(): Promise<void> {
     const { hostLink, hostLinkAddress, dataPlaneLink, dataPlaneLinkAddress, entryAddress } = this.#config
@@ -69,7 +68,7 @@ export class HostLink {
     const [host, dataPlane, route] = await Promise.all([
       this.#commands.host('ip', ['-j', '-d', 'addr', 'show', 'dev', hostLink]),
       this.#commands.dataPlane('ip', ['link', 'show', 'dev', dataPlaneLink]),
-      this.#commands.host('ip', ['-4', 'route', 'show', `${entryAddress}/32`]),
+      this.#commands.host('ip', ['-4', 'route', 'show', 'dev', hostLink]),
     ])
     const link = host.status === 0 ? (JSON.parse(host.stdout) as readonly RawLink[])[0] : undefined
     if (link && !isOurs(link, hostLinkAddress)) {
@@ -79,7 +78,11 @@ export class HostLink {
     const addresses = whole ? link.addr_info.map(({ local, prefixlen }) => `${local}/${prefixlen}`) : []
     const missing = wanted.filter((address) => !addresses.includes(address))
     const up = whole && link.flags.includes('UP')
-    const isRouted = route.stdout.includes(` dev ${hostLink} `)
+    const entries = [...route.stdout.matchAll(/^([\d.]+) via (\S+) onlink/gm)].flatMap(([, to = '', via]) =>
+      via === dataPlaneLinkAddress ? [to] : [],
+    )
+    const isRouted = entries.includes(entryAddress)
+    for (const former of entries.filter((one) => one !== entryAddress)) await this.#forgetEntry(former)
     if (whole && up && isRouted && missing.length === 0) return []
     const lines = [
       // a link without its other end belongs to a deleted namespace
@@ -96,6 +99,13 @@ export class HostLink {
       "cannot create the link to the data plane's namespace",
     )
     return [`link ${hostLink}`, ...missing, ...(isRouted ? [] : [`route ${entryAddress}`])]
+  }
+
+  /** After the cluster has chosen another entry address. A busy UDP flow would keep the old address forever. */
+  async #forgetEntry(address: string): Promise<void> {
+    await this.#commands.host('ip', ['route', 'del', `${address}/32`, 'dev', this.#config.hostLink])
+    await this.#commands.host('conntrack', ['-D', '--reply-src', address])
+    await this.#commands.dataPlane('conntrack', ['-D', '--reply-dst', address])
   }
 
   /**

@@ -85,6 +85,8 @@ export class KernelDataPlane {
   /** Result of `hostSigns` after the last audit. */
   #hostSigns: string | undefined
   #survey = hostSurvey('')
+  /** The node's address, once a link of the host has had it. */
+  #seenAddress = ''
   #suspicious = true
   #watching = false
   #repairs = 0
@@ -417,7 +419,9 @@ export class KernelDataPlane {
   async #lookAtHost(): Promise<void> {
     this.#survey = hostSurvey(succeed(await this.#commands.host('ip', SURVEY_ARGS), "cannot read the host's addresses"))
     const { self } = this.#state
-    const hasAddress = !self || deviceWith(this.#survey.addresses, self.address) !== undefined
+    if (self && deviceWith(this.#survey.addresses, self.address) !== undefined) this.#seenAddress = self.address
+    // An address that disappears stays the source: it may be that of a VPN, whose packets must not take another route.
+    const hasAddress = !self || self.address === this.#seenAddress
     if (hasAddress === this.#desired.surroundings.hasAddress) return
     this.#log.info({ address: self?.address, hasAddress }, "the tunnels' source address changes")
     await inSlices(this.#desired.hasAddressSteps(hasAddress), this.#clock)

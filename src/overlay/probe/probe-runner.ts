@@ -4,9 +4,14 @@ import { spawn } from 'node:child_process'
 import type { ProbeAnswer, ProbeResult } from '../../api/network-check.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { nodeProgram } from '../../lib/node-program.ts'
+import { hostCommand } from '../kernel/host-command.ts'
+import { deviceWith, hostSurvey, SURVEY_ARGS } from '../kernel/host-survey.ts'
+import { OWN_LINK } from '../report/host-facts.ts'
 import { type ProbePlanInput, type ProbeSpace, planProbes } from './probe-plan.ts'
 
 const PARALLEL = 4
+const NAMED_ADDRESSES = 4
+const ENGINE_LINK = /^(docker|br-)/
 /** A probe process is killed after this time. It can take long in a cluster with many nodes that do not answer. */
 const ENDED_AFTER_MS = 60_000
 
@@ -19,7 +24,17 @@ export async function runProbes(program: string, input: ProbePlanInput, signal: 
       results.push(...(await runIn(program, space, signal)))
   }
   await Promise.all(Array.from({ length: PARALLEL }, worker))
-  return { results }
+  return { results, ...(input.state.self && (await lackOf(input.state.self.address))) }
+}
+
+async function lackOf(address: string): Promise<Pick<ProbeAnswer, 'lacksAddress'>> {
+  const { status, stdout } = await hostCommand('')(['ip', ...SURVEY_ARGS])
+  const { addresses } = hostSurvey(status === 0 ? stdout : '')
+  if (status !== 0 || deviceWith(addresses, address) !== undefined) return {}
+  const usable = addresses.filter(
+    ({ device, isLasting }) => isLasting && !OWN_LINK.test(device) && !ENGINE_LINK.test(device),
+  )
+  return { lacksAddress: { address, others: usable.slice(0, NAMED_ADDRESSES).map((one) => one.address) } }
 }
 
 /** Returns no results if the process fails, for example because the container has ended and its namespace is gone. */

@@ -2,6 +2,7 @@
 // the network driver all take them from here, so that they agree.
 
 import { endpointMac, type OverlayNetwork, type Peer } from '../../api/data-plane.ts'
+import { DEFAULT_NODE_RANGES, halvesOf, type NodeRanges } from '../../api/node-ranges.ts'
 import { blockOf } from '../../lib/address-block.ts'
 import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -27,6 +28,11 @@ export interface DataPlaneConfig {
    * addresses; the veth's other addresses are link-local.
    */
   readonly entryAddress: string
+  /** Subnet of the egress network (EGRESS_NETWORK_ID). Each node has an egress network of its own, so all nodes can use the same subnet. */
+  readonly egressSubnet: string
+  readonly egressGateway: string
+  /** Subnet of the nodes' WireGuard addresses. */
+  readonly wireguardSubnet: string
   /** Subnets of the veth, in CIDR notation. */
   readonly linkSubnet: string
   readonly linkSubnetV6: string
@@ -48,14 +54,8 @@ export const DATA_PLANE_TABLE = 'swarmctl'
 /** Address of the containers' name server. It lies in subnet number DNS_SLOT of LINK_NETWORK, which no veth gets. */
 export const DNS_ADDRESS = '169.254.77.53'
 const LINK_NETWORK = 0xa9fe4d00n
-/** `entryAddress` of the first node: 172.31.254.77, a private address that other networks rarely use. */
-const ENTRY_ADDRESS = 0xac1ffe4dn
 const DNS_SLOT = 13
 const INSTANCE_MAX = 62
-
-/** Subnet of the egress network (EGRESS_NETWORK_ID). Each node has an egress network of its own, so all nodes can use the same subnet. */
-export const EGRESS_SUBNET = '100.96.0.0/16'
-export const EGRESS_GATEWAY = '100.96.0.1'
 
 /** The engine's network, and its bridge, that is the containers' gateway in Docker's Swarm. */
 export const ENGINE_GATEWAY_BRIDGE = 'docker_gwbridge'
@@ -64,12 +64,12 @@ export const TAILSCALE_LINK = /^tailscale\d+$/
 
 /** Bridge of the gateway network, to which containers' default routes lead. */
 export const GATEWAY_BRIDGE = 'brg'
+/** Containers remember the MAC, and must reach the bridge even after the gateway network was replaced or the ranges have moved. */
+export const GATEWAY_BRIDGE_MAC = '02:42:64:60:00:01'
 /** VXLAN device of the gateway network, through which packets are routed to other nodes. */
 export const GATEWAY_TUNNEL = 'vxg'
 /** VXLAN device of the gateway network for packets over WireGuard. It has the VNI of GATEWAY_TUNNEL, but another UDP port. */
 export const GATEWAY_TUNNEL_ENCRYPTED = 'vxge'
-/** Subnet of the nodes' WireGuard addresses. */
-export const WIREGUARD_SUBNET = '100.97.0.0/16'
 /** Prefix of IPv6 addresses on the gateway network. Their last 32 bits are the container's IPv4 address. */
 const GATEWAY_V6 = parseAddress('fd73:7761:726d:1::')
 /** Link-local address of every bridge. Without one, the kernel sends no neighbour solicitations for packets that it forwards. */
@@ -83,6 +83,9 @@ const ENCRYPTED_PORT_OFFSET = 1000
 export interface DataPlaneConfigOptions {
   readonly instance?: number
   readonly dataPathPort: number
+  readonly ranges?: NodeRanges | undefined
+  /** Overrides the egress subnet of `ranges`, while the engine has an egress network with an earlier one. */
+  readonly egressSubnet?: string | undefined
   /** Overrides the namespace's name. Needed in a lab, where several hosts share /run/netns. */
   readonly namespace?: string
 }
@@ -97,6 +100,8 @@ export function dataPlaneConfig(options: DataPlaneConfigOptions): DataPlaneConfi
   const base = LINK_NETWORK + 4n * BigInt(instance < DNS_SLOT ? instance : instance + 1)
   const link = (offset: bigint) => formatAddress({ family: 4, value: base + offset })
   const linkV6 = (offset: bigint) => embed(LINK_V6, base + offset)
+  const ranges = options.ranges ?? DEFAULT_NODE_RANGES
+  const egressSubnet = options.egressSubnet ?? halvesOf(ranges).egress
   return {
     instance,
     namespace: options.namespace ?? `swarmctl${suffix}`,
@@ -106,7 +111,10 @@ export function dataPlaneConfig(options: DataPlaneConfigOptions): DataPlaneConfi
     dataPlaneLinkAddress: link(2n),
     hostLinkAddressV6: linkV6(1n),
     dataPlaneLinkAddressV6: linkV6(2n),
-    entryAddress: formatAddress({ family: 4, value: ENTRY_ADDRESS + BigInt(instance) }),
+    entryAddress: addressAt(`${ranges.entryAddress}/32`, instance),
+    egressSubnet,
+    egressGateway: egressGatewayOf(egressSubnet),
+    wireguardSubnet: halvesOf(ranges).wireguard,
     linkSubnet: `${link(0n)}/${LINK_PREFIX}`,
     linkSubnetV6: `${linkV6(0n)}/${LINK_PREFIX_V6}`,
     dnsAddress: DNS_ADDRESS,
@@ -257,9 +265,17 @@ function embed(prefix: ReturnType<typeof parseAddress>, value: bigint): string {
   return formatAddress({ family: 6, value: (prefix?.value ?? 0n) + value })
 }
 
-/** A node's address on its WireGuard device: 100.97.x.y, where x and y are the bytes of its number. */
-export function wireguardAddress(nodeNumber: number): string {
-  return `100.97.${nodeNumber >> 8}.${nodeNumber & 0xff}`
+function addressAt(subnet: string, offset: number): string {
+  return formatAddress({ family: 4, value: (parseCidr(subnet)?.base ?? 0n) + BigInt(offset) })
+}
+
+export function egressGatewayOf(egressSubnet: string): string {
+  return addressAt(egressSubnet, 1)
+}
+
+/** A node's address on its WireGuard device. */
+export function wireguardAddress(wireguardSubnet: string, nodeNumber: number): string {
+  return addressAt(wireguardSubnet, nodeNumber)
 }
 
 /** Name of one of a node's WireGuard devices: there are two, `a` and `b`, while the node's keys are rotated. */
@@ -268,8 +284,12 @@ export function wireguardDevice(config: Pick<DataPlaneConfig, 'instance'>, which
 }
 
 /** Address and UDP port of a peer's VXLANs, unencrypted or over WireGuard. */
-export function tunnelTarget(peer: Peer, encrypted: boolean): { readonly address: string; readonly port: number } {
+export function tunnelTarget(
+  config: DataPlaneConfig,
+  peer: Peer,
+  encrypted: boolean,
+): { readonly address: string; readonly port: number } {
   return encrypted
-    ? { address: wireguardAddress(peer.number), port: encryptedPortOf(peer.port) }
+    ? { address: wireguardAddress(config.wireguardSubnet, peer.number), port: encryptedPortOf(peer.port) }
     : { address: peer.address, port: peer.port }
 }

@@ -10,6 +10,7 @@ import {
   type OverlayService,
   type Peer,
 } from '../../api/data-plane.ts'
+import type { NodeRanges } from '../../api/node-ranges.ts'
 
 /** This node's own data; undefined in DesiredState while the node is in no cluster. */
 export interface Self {
@@ -19,6 +20,8 @@ export interface Self {
   readonly address: string
   /** The cluster's default UDP port for unencrypted VXLANs. */
   readonly dataPathPort: number
+  /** Absent: DEFAULT_NODE_RANGES. */
+  readonly ranges?: NodeRanges
 }
 
 export interface DesiredChange {

@@ -12,7 +12,10 @@ export interface DataPlaneReporterOptions {
   /** A faster way to run programs, if there is one now. */
   readonly command?: () => Command | undefined
   /** Fields of the report that other parts of the data plane provide. */
-  readonly parts: () => Pick<DataPlaneReport, 'port' | 'encryptionKeys' | 'encryptionProblem' | 'problems'>
+  readonly parts: () => Pick<
+    DataPlaneReport,
+    'port' | 'nodeSubnet' | 'encryptionKeys' | 'encryptionProblem' | 'problems'
+  >
 }
 
 const NO_SELF: DataPlaneProblem = { code: 'NOT_IN_CLUSTER', message: 'this node is in no cluster', subject: '' }

@@ -8,6 +8,7 @@ import type { NodeAddress } from '../../api/publish-addresses.ts'
 import { parseCidr } from '../../lib/cidr.ts'
 import { type Command, hostCommand } from '../kernel/host-command.ts'
 import type { HostPort } from '../ports/reserved-ports.ts'
+import { TAILSCALE_LINK } from '../records/data-plane-config.ts'
 
 const DIRECT = hostCommand('')
 
@@ -31,7 +32,10 @@ interface Link {
 }
 
 /** Matches the names of a data plane's links, including those of other nodes on this machine. */
-const OWN_LINK = /^(fab\d+|fc[0-9a-f]{11}|swc-wg\d+[ab]?)$/
+export const OWN_LINK = /^(fab\d+|fc[0-9a-f]{11}|swc-wg\d+[ab]?)$/
+
+/** Tailscale has routes for its present peers only, but a new peer can get any address of this subnet. */
+const TAILNET = '100.64.0.0/10'
 
 const IPV6_ADDRESSES = '/proc/net/if_inet6'
 const GLOBAL_SCOPE = '00'
@@ -48,10 +52,10 @@ export function hasIpv6Address(): boolean {
   }
 }
 
-/** Destinations of this machine's routes in CIDR notation, without default routes and without the data plane's own routes. */
+/** Destinations of this machine's routes in all tables, in CIDR notation, without default routes and without the data plane's own routes. */
 export async function hostRoutes(command?: Command): Promise<readonly string[]> {
   const texts = await Promise.all(
-    ['-4', '-6'].map((family) => outputOf(['ip', family, '-json', 'route', 'show', 'table', 'main'], command)),
+    ['-4', '-6'].map((family) => outputOf(['ip', family, '-json', 'route', 'show', 'table', 'all'], command)),
   )
   return largestSubnets([...new Set(texts.flatMap(routedSubnets))]).sort()
 }
@@ -71,8 +75,10 @@ export function largestSubnets(subnets: readonly string[]): string[] {
  * @param text output of `ip -json route show`
  */
 export function routedSubnets(text: string): readonly string[] {
-  return (JSON.parse(text || '[]') as readonly Route[])
-    .filter(({ type = 'unicast', dev = '' }) => type === 'unicast' && !OWN_LINK.test(dev))
+  const routes = JSON.parse(text || '[]') as readonly Route[]
+  const tailnet = routes.some(({ dev = '' }) => TAILSCALE_LINK.test(dev)) ? [{ dst: TAILNET }] : []
+  return [...routes, ...tailnet]
+    .filter(({ type = 'unicast', dev = '' }: Route) => type === 'unicast' && !OWN_LINK.test(dev))
     .map(({ dst = '' }) => (dst.includes('/') || isIP(dst) === 0 ? dst : `${dst}/${isIP(dst) === 4 ? 32 : 128}`))
     .filter((dst) => parseCidr(dst) !== undefined && !dst.startsWith('fe80:') && !dst.startsWith('ff00:'))
 }

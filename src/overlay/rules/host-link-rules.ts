@@ -1,6 +1,6 @@
 // Creates the nftables set elements that depend on other links of the host: the engine's bridges, and Tailscale.
 
-import { type DataPlaneConfig, WIREGUARD_SUBNET } from '../records/data-plane-config.ts'
+import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
 export interface HostLinks {
@@ -19,6 +19,6 @@ export function hostLinksFragment(config: DataPlaneConfig, links: HostLinks): Fr
   return elementFragment([
     ...engineBridges.map((name) => element('engine_bridges', `"${name}"`)),
     ...(gatewayBridgeAddress === '' ? [] : [element('gateway_bridge', config.hostLinkAddress, gatewayBridgeAddress)]),
-    ...(hasTailscale ? [element('renamed_sources', WIREGUARD_SUBNET)] : []),
+    ...(hasTailscale ? [element('renamed_sources', config.wireguardSubnet)] : []),
   ])
 }

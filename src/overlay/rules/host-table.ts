@@ -1,7 +1,7 @@
 // The fixed part of the nftables table in the host's namespace. It redirects published ports to the data plane's namespace, accepts tunnel
 // packets from other nodes only, and lets containers reach the outside but not the host's protected ports and networks.
 
-import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE, WIREGUARD_SUBNET } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'
 
 /** Counter for connections that are masqueraded because the client has an address of a cluster network. */
 export const HOST_MASQUERADED_COUNTER = 'masqueraded'
@@ -71,7 +71,7 @@ table inet ${name} {
   chain raw_output {
     type filter hook output priority raw; policy accept;
     # only tunnel packets: the host may have other peers at such addresses
-    oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${WIREGUARD_SUBNET} udp dport @tunnels_sealed drop
+    oifname != "lo" oifname != "${WIREGUARD_DEVICES}" ip daddr ${config.wireguardSubnet} udp dport @tunnels_sealed drop
     # tunnels to other nodes on this host (besideAddress in derive.ts): translation would leave a wrong checksum, so it is omitted
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels udp checksum set 0
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels_sealed udp checksum set 0

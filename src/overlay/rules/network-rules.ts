@@ -6,16 +6,15 @@ import { type Cidr, containsCidr, formatCidr, parseCidr } from '../../lib/cidr.t
 import {
   bridgeMac,
   bridgeName,
-  EGRESS_SUBNET,
+  type DataPlaneConfig,
   GATEWAY_SUBNET_V6,
   tunnelName,
-  WIREGUARD_SUBNET,
 } from '../records/data-plane-config.ts'
 import { GATEWAY_MACS } from './balanced-replies.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
 /** A single fragment for all networks, since their subnets go into one set, where ranges must not overlap. */
-export function networksFragment(networks: Iterable<OverlayNetwork>): Fragment {
+export function networksFragment(config: DataPlaneConfig, networks: Iterable<OverlayNetwork>): Fragment {
   const all = [...networks]
   const elements: SetElement[] = []
   for (const network of all) {
@@ -26,7 +25,9 @@ export function networksFragment(networks: Iterable<OverlayNetwork>): Fragment {
   }
   const subnets = all.flatMap((network) => network.subnets.map(({ subnet }) => ({ network, cidr: parseCidr(subnet) })))
   const overlays = subnets.flatMap(({ network, cidr }) => (cidr && !network.ingress ? [cidr] : []))
-  const fixed = [EGRESS_SUBNET, WIREGUARD_SUBNET, GATEWAY_SUBNET_V6].flatMap((text) => parseCidr(text) ?? [])
+  const fixed = [config.egressSubnet, config.wireguardSubnet, GATEWAY_SUBNET_V6].flatMap(
+    (text) => parseCidr(text) ?? [],
+  )
   const everything = [...subnets.flatMap(({ cidr }) => cidr ?? []), ...fixed]
   elements.push(...subnetElements('dataPlane', overlays), ...subnetElements('host', everything))
   return elementFragment(elements)

@@ -5,7 +5,6 @@ import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../api/data-plane
 import { formatAddress, parseAddress } from '../../lib/cidr.ts'
 import {
   type DataPlaneConfig,
-  EGRESS_GATEWAY,
   encryptedPeerMark,
   encryptedPeerZone,
   encryptedPortOf,
@@ -64,7 +63,7 @@ export function peersFragment(view: PeersView): Fragment {
     elements.push({ table: 'dataPlane', set: 'own4', key: `"${tunnel}"`, value: own?.address ?? '' })
     elements.push({ table: 'dataPlane', set: 'own6', key: `"${tunnel}"`, value: own?.addressV6 ?? '' })
   }
-  for (const address of own ? [EGRESS_GATEWAY, own.address] : [EGRESS_GATEWAY]) {
+  for (const address of own ? [config.egressGateway, own.address] : [config.egressGateway]) {
     elements.push({ table: 'dataPlane', set: 'gateways4', key: address, value: '' })
     elements.push({ table: 'dataPlane', set: 'gateways6', key: gatewayIpv6(address), value: '' })
   }

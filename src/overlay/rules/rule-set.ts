@@ -335,7 +335,7 @@ export class RuleSet {
           controlPorts: this.#options.controlPorts,
         })
       case 'networks':
-        return networksFragment(state.networks.values())
+        return networksFragment(this.#options.config, state.networks.values())
       case 'links':
         return hostLinksFragment(this.#options.config, this.#hostLinks)
       case 'service':

@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Peer } from '../../api/data-plane.ts'
+import { DEFAULT_NODE_RANGES, halvesOf } from '../../api/node-ranges.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -17,7 +18,7 @@ import type { TunnelDriver } from './driver.ts'
 import { KernelDriver } from './kernel-driver.ts'
 import { makeKey, readKeys, writeKeys } from './key-file.ts'
 import { deviceOf, type Slot, slotOf, wireguardPort } from './layout.ts'
-import { blackholeCommand, linkCommands, observeLinks } from './links.ts'
+import { blackholeCommands, linkCommands, observeLinks } from './links.ts'
 import {
   deviceChanges,
   type ObservedDevice,
@@ -116,7 +117,10 @@ export class Encryption {
     const peers = [...state.peers.values()]
     const needed = isNeeded(state)
     const left = this.#self !== undefined && state.self === undefined
+    const hasMoved = subnetOf(this.#self) !== subnetOf(state.self)
+    if (hasMoved) this.#isDown = false
     const same =
+      !hasMoved &&
       this.#self?.number === state.self?.number &&
       this.#needed === needed &&
       this.#peers.length === peers.length &&
@@ -163,7 +167,11 @@ export class Encryption {
   static async remove(options: Omit<EncryptionOptions, 'changed'>): Promise<void> {
     const encryption = new Encryption({ ...options, changed: () => {} })
     await encryption.#removeDevices(encryption.#userspace(), SLOTS)
-    await encryption.#command(['ip', '-batch', '-'], `${blackholeCommand(options.config, 'delete')}\n`)
+    const links = await observeLinks(encryption.#command, options.config)
+    await encryption.#command(
+      ['ip', '-batch', '-'],
+      `${blackholeCommands(options.config, links, '', false).join('\n')}\n`,
+    )
     await encryption.close()
   }
 
@@ -226,7 +234,10 @@ export class Encryption {
   /** Removes all devices. Does nothing if they are already removed, since most nodes never have an encrypted network. */
   async #takeDown(driver: TunnelDriver): Promise<void> {
     if (this.#isDown) return
+    const { config } = this.#options
     await this.#removeDevices(driver, SLOTS)
+    const stale = blackholeCommands(config, await observeLinks(this.#command, config), subnetOf(this.#self), false)
+    if (stale.length > 0) await this.#ip(stale)
     this.#isDown = true
   }
 
@@ -244,10 +255,9 @@ export class Encryption {
     this.#settledAtMs = tunnels.settled ? (this.#settledAtMs ?? this.#options.clock.nowMs()) : undefined
     // the blackhole route comes before the devices, so that packets for the tunnels never leave unencrypted
     const links = await observeLinks(this.#command, config)
-    if (!links.blackhole) {
-      await this.#ip([blackholeCommand(config, 'replace')])
-      done.push(blackholeCommand(config, 'replace'))
-    }
+    const blackholes = blackholeCommands(config, links, subnetOf(self), true)
+    if (blackholes.length > 0) await this.#ip(blackholes)
+    done.push(...blackholes)
     for (const device of tunnels.devices) {
       let seen = observed.get(device.name)
       if (!seen) {
@@ -287,6 +297,7 @@ export class Encryption {
   #plan(self: Self): Tunnels {
     return planTunnels({
       config: this.#options.config,
+      subnet: subnetOf(self),
       self,
       peers: this.#peers,
       keys: this.#keys,
@@ -362,6 +373,10 @@ export class Encryption {
     if (this.#closed) return
     this.#timer = this.#options.clock.setTimer(delayMs, () => void this.#turns.take(() => this.#reconcile()))
   }
+}
+
+function subnetOf(self: Self | undefined): string {
+  return halvesOf(self?.ranges ?? DEFAULT_NODE_RANGES).wireguard
 }
 
 /** A node without encrypted networks still needs tunnels if it forwards published ports to tasks on encrypted networks. */

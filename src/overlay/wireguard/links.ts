@@ -3,11 +3,12 @@
 // are discarded, instead of leaving unencrypted.
 
 import type { Command } from '../kernel/host-command.ts'
-import { type DataPlaneConfig, WIREGUARD_SUBNET, wireguardDevice } from '../records/data-plane-config.ts'
+import { type DataPlaneConfig, wireguardDevice } from '../records/data-plane-config.ts'
 import type { Tunnels } from './plan.ts'
 
 export interface ObservedLinks {
-  readonly blackhole: boolean
+  /** Destinations of this node's blackhole routes. */
+  readonly blackholes: readonly string[]
   readonly devices: ReadonlyMap<string, ObservedLink>
   /** For the WireGuard address of each peer: the name of this node's device that leads to the peer. */
   readonly routes: ReadonlyMap<string, string>
@@ -28,40 +29,50 @@ export async function observeLinks(
   config: Pick<DataPlaneConfig, 'instance'>,
 ): Promise<ObservedLinks> {
   const own = [wireguardDevice(config, 'a'), wireguardDevice(config, 'b')]
-  const [links, routes] = await Promise.all([
+  const routesOf = async (...selector: readonly string[]) =>
+    readJson<RouteJson>((await command(['ip', '-j', '-4', 'route', 'show', ...selector])).stdout)
+  const [listing, blackholes] = await Promise.all([
     command(['ip', '-j', 'address', 'show']),
-    command(['ip', '-j', '-4', 'route', 'show', 'root', WIREGUARD_SUBNET]),
+    routesOf('type', 'blackhole'),
   ])
+  const links = readJson<LinkJson>(listing.stdout).filter(({ ifname }) => own.includes(ifname))
+  const routes = await Promise.all(
+    links.map(async ({ ifname }) => (await routesOf('dev', ifname)).map(({ dst }) => [dst, ifname] as const)),
+  )
   return {
     devices: new Map(
-      readJson<LinkJson>(links.stdout)
-        .filter(({ ifname }) => own.includes(ifname))
-        .map(({ ifname, mtu, flags, addr_info }) => {
-          const addresses = addr_info.filter(({ family }) => family === 'inet')
-          return [
-            ifname,
-            {
-              mtu,
-              up: flags.includes('UP'),
-              addresses: addresses.map(({ local, prefixlen }) => `${local}/${prefixlen}`),
-            },
-          ]
-        }),
+      links.map(({ ifname, mtu, flags, addr_info }) => {
+        const addresses = addr_info.filter(({ family }) => family === 'inet')
+        return [
+          ifname,
+          {
+            mtu,
+            up: flags.includes('UP'),
+            addresses: addresses.map(({ local, prefixlen }) => `${local}/${prefixlen}`),
+          },
+        ]
+      }),
     ),
-    blackhole: readJson<RouteJson>(routes.stdout).some(
-      ({ type, dst, metric }) =>
-        type === 'blackhole' && dst === WIREGUARD_SUBNET && metric === blackholeMetric(config.instance),
-    ),
-    routes: new Map(
-      readJson<RouteJson>(routes.stdout)
-        .filter(({ dev }) => dev !== undefined && own.includes(dev))
-        .map(({ dst, dev = '' }) => [dst, dev]),
-    ),
+    blackholes: blackholes.flatMap(({ dst, metric }) => (metric === blackholeMetric(config.instance) ? [dst] : [])),
+    routes: new Map(routes.flat()),
   }
 }
 
-export function blackholeCommand(config: Pick<DataPlaneConfig, 'instance'>, verb: 'replace' | 'delete'): string {
-  return `route ${verb} blackhole ${WIREGUARD_SUBNET} metric ${blackholeMetric(config.instance)}`
+/**
+ * Returns lines for `ip -batch` that remove this node's blackhole routes, except the one for `subnet`.
+ * @param isNeeded whether that one is added if it is missing
+ */
+export function blackholeCommands(
+  config: Pick<DataPlaneConfig, 'instance'>,
+  { blackholes }: ObservedLinks,
+  subnet: string,
+  isNeeded: boolean,
+): readonly string[] {
+  const line = (verb: string, to: string) => `route ${verb} blackhole ${to} metric ${blackholeMetric(config.instance)}`
+  return [
+    ...(isNeeded && !blackholes.includes(subnet) ? [line('replace', subnet)] : []),
+    ...blackholes.filter((to) => to !== subnet).map((to) => line('delete', to)),
+  ]
 }
 
 /** Returns lines for `ip -batch` that change the links and routes to match `tunnels`. */
@@ -71,9 +82,10 @@ export function linkCommands(tunnels: Tunnels, observed: ObservedLinks): readonl
   for (const { name, mtu } of tunnels.devices) {
     const link = observed.devices.get(name)
     if (link?.mtu !== mtu || !link.up) commands.push(`link set ${name} mtu ${mtu} up`)
+    // in this order, since a device loses its routes with its last address
+    if (!link?.addresses.includes(address)) commands.push(`address replace ${address} dev ${name}`)
     for (const other of link?.addresses ?? [])
       if (other !== address) commands.push(`address delete ${other} dev ${name}`)
-    if (!link?.addresses.includes(address)) commands.push(`address replace ${address} dev ${name}`)
   }
   // The routes have no `src`. It would be this node's address, which both devices have. When one device is deleted, the
   // kernel deletes all routes with its address as `src`, even those of the other device.
@@ -92,9 +104,7 @@ interface LinkJson {
 }
 
 interface RouteJson {
-  readonly type?: string
   readonly dst: string
-  readonly dev?: string
   readonly metric?: number
 }
 

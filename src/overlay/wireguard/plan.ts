@@ -47,6 +47,8 @@ export interface Tunnels {
 
 export interface TunnelsInput {
   readonly config: Pick<DataPlaneConfig, 'instance'>
+  /** Subnet of the nodes' WireGuard addresses. */
+  readonly subnet: string
   readonly self: { readonly nodeId: string; readonly number: number }
   readonly peers: Iterable<Peer>
   /** Newest first, at most two. */
@@ -66,7 +68,7 @@ const DEFAULT_MTU = 1500
 /** The minimum of IPv4. IPv6 would need 1,280, but the tunnels only carry VXLANs over IPv4. */
 const MTU_MIN = 576
 
-export function planTunnels({ config, self, peers, keys, handshakeAges }: TunnelsInput): Tunnels {
+export function planTunnels({ config, subnet, self, peers, keys, handshakeAges }: TunnelsInput): Tunnels {
   const others = [...peers]
     .filter((peer) => peer.nodeId !== self.nodeId)
     .sort((a, b) => compareText(a.nodeId, b.nodeId))
@@ -78,18 +80,18 @@ export function planTunnels({ config, self, peers, keys, handshakeAges }: Tunnel
   for (const { peer, announced } of all) {
     const common = announced.filter(({ generation }) => keys.some((key) => key.generation === generation))
     const chosen = choose(common, handshakeAges)
-    if (chosen) routes.set(wireguardAddress(peer.number), deviceOf(config, chosen.generation))
+    if (chosen) routes.set(wireguardAddress(subnet, peer.number), deviceOf(config, chosen.generation))
     if (announced.length > 0 && chosen?.generation !== newest) settled = false
   }
   return {
-    address: wireguardAddress(self.number),
+    address: wireguardAddress(subnet, self.number),
     devices: keys.map((key) => ({
       name: deviceOf(config, key.generation),
       generation: key.generation,
       privateKey: key.privateKey,
       port: wireguardPort(config, slotOf(key.generation)),
       mtu,
-      peers: peersOf(key, all, keys.length > 1),
+      peers: peersOf(subnet, key, all, keys.length > 1),
     })),
     routes,
     settled,
@@ -103,6 +105,7 @@ function choose(common: readonly Announcement[], ages: ReadonlyMap<string, numbe
 }
 
 function peersOf(
+  subnet: string,
   key: OwnKey,
   all: readonly { readonly peer: Peer; readonly announced: readonly Announcement[] }[],
   rotating: boolean,
@@ -114,7 +117,7 @@ function peersOf(
     if (!theirs || theirs.publicKey === key.publicKey || peers.has(theirs.publicKey)) continue
     peers.set(theirs.publicKey, {
       endpoint: isIP(peer.address) === 6 ? `[${peer.address}]:${theirs.port}` : `${peer.address}:${theirs.port}`,
-      allowedIp: `${wireguardAddress(peer.number)}/32`,
+      allowedIp: `${wireguardAddress(subnet, peer.number)}/32`,
       keepaliveSeconds: rotating ? ROTATION_KEEPALIVE_SECONDS : 0,
     })
   }

@@ -1,0 +1,116 @@
+// Notices when this machine loses an address of its node, also while swarmd was stopped, and finds the address that has replaced it.
+
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { ADDRESS_GONE, type DataPlaneProblem } from '../api/data-plane.ts'
+import { type Clock, sleep } from '../lib/clock.ts'
+import { writeFileDurably } from '../lib/durable-file.ts'
+import { CodedError, errorMessage } from '../lib/errors.ts'
+import type { Log } from '../lib/log.ts'
+import { hostCommand } from '../overlay/kernel/host-command.ts'
+import { hostSurvey, SURVEY_ARGS } from '../overlay/kernel/host-survey.ts'
+import { type AddressPlace, fateOf } from './address-fate.ts'
+import { hostOf, joinHostPort, machineAddresses, portOf } from './addresses.ts'
+import type { Membership } from './identity/membership-file.ts'
+import { readJson } from './json-file.ts'
+
+export type MemberAddresses = Pick<Membership, 'listenAddress' | 'advertiseAddress' | 'dataPathAddress'>
+
+export interface AddressNews {
+  /** The node's addresses from now on; undefined: they stay. */
+  readonly next: MemberAddresses | undefined
+  readonly problems: readonly DataPlaneProblem[]
+}
+
+export interface AddressWatchOptions {
+  /** the swarm directory under the data root */
+  readonly directory: string
+  readonly membership: MemberAddresses
+  readonly clock: Clock
+  readonly log: Log
+}
+
+type Places = Readonly<Record<string, AddressPlace>>
+
+const FORMAT = 1
+const LOOK_MS = 2000
+
+export class AddressWatch {
+  readonly #options: AddressWatchOptions
+  readonly #path: string
+
+  constructor(options: AddressWatchOptions) {
+    this.#options = options
+    this.#path = join(options.directory, 'addresses.json')
+  }
+
+  /** Calls `listener` at the start and after each change of the machine's addresses, until `signal` aborts. */
+  async run(listener: (news: AddressNews) => void, signal: AbortSignal): Promise<void> {
+    let seen: string | undefined
+    while (!signal.aborted) {
+      // This list costs no process, but it lacks the links without a carrier. So it only shows when to look.
+      const now = machineAddresses()
+        .flatMap(({ address, isLocal }) => (isLocal ? [] : [address]))
+        .join()
+      const news = now === seen ? undefined : await this.look()
+      if (news && !signal.aborted) listener(news)
+      seen = now
+      await sleep(this.#options.clock, LOOK_MS, signal)
+    }
+  }
+
+  /**
+   * undefined: the machine's addresses cannot be read.
+   * @throws {CodedError} STATE_UNREADABLE
+   */
+  async look(): Promise<AddressNews | undefined> {
+    const { listenAddress, advertiseAddress, dataPathAddress } = this.#options.membership
+    const [before, listing] = await Promise.all([this.#read(), hostCommand('')(['ip', ...SURVEY_ARGS])])
+    if (listing.status !== 0) return undefined
+    const present = hostSurvey(listing.stdout).addresses
+    const own = new Set([hostOf(listenAddress), hostOf(advertiseAddress), dataPathAddress])
+    const places: Record<string, AddressPlace> = {}
+    const replaced = new Map<string, string>()
+    const problems: DataPlaneProblem[] = []
+    for (const address of own) {
+      const fate = fateOf(address, before[address], present)
+      const place = fate.kind === 'here' ? fate.place : before[address]
+      if (place) places[address] = place
+      if (fate.kind === 'replaced') replaced.set(address, fate.by)
+      if (fate.kind === 'gone') problems.push(goneProblem(address, fate.device))
+    }
+    if (!isDeepStrictEqual(places, before)) await this.#write(places)
+    const host = (address: string): string => replaced.get(address) ?? address
+    const withPort = (address: string): string => joinHostPort(host(hostOf(address)), portOf(address))
+    const next = {
+      listenAddress: withPort(listenAddress),
+      advertiseAddress: withPort(advertiseAddress),
+      dataPathAddress: host(dataPathAddress),
+    }
+    return { next: replaced.size > 0 ? next : undefined, problems }
+  }
+
+  async #read(): Promise<Places> {
+    const value = (await readJson(this.#path)) as
+      | { readonly format?: number; readonly places: Places }
+      | null
+      | undefined
+    if (value === undefined) return {}
+    if (value?.format === FORMAT) return value.places
+    throw new CodedError('STATE_UNREADABLE', `${this.#path} has a format that this version of swarmd does not know`)
+  }
+
+  /** Never throws: a node works without the file, and only cannot follow. */
+  async #write(places: Places): Promise<void> {
+    try {
+      await writeFileDurably(this.#path, `${JSON.stringify({ format: FORMAT, places })}\n`, 0o600)
+    } catch (error) {
+      this.#options.log.warn({ reason: errorMessage(error) }, "could not save the devices of this node's addresses")
+    }
+  }
+}
+
+function goneProblem(address: string, device: string): DataPlaneProblem {
+  const message = `this node's address ${address} is gone from ${device}, and no single new address there replaces it: restore it, or let the node leave and join again`
+  return { code: ADDRESS_GONE, message, subject: address }
+}

@@ -1,0 +1,39 @@
+// Which new address of its machine a node follows.
+
+import t from 'tap'
+import { fateOf } from '../../src/daemon/address-fate.ts'
+import { hostSurvey } from '../../src/overlay/kernel/host-survey.ts'
+
+/** @param links addresses by device; `~` marks a temporary one */
+function present(links: Readonly<Record<string, string>>) {
+  const info = (text: string) => ({
+    local: text.replace('~', ''),
+    scope: text.startsWith('fe80') ? 'link' : 'global',
+    temporary: text.startsWith('~'),
+  })
+  const listed = Object.entries(links).map(([ifname, texts]) => ({ ifname, addr_info: texts.split(' ').map(info) }))
+  return hostSurvey(JSON.stringify(listed)).addresses
+}
+
+const place = { device: 'eth0', beside: ['10.0.0.9'] }
+const GONE = { kind: 'gone', device: 'eth0' }
+
+t.test('the first sight of an address notes its device and the addresses beside it', async (t) => {
+  t.same(fateOf('10.0.0.1', undefined, present({ eth0: '10.0.0.9 10.0.0.1 fd00::1' })), { kind: 'here', place })
+  t.same(
+    fateOf('10.0.0.1', place, present({ eth0: '10.0.0.1 10.0.0.2' })),
+    { kind: 'here', place },
+    'a successor may come early',
+  )
+  t.same(fateOf('203.0.113.1', undefined, present({ eth0: '10.0.0.1' })), { kind: 'elsewhere' }, 'behind a NAT')
+})
+
+t.test('only a single new address on the same device replaces a lost one', async (t) => {
+  const fate = (links: Readonly<Record<string, string>>) => fateOf('10.0.0.1', place, present(links))
+  t.same(fate({ eth0: '10.0.0.9 10.0.0.2 fd00::1', eth1: '10.1.0.1' }), { kind: 'replaced', by: '10.0.0.2' })
+  t.same(fate({ eth0: '10.0.0.9' }), GONE, 'not one that was there before')
+  t.same(fate({ eth1: '10.1.0.1' }), GONE, 'not one of another device')
+  t.same(fate({ eth0: '10.0.0.2 10.0.0.3' }), GONE, 'not one of two')
+  const six = fateOf('fd00::1', { device: 'eth0', beside: [] }, present({ eth0: 'fe80::1 ~fd01::9 fd01::1' }))
+  t.same(six, { kind: 'replaced', by: 'fd01::1' }, 'not a link-local or temporary one')
+})
