@@ -16,6 +16,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
 import { EngineClient, type EngineRequest } from '../../src/worker/docker/engine-client.ts'
+import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
 import { executorConformance, type Fixture, type Workbench } from '../worker/executor-conformance.ts'
@@ -236,7 +237,7 @@ t.test('a container has all options of its service', async (t) => {
 t.test('secrets and configs are files in memory with the requested owner and mode', async (t) => {
   const task = taskOf(
     shell(
-      'cd /run/secrets; stat -c "%n %u:%g %a" * /etc/app.conf /plain; cat password /etc/app.conf /plain; touch password 2>/dev/null || echo read-only; grep /run/secrets /proc/mounts | cut -d " " -f 1-3',
+      'cd /run/secrets; stat -c "%n %u:%g %a" * /etc/app.conf /plain; cat password /etc/app.conf /plain; touch password 2>/dev/null || echo read-only',
       {
         Env: ['COLOUR=blue'],
         Secrets: [
@@ -276,9 +277,17 @@ t.test('secrets and configs are files in memory with the requested owner and mod
     'first',
     'as {{it}} is',
     'read-only',
-    'tmpfs /run/secrets/password tmpfs',
   ])
   t.strictSame(readdirSync(join(engine.execRoot, 'task-files')), [])
+})
+
+t.test('a folder on a disk gets a file system in memory, which containers see as Docker’s', async (t) => {
+  const execRoot = t.testdir()
+  const files = new TaskFiles(execRoot)
+  await files.put('task', 'file', '')
+  const mounts = readFileSync('/proc/self/mounts', 'utf8')
+  await files.unmount()
+  t.match(mounts, `\ntmpfs ${execRoot}/task-files tmpfs `)
 })
 
 t.test('a host-mode port without a number gets a free one, which is reported', async (t) => {
