@@ -21,6 +21,7 @@ import { CfsslSigner, type ExternalSigner } from '../manager/ca/external-ca.ts'
 import { rootDigest } from '../manager/ca/join-token.ts'
 import type { Manager } from '../manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/membership/feature-level.ts'
+import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { Agent, type ClusterMessage } from '../worker/agent.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
@@ -318,6 +319,10 @@ export class ClusterNode {
       await disk.leaveReserve()
       this.client.close()
     }
+  }
+
+  records(): DesiredState | undefined {
+    return this.#agent.records()
   }
 
   /** Call this before the signal of `run` aborts, if swarmd stops: its machine may be shutting down. */

@@ -14,6 +14,7 @@ import { makeJoinToken } from '../manager/ca/join-token.ts'
 import type { VolumeLoops } from '../manager/control/volume-upkeep.ts'
 import type { Manager } from '../manager/manager.ts'
 import type { StoreView } from '../manager/store/types.ts'
+import type { DesiredState } from '../overlay/records/desired-state.ts'
 import type { StoredSnapshot } from '../raft/raft-storage.ts'
 import { type OwnData, ownData } from '../worker/own-data.ts'
 import type { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
@@ -100,6 +101,10 @@ export class LocalClusterAccess implements ClusterAccess {
 
   attachments(): AttachmentAccess | undefined {
     return this.#swarmd.node?.attachments
+  }
+
+  records(): DesiredState | undefined {
+    return this.#swarmd.node?.records()
   }
 
   nodeVolumes(): EngineVolumes {

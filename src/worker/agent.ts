@@ -25,6 +25,7 @@ import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
+import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { AssignmentSet, type AssignmentsMessage } from './assignment-set.ts'
 import { type Attached, Attachments, isAttachment } from './attachments.ts'
 import { DataPlaneLink } from './data-plane-link.ts'
@@ -187,6 +188,11 @@ export class Agent {
   /** Images of this node's tasks, including ended ones. */
   taskImages(): readonly string[] {
     return this.#assignments.tasks().flatMap((task) => task.spec.ContainerSpec?.Image ?? [])
+  }
+
+  /** What the managers have told this node's data plane. */
+  records(): DesiredState | undefined {
+    return this.#link?.records
   }
 
   /** Attachments of this node's plain containers (`docker run --network`). */

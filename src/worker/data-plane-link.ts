@@ -10,7 +10,7 @@ import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
-import { type DesiredChange, DesiredStore, type Self } from '../overlay/records/desired-state.ts'
+import { type DesiredChange, type DesiredState, DesiredStore, type Self } from '../overlay/records/desired-state.ts'
 
 export interface RecordChange {
   /** true: `set` replaces all earlier records */
@@ -56,6 +56,10 @@ export class DataPlaneLink {
     this.#options = options
     // Start with the wall time, so that revisions are higher than those of earlier runs of this worker.
     this.#revision = options.clock.wallMs()
+  }
+
+  get records(): DesiredState {
+    return this.#wanted.state
   }
 
   /** Takes the cluster's settings that concern the data plane. */

@@ -200,6 +200,10 @@ export class ApiCluster implements ClusterAccess {
     this.unlocks.push(key)
   }
 
+  records(): undefined {
+    return undefined
+  }
+
   attachments(): AttachmentAccess | undefined {
     return this.attachmentAccess
   }

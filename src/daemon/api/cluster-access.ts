@@ -13,6 +13,7 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import type { ExternalSigner } from '../../manager/ca/external-ca.ts'
 import type { VolumeLoops } from '../../manager/control/volume-upkeep.ts'
 import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.ts'
+import type { DesiredState } from '../../overlay/records/desired-state.ts'
 import type { StoredSnapshot } from '../../raft/raft-storage.ts'
 import type { Attached } from '../../worker/attachments.ts'
 import type { ContainerNetworks, NetworkWishes } from '../../worker/docker/task-networks.ts'
@@ -149,6 +150,8 @@ export interface ClusterAccess {
   unlock(key: string): Promise<void>
   /** undefined if this machine is in no cluster */
   attachments(): AttachmentAccess | undefined
+  /** the records of this node's data plane; undefined outside a cluster */
+  records(): DesiredState | undefined
   /** Creates a join token with a new secret, `SWMTKN-1-<digest>-<secret>`. The caller writes it to the store. */
   newJoinToken(rootDigest: string): string
   /** Sends requests to external CAs with this manager's certificate. */

@@ -22,23 +22,16 @@ import {
 } from '../../manager/control/networks.ts'
 import { encodeNetwork, encodeNetworkSummary } from '../../manager/control/render.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../overlay/records/driver-options.ts'
-import { unlessAbsent } from './absent-engine.ts'
-import {
-  booleanParameter,
-  type Call,
-  decodeJson,
-  parameter,
-  sendEmpty,
-  sendJson,
-  sendJsonText,
-  sendText,
-} from './call.ts'
+import { booleanParameter, type Call, parameter, sendEmpty, sendJson, sendJsonText, sendText } from './call.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
+import { createNetworkRoute } from './network-create.ts'
+import { localNetwork, managerState, managersAnswer } from './network-lookup.ts'
 import { networkPartOf } from './network-parts.ts'
-import { shownPart } from './network-view.ts'
-import { type ManagerState, requireManager } from './node-state.ts'
+import { shownDriver, shownPart } from './network-view.ts'
+import { requireManager } from './node-state.ts'
 import { passThrough } from './pass-through.ts'
 import { parsePruneTime } from './prune-time.ts'
+import { recordedDetails } from './recorded-details.ts'
 import type { Route } from './router.ts'
 import { controlOf, type ServerContext } from './server-context.ts'
 import { stoppedAttachments } from './stopped-attachments.ts'
@@ -194,8 +187,11 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
   const part = local && networkPartOf(local)
   // A part outlives its network for a while. Compose would take it for the network, and not create a new one.
   if (part !== undefined && server.cluster.state().kind === 'manager') throw noSuchNetwork(call.id)
-  if (part !== undefined) sendJson(call, 200, shownPart(local ?? {}, part))
-  else if (PREDEFINED.has(call.id) && parameter(call, 'scope') === 'swarm') {
+  if (part !== undefined) {
+    const records = server.cluster.records()
+    const details = records ? recordedDetails(records, part.clusterId, booleanParameter(call, 'verbose')) : {}
+    sendJson(call, 200, { ...shownPart(local ?? {}, part), ...withEndpoints(details, local) })
+  } else if (PREDEFINED.has(call.id) && parameter(call, 'scope') === 'swarm') {
     // Docker shows these predefined networks with scope `swarm` too, because every node has them. Services refer to them by name, so the
     // name is also shown as the id.
     sendJson(call, 200, { ...(await localNetwork(server, call.id)), Id: call.id, Scope: 'swarm', Containers: {} })

@@ -15,7 +15,7 @@ interface TaskInfo {
   readonly Info: Readonly<Record<string, string>>
 }
 
-interface ServiceInfo {
+export interface ServiceInfo {
   readonly VIP: string
   readonly Ports: readonly string[]
   readonly LocalLBIndex: number
@@ -90,7 +90,7 @@ function isIngress(port: PortConfig): boolean {
   return (port.PublishMode ?? 'ingress') === 'ingress'
 }
 
-function portText({ TargetPort = 0, PublishedPort = 0 }: PortConfig): string {
+export function portText({ TargetPort = 0, PublishedPort = 0 }: PortConfig): string {
   return `Target: ${TargetPort}, Publish: ${PublishedPort}`
 }
 
