@@ -119,6 +119,11 @@ async function connect(server: ServerContext, call: Call): Promise<void> {
     const networks = await attachments.hold(holderOf(granted), wishesOf(granted, { endpoints, host: {}, own }))
     const [network = '', ours = {}] = networks.endpoints[0] ?? []
     const EndpointConfig = merged(userSettings(granted, endpoints, network), ours)
+    // For a container that does not run, new settings replace the old ones. The engine does that only for its own Swarm's networks.
+    if (attachedTo[network] !== undefined && asObject(container?.State).Running !== true) {
+      const path = await server.engine.versionedUrl(`/networks/${encodeURIComponent(network)}/disconnect`)
+      await server.engine.post(path, { Container: body.Container })
+    }
     return passOn(call, await connectTo(server, network, { ...body, EndpointConfig }))
   })
 }
@@ -265,7 +270,7 @@ function merged(users: JsonObject, ours: EndpointSettings): JsonObject {
 }
 
 async function connectTo(server: ServerContext, network: string, body: JsonObject): Promise<EngineAnswer> {
-  const path = await server.engine.versionedPath(51, `/networks/${encodeURIComponent(network)}/connect`)
+  const path = await server.engine.versionedUrl(`/networks/${encodeURIComponent(network)}/connect`)
   return server.engine.post(path, body)
 }
 
