@@ -8,7 +8,6 @@ import { json } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
 import type { Attachment, Network } from '../../src/api/objects.ts'
 import type { ContainerSpec, NetworkSpec, PortConfig } from '../../src/api/spec.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { ENDPOINT_SIBLINGS_KEY, portsOf, portsOption } from '../../src/overlay/records/driver-options.ts'
 import { containerBody, NETWORK_COUNT_LABEL } from '../../src/worker/docker/container-body.ts'
@@ -18,6 +17,7 @@ import { asksForGateway, gatewayIn, withGateway } from '../../src/worker/docker/
 import { LocalNetworks } from '../../src/worker/docker/local-networks.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import { containerNetworks, hostsFile, withSiblings } from '../../src/worker/docker/task-networks.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
 import { META, makeOrder, makeTask } from './task-factory.ts'
 
 const FACTS = {
@@ -343,7 +343,14 @@ async function networksOn(t: Test, apiVersion: string) {
   t.teardown(() => engine.close())
   const client = new EngineClient(`unix://${socketPath}`)
   t.teardown(() => client.close())
-  return { networks, parts: new LocalNetworks(client, { clock: new SystemClock(), log: silentLog }) }
+  const clock = new VirtualClock()
+  const parts = new LocalNetworks(client, { clock, log: silentLog })
+  const sweepLater = async () => {
+    await parts.sweep()
+    await clock.advance(60_000)
+    await parts.sweep()
+  }
+  return { networks, parts, sweepLater }
 }
 
 t.test('the driver of older engines learns how many links a container gets', async (t) => {
@@ -376,7 +383,7 @@ t.test('the part of a network whose block of addresses has changed is created ag
 })
 
 t.test('another engine network with the same name stays, and the part gets another name', async (t) => {
-  const { networks, parts } = await networksOn(t, '1.44')
+  const { networks, parts, sweepLater } = await networksOn(t, '1.44')
   const own = { Name: 'front', Driver: 'bridge', IPAM: { Config: [] }, Labels: {} }
   networks.set('front', own)
   const front = {
@@ -393,10 +400,10 @@ t.test('another engine network with the same name stays, and the part gets anoth
   parts.forget()
   t.same([...(await parts.hold('b', [front]))], [['front', 'front.f1']], 'also when its name is free again')
   parts.release('a')
-  await parts.sweep({ keepMs: 0 })
+  await sweepLater()
   t.same([...networks.keys()], ['front.f1'], 'it stays while somebody holds it')
   parts.release('b')
-  await parts.sweep({ keepMs: 0 })
+  await sweepLater()
   t.same([...networks.keys()], [])
 })
 

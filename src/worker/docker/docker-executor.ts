@@ -416,7 +416,7 @@ export class DockerExecutor implements Executor {
   /** Call this after the last task was removed: deletes everything that this executor has left on the machine. */
   async dispose(): Promise<void> {
     this.#sweepTimer?.cancel()
-    await this.#networks.sweep({ keepMs: 0 })
+    await this.#networks.removeAll()
     await this.#files.unmount()
     this.#engine.close()
   }

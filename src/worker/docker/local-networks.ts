@@ -94,11 +94,11 @@ export class LocalNetworks {
   }
 
   /**
-   * Removes networks that have been without containers and holders for `keepMs`, counted from the first sweep that found them unused. Never
+   * Removes networks that have been without containers and holders for KEEP_MS, counted from the first sweep that found them unused. Never
    * throws.
    * @returns whether another sweep may be necessary later
    */
-  async sweep({ keepMs = KEEP_MS } = {}): Promise<boolean> {
+  async sweep(): Promise<boolean> {
     try {
       const networks = await this.#ours()
       if (networks.length === 0) return false
@@ -117,7 +117,7 @@ export class LocalNetworks {
       const nowMs = this.#clock.nowMs()
       const unused = networks.filter((network) => !used.has(network.Name) && !this.#holders.has(clusterIdOf(network)))
       this.#unusedSinceMs = new Map(unused.map(({ Id }) => [Id, this.#unusedSinceMs.get(Id) ?? nowMs]))
-      const over = unused.filter(({ Id }) => nowMs - (this.#unusedSinceMs.get(Id) ?? nowMs) >= keepMs)
+      const over = unused.filter(({ Id }) => nowMs - (this.#unusedSinceMs.get(Id) ?? nowMs) >= KEEP_MS)
       await Promise.all(
         over.map((network) => {
           const name = clusterNameOf(network.Name, clusterIdOf(network))
@@ -132,6 +132,25 @@ export class LocalNetworks {
       )
       return true
     }
+  }
+
+  /** Call this when the node has left its cluster: disconnects plain containers, as Docker does, and removes all parts. Never throws. */
+  async removeAll(): Promise<void> {
+    const failed = (error: unknown): undefined =>
+      void this.#log.warn(
+        { reason: errorMessage(error) },
+        'could not remove a network of the swarm from the Docker Engine',
+      )
+    for (const { Id } of (await this.#ours().catch(failed)) ?? []) await this.#vacate(Id).catch(failed)
+  }
+
+  async #vacate(id: string): Promise<void> {
+    const path = `/networks/${id}`
+    const { Containers } = await this.#engine.json<{ readonly Containers: object | null }>({ method: 'GET', path })
+    for (const Container of Object.keys(Containers ?? {})) {
+      await this.#engine.json({ method: 'POST', path: `${path}/disconnect`, body: { Container, Force: true } })
+    }
+    await this.#remove(id)
   }
 
   /** Ids of the cluster networks that have a part on this engine, by the name of the part. */
@@ -190,9 +209,8 @@ export class LocalNetworks {
     if (await this.#create(network, name)) return name
     const [holder] = (await this.#ours()).filter(({ Name }) => Name === name)
     // The name may still belong to the part of a removed cluster network, because a task used that part or this node
-    // was away. The new part replaces it.
-    if (holder) await this.#replace(network, holder)
-    if (holder && (await this.#create(network, name))) return name
+    // was away. The new part replaces it, unless containers of the removed network are still stopping.
+    if (holder && (await this.#removeUnused(holder.Id)) && (await this.#create(network, name))) return name
     const beside = partNameBeside(name, id)
     if (await this.#create(network, beside)) return beside
     throw taskFailed(`network with name ${beside} already exists`)
@@ -228,10 +246,18 @@ export class LocalNetworks {
     const id = clusterIdOf(network)
     if (this.#holders.has(id)) return
     this.#ready.delete(id)
-    // A 403 means that a running container still uses the network, so the network stays.
-    await this.#remove(network.Id).catch((error: unknown) => {
+    await this.#removeUnused(network.Id)
+  }
+
+  /** False if a running container still uses the network. */
+  async #removeUnused(id: string): Promise<boolean> {
+    try {
+      await this.#remove(id)
+      return true
+    } catch (error) {
       if (!isEngineError(error, 403)) throw error
-    })
+      return false
+    }
   }
 
   async #remove(id: string): Promise<void> {
