@@ -269,6 +269,8 @@ export interface Attachment {
   /** addresses in CIDR notation, IPv4 before IPv6 */
   readonly addresses: readonly string[]
   readonly aliases: readonly string[]
+  /** true: the node's engine chooses the addresses, so `addresses` stays empty (node-local-network.ts) */
+  readonly isNodeLocal?: true
 }
 
 /**
@@ -370,7 +372,7 @@ export interface TaskOrigin {
 export interface Network extends Base {
   readonly kind: 'network'
   readonly spec: NetworkSpec
-  /** the allocated VXLAN id and subnets; undefined before the allocation */
+  /** the allocated VXLAN id and subnets; undefined before the allocation. A node-local network has the id 0 and no subnets. */
   readonly allocated:
     | {
         readonly vni: number

@@ -397,7 +397,6 @@ t.test('networks of the cluster and of the engine are in one list', async (t) =>
     status: 409,
     message: 'network with name bridge already exists',
   })
-  t.match(await call('POST', '/networks/create', { Name: 'x', Driver: 'macvlan', Scope: 'swarm' }), { status: 501 })
   t.equal((await call('DELETE', '/networks/over')).status, 204)
   t.equal(cluster.store.count('network'), 0)
   t.match(

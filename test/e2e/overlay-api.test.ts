@@ -414,6 +414,22 @@ t.test('a stopped container does not prevent the removal of its network, and can
   await cluster.docker(n2, 'rm', 'oa-ended', 'oa-runs', 'oa-next')
 })
 
+t.test('a later connect sets the aliases of a created container, and a node that leaves disconnects it', async (t) => {
+  const n3 = lab.host('n3')
+  await network('oa-last', '--attachable')
+  await cluster.docker(n1, 'network', 'create', '-d', 'bridge', '--scope', 'swarm', '--attachable', 'oa-bridge')
+  await cluster.docker(n3, 'create', '--name', 'oa-kept', '--network', 'oa-last', 'busybox')
+  await cluster.docker(n3, 'network', 'connect', '--alias', 'oa-later', 'oa-last', 'oa-kept')
+  await cluster.docker(n3, 'network', 'connect', 'oa-bridge', 'oa-kept')
+  await cluster.docker(n3, 'start', 'oa-kept')
+  const networks = async () => (await inspect(n3, 'oa-kept')).NetworkSettings.Networks
+  t.match(await networks(), { 'oa-last': { Aliases: ['oa-later'] }, 'oa-bridge': { IPAddress: /^\d/ } })
+  await cluster.docker(n3, 'swarm', 'leave')
+  t.strictSame(await networks(), {})
+  t.strictSame(await parts(n3), [])
+  await cluster.docker(n3, 'rm', '-f', 'oa-kept')
+})
+
 const OWN_PORTS = ['published=7404,target=8080,mode=host', 'target=8080,mode=host'].flatMap((port) => [
   '--publish',
   port,

@@ -1,5 +1,6 @@
 // Checks every manager's store after each entry: conditions on each state, and on each step to the next.
 
+import { isNodeLocal } from '../../src/api/node-local-network.ts'
 import type { Node, Service, Task } from '../../src/api/objects.ts'
 import { compareTaskStates, isTerminal } from '../../src/api/spec.ts'
 import type { Store } from '../../src/manager/store/store.ts'
@@ -156,6 +157,11 @@ function addressesOf(object: Service | Task): readonly string[] {
 
 function checkAddresses(object: Service | Task, store: Store): void {
   const own = new Set(addressesOf(object))
+  const uses = object.kind === 'task' ? object.attachments : (object.endpoint?.virtualIps ?? [])
+  for (const use of uses.filter(({ networkId }) => isNodeLocal(store.get('network', networkId)))) {
+    if ('addresses' in use && use.isNodeLocal && use.addresses.length === 0) continue
+    throw new ClusterViolation('only nodes allocate on their own networks', `${object.id} on ${use.networkId}`)
+  }
   if (own.size === 0) return
   for (const other of [...store.list('service'), ...store.list('task')]) {
     if (other.id === object.id) continue

@@ -147,10 +147,11 @@ export class Operator {
       }
     }
     if (this.#random.float() < 0.15) {
-      const EnableIPv6 = this.#random.float() < 0.3
-      const spec = { Name: name, DriverConfiguration: { Name: 'overlay' }, Scope: 'swarm', EnableIPv6 }
+      const kind = this.#random.float()
+      const driver = kind < 0.7 ? 'overlay' : 'macvlan'
+      const spec = { Name: name, DriverConfiguration: { Name: driver }, Scope: 'swarm', EnableIPv6: kind < 0.3 }
       return {
-        text: `create network ${name}`,
+        text: `create ${driver} network ${name}`,
         scope: { kind: 'other' },
         perform: (context) => createNetwork(context, spec),
       }

@@ -29,6 +29,7 @@ export type ClusterProperty =
   | 'an address is free when nobody has it'
   | 'a task that cannot start has an exit code'
   | 'a removed service holds no network'
+  | 'only nodes allocate on their own networks'
   | 'convergence'
 
 export class ClusterViolation extends Error {

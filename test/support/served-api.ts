@@ -9,6 +9,7 @@ import { type StandInEngine, standInEngine } from './api-client.ts'
 import { ApiCluster } from './api-cluster.ts'
 
 export interface ServedApi {
+  /** also the place of the sockets of plugins */
   readonly folder: string
   readonly socket: string
   readonly engine: StandInEngine
@@ -29,6 +30,7 @@ export async function serveApi(
     clock: new SystemClock(),
     random: cluster.random,
     log: silentLog,
+    pluginPlaces: { sockets: folder, specs: [] },
     version: '1.2.3',
   })
   const socket = join(folder, 'swarmd.sock')

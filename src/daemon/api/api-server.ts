@@ -10,6 +10,7 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
+import { DOCKER_PLACES, type PluginPlaces } from '../plugins/find-plugin.ts'
 import { apiRoutes } from './api-routes.ts'
 import { acceptedMinor, parseTarget, type Target, versionText } from './api-version.ts'
 import { asksForRetry, Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './call.ts'
@@ -34,6 +35,8 @@ export interface ApiServerOptions {
   readonly log: Log
   /** creates a support bundle (.tar.gz) of this node; undefined: the route does not exist */
   readonly supportBundle?: () => Promise<Buffer>
+  /** default: where the engine looks for plugins */
+  readonly pluginPlaces?: PluginPlaces
   /** swarmd's version, for /version */
   readonly version: string
 }
@@ -75,6 +78,7 @@ export class ApiServer {
       cluster: options.cluster,
       engine: this.#engine,
       parts: new NetworkParts(this.#engine),
+      pluginPlaces: options.pluginPlaces ?? DOCKER_PLACES,
       events: this.#events,
       clock: options.clock,
       random: options.random,

@@ -16,8 +16,12 @@ export interface NetworkPart {
   readonly clusterId: string
   /** used by swarmd only, and never shown to clients */
   readonly hidden: boolean
+  /** true: the part has a driver of the engine, not swarmd's */
+  readonly isNodeLocal?: boolean
 }
 
+/** The engine's name of swarmd's network driver. It ends in a number if several nodes share a machine. */
+export const OUR_DRIVER = /^swarmctl\d*$/
 const HIDDEN_IDS: ReadonlySet<string> = new Set([EGRESS_NETWORK_ID, PORTS_NETWORK_ID])
 /** Maximum size of the cache, which also keeps networks that have been removed. */
 const KNOWN_MAX = 10_000
@@ -34,6 +38,7 @@ export function networkPartOf(network: JsonObject): NetworkPart | undefined {
     name: clusterNameOf(asText(network.Name), clusterId),
     clusterId,
     hidden: HIDDEN_IDS.has(clusterId),
+    isNodeLocal: !OUR_DRIVER.test(asText(network.Driver)),
   }
 }
 

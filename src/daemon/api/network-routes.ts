@@ -1,21 +1,17 @@
 // /networks: shows the cluster's networks and the engine's own networks in one list. The node that the client asks decides which network a
 // request means; only changes of cluster networks go to the leader.
 
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Network } from '../../api/objects.ts'
-import { networkCreateDecoder } from '../../api/validation/object-decoders.ts'
 import { managerRefusal } from '../../api/validation/refusal.ts'
-import { CodedError, errorCode } from '../../lib/errors.ts'
+import { CodedError } from '../../lib/errors.ts'
 import { equalsOne, type Filters, parseFilters } from '../../manager/control/filters.ts'
 import { findOptional } from '../../manager/control/lookup.ts'
 import { type NetworkDetails, networkDetails } from '../../manager/control/network-details.ts'
 import { networkStatus } from '../../manager/control/network-status.ts'
 import {
-  createNetwork,
   listNetworks,
   NETWORK_FILTERS,
-  nameTaken,
-  networkSpecOf,
-  networkWarnings,
   PRUNE_FILTERS,
   pruneNetworks,
   removeNetwork,
@@ -39,36 +35,26 @@ import { stoppedAttachments } from './stopped-attachments.ts'
 const PREDEFINED: ReadonlySet<string> = new Set(['host', 'none', 'bridge'])
 const HIDDEN_NETWORKS: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS_NETWORK_NAME])
 
-/**
- * Returns this manager's state once it is current, or its last known state if the cluster has no leader. undefined: this node is not a
- * manager.
- */
-async function managerState(server: ServerContext): Promise<ManagerState | undefined> {
-  if (server.cluster.state().kind !== 'manager') return undefined
-  try {
-    await server.cluster.readIndex()
-  } catch (error) {
-    if (errorCode(error) === undefined) throw error
-  }
-  const state = server.cluster.state()
-  return state.kind === 'manager' ? state : undefined
-}
-
 export function networkRoutes(server: ServerContext): readonly Route[] {
   return [
     { place: 'node', method: 'GET', path: '/networks', handle: (call) => list(server, call) },
     { place: 'node', method: 'GET', path: '/networks/{id}', handle: (call) => inspect(server, call) },
     { place: 'node', method: 'POST', path: '/networks/prune', handle: (call) => prune(server, call) },
-    { place: 'node', method: 'POST', path: '/networks/create', handle: (call) => create(server, call) },
+    { place: 'node', method: 'POST', path: '/networks/create', handle: (call) => createNetworkRoute(server, call) },
     { place: 'node', method: 'DELETE', path: '/networks/{id}', handle: (call) => remove(server, call) },
   ]
 }
 
-/** Encodes a cluster network, with the containers that are on this node. @param local this node's part of the network */
+/**
+ * Encodes a cluster network, with the containers that are on this node. A node-local network gets this node's subnets and options too.
+ * @param local this node's part of the network
+ */
 function merged(network: Network, local: JsonObject | undefined): string {
   const encoded = encodeNetwork(network)
   if (local === undefined) return encoded
-  return JSON.stringify({ ...asObject(parseJson(encoded)), Containers: local.Containers ?? {} })
+  const { IPAM, Options, EnableIPv6, Containers } = local
+  const own = isNodeLocal(network) && { IPAM, Options, EnableIPv6 }
+  return JSON.stringify({ ...asObject(parseJson(encoded)), ...own, Containers: Containers ?? {} })
 }
 
 /**
@@ -89,20 +75,11 @@ async function partsHere(server: ServerContext, filters: Filters): Promise<reado
       !filters.has('dangling') &&
       has('name', part.name) &&
       has('id', part.clusterId) &&
-      equalsOne(filters, 'driver', 'overlay') &&
+      equalsOne(filters, 'driver', shownDriver(asText(local.Driver))) &&
       equalsOne(filters, 'scope', 'swarm') &&
       equalsOne(filters, 'type', 'custom')
     return isAsked ? [shownPart(local, part)] : []
   })
-}
-
-/**
- * Sends a request to the engine with `ask`. On a manager whose engine does not run, returns undefined, because a manager can still answer
- * with the cluster's networks.
- */
-async function managersAnswer<T>(server: ServerContext, ask: () => Promise<T>): Promise<T | undefined> {
-  const state = server.cluster.state()
-  return state.kind === 'manager' ? unlessAbsent(state, ask) : ask()
 }
 
 const NO_NETWORKS = { status: 200, body: '[]' }
@@ -127,12 +104,6 @@ async function list(server: ServerContext, call: Call): Promise<void> {
     ...local.filter((each) => networkPartOf(each) === undefined).map((each) => JSON.stringify(each)),
   ]
   sendJsonText(call, 200, `[${shown.join(',')}]`)
-}
-
-async function localNetwork(server: ServerContext, term: string): Promise<JsonObject | undefined> {
-  const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(term)}`)
-  const answer = await managersAnswer(server, () => server.engine.get(path))
-  return answer?.status === 200 ? asObject(parseJson(answer.body)) : undefined
 }
 
 /** This node's part of a cluster network, as the engine describes it. */
@@ -176,7 +147,8 @@ async function resolve(server: ServerContext, term: string, scope: string): Prom
 async function inspect(server: ServerContext, call: Call): Promise<void> {
   const { cluster, local } = await resolve(server, call.id, parameter(call, 'scope'))
   if (cluster !== undefined) {
-    const state = await managerState(server)
+    // The managers know neither the addresses nor the peers of a node-local network.
+    const state = isNodeLocal(cluster) ? undefined : await managerState(server)
     const verbose = booleanParameter(call, 'verbose')
     const details = state === undefined ? {} : networkDetails(state.view, cluster, verbose)
     const status = state !== undefined && call.version >= 52 && { Status: networkStatus(state.view, cluster) }
@@ -213,37 +185,6 @@ function withEndpoints(details: NetworkDetails, local: JsonObject | undefined): 
 
 function noSuchNetwork(term: string): CodedError {
   return new CodedError('NO_SUCH_OBJECT', `network ${term} not found`, { details: { kind: 'network', input: term } })
-}
-
-async function create(server: ServerContext, call: Call): Promise<void> {
-  const body = decodeJson(call, networkCreateDecoder)
-  const ofCluster = body.Driver === 'overlay' || body.Ingress || body.Scope === 'swarm'
-  if (!ofCluster) {
-    const state = await managerState(server)
-    if (state?.view.byName('network', body.Name) !== undefined) throw nameTaken(body.Name)
-    // The part of a removed cluster network may still have the name.
-    const left = state && networkPartOf((await localNetwork(server, body.Name)) ?? {})
-    if (left?.name === body.Name && !left.hidden) await server.parts.remove(left)
-    await passThrough(server.engine, call.request, call.response, call.body)
-    return
-  }
-  requireManager(server.cluster.state())
-  if (body.Driver !== '' && body.Driver !== 'overlay') {
-    throw managerRefusal(
-      'UNIMPLEMENTED',
-      `networks of scope swarm are of driver overlay: driver ${JSON.stringify(body.Driver)} is not supported with Scope "swarm"`,
-    )
-  }
-  if (!call.forwarded) {
-    const local = await localNetwork(server, body.Name)
-    // This node may still have its part of a removed network with the same name. That does not prevent the new network.
-    const isOwn = local !== undefined && networkPartOf(local) === undefined
-    if (isOwn && local.Name === body.Name) throw nameTaken(body.Name)
-  }
-  await server.onLeader(call, async (state) => {
-    const Id = await createNetwork(controlOf(server, state, call), networkSpecOf(body))
-    sendJson(call, 201, { Id, Warning: networkWarnings(state.view, Id).join('; ') })
-  })
 }
 
 /**

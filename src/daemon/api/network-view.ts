@@ -20,12 +20,10 @@ import {
 import { hostAddresses } from '../../overlay/report/host-facts.ts'
 import { NETWORK_COUNT_LABEL } from '../../worker/docker/container-body.ts'
 import { asList, asObject, asText, type JsonObject } from './engine-json.ts'
-import type { NetworkPart } from './network-parts.ts'
+import { type NetworkPart, OUR_DRIVER } from './network-parts.ts'
 
 const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 const HIDDEN_NAMES: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS_NETWORK_NAME])
-/** The engine's name of swarmd's network driver. It ends in a number if several nodes share a machine. */
-const OUR_DRIVER = /^swarmctl\d*$/
 const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list'
 
 export interface NetworkNames {
@@ -67,7 +65,9 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
     asList(host.Dns).includes(DNS_ADDRESS) ||
     networks.some(
       ([name, settings]) =>
-        name === host.NetworkMode && shownEndpoint(name, asObject(settings), { ...names, idOf })[0]?.[2],
+        name === host.NetworkMode &&
+        !names.parts.get(asText(asObject(settings).NetworkID))?.isNodeLocal &&
+        shownEndpoint(name, asObject(settings), { ...names, idOf })[0]?.[2],
     )
   const orNull = (list: readonly unknown[]) => (list.length > 0 || taskId === '' ? list : null)
   const isTask = taskId !== '' && networks.length > 0
@@ -175,17 +175,20 @@ function shownLabels(labels: JsonObject): JsonObject {
  */
 export function shownPart(local: JsonObject, part: NetworkPart): JsonObject {
   const options = asObject(local.Options)
+  const named = { ...local, Name: part.name, Id: part.clusterId, Scope: 'swarm', Labels: {} }
+  if (part.isNodeLocal) return named
   return {
-    ...local,
-    Name: part.name,
-    Id: part.clusterId,
-    Scope: 'swarm',
+    ...named,
     Driver: 'overlay',
     IPAM: { ...asObject(local.IPAM), Driver: 'default', Options: null },
     Ingress: part.name === 'ingress',
     Options: { [VXLAN_OPTION]: asText(options[NETWORK_VNI_KEY]) },
-    Labels: {},
   }
+}
+
+/** @param driver the engine's driver of a part */
+export function shownDriver(driver: string): string {
+  return OUR_DRIVER.test(driver) ? 'overlay' : driver
 }
 
 /** Rewrites an engine event; undefined means that clients do not see it. */
@@ -205,6 +208,6 @@ export function shownEvent(event: JsonObject, names: NetworkNames): JsonObject |
   // event-hub.ts already reports when a cluster network is created or removed.
   if (event.Action === 'create' || event.Action === 'destroy') return undefined
   const ID = part?.clusterId ?? names.idOf(name)
-  const Attributes = { ...attributes, ...(part && { name: part.name }), type: 'overlay' }
+  const Attributes = { ...attributes, ...(part && { name: part.name }), type: shownDriver(asText(attributes.type)) }
   return { ...event, Actor: { ...actor, ...(ID !== '' && { ID }), Attributes } }
 }

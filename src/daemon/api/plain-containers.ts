@@ -61,7 +61,11 @@ async function create(server: ServerContext, call: Call): Promise<void> {
     const rewritten = {
       ...body,
       // With a network of the engine, the container may leave the cluster's networks and must still reach its name servers.
-      HostConfig: { ...host, ...(own.length === 0 && { Dns: [networks.nameServer] }), NetworkMode: first },
+      HostConfig: {
+        ...host,
+        ...(own.length === 0 && networks.nameServer && { Dns: [networks.nameServer] }),
+        NetworkMode: first,
+      },
       NetworkingConfig: { EndpointsConfig: { [first]: settings.get(first) ?? {} } },
     }
     const answer = await createNamed(server, call, { body: rewritten, name, isChosen: given === '' })

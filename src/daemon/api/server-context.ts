@@ -3,6 +3,7 @@
 import type { Clock } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import type { ControlContext } from '../../manager/control/context.ts'
+import type { PluginPlaces } from '../plugins/find-plugin.ts'
 import type { Call } from './call.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import type { Engine } from './engine.ts'
@@ -14,6 +15,7 @@ export interface ServerContext {
   readonly cluster: ClusterAccess
   readonly engine: Engine
   readonly parts: NetworkParts
+  readonly pluginPlaces: PluginPlaces
   readonly events: EventHub
   readonly clock: Clock
   readonly random: Random

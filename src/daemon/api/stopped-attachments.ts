@@ -1,9 +1,9 @@
 // Finds the attachments of stopped plain containers. As in Docker, such a container does not prevent the removal of its network. The store
 // does not know whether a plain container runs, so the leader asks the container's node.
 
-import type { Task } from '../../api/objects.ts'
 import { isAttachment } from '../../manager/store/indexes.ts'
 import type { StoreView } from '../../manager/store/types.ts'
+import { attachmentKeys } from '../../worker/docker/attachments-in-use.ts'
 import { TASK_ID_LABEL } from '../../worker/docker/container-body.ts'
 import { ClusterEngines, readyNodes } from './cluster-engines.ts'
 import { asList, asObject, asText, parseJson } from './engine-json.ts'
@@ -26,23 +26,19 @@ export async function stoppedAttachments(
   const engines = new ClusterEngines(server.cluster, server.clock)
   const answers = await engines.ask(nodes, `/v1.41/containers/json?all=1&filters=${STOPPED_FILTER}`)
   const stopped = answers.flatMap(({ node, status, body }) => {
-    const addresses = new Set(status === 200 ? asList(parseJson(body)).flatMap(plainAddresses) : [])
-    return attachments.filter((task) => task.nodeId === node.id && addressesOf(task).some((one) => addresses.has(one)))
+    const keys = new Set(status === 200 ? asList(parseJson(body)).flatMap(plainKeys) : [])
+    return attachments.filter((task) => task.nodeId === node.id && attachmentKeys(task).some((one) => keys.has(one)))
   })
   return new Set(stopped.map(({ id }) => id))
 }
 
-/** Returns `NETWORK/ADDRESS` for each address. Containers of ended tasks have none: others may use their addresses by now. */
-function plainAddresses(container: unknown): readonly string[] {
-  const { Labels, NetworkSettings } = asObject(container)
+/** The container's side of `attachmentKeys`. Containers of ended tasks have none: others may use their addresses by now. */
+function plainKeys(container: unknown): readonly string[] {
+  const { Labels, Names, NetworkSettings } = asObject(container)
   if (asObject(Labels)[TASK_ID_LABEL] !== undefined) return []
   return Object.values(asObject(asObject(NetworkSettings).Networks)).flatMap((endpoint) => {
     const { NetworkID, IPAMConfig } = asObject(endpoint)
     const { IPv4Address, IPv6Address } = asObject(IPAMConfig)
-    return [IPv4Address, IPv6Address].map((address) => `${asText(NetworkID)}/${asText(address)}`)
+    return [IPv4Address, IPv6Address, ...asList(Names)].map((one) => `${asText(NetworkID)}/${asText(one)}`)
   })
-}
-
-function addressesOf({ attachments }: Task): readonly string[] {
-  return attachments.flatMap(({ networkId, addresses }) => addresses.map((one) => `${networkId}/${one.split('/')[0]}`))
 }

@@ -22,7 +22,7 @@ import { allocatePorts, needsPorts, portKeyOf } from './ports.ts'
 import { reportedRoutes } from './reported-routes.ts'
 import { addressesThatStay, addressHolder, hasWished, unsuitableAddress, wishedAddresses } from './static-addresses.ts'
 import { allocateNetwork } from './subnets.ts'
-import { networkName, networksOfTask, networksWithVip } from './wanted-networks.ts'
+import { networkName, networksOfTask, networksWithVip, wantedNetwork } from './wanted-networks.ts'
 
 const MAX_TASKS_PER_LOOK = 200
 /**
@@ -121,7 +121,8 @@ export class Allocator implements Controller {
     if (!task || !isNew(task)) return NOTHING
     const [wanted] = task.spec.Networks ?? []
     const { Target: networkId = '', Aliases: aliases = [], Addresses: wished = [] } = wanted ?? {}
-    const addresses = this.#addresses.take(view, networkId, ANYWHERE, key, task, wished)
+    const network = wantedNetwork(view, networkId, aliases)
+    const addresses = network.isNodeLocal ? [] : this.#addresses.take(view, networkId, ANYWHERE, key, task, wished)
     const status = (state: 'assigned' | 'rejected', error = ''): Change => {
       const message = state === 'assigned' ? 'attached' : 'not attached'
       return { kind: 'task-status', taskId: task.id, status: statusAfter(task, { state, message, error }, nowMs) }
@@ -134,7 +135,7 @@ export class Allocator implements Controller {
           : `no available IPv4 or IPv6 addresses on network ${name}: ${this.#addresses.describe(view, networkId, ANYWHERE)}`
       return { transactions: [[status('rejected', why)]] }
     }
-    const object = { ...task, attachments: [{ networkId, addresses, aliases }] }
+    const object = { ...task, attachments: [{ ...network, addresses }] }
     return { transactions: [[{ kind: 'update', object, expectedVersion: task.meta.version }, status('assigned')]] }
   }
 
@@ -241,7 +242,7 @@ export class Allocator implements Controller {
     for (const attachment of wanted) {
       const { networkId } = attachment
       const region = regionOf(view, networkId, task)
-      if (attachment.addresses.length > 0 || !region) {
+      if (attachment.addresses.length > 0 || attachment.isNodeLocal || !region) {
         attachments.push(attachment)
         continue
       }

@@ -1,5 +1,6 @@
 // Finds the cluster networks that a service and its tasks use according to their specs.
 
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Network, Service, Task } from '../../api/objects.ts'
 import type { EndpointSpec, NetworkAttachmentConfig } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
@@ -7,6 +8,7 @@ import type { StoreView } from '../store/types.ts'
 export interface WantedNetwork {
   readonly networkId: string
   readonly aliases: readonly string[]
+  readonly isNodeLocal?: true
 }
 
 /** Networks that every engine has. Specs refer to them by name, and to all other networks by id. */
@@ -14,6 +16,10 @@ const PREDEFINED = new Set(['host', 'none', 'bridge'])
 
 export function publishesIngress(spec: EndpointSpec | undefined): boolean {
   return (spec?.Ports ?? []).some((port) => (port.PublishMode ?? 'ingress') === 'ingress')
+}
+
+export function wantedNetwork(view: StoreView, networkId: string, aliases: readonly string[]): WantedNetwork {
+  return { networkId, aliases, ...(isNodeLocal(view.get('network', networkId)) && { isNodeLocal: true }) }
 }
 
 /**
@@ -26,9 +32,9 @@ function wanted(
 ): readonly WantedNetwork[] {
   const ingress = onIngress ? view.ingressNetwork() : undefined
   const own = networks.flatMap(({ Target = '', Aliases = [] }): readonly WantedNetwork[] =>
-    PREDEFINED.has(Target) && !view.get('network', Target) ? [] : [{ networkId: Target, aliases: Aliases }],
+    PREDEFINED.has(Target) && !view.get('network', Target) ? [] : [wantedNetwork(view, Target, Aliases)],
   )
-  const all = [...(ingress ? [{ networkId: ingress.id, aliases: [] }] : []), ...own]
+  const all: readonly WantedNetwork[] = [...(ingress ? [{ networkId: ingress.id, aliases: [] }] : []), ...own]
   return all.filter((one, at) => all.findIndex((other) => other.networkId === one.networkId) === at)
 }
 
@@ -36,7 +42,9 @@ function wanted(
 export function networksWithVip(view: StoreView, { spec }: Pick<Service, 'spec'>): readonly string[] {
   if (spec.EndpointSpec?.Mode === 'dnsrr') return []
   const networks = spec.TaskTemplate?.Networks ?? []
-  return wanted(view, networks, publishesIngress(spec.EndpointSpec)).map(({ networkId }) => networkId)
+  return wanted(view, networks, publishesIngress(spec.EndpointSpec))
+    .filter((one) => !one.isNodeLocal)
+    .map(({ networkId }) => networkId)
 }
 
 /** networks of the task: those of its spec, and the ingress network if its service publishes ports or has routes */

@@ -1,10 +1,11 @@
 // Cluster networks: create, remove if unused, list. The allocator chooses subnets and VXLAN ids.
 
+import { isNodeLocal, NODE_LOCAL_FEATURE_LEVEL } from '../../api/node-local-network.ts'
 import type { Network } from '../../api/objects.ts'
 import { compareTaskStates, isToRun, type NetworkSpec } from '../../api/spec.ts'
 import type { NetworkCreateBody } from '../../api/validation/object-decoders.ts'
 import { validateNetworkSpec } from '../../api/validation/payload.ts'
-import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
+import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
@@ -12,8 +13,10 @@ import { reportedRoutes } from '../allocator/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../allocator/subnets.ts'
 import { isAttachment } from '../store/indexes.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
+import { requireCluster } from './cluster.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
 import { equalsOne, type Filters, hasLabels } from './filters.ts'
+import { requireLevel } from './required-level.ts'
 
 export function networkSpecOf(body: NetworkCreateBody): NetworkSpec {
   return {
@@ -43,18 +46,21 @@ export function networkSpecOf(body: NetworkCreateBody): NetworkSpec {
 
 /** @returns the new network's id */
 export async function createNetwork(context: ControlContext, spec: NetworkSpec): Promise<string> {
-  validateNetworkSpec(spec)
+  const isLocal = isNodeLocal({ spec })
+  if (isLocal) validateNodeLocal(context.view, spec)
+  else validateNetworkSpec(spec)
   const now = formatTime(context.clock.wallMs())
   const network: Network = {
     kind: 'network',
     id: context.objectId,
     meta: { version: 0, createdAt: now, updatedAt: now },
     spec,
-    allocated: undefined,
+    allocated: isLocal ? { vni: 0, subnets: [] } : undefined,
   }
   await proposeCurrent(context, (view) => {
     if (view.get('network', network.id) !== undefined) return undefined
     if (view.byName('network', spec.Name ?? '') !== undefined) throw nameTaken(spec.Name ?? '')
+    if (isLocal) return [{ kind: 'create', object: network }]
     const ingress = spec.Ingress ? view.ingressNetwork() : undefined
     if (ingress !== undefined) {
       throw managerRefusal('ALREADY_EXISTS', `ingress network (${ingress.id}) is already present`)
@@ -66,10 +72,37 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
   return network.id
 }
 
-/** Warnings about a new network: subnets that overlap with routes of the nodes. */
+/** With libnetwork's texts. @throws {CodedError} FORBIDDEN, INVALID_ARGUMENT, FAILED_PRECONDITION */
+function validateNodeLocal(view: StoreView, spec: NetworkSpec): void {
+  const forbidden = (message: string) => new CodedError('FORBIDDEN', message)
+  const { Name: driver = '', Options: options = {} } = spec.DriverConfiguration ?? {}
+  if (spec.Ingress) throw forbidden('Ingress network can only be global scope network')
+  validateNetworkSpec({ ...spec, DriverConfiguration: {} })
+  if (spec.EnableIPv4 === false) throw refusal('IPv4 cannot be disabled in a Swarm scoped network')
+  if (spec.ConfigFrom) {
+    const reason = 'are not supported if the network depends on a configuration network'
+    const isConfigured = hasIpam(spec) || spec.EnableIPv6 || Object.keys(spec.Labels ?? {}).length > 0
+    if (isConfigured) throw forbidden(`user-specified configurations ${reason}`)
+    if (Object.keys(options).length > 0) throw forbidden(`network driver options ${reason}`)
+  }
+  requireLevel(requireCluster(view), NODE_LOCAL_FEATURE_LEVEL, `a network of scope swarm with the driver ${driver}`)
+}
+
+function hasIpam({ IPAMOptions: { Driver: driver, Configs: configs = [] } = {} }: NetworkSpec): boolean {
+  return (
+    configs.length > 0 || (driver?.Name || 'default') !== 'default' || Object.keys(driver?.Options ?? {}).length > 0
+  )
+}
+
+const SETTINGS_IGNORED =
+  'nodes ignore the subnets and options of this network: give them to a network with --config-only on each node, and name that with --config-from'
+
+/** Warnings about a new network: settings without effect, and subnets that overlap with routes of the nodes. */
 export function networkWarnings(view: StoreView, id: string): readonly string[] {
   const network = view.get('network', id)
   if (!network) return []
+  const hasSettings = hasIpam(network.spec) || Object.keys(network.spec.DriverConfiguration?.Options ?? {}).length > 0
+  if (isNodeLocal(network) && hasSettings) return [SETTINGS_IGNORED]
   return (network.allocated?.subnets ?? []).flatMap(({ subnet }) => {
     const cidr = parseCidr(subnet)
     const hidden = cidr && reportedRoutes(view).find((route) => overlaps(route.cidr, cidr))

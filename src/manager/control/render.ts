@@ -8,6 +8,7 @@ import {
   swarmSpecWithDefaults,
 } from '../../api/defaults.ts'
 import { pressureText } from '../../api/disk-pressure.ts'
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
 import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -165,6 +166,7 @@ const encodeAttachedNetwork = encodedOnce((stored: Network) => ({
     ...(stored.spec.Attachable ? { Attachable: true } : {}),
     ...(stored.spec.Ingress ? { Ingress: true } : {}),
     ...(stored.spec.IPAMOptions === undefined ? {} : { IPAMOptions: swarmIpam(stored.spec.IPAMOptions) }),
+    ...(stored.spec.ConfigFrom === undefined ? {} : { ConfigFrom: stored.spec.ConfigFrom }),
     Scope: 'swarm',
   },
   DriverState: { Name: driverOf(stored), Options: networkOptions(stored) },
@@ -299,6 +301,7 @@ function driverOf(stored: Network): string {
 }
 
 function networkOptions(stored: Network): Readonly<Record<string, string>> {
+  if (isNodeLocal(stored)) return {}
   const vni = stored.allocated?.vni
   return {
     ...stored.spec.DriverConfiguration?.Options,

@@ -3,6 +3,7 @@
 // container's worker reports that the container is gone, or when the node is removed.
 
 import type { AttachmentAnswer, AttachmentRequest } from '../../api/dispatcher.ts'
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Network, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
@@ -170,6 +171,7 @@ function attachable(view: StoreView, request: AttachmentRequest): Network {
       'PERMISSION_DENIED',
       `Could not attach to network ${name}: rpc error: code = PermissionDenied desc = network ${name} not manually attachable`,
     )
+  if (isNodeLocal(network)) return network // the node's engine checks the addresses
   const subnets = network.allocated.subnets.flatMap(({ subnet }) => parseCidr(subnet) ?? [])
   for (const text of request.addresses) {
     const address = parseAddress(text)

@@ -10,6 +10,7 @@ import type {
   PublishedPort,
 } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { publishAddresses } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
@@ -97,7 +98,7 @@ function peerRecord(view: RecordView, nodeId: string): DataPlaneRecord | undefin
 }
 
 function networkRecord(network: Network | undefined): DataPlaneRecord | undefined {
-  if (!network?.allocated) return undefined
+  if (!network?.allocated || isNodeLocal(network)) return undefined
   const { spec, allocated } = network
   const overlay = {
     id: network.id,
@@ -166,7 +167,7 @@ function expandedHostname(text: string, task: Task, node: Node): string {
 function serviceRecord(view: RecordView, serviceId: string, networkId: string): DataPlaneRecord | undefined {
   const service = view.get('service', serviceId)
   const network = view.get('network', networkId)
-  if (!service || !network || !networksOfService(service).includes(networkId)) return undefined
+  if (!service || !network || isNodeLocal(network) || !networksOfService(service).includes(networkId)) return undefined
   const { spec, endpoint } = service
   const attachment = (spec.TaskTemplate?.Networks ?? []).find(({ Target }) => Target === networkId)
   const overlay: OverlayService = {

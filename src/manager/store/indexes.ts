@@ -75,7 +75,7 @@ export function awaitsAddresses(task: Task): boolean {
     task.nodeId !== '' &&
     task.status.state === 'assigned' &&
     isToRun(task.desiredState) &&
-    task.attachments.some((attachment) => attachment.addresses.length === 0)
+    task.attachments.some(({ addresses, isNodeLocal }) => addresses.length === 0 && !isNodeLocal)
   )
 }
 

@@ -35,20 +35,20 @@ export async function attachmentsInUse(
     path: '/containers/json',
     query: { all: true },
   })
-  const byAddress = new Map<string, AttachedContainer>()
+  const byKey = new Map<string, AttachedContainer>()
   for (const { Id: id, Names, NetworkSettings: settings } of containers) {
     const name = Names?.find((path) => path.lastIndexOf('/') === 0)?.slice(1) ?? ''
     for (const [network, { IPAMConfig: given }] of Object.entries(settings?.Networks ?? {})) {
-      for (const address of [given?.IPv4Address, given?.IPv6Address]) {
-        byAddress.set(`${networkIds.get(network)}/${address}`, { id, name })
+      for (const address of [given?.IPv4Address, given?.IPv6Address, `/${name}`]) {
+        byKey.set(`${networkIds.get(network)}/${address}`, { id, name })
       }
     }
   }
   return new Map(
-    attachments.flatMap(({ id, attachments: [attachment] }) =>
-      (attachment?.addresses ?? []).flatMap((address) => {
-        const container = byAddress.get(`${attachment?.networkId}/${address.split('/')[0]}`)
-        return container ? [[id, container] as const] : []
+    attachments.flatMap((attachment) =>
+      attachmentKeys(attachment).flatMap((key) => {
+        const container = byKey.get(key)
+        return container ? [[attachment.id, container] as const] : []
       }),
     ),
   )
@@ -58,4 +58,13 @@ export async function attachmentsInUse(
 export function isStartOfTask(line: string): boolean {
   const { Action, Actor } = JSON.parse(line) as { Action: string; Actor: { Attributes: object | null } }
   return Action === 'start' && TASK_ID_LABEL in (Actor.Attributes ?? {})
+}
+
+/** What shows the container of an attachment: `NETWORK/ADDRESS`, or `NETWORK//NAME` on a node-local network, which has no addresses. */
+export function attachmentKeys({ attachments, spec }: Task): readonly string[] {
+  return attachments.flatMap(({ networkId, addresses, isNodeLocal }) =>
+    isNodeLocal
+      ? [`${networkId}//${spec.NetworkAttachmentSpec?.ContainerID}`]
+      : addresses.map((address) => `${networkId}/${address.split('/')[0]}`),
+  )
 }

@@ -48,7 +48,7 @@ export interface BodyNetworks {
    */
   readonly count: number
   /** see ContainerNetworks; the task's own name servers are in the options of its end points */
-  readonly nameServer: string
+  readonly nameServer: string | undefined
 }
 
 /**
@@ -115,7 +115,7 @@ export function containerBody(order: TaskOrder, options: ContainerBodyOptions): 
       CapAdd: spec.CapabilityAdd,
       CapDrop: spec.CapabilityDrop,
       OomScoreAdj: spec.OomScoreAdj,
-      Dns: networks ? [networks.nameServer] : spec.DNSConfig?.Nameservers,
+      Dns: networks?.nameServer ? [networks.nameServer] : spec.DNSConfig?.Nameservers,
       DnsSearch: spec.DNSConfig?.Search,
       DnsOptions: spec.DNSConfig?.Options,
       ExtraHosts: extraHosts(spec.Hosts ?? []),

@@ -38,6 +38,7 @@ import { expandContainerSpec } from './expand-spec.ts'
 import { numbered } from './free-port.ts'
 import { HostGateway } from './host-gateway.ts'
 import { ImagePuller } from './image-puller.ts'
+import { routeIngressReplies } from './ingress-replies.ts'
 import { Limiter } from './limiter.ts'
 import { lines } from './lines.ts'
 import { listens } from './listens.ts'
@@ -51,6 +52,7 @@ import {
   hostPorts,
   type NetworkWishes,
   networksFor,
+  predefinedNetworks,
   withPartNames,
   withSiblings,
 } from './task-networks.ts'
@@ -101,6 +103,8 @@ export class DockerExecutor implements Executor {
    */
   readonly #pluginLimiter: Limiter
   readonly #onPlugins = new Set<string>()
+  /** tasks that are known to have one way out at most, which saves a look at their networks */
+  readonly #withOneGateway = new Set<string>()
   /** the engine's security options, read again after each connection to the engine */
   #security: Promise<EngineSecurity> | undefined
   readonly #tracker: ContainerTracker
@@ -168,6 +172,8 @@ export class DockerExecutor implements Executor {
     checkFeatures(spec, await this.#engine.apiVersion())
     const networks = await this.#networksOf(order)
     if (usesVolumePlugin(spec)) this.#onPlugins.add(task.id)
+    const hasOwn = predefinedNetworks(order).length > 0 || task.attachments.some(({ isNodeLocal }) => isNodeLocal)
+    if (!hasOwn) this.#withOneGateway.add(task.id)
     const made = this.#tracker.making(task.id)
     let pullProblem = ''
     try {
@@ -229,7 +235,8 @@ export class DockerExecutor implements Executor {
     if (typeof containerId !== 'string') return containerId
     if (networks) {
       await this.#connect(containerId, all.slice(atOnce.length))
-      if (!spec.Hostname) await this.#networkFiles.name(task.id, spec, networks, containerId.slice(0, HOSTNAME_LENGTH))
+      if (!spec.Hostname && networks.nameServer !== undefined)
+        await this.#networkFiles.name(task.id, spec, networks, containerId.slice(0, HOSTNAME_LENGTH))
     }
     return this.#tracker.created(task.id, containerId)
   }
@@ -279,6 +286,7 @@ export class DockerExecutor implements Executor {
     if (this.#networks.release(taskId)) this.#sweepNetworksSoon()
     this.#networkFiles.forget(taskId)
     this.#onPlugins.delete(taskId)
+    this.#withOneGateway.delete(taskId)
   }
 
   #limiterOf(taskId: string): Limiter {
@@ -307,6 +315,7 @@ export class DockerExecutor implements Executor {
       const [now] = await Promise.all([
         this.#tracker.inspect(containerId),
         this.#networkFiles.started(taskId, containerId),
+        this.#withOneGateway.has(taskId) || this.#routeReplies(containerId),
       ])
       if (now) return now
       throw taskFailed('starting container failed: the container is gone')
@@ -319,6 +328,15 @@ export class DockerExecutor implements Executor {
       throw taskFailed(`starting container failed: ${errorMessage(error)}`, error)
     } finally {
       started()
+    }
+  }
+
+  async #routeReplies(containerId: string): Promise<void> {
+    try {
+      await routeIngressReplies((await this.#inspect(containerId)).NetworkSettings)
+    } catch (error) {
+      // A short program may have ended meanwhile, and its namespace with it.
+      if ((await this.#tracker.inspect(containerId))?.state === 'running') throw error
     }
   }
 

@@ -11,6 +11,7 @@ import { taskFailed } from '../executor.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import { type EngineClient, isEngineError } from './engine-client.ts'
 import { apiRank } from './engine-features.ts'
+import { nodeLocalFields } from './node-local-part.ts'
 import { clusterNameOf, partNameBeside } from './part-names.ts'
 import type { LocalNetwork } from './task-networks.ts'
 
@@ -226,7 +227,12 @@ export class LocalNetworks {
   async #create(network: LocalNetwork, name: string): Promise<boolean> {
     if (isWithoutIpv4(network)) await this.#checkVersion(network)
     try {
-      await this.#engine.json({ method: 'POST', path: '/networks/create', body: createBody(network, name) })
+      const own = network.nodeLocal && (await nodeLocalFields(this.#engine, network.nodeLocal))
+      await this.#engine.json({
+        method: 'POST',
+        path: '/networks/create',
+        body: { ...createBody(network, name), ...own },
+      })
       return true
     } catch (error) {
       if (isEngineError(error, 409)) return false
@@ -299,7 +305,7 @@ function createBody(network: LocalNetwork, name: string): Readonly<Record<string
 }
 
 function isSame(network: LocalNetwork, found: EngineNetwork): boolean {
-  if (found.Driver !== (network.driver ?? 'bridge')) return false
+  if (found.Driver !== (network.driver ?? network.nodeLocal?.driver ?? 'bridge')) return false
   if (network.driver === undefined) return true
   const there = new Set((found.IPAM.Config ?? []).map(({ Subnet }) => Subnet))
   return there.size === network.subnets.length && network.subnets.every(({ subnet }) => there.has(subnet))

@@ -38,6 +38,7 @@ export class NetworkFiles {
     networks: ContainerNetworks,
     { rootUid, rootGid }: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
   ): Promise<readonly FileMount[]> {
+    if (networks.nameServer === undefined) return [] // without an overlay, the engine's own file is right
     const files = [...(spec.Configs ?? []), ...(spec.Secrets ?? [])].map(({ File }) => File?.Name)
     if ([...files, ...(spec.Mounts ?? []).map(({ Target }) => Target)].includes(HOSTS)) return []
     const source = await this.name(taskId, spec, networks, spec.Hostname ?? '')

@@ -4,6 +4,7 @@ import type { PortConfig } from '../../api/spec.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { NETWORK_COUNT_LABEL, TASK_ID_LABEL } from './container-body.ts'
+import type { RoutedNetworks } from './ingress-replies.ts'
 
 const DEFAULT_HEALTH_RETRIES = 3
 
@@ -28,10 +29,8 @@ export interface InspectedContainer {
     readonly Healthcheck?: { readonly Retries?: number } | null
     readonly ExposedPorts?: object | null
   }
-  readonly NetworkSettings: {
-    readonly SandboxKey?: string
+  readonly NetworkSettings: RoutedNetworks & {
     readonly Ports?: Readonly<Record<string, readonly { readonly HostPort: string }[] | null>> | null
-    readonly Networks?: Readonly<Record<string, unknown>> | null
   }
 }
 

@@ -24,6 +24,7 @@ import {
   upstreamsOption,
 } from '../../overlay/records/driver-options.ts'
 import { type TaskOrder, taskFailed } from '../executor.ts'
+import { type NodeLocalSettings, nodeLocalPart } from './node-local-part.ts'
 
 /** The wanted state of an engine network. */
 export interface LocalNetwork {
@@ -34,6 +35,8 @@ export interface LocalNetwork {
   readonly driver: string | undefined
   readonly subnets: readonly { readonly subnet: string; readonly gateway: string }[]
   readonly options: Readonly<Record<string, string>>
+  /** for a node-local network, in place of `driver` and `options` */
+  readonly nodeLocal?: NodeLocalSettings
 }
 
 /** The engine's EndpointSettings for one network. */
@@ -54,9 +57,9 @@ export interface ContainerNetworks {
   readonly endpoints: readonly (readonly [name: string, settings: EndpointSettings])[]
   /**
    * The data plane's name server, for HostConfig.Dns. Engines before 28 may start the container's program before swarmd-net has taken
-   * over 127.0.0.11; the engine's resolver then forwards to this address.
+   * over 127.0.0.11; the engine's resolver then forwards to this address. undefined: the container is on node-local networks only.
    */
-  readonly nameServer: string
+  readonly nameServer: string | undefined
   /** addresses that /etc/hosts gives for the container's own host name */
   readonly addresses: readonly string[]
   /** host-mode ports that the data plane publishes, not the engine */
@@ -121,6 +124,26 @@ function usersOptions(options: DriverOptions | null | undefined): DriverOptions 
 
 /** @throws {CodedError} TASK_FAILED; NETWORK_NOT_ASSIGNED (retryable) until this node has received the network */
 export function networksFor(wishes: NetworkWishes, facts: DataPlaneFacts): ContainerNetworks {
+  const parts = wishes.attachments.flatMap(({ networkId }) => nodeLocalPart(wishes.networks.get(networkId)) ?? [])
+  const attachments = wishes.attachments.filter(({ networkId }) => !parts.some(({ id }) => id === networkId))
+  // A network with a gateway of its own takes the place of the data plane's way out.
+  const open = parts.filter(({ nodeLocal }) => !nodeLocal.isInternal).map(({ name }) => name)
+  const rest = overlaysFor({ ...wishes, attachments, others: [...open, ...wishes.others] }, facts)
+  const closed = parts.filter(({ nodeLocal }) => nodeLocal.isInternal).map(({ name }) => [name, {}] as const)
+  const optionsOf = new Map(parts.map(({ id, name }) => [name, wishes.driverOptions?.get(id) ?? {}]))
+  return {
+    ...rest,
+    networks: [...rest.networks, ...parts],
+    endpoints: [...rest.endpoints, ...closed].map(([name, settings]) => [
+      name,
+      withOptions(settings, optionsOf.get(name) ?? {}),
+    ]),
+    // Without an overlay, the data plane is out of reach, and the engine resolves names.
+    nameServer: attachments.length > 0 ? rest.nameServer : undefined,
+  }
+}
+
+function overlaysFor(wishes: NetworkWishes, facts: DataPlaneFacts): ContainerNetworks {
   const { others } = wishes
   if (others.includes('host')) {
     throw taskFailed(

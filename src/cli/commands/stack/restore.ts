@@ -125,6 +125,8 @@ function networkBody({ DriverConfiguration: driver, IPAMOptions: ipam, ...spec }
   return {
     Name: spec.Name,
     Driver: driver?.Name || 'overlay',
+    Scope: 'swarm',
+    ConfigFrom: spec.ConfigFrom,
     Options: driver?.Options,
     Labels: spec.Labels,
     EnableIPv4: spec.EnableIPv4,

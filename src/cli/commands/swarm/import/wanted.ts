@@ -35,7 +35,8 @@ export const isPlugin = ({ TaskTemplate }: ServiceSpec): boolean =>
 const sorted = <T>(objects: ReadonlyMap<string, T>) => [...objects].toSorted(([a], [b]) => compareText(a, b))
 
 function networkOf([Name, network]: readonly [string, Omit<WantedNetwork, 'Name'>]): NetworkCreate {
-  return { ...network, Name, Driver: network.Driver ?? 'overlay', Labels: network.Labels ?? {} }
+  const { Driver = 'overlay', Labels = {} } = network
+  return { ...network, Name, Driver, ...(Driver !== 'overlay' && { Scope: 'swarm' }), Labels }
 }
 
 /**
