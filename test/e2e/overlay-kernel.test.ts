@@ -59,6 +59,28 @@ t.test('containers on two nodes reach each other over an overlay with IPv4 and I
   )
 })
 
+t.test("the two ends of a container's link never have the same index, which would delay its carrier", async (t) => {
+  const lab = new KernelLab('i', [1])
+  t.teardown(() => lab.down())
+  const [one] = await lab.overlay(front, addresses)
+  if (!one) throw new Error('no host')
+  const { namespace } = one.host
+  // both namespaces then continue to count from the same number
+  for (const each of [namespace, one.host.config.namespace]) {
+    for (let number = 0; !/^20:/m.test(ip('-n', each, '-o', 'link', 'show')); number++) {
+      ip('-n', each, 'link', 'add', `counted${number}`, 'type', 'bridge')
+    }
+  }
+  const { device } = await one.dataPlane.attach({
+    ...one.local,
+    endpointId: 'd'.repeat(64),
+    mac: '',
+    addresses: ['10.0.1.77'],
+  })
+  const [, own, other] = /^(\d+): \S+@if(\d+)/.exec(ip('-n', namespace, '-o', 'link', 'show', device)) ?? []
+  t.not(own, other)
+})
+
 t.test('a node behind a 1:1 NAT reaches the others', async (t) => {
   const lab = new KernelLab('n', [1, 2])
   t.teardown(() => lab.down())

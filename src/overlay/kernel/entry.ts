@@ -1,6 +1,7 @@
 // Kernel entries: the smallest things that can be added and removed separately, such as a link, an address or a route.
 // Each entry has a unique key, and command lines that add and remove it. Two entries are equal if these lines are equal.
 
+import { createHash } from 'node:crypto'
 /** Properties that a link gets when it is created. To change one of them, the link must be deleted and created again. */
 export type LinkMake =
   | { readonly kind: 'bridge'; readonly mac: string }
@@ -218,9 +219,17 @@ export function linkLine(
     case 'container-port':
       return {
         inHost: true,
-        line: `link add ${make.peer} mtu ${mtu} type veth peer name ${device} netns ${namespace} mtu ${mtu}`,
+        line: `link add ${device} index ${portIndex(device)} mtu ${mtu} netns ${namespace} type veth peer name ${make.peer} mtu ${mtu}`,
       }
   }
+}
+
+/**
+ * An index far above those that the kernel counts out. If both ends of a veth have the same index, the kernel reports their carrier up to
+ * a second late, and a program that lists its links at its start finds none.
+ */
+function portIndex(device: string): number {
+  return 2 ** 30 + (createHash('sha256').update(device).digest().readUInt32BE() >>> 2)
 }
 
 function deviceLines({ device, mtu, master, port, up }: Extract<KernelEntry, { kind: 'device' }>): readonly string[] {

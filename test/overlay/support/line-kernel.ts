@@ -100,7 +100,7 @@ export class LineKernel {
   }
 
   #addLink(words: readonly string[], line: string): void {
-    const name = line.includes(' peer name ') ? after(words, 'name') : (words[2] ?? '')
+    const name = words[2] ?? ''
     if (this.#entries.has(`link ${name}`)) throw new Error(`is there already: ${line}`)
     const make = madeBy(words, line)
     this.#put({ kind: 'link', device: name, make })
@@ -186,7 +186,7 @@ function madeBy(words: readonly string[], line: string): LinkMake {
         mac: after(words, 'address'),
       }
     case 'veth':
-      return { kind: 'container-port', peer: words[2] ?? '' }
+      return { kind: 'container-port', peer: after(words, 'name') }
     default:
       throw new Error(`not understood: ${line}`)
   }
