@@ -295,3 +295,13 @@ t.test('advice names a node by its id while its machine has two nodes', async (t
     await c.changeNode(id, ({ description }) => ({ description: { ...description, Hostname: 'twice' } }))
   t.equal(volumeReference(c.store, record(c)), 'n1/data')
 })
+
+t.test('data that has moved since the backup waits for the nodes with copies of its parent', async (t) => {
+  const c = await restored()
+  await hear(c, 'n1', [])
+  await hear(c, 'n3', [{ lineage: RECOVERED }])
+  t.equal(await places(c), '')
+  t.match(waitText(c), /^waiting for node n2, which has not reported/)
+  await hear(c, 'n2', [], copies('other', first.copy))
+  t.equal(await places(c), 'n3')
+})

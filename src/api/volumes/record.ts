@@ -29,6 +29,8 @@ export interface VolumeRecord {
   readonly awaits?: 'node' | 'copies' | undefined
   /** A restored store has not known of this data, and no slot has claimed it since. */
   readonly isUnexplained?: boolean | undefined
+  /** ids of the nodes that had copies of the data that this volume has replaced, and had not reported since a restore */
+  readonly formerHolders?: readonly string[] | undefined
   /** `node/name` of the data that has diverged from this volume */
   readonly rivals?: readonly string[] | undefined
   /** the slots that have a claim on this volume */

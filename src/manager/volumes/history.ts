@@ -57,6 +57,7 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   return [
     ...new Set([
       ...holders.filter((id) => isUnheard(view, id) || hasJoinedLater(id)),
+      ...(volume.formerHolders ?? []).filter((id) => isUnheard(view, id)),
       ...(isAnywhere ? unheardNodes(view).map(({ id }) => id) : []),
     ]),
   ]

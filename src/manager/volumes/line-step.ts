@@ -40,7 +40,13 @@ function giveWay(view: StoreView, volume: Volume, valid: Volume, { nowMs, random
   const node = view.get('node', nodeId)
   const isOwn = ({ service, slot }: Volume['slots'][number]): boolean =>
     valid.slots.some((one) => one.service === service && one.slot === slot)
+  // Another branch may have begun on any copy of the replaced data.
+  const holders = [...volume.copies.map((copy) => copy.nodeId), ...(lineageOf(volume)?.holders ?? [])]
+  const formerHolders = [...new Set([...holders, ...[volume, valid].flatMap((one) => one.formerHolders ?? [])])].filter(
+    (id) => isUnheard(view, id),
+  )
   const inherited = {
+    formerHolders: formerHolders.length > 0 ? formerHolders : undefined,
     slots: [...valid.slots, ...slots.filter((slot) => !isOwn(slot))],
     usedAt: valid.usedAt || volume.usedAt,
   }
