@@ -16,7 +16,7 @@ import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import { groupOf, isKept, lineageOf, tasksMounting } from '../volumes/volume-users.ts'
 import { requireLevel } from './required-level.ts'
 import { surveyAll, type UpkeepContext } from './volume-upkeep.ts'
-import { findVolume } from './volumes.ts'
+import { findVolume, matchingVolumes } from './volumes.ts'
 
 interface Choice {
   readonly volume: Volume
@@ -29,9 +29,13 @@ interface Choice {
 export async function useVolume(context: UpkeepContext, input: string): Promise<VolumeUseJson> {
   const { view, orders, surveyor, clock, signal } = context
   requireLevel(view.cluster()!, LINEAGE_FEATURE_LEVEL, 'volume use')
+  const [meant] = matchingVolumes(view, input)
   // A choice replaces the other data only as far as the cluster knows it.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)
-  const choices = choicesFor(view, findVolume(view, input))
+  const current = findVolume(view, input)
+  if (meant?.id === current.id && meant.nodeId !== current.nodeId)
+    throw refused(view, meant, `the volume has just gone to node ${nodeName(view, current.nodeId)}`)
+  const choices = choicesFor(view, current)
   const [
     {
       volume: { nodeId },
