@@ -114,7 +114,7 @@ t.test('a task on a network of its node keeps its overlay and its published port
 })
 
 t.test('a stack is removed with its network, and runs again while its old tasks still stop', async (t) => {
-  const file = join(dir, 'stack.yml')
+  const file = join(t.testdir(), 'stack.yml')
   const slow = `{image: busybox, command: [sh, -c, 'trap "" TERM; sleep 3600'], stop_grace_period: 1h, deploy: {mode: global}}`
   writeFileSync(file, `version: "3.8"\nservices:\n  slow: ${slow}\n  web: {image: "hello:1", deploy: {mode: global}}\n`)
   const deploy = () => docker(n1, `stack deploy --resolve-image never -c ${file} shop`)
