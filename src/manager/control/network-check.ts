@@ -149,9 +149,11 @@ function problemOf(result: ProbeResult, { from, to, network, view, results, caus
     case 'mtu':
       return `${where} packets of ${mtu} bytes do not pass: the hosts' network carries less than their links say; set the network's MTU (--opt com.docker.network.driver.mtu=…)`
     case 'unreachable': {
+      // This comes first, because a node that loses its address may count as down for a moment, which stops its tasks.
+      if (cause) return `${where} nothing passes: ${cause}`
       const stopped = stoppedTaskAt(view, network.id, address)
       if (stopped) return `${where} nothing could be tested: ${stoppedHint(stopped, address)}`
-      return `${where} nothing passes: ${cause ?? unreachableHint(result, network, view, results, to)}`
+      return `${where} nothing passes: ${unreachableHint(result, network, view, results, to)}`
     }
     default:
       return ''
