@@ -87,7 +87,13 @@ class Merge {
     this.#awaited.add(lane)
     this.#reading++
     let read: Promise<void> | undefined
-    await this.#opening.run('begin', () => new Promise<void>((opened) => (read = this.#read(log, lane, opened))))
+    await this.#opening.run(
+      'begin',
+      () =>
+        new Promise<void>((opened) => {
+          read = this.#read(log, lane, opened)
+        }),
+    )
     await read
   }
 
