@@ -136,7 +136,8 @@ function obstacleTo(view: StoreView, volume: Volume, name: string, losers: reado
   if (presence === 'expected' || (presence === 'missing' && !isReplaced)) return `node ${node} does not have it`
   if (!volume.lineage && !isReplaced) return `the swarmd of node ${node} is too old for this`
   const all = [volume, ...losers]
-  if (all.some(({ move }) => move)) return `${name} is being moved: \`swarmctl volume move --stop\` ends that`
+  if (all.some(({ move }) => move) || view.volumesNamed(name).some(({ move }) => move?.toNodeId === nodeId))
+    return `${name} is being moved: \`swarmctl volume move --stop\` ends that`
   if (all.some(({ leftBehind }) => leftBehind.some((left) => left.nodeId === nodeId)))
     return `old data on node ${node} is about to be renamed: try again`
   const [task] = isKept(volume) ? tasksMounting(view, nodeId, [name, spec.Name]) : []

@@ -9,7 +9,7 @@ import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, updated } from './binding.ts'
 import { uncovered } from './found-data.ts'
-import { isSilent } from './history.ts'
+import { isSilent, unheardNodes } from './history.ts'
 import { lineStep } from './line-step.ts'
 import { isContested } from './lines.ts'
 import { hasReaders, misplacedTask } from './misplaced-tasks.ts'
@@ -206,7 +206,8 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
   const leftBehind = volume.leftBehind.filter(exists)
   const hasNoData =
     (!exists(volume) && volume.awaits !== 'node') ||
-    volume.presence === 'missing' ||
+    // A node that has not reported since a restore may have a copy.
+    (volume.presence === 'missing' && (volume.slots.length === 0 || unheardNodes(view).length === 0)) ||
     (volume.spec.Name.startsWith('/') && volume.slots.length === 0)
   const isClaimed = usersOf(view, volume).length > 0 || isImported(volume) || awaitsService(view, volume)
   if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed)

@@ -52,7 +52,8 @@ export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): rea
 function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number): Finding | undefined {
   const [first] = group
   const { move } = first
-  if (group.every(({ presence }) => presence === 'missing')) return undefined
+  if (group.every(({ presence, replacement }) => presence === 'missing' && !replacement?.writers.length))
+    return undefined
   const diverged = group.find((volume) => rivalsOf(view, volume).length > 0)
   if (diverged && !move) {
     const Loss = 'the cluster loses the writes that only this side has'
@@ -126,7 +127,9 @@ function recovering(view: StoreView, group: VolumeGroup, move: VolumeMove, Loss:
 
 function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number): Finding | undefined {
   const own = wholeCopies(group).find(({ nodeId }) => nodeId === node.id)
-  if (!own || !isUsed(view, group)) return undefined
+  // A removed service may return, and would find no trace of a volume that is gone with its last copy.
+  const isLastTrace = group.some(({ presence, slots }) => presence === 'missing' && slots.length > 0)
+  if (!own || !(isUsed(view, group) || isLastTrace)) return undefined
   const isAsGood = ({ generation, nodeId }: VolumeCopy): boolean =>
     generation >= own.generation && (isDown(node) || !isAway(view.get('node', nodeId), nowMs))
   if (copiesWithout(view, group, node.id).some(isAsGood)) return undefined

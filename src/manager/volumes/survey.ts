@@ -23,6 +23,7 @@ import {
   isImported,
   isLost,
   lineageOf,
+  settingsOf,
   trackedMounts,
   usersOf,
   type VolumeUser,
@@ -214,8 +215,10 @@ function mended(
   if (!isSame) {
     // A restored record may expect a volume that has come and gone.
     const isExpected = presence === 'expected' && !isUnheard(view, nodeId)
+    const mayHaveCopies = !isExpected && !tasks.some(mayRun) && settingsOf(view, [volume]).copies > 0
     const isUsed =
-      presence !== 'expected' && (isImported(volume) || usersOf(view, volume).some((user) => !isScaledAway(view, user)))
+      (presence !== 'expected' || mayHaveCopies) &&
+      (isImported(volume) || usersOf(view, volume).some((user) => !isScaledAway(view, user)))
     const isReplaced = found?.isEmpty === false || undefined
     const replacement = isReplaced && found?.lineage
     if (!isExpected && (copies.length > 0 || move !== undefined || isUsed))
