@@ -102,7 +102,8 @@ t.test(
       if (!isConfirmed) n2.dataPlane.goDown()
       const startMs = clock.nowMs()
       await n1.stop()
-      const tookMs = clock.nowMs() - startMs
+      // The virtual clock counts fractions, whose differences are not exact.
+      const tookMs = Math.round(clock.nowMs() - startMs)
       t.ok(tookMs >= leastMs && tookMs < mostMs, `${tookMs} ms`)
     }
   },
