@@ -700,3 +700,10 @@ t.test('service update warns of what it cannot remove, removes the rest and exit
   })
   t.same(served.service('st_web').spec.TaskTemplate?.ContainerSpec?.Env, ['B=2'])
 })
+
+t.test('a deployment warns if a renamed service would share its volume with its old self', async (t) => {
+  const served = await serve(t)
+  const file = (name: string): string => `services: {${name}: {image: x, volumes: ["data:/data"]}}\nvolumes: {data: {}}`
+  t.match(await served.deploy(file('db')), { exitCode: 0, stderr: /^$/ })
+  t.match(await served.deploy(file('pg')), { exitCode: 0, stderr: /st_db .* shares the volume st_data with st_pg/ })
+})

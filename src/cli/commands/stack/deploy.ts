@@ -21,6 +21,7 @@ import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
 import { readPlan, requireUnmoved, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
+import { renameWarnings, writtenVolumes } from './renamed-writers.ts'
 import { checkStackName, orUndefined, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
 
@@ -99,7 +100,16 @@ async function prepare(
     throw new CliError(`--strict: nothing is deployed, because these settings would be ignored:\n${left.join('\n')}`)
   const wanted = { ...asked, services }
   await requireExternalNetworks(client, wanted.networks.external)
-  const current = choice.resolve === 'changed' ? await stackServices(client, stack) : []
+  const specs = services.map(({ Spec }) => Spec)
+  const mayOverlap = !wanted.prune && only.length === 0 && specs.some((spec) => writtenVolumes(spec).length > 0)
+  const current = choice.resolve === 'changed' || mayOverlap ? await stackServices(client, stack) : []
+  for (const text of mayOverlap
+    ? renameWarnings(
+        specs,
+        current.map(({ Spec }) => Spec),
+      )
+    : [])
+    context.stderr.write(`${text}\n`)
   const { desired, warnings } = await pinImages(context, client, wanted, current, choice)
   return { stack, desired, plan: await makePlan(client, stack, wantedStack(desired)), warnings }
 }

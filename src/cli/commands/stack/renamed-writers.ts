@@ -1,0 +1,25 @@
+// Without --prune, a service that was renamed in its file runs on under its old name, and both write to its volumes.
+
+import type { ServiceSpec } from '../../../api/spec.ts'
+
+export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly ServiceSpec[]): readonly string[] {
+  const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
+  const surplus = current.filter(({ Name }) => !wanted.some((spec) => spec.Name === Name))
+  return surplus.flatMap((old) =>
+    added.flatMap((next) =>
+      writtenVolumes(next)
+        .filter((name) => writtenVolumes(old).includes(name))
+        .slice(0, 1)
+        .map(
+          (name) =>
+            `${old.Name} is no longer in the file but stays, so it shares the volume ${name} with ${next.Name}. Two writers damage most databases: --prune removes ${old.Name} first`,
+        ),
+    ),
+  )
+}
+
+export function writtenVolumes({ TaskTemplate }: ServiceSpec): readonly string[] {
+  return (TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Type, Source, ReadOnly }) =>
+    Type === 'volume' && Source && !ReadOnly ? [Source] : [],
+  )
+}
