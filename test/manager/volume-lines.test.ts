@@ -19,6 +19,7 @@ import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
+import { outsideUser } from '../../src/manager/volumes/stack-data.ts'
 import { volumeReference } from '../../src/manager/volumes/volume-texts.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
@@ -304,4 +305,21 @@ t.test('data that has moved since the backup waits for the nodes with copies of 
   t.match(waitText(c), /^waiting for node n2, which has not reported/)
   await hear(c, 'n2', [], copies('other', first.copy))
   t.equal(await places(c), 'n3')
+})
+
+t.test('a node that may have newer data than the backup is not removed without force', async (t) => {
+  const c = await restored()
+  await c.takeDown('n3')
+  await hear(c, 'n1', [])
+  await hear(c, 'n2', [])
+  t.match(volumeHolds(c.store, 'n3', c.clock.wallMs()), [{ Passes: false, State: /has not reported its volumes/ }])
+})
+
+t.test("a removed stack's volume that another service has taken over is not the stack's to delete", async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: granted(OLD, { serviceName: 'new_db', slot: 1 }, '') })
+  t.equal(outsideUser(c.store, 'old', 'n1', 'data'), 'db', 'it mounts the volume')
+  await c.write([{ kind: 'remove', objectKind: 'service', id: 'db' }])
+  t.equal(outsideUser(c.store, 'old', 'n1', 'data'), 'new_db', 'it has written last')
+  t.equal(outsideUser(c.store, 'new', 'n1', 'data'), undefined)
 })

@@ -4,6 +4,9 @@ import type { Node } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { forgetVolume } from '../../manager/control/volume-upkeep.ts'
+import type { StoreView } from '../../manager/store/types.ts'
+import { outsideUser } from '../../manager/volumes/stack-data.ts'
+import { nodeReference } from '../../manager/volumes/volume-texts.ts'
 import { type Call, sendJson } from './call.ts'
 import { Engine } from './engine.ts'
 import { asList, asObject, asText, parseJson } from './engine-json.ts'
@@ -38,7 +41,7 @@ export function stackVolumeRoutes(server: ServerContext): readonly Route[] {
 async function removeAll(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
   const { view } = state
   const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
-  const removed = await Promise.all(nodes.map((node) => removeOn(server, node, call.id)))
+  const removed = await Promise.all(nodes.map((node) => removeOn(server, view, node, call.id)))
   for (const [at, node] of nodes.entries()) {
     for (const { Name, Error: problem } of removed[at] ?? []) {
       const volume = view.volumeAt(node.id, Name)
@@ -48,7 +51,12 @@ async function removeAll(server: ServerContext, call: Call, state: ManagerState)
   sendJson(call, 200, removed.flat())
 }
 
-async function removeOn(server: ServerContext, node: Node, stack: string): Promise<readonly RemovedVolume[]> {
+async function removeOn(
+  server: ServerContext,
+  view: StoreView,
+  node: Node,
+  stack: string,
+): Promise<readonly RemovedVolume[]> {
   const Node = node.description.Hostname ?? node.id
   try {
     const engine = new Engine(
@@ -60,6 +68,12 @@ async function removeOn(server: ServerContext, node: Node, stack: string): Promi
     const names = asList(asObject(parseJson(listed.body)).Volumes).map((volume) => asText(asObject(volume).Name))
     const removed: RemovedVolume[] = []
     for (const Name of names) {
+      const user = outsideUser(view, stack, node.id, Name)
+      if (user) {
+        const problem = `it has data of the service ${user}, which is not of this stack: \`swarmctl volume rm --force ${nodeReference(view, node.id)}/${Name}\` deletes it`
+        removed.push({ Node, Name, Error: problem })
+        continue
+      }
       const answer = await engine.get(`${API}/volumes/${encodeURIComponent(Name)}`, 'DELETE')
       const problem = answer.status < 300 ? '' : asText(asObject(parseJson(answer.body)).message)
       removed.push({ Node, Name, ...(problem === '' ? {} : { Error: problem }) })

@@ -6,6 +6,7 @@ import type { VolumeCopy, VolumeMove } from '../../api/volumes/record.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { isUnheard, nodesInDoubt } from './history.ts'
 import { rivalsOf } from './lines.ts'
 import { hasReaders } from './misplaced-tasks.ts'
 import { isFromCopy } from './moves.ts'
@@ -46,7 +47,18 @@ export function volumeHolds(view: StoreView, nodeId: string, nowMs: number): rea
         : (asTarget(view, group, node) ?? asCopyHolder(view, group, node, nowMs) ?? asFormerHolder(view, group, node))
     if (finding) holds.push({ ID: group[0].id, Subject: subjectOf(group), ...finding })
   }
-  return holds
+  return holds.length > 0 ? holds : asUnheard(view, node)
+}
+
+/** The records do not know what the node has got since the backup. */
+function asUnheard(view: StoreView, node: Node): readonly HoldJson[] {
+  if (!isUnheard(view, node.id)) return []
+  const volume = view.list('volume').find((one) => isUsed(view, [one]) && nodesInDoubt(view, one).includes(node.id))
+  if (!volume) return []
+  const State = `node ${nodeName(view, node.id)} has not reported its volumes since the restore`
+  const Advice = [`Start node ${nodeName(view, node.id)}, or let it rejoin`]
+  const Loss = 'the node may have the newest data'
+  return [{ ID: volume.id, Subject: subjectOf([volume]), Passes: node.status.state === 'ready', State, Loss, Advice }]
 }
 
 function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number): Finding | undefined {

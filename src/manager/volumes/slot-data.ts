@@ -75,7 +75,9 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   const known = written.find(isOwn) ?? claimedByOthers(view, task, mount, namesakes, isFirst) ?? written[0]
   if (known) return found([known])
   if (!isFirst) return { kind: 'none', passedOver: namesakes.find((volume) => hasWriter(view, volume, task)) }
-  const [best, ...rest] = unclaimed.filter((volume) => admits(view, task, volume))
+  const [best, ...rest] = unclaimed.filter(
+    (volume) => admits(view, task, volume) && !isOfFarReplica(view, task, volume),
+  )
   if (!best) {
     const passedOver = namesakes.find((volume) => holdsData(view, volume))
     return { kind: 'none', preferredNodeId: nodeOfOtherUser(view, task, mount), passedOver }
@@ -121,6 +123,12 @@ function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   if (written.length > 0) return { kind: 'none', passedOver: written[0] }
   const [largest] = namesakes.filter(({ presence }) => presence === 'present').sort(byLastWriter)
   return { kind: 'none', preferredNodeId: task.slot <= 1 || mount.isPerSlot ? largest?.nodeId : undefined }
+}
+
+/** Whether another replica has written the data, on another node than that of the slot's other volumes. The task could never have both. */
+function isOfFarReplica(view: StoreView, task: Task, volume: Volume): boolean {
+  const isOfReplica = lineageOf(volume)?.writers.some(({ slot }) => slot !== task.slot) === true
+  return isOfReplica && view.volumesOfSlot(task.serviceName, task.slot).some(({ nodeId }) => nodeId !== volume.nodeId)
 }
 
 function found(volumes: readonly [Volume, ...Volume[]]): SlotData {
