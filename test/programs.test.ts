@@ -9,9 +9,12 @@ const ROOT = process.cwd()
 
 /** The used programs from Debian's essential packages, and from those that apt needs. */
 const BARE_DEBIAN = (
-  'bash cat cp env find getent gpgv grep gzip kill ldd mkdir perl prlimit rm rmdir script sed setpriv sh sleep stat stty tail taskset ' +
+  'bash cat chmod cp env find getent gpgv grep gzip kill ldd mkdir perl prlimit rm rmdir script sed setpriv sh sleep stat stty tail taskset ' +
   'test timeout touch true umount unshare which'
 ).split(' ')
+
+/** Programs that tests start only in containers, whose images have them from busybox. */
+const IN_IMAGES = ['nslookup']
 
 const WORD = "'([a-z][a-z0-9.+-]*)'"
 /** Prefixes that run a program in a namespace: `...inNetns(name), `. */
@@ -41,7 +44,7 @@ const deps = readFileSync(join(ROOT, 'scripts/deps.sh'), 'utf8')
 const installed = [...deps.matchAll(/\b(?:need|have|command -v) ([a-z][\w.-]*)/g)].map((match) => match[1] ?? '')
 
 t.test('every started program is installed', async (t) => {
-  const known = new Set([...BARE_DEBIAN, ...installed])
+  const known = new Set([...BARE_DEBIAN, ...IN_IMAGES, ...installed])
   const missing = sources.flatMap((file) =>
     startedBy(readFileSync(join(ROOT, file), 'utf8'))
       .filter((program) => !known.has(program))
