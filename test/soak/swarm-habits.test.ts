@@ -71,6 +71,9 @@ t.test('each node gives a macvlan of the swarm its own configuration', async (t)
   await create('early', '--restart-condition none --constraint node.role==worker --network lan busybox true')
   t.match(await ended('early'), { State: 'rejected', Err: 'configuration network "here" does not exist' })
   await configure(n2, 128)
+  // What a swarmd leaves that is killed while it reads the subnets from Engine 29.
+  if ((await docker(n1, 'network inspect -f {{.IPAM.Config|len}} here')) === '0')
+    await docker(n1, 'network create -d macvlan --config-from here swarmd-reads-here')
 
   await create('direct', '--mode global --network lan --dns 127.0.0.9 hello:1')
   for (const { host, containerId, exec } of await running('direct')) {
@@ -81,6 +84,8 @@ t.test('each node gives a macvlan of the swarm its own configuration', async (t)
     t.equal(await docker(host, `inspect -f {{.HostConfig.Dns}} ${containerId}`), '[127.0.0.9]')
     t.match(await docker(host, 'network ls --format {{.Name}},{{.Driver}},{{.Scope}}'), /^lan,macvlan,swarm$/m)
     t.equal(await docker(host, 'network inspect -f {{.Options.parent}} lan'), 'eth0')
+    t.match(await docker(host, 'network inspect -f {{.IPAM.Config|json}} lan'), `"Gateway":"${lan}.1"`)
+    t.notMatch(await docker(host, 'network ls'), 'swarmd-reads-')
   }
   await docker(n1, 'service rm early direct')
 

@@ -50,7 +50,7 @@ export class LocalNetworks {
   readonly #ready = new Map<string, { readonly network: LocalNetwork; readonly partName: string }>()
   /** by id of the cluster network: the tasks and plain containers that hold it */
   readonly #holders = new Map<string, Set<string>>()
-  /** by name of the cluster network: the last operation on its part; the next one waits for it */
+  /** by name of the cluster network, or `configuration NAME`: the last operation on it; the next one waits for it */
   readonly #work = new Map<string, Promise<unknown>>()
   /** by the engine's id of a part: since when it has had no containers and no holders */
   #unusedSinceMs = new Map<string, number>()
@@ -207,11 +207,11 @@ export class LocalNetworks {
 
   async #make(network: LocalNetwork): Promise<string> {
     const { id, name } = network
-    if (await this.#create(network, name)) return name
     const [holder] = (await this.#ours()).filter(({ Name }) => Name === name)
     // The name may still belong to the part of a removed cluster network, because a task used that part or this node
     // was away. The new part replaces it, unless containers of the removed network are still stopping.
-    if (holder && (await this.#removeUnused(holder.Id)) && (await this.#create(network, name))) return name
+    if (holder) await this.#removeUnused(holder.Id)
+    if (await this.#create(network, name)) return name
     const beside = partNameBeside(name, id)
     if (await this.#create(network, beside)) return beside
     throw taskFailed(`network with name ${beside} already exists`)
@@ -227,7 +227,10 @@ export class LocalNetworks {
   async #create(network: LocalNetwork, name: string): Promise<boolean> {
     if (isWithoutIpv4(network)) await this.#checkVersion(network)
     try {
-      const own = network.nodeLocal && (await nodeLocalFields(this.#engine, network.nodeLocal))
+      const { nodeLocal } = network
+      const own =
+        nodeLocal &&
+        (await this.#after(`configuration ${nodeLocal.configFrom}`, () => nodeLocalFields(this.#engine, nodeLocal)))
       await this.#engine.json({
         method: 'POST',
         path: '/networks/create',

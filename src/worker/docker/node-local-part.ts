@@ -28,7 +28,7 @@ export function nodeLocalPart(network: Network | undefined) {
 
 /** The fields of GET /networks/{id} that a network takes from its configuration network. */
 interface Configuration {
-  readonly IPAM?: unknown
+  readonly IPAM?: { readonly Config: readonly unknown[] | null }
   readonly Options?: unknown
   readonly EnableIPv4?: boolean
   readonly EnableIPv6?: boolean
@@ -36,15 +36,38 @@ interface Configuration {
 
 /**
  * Fields for POST /networks/create. The configuration is copied, because an engine takes no labels beside `ConfigFrom`, and a part is
- * known by its label.
+ * known by its label. Calls for the same configuration network must not overlap.
  * @throws {CodedError} TASK_FAILED if this node lacks the configuration network; the errors of EngineClient
  */
 export async function nodeLocalFields(
   engine: EngineClient,
   { driver, isInternal, hasIpv6, configFrom }: NodeLocalSettings,
 ): Promise<Readonly<Record<string, unknown>>> {
-  const configuration = configFrom === '' ? { EnableIPv6: hasIpv6 } : await configurationOf(engine, configFrom)
-  return { Driver: driver, Internal: isInternal, ...configuration }
+  const own = { Driver: driver, Internal: isInternal }
+  if (configFrom === '') return { ...own, EnableIPv6: hasIpv6 }
+  const configuration = await configurationOf(engine, configFrom)
+  const IPAM = configuration.IPAM?.Config?.length ? configuration.IPAM : await appliedIpam(engine, configFrom, own)
+  return { ...own, ...configuration, IPAM }
+}
+
+/** Engine 29 shows only subnets that it has allocated, and so none of a configuration network. A short-lived network reveals them. */
+async function appliedIpam(engine: EngineClient, configFrom: string, own: object): Promise<Configuration['IPAM']> {
+  const Name = `swarmd-reads-${configFrom}`
+  const path = `/networks/${encodeURIComponent(Name)}`
+  const remove = () => engine.json({ method: 'DELETE', path }).catch(ignoreAbsence)
+  // A process that was killed here has left the network, which holds the subnets.
+  await remove()
+  try {
+    const body = { ...own, Name, ConfigFrom: { Network: configFrom } }
+    await engine.json({ method: 'POST', path: '/networks/create', body })
+    return (await engine.json<Configuration>({ method: 'GET', path })).IPAM
+  } finally {
+    await remove()
+  }
+}
+
+function ignoreAbsence(error: unknown): undefined {
+  if (!isEngineError(error, 404)) throw error
 }
 
 async function configurationOf(engine: EngineClient, name: string): Promise<Configuration> {
@@ -53,9 +76,7 @@ async function configurationOf(engine: EngineClient, name: string): Promise<Conf
       method: 'GET',
       path: `/networks/${encodeURIComponent(name)}`,
     })
-    .catch((error: unknown) => {
-      if (!isEngineError(error, 404)) throw error
-    })
+    .catch(ignoreAbsence)
   if (!found?.ConfigOnly || found.Name !== name) {
     throw taskFailed(`configuration network ${JSON.stringify(name)} does not exist`)
   }
