@@ -317,9 +317,11 @@ t.test('a node that may have newer data than the backup is not removed without f
 
 t.test("a removed stack's volume that another service has taken over is not the stack's to delete", async (t) => {
   const c = await start(spec([COPIED]))
-  await report(c, 'n1', { lineage: granted(OLD, { serviceName: 'new_db', slot: 1 }, '') })
+  await c.write([updated(record(c), { slots: [{ service: 'new_db', serviceId: 'gone', slot: 1 }] })])
+  const written = granted(OLD, { serviceName: 'new_db', slot: 1 }, '')
+  await report(c, 'n1', { lineage: granted(written, { serviceName: 'job', slot: 1 }, '') })
   t.equal(outsideUser(c.store, 'old', 'n1', 'data'), 'db', 'it mounts the volume')
   await c.write([{ kind: 'remove', objectKind: 'service', id: 'db' }])
-  t.equal(outsideUser(c.store, 'old', 'n1', 'data'), 'new_db', 'it has written last')
+  t.equal(outsideUser(c.store, 'old', 'n1', 'data'), 'new_db', 'it has written last, but for a job')
   t.equal(outsideUser(c.store, 'new', 'n1', 'data'), undefined)
 })

@@ -100,6 +100,11 @@ t.test('no writer starts before the last one has ended, after a scale to 0 and a
   await deploy({ renamed: db }, '--prune')
   await starts(3)
   t.equal(await log(), 'start\nend\nstart\nend\nstart\n')
+  await lab.swarmctl(`service create --detach --name heir ${QUICK} --replicas 0 --mount=src=app_data,dst=/data busybox`)
+  const refusal = await n1.swarmctl(['stack', 'rm', '--volumes', 'app'])
+  t.match(refusal, { code: 1, stderr: /data of the service heir/ })
+  t.match(await log(), /^start\n/, 'the data is still there')
+  await lab.swarmctl('service rm heir')
   await lab.swarmctl('stack rm --volumes app')
 })
 

@@ -10,9 +10,10 @@ export function outsideUser(view: StoreView, stack: string, nodeId: string, volu
   const name = volume?.spec.Labels[KEPT_LABEL] ?? volumeName
   const mounting = view.servicesMounting(name).find(({ spec }) => spec.Labels?.[STACK_LABEL] !== stack)
   if (mounting) return mounting.spec.Name
-  const claim = volume?.slots.findLast(
-    ({ service }) => !service.startsWith(`${stack}_`) && view.byName('service', service),
-  )
-  const writer = claim?.service ?? volume?.lineage?.writers[0]?.service
-  return writer?.startsWith(`${stack}_`) ? undefined : writer
+  // A job has no claim, and leaves the data to the stack.
+  const claims = view.volumesNamed(name).flatMap(({ slots }) => slots.map(({ service }) => service))
+  const isOutside = (service: string): boolean => !service.startsWith(`${stack}_`)
+  const writer = volume?.lineage?.writers.find(({ service }) => claims.includes(service))?.service
+  if (writer !== undefined && isOutside(writer)) return writer
+  return volume?.slots.find(({ service }) => isOutside(service) && view.byName('service', service))?.service
 }
