@@ -75,6 +75,11 @@ t.test('a service that breaks a rule is refused with Swarm’s text', async (t) 
       grpc('invalid memory value 1024: Must be at least 4MiB'),
     ],
     ['swap without memory', task({ Resources: { SwapBytes: 1 } }), 'memory swap provided, but no memory-limit was set'],
+    ...[101, -2].map((MemorySwappiness): [string, unknown, string] => [
+      `swappiness ${MemorySwappiness}`,
+      task({ Resources: { MemorySwappiness } }),
+      grpc(`invalid memory swappiness ${MemorySwappiness}: Must be 0 to 100, or -1 for the default`),
+    ]),
     ['negative delay', task({ RestartPolicy: { Delay: -1 } }), grpc('TaskSpec: restart-delay cannot be negative')],
     ['negative window', task({ RestartPolicy: { Window: -1 } }), grpc('TaskSpec: restart-window cannot be negative')],
     ['unknown condition', task({ RestartPolicy: { Condition: 'maybe' } }), 'invalid RestartCondition: "maybe"'],
@@ -555,4 +560,14 @@ t.test('integers keep all digits that their type in Docker has', async (t) => {
     decodeBody(serviceSpecDecoder, `{"TaskTemplate":{"ForceUpdate":${digits}}}`),
   )
   t.notOk(specsEqual(a, b), 'and compared')
+})
+
+t.test('an update may keep a stored swappiness that is out of range, or correct it', async (t) => {
+  const withSwappiness = (MemorySwappiness: number): ServiceSpec => ({
+    Name: 'web',
+    TaskTemplate: { ContainerSpec: { Image: 'nginx' }, Resources: { MemorySwappiness } },
+  })
+  const update = (to: number) => () => validateServiceSpec(withSwappiness(to), { before: withSwappiness(101) })
+  for (const to of [101, 100, 0, -1]) t.doesNotThrow(update(to), String(to))
+  t.throws(update(102), /invalid memory swappiness 102/)
 })

@@ -86,6 +86,7 @@ function validateTask(spec: ServiceSpec, trial: Trial): void {
   const task = spec.TaskTemplate ?? {}
   validateResources(task.Resources?.Limits)
   validateResources(task.Resources?.Reservations)
+  validateSwappiness(task, trial.before?.TaskTemplate)
   if ((task.RestartPolicy?.Delay ?? 0) < 0) throw invalidArgument('TaskSpec: restart-delay cannot be negative')
   if ((task.RestartPolicy?.Window ?? 0) < 0) throw invalidArgument('TaskSpec: restart-window cannot be negative')
   for (const expression of task.Placement?.Constraints ?? []) {
@@ -117,6 +118,13 @@ function validateResources(resources: Resources | undefined): void {
       throw invalidArgument(`Resources: generic resource "${kind}" cannot be negative`)
     }
   }
+}
+
+/** The range is that of Docker's API reference. Released versions stored any number, and such a service must stay open to updates. */
+function validateSwappiness(task: TaskSpec, before: TaskSpec | undefined): void {
+  const swappiness = task.Resources?.MemorySwappiness ?? -1
+  if ((swappiness >= -1 && swappiness <= 100) || swappiness === before?.Resources?.MemorySwappiness) return
+  throw invalidArgument(`invalid memory swappiness ${swappiness}: Must be 0 to 100, or -1 for the default`)
 }
 
 function validateSecretReferences(task: TaskSpec): void {

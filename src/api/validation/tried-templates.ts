@@ -21,7 +21,7 @@ function exampleTask({ Name: name = '', Labels: labels = {} }: ServiceSpec, node
 }
 
 export interface Trial {
-  /** The spec before an update. It may be older than the limit for all templates of a service together. */
+  /** The spec before an update. It may be older than a limit, such as that for all templates of a service together. */
   readonly before?: ServiceSpec | undefined
   /** Shared with other services. When it is spent, their templates are no longer tried. */
   readonly budget?: TemplateBudget

@@ -46,7 +46,7 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
         const spec = specs.get(Name)
         if (!spec) return
         validateServiceRequest(spec)
-        validateServiceSpec(storedServiceSpec(spec, Name), { budget })
+        validateServiceSpec(storedServiceSpec(spec, Name), { budget, before: view.byName('service', Name)?.spec })
         checkIngress(view, spec)
         ports.take(Name, spec)
       } else if (Action !== 'create' && Action !== 'rotate') return
