@@ -155,6 +155,10 @@ const root = t.testdir()
 const headers: string[] = []
 const server = createServer((request, response) => {
   if (request.url?.endsWith('/services/create')) headers.push(String(request.headers['x-registry-auth']))
+  if (request.url?.includes('/distribution/')) {
+    response.writeHead(401, { 'Content-Type': 'application/json' }).end('{"message":"unauthorized: wrong password"}')
+    return
+  }
   response.writeHead(200, { 'Api-Version': '1.51' }).end('{"ID":"made"}')
 })
 await new Promise<void>((done) => server.listen(0, '127.0.0.1', done))
@@ -187,3 +191,11 @@ for (const [index, [name, one]] of Object.entries(CASES).entries()) {
     t.strictSame(sent, one.sent ? [one.sent] : [])
   })
 }
+
+t.test("with a login, the registry's refusal follows Docker's warning", async (t) => {
+  const env = { HOME: root, DOCKER_HOST, DOCKER_AUTH_CONFIG: JSON.stringify(entry('a')) }
+  const stderrOf = async (...flags: string[]) =>
+    (await swarmctl(['service', 'create', '-d', ...flags, `${HOST}/shop:1`], env)).stderr
+  t.match(await stderrOf('--with-registry-auth'), /versions of the image\.\nCause: unauthorized: wrong password\n\n$/)
+  t.match(await stderrOf(), /versions of the image\.\n\n$/)
+})

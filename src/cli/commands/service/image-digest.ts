@@ -49,7 +49,10 @@ export async function resolveImage(
     return { spec: withImage(pinned, platforms(distribution)), warning: undefined }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
-    return { spec: withImage(image), warning: digestWarning(image) }
+    // Docker's text suits an image that only the nodes have. Whoever sends a login expects the registry to answer.
+    const cause =
+      options.registryAuth === '' ? '' : `Cause: ${error.message.replace(/^Error response from daemon: /, '')}\n`
+    return { spec: withImage(image), warning: digestWarning(image) + cause }
   }
 }
 
