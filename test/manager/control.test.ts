@@ -30,7 +30,7 @@ import { noExternalCa } from '../support/no-external-ca.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
 
 const FIRST_LOGIN = encodeLogin({ username: 'ann', password: 'first' })
-const SECOND_LOGIN = encodeLogin({ username: 'ann', password: 'second' })
+const SECOND_LOGIN = encodeLogin({ username: 'ann', password: 'second', serveraddress: 'registry.test' })
 
 async function newCluster(): Promise<{ readonly cluster: ApiCluster; readonly control: ControlContext }> {
   const cluster = await ApiCluster.inSwarm()
@@ -370,35 +370,40 @@ t.test('the name and mode of a service cannot change', async (t) => {
   )
 })
 
-t.test('a rollback swaps the spec and its credentials with the previous ones', async (t) => {
-  const { cluster, control } = await newCluster()
-  await createService(control, aSpec('web', { Labels: { v: '1' } }), FIRST_LOGIN)
-  const first = serviceOf(cluster, 'web')
-  t.same(
-    await refusalOf(updateService(control, change('web', first.meta.version, aSpec('web'), { rollback: 'previous' }))),
-    {
-      status: 400,
-      message: `rpc error: code = FailedPrecondition desc = service ${first.id} does not have a previous spec`,
-    },
-  )
-  await updateService(
-    control,
-    change('web', first.meta.version, aSpec('web', { Labels: { v: '2' } }), { registryAuth: SECOND_LOGIN }),
-  )
-  const second = serviceOf(cluster, 'web')
-  await updateService(control, change('web', second.meta.version, second.spec, { rollback: 'previous' }))
-  const third = serviceOf(cluster, 'web')
-  t.match(third, {
-    spec: { Labels: { v: '1' } },
-    previousSpec: { Labels: { v: '2' } },
-    registryAuth: FIRST_LOGIN,
-    previousRegistryAuth: SECOND_LOGIN,
-    updateStatus: { State: 'rollback_started', Message: 'manually requested rollback' },
-  })
-  t.ok(third.specVersion > second.specVersion)
-  await updateService(control, change('web', third.meta.version, third.spec, { registryAuthFrom: 'previous-spec' }))
-  t.equal(serviceOf(cluster, 'web').registryAuth, SECOND_LOGIN)
-})
+t.test(
+  'a rollback swaps the spec with the previous one, and the credentials if they are for another registry',
+  async (t) => {
+    const { cluster, control } = await newCluster()
+    await createService(control, aSpec('web', { Labels: { v: '1' } }), FIRST_LOGIN)
+    const first = serviceOf(cluster, 'web')
+    t.same(
+      await refusalOf(
+        updateService(control, change('web', first.meta.version, aSpec('web'), { rollback: 'previous' })),
+      ),
+      {
+        status: 400,
+        message: `rpc error: code = FailedPrecondition desc = service ${first.id} does not have a previous spec`,
+      },
+    )
+    await updateService(
+      control,
+      change('web', first.meta.version, aSpec('web', { Labels: { v: '2' } }), { registryAuth: SECOND_LOGIN }),
+    )
+    const second = serviceOf(cluster, 'web')
+    await updateService(control, change('web', second.meta.version, second.spec, { rollback: 'previous' }))
+    const third = serviceOf(cluster, 'web')
+    t.match(third, {
+      spec: { Labels: { v: '1' } },
+      previousSpec: { Labels: { v: '2' } },
+      registryAuth: FIRST_LOGIN,
+      previousRegistryAuth: SECOND_LOGIN,
+      updateStatus: { State: 'rollback_started', Message: 'manually requested rollback' },
+    })
+    t.ok(third.specVersion > second.specVersion)
+    await updateService(control, change('web', third.meta.version, third.spec, { registryAuthFrom: 'previous-spec' }))
+    t.equal(serviceOf(cluster, 'web').registryAuth, SECOND_LOGIN)
+  },
+)
 
 t.test('an update of a job starts its next iteration', async (t) => {
   const { cluster, control } = await newCluster()

@@ -85,16 +85,60 @@ t.test('a rollback to a version without a login keeps the login', async (t) => {
   t.match(stored(), { registryAuth: LOGIN, updateStatus: { State: 'rollback_started' } })
 })
 
-t.test('so does the rollback of a failed update', async (t) => {
-  const cluster = await SmallCluster.start({ nodes: 1 })
-  const config = { Monitor: nanos(1_000) }
-  const UpdateConfig = { ...config, FailureAction: 'rollback' } as const
-  await cluster.create('web', replicatedSpec(1, { UpdateConfig, RollbackConfig: config, image: 'ok:v=1' }))
-  await cluster.untilRunning('web', 1)
-  const registryAuth = encodeLogin({ username: 'ann', password: 'a' })
-  await cluster.setImage('web', 'missing:v=2')
-  await cluster.changeService('web', () => ({ registryAuth, previousRegistryAuth: '' }))
-  await cluster.untilUpdate('web', 'rollback_completed')
-  t.equal(cluster.store.get('service', 'web')?.registryAuth, registryAuth)
-  await cluster.stop()
-})
+const renewed = (username: string, serveraddress = 'registry.test'): string =>
+  encodeLogin({ username, password: 'b', serveraddress })
+
+const ROLLBACKS: readonly (readonly [fact: string, login: string, image: string, error: string, keeps: boolean])[] = [
+  ['keeps a new password', renewed('ann'), 'registry.test/other:2', '', true],
+  ['keeps it after a mistyped tag', renewed('ann'), 'registry.test/shop:x', 'manifest unknown', true],
+  [
+    "keeps another user's login for the same repository",
+    renewed('bob'),
+    `registry.test/shop:2@sha256:${'0'.repeat(64)}`,
+    '',
+    true,
+  ],
+  ["undoes another user's login for another repository", renewed('bob'), 'registry.test/other:2', '', false],
+  ['undoes a login for another registry', renewed('ann', 'other.test'), 'other.test/shop:2', '', false],
+  ['undoes a login that was the only change', renewed('ann'), IMAGE, '', false],
+  ['undoes a refused login', renewed('ann'), 'registry.test/shop:2', 'unauthorized: authentication required', false],
+]
+
+for (const [fact, login, image, error, keeps] of ROLLBACKS) {
+  t.test(`a rollback ${fact}`, async (t) => {
+    const { cluster, stored, update } = await withService(t, LOGIN)
+    const reject = (id: string, error: string) => {
+      const over = { specVersion: stored().specVersion, status: statusOf('rejected', { error }) }
+      cluster.apply([{ kind: 'create', object: aTask(id, stored().id, over) }])
+    }
+    reject('with-old-login', 'unauthorized: authentication required')
+    await update(login, image)
+    if (error !== '') reject('with-new-login', error)
+    await update('', image, '&rollback=previous')
+    t.match(stored(), { spec: { TaskTemplate: { ContainerSpec: { Image: IMAGE } } } })
+    t.equal(stored().registryAuth, keeps ? login : LOGIN)
+  })
+}
+
+t.test(
+  'the rollback of a failed update keeps the new login, unless it was refused and there is an older one',
+  async (t) => {
+    const [older = '', newer = ''] = ['a', 'b'].map((password) => encodeLogin({ username: 'ann', password }))
+    for (const [previousRegistryAuth, image, wanted] of [
+      ['', 'missing:locked', newer],
+      [older, 'missing:v=2', newer],
+      [older, 'missing:locked', older],
+    ] as const) {
+      const cluster = await SmallCluster.start({ nodes: 1 })
+      const config = { Monitor: nanos(1_000) }
+      const UpdateConfig = { ...config, FailureAction: 'rollback' } as const
+      await cluster.create('web', replicatedSpec(1, { UpdateConfig, RollbackConfig: config, image: 'ok:v=1' }))
+      await cluster.untilRunning('web', 1)
+      await cluster.setImage('web', image)
+      await cluster.changeService('web', () => ({ registryAuth: newer, previousRegistryAuth }))
+      await cluster.untilUpdate('web', 'rollback_completed')
+      t.equal(cluster.store.get('service', 'web')?.registryAuth, wanted, image)
+      await cluster.stop()
+    }
+  },
+)

@@ -29,6 +29,11 @@ export function registryOfImage(image: string): string {
   return domain === undefined || domain === 'index.docker.io' ? 'docker.io' : domain
 }
 
+/** The image's name as it is written, without tag and digest. */
+export function repositoryOfImage(image: string): string {
+  return image.replace(/@.*$/, '').replace(/:[^:/]*$/, '')
+}
+
 function domainOf(name: string): string | undefined {
   const first = name.slice(0, Math.max(0, name.indexOf('/')))
   return /[.:]/.test(first) || first === 'localhost' || first !== first.toLowerCase() ? first : undefined

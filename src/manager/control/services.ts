@@ -8,7 +8,7 @@ import { invalidArgument, managerRefusal, refusal } from '../../api/validation/r
 import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
 import { validateServiceSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
-import { nextLogin } from '../orchestrator/next-login.ts'
+import { loginAfterRollback, nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { checkAddressLabels } from './address-labels.ts'
@@ -113,7 +113,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     // is outdated only if the spec has changed after it.
     if (request.version < current.specVersion || request.version > current.meta.version) throw outOfSequence()
     const rollback = request.rollback === 'previous'
-    const next = rollback ? rolledBack(context, current) : updated(context, current, spec, request)
+    const next = rollback ? rolledBack(context, view, current) : updated(context, current, spec, request)
     if (rollback) checkContainerOptions(view, next.spec)
     checkPorts(view, next.spec, current.id)
     checkIngress(view, next.spec)
@@ -165,7 +165,7 @@ function updated(context: ControlContext, current: Service, spec: ServiceSpec, r
   }
 }
 
-function rolledBack(context: ControlContext, current: Service): Service {
+function rolledBack(context: ControlContext, view: StoreView, current: Service): Service {
   if (current.previousSpec === undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `service ${current.id} does not have a previous spec`)
   }
@@ -182,7 +182,7 @@ function rolledBack(context: ControlContext, current: Service): Service {
     },
     updateProgress: undefined,
     jobStatus: nextJob(context, current),
-    registryAuth: nextLogin(current, current.previousSpec, current.previousRegistryAuth),
+    registryAuth: loginAfterRollback(current, current.previousSpec, view.tasksOfService(current.id)),
     previousRegistryAuth: current.registryAuth,
   }
 }

@@ -1,12 +1,17 @@
 // Decides which registry login a service has after an update or a rollback. Docker stores whatever it gets, so one deployment from a machine
 // that is not logged in leaves a service that runs until a node needs its image.
 
-import type { Service } from '../../api/objects.ts'
+import type { Service, Task } from '../../api/objects.ts'
 import { decodeLogin, hasCredentials, paddedLogin, registryHost } from '../../api/registry-login.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { registryOfImage } from '../../api/validation/image-reference.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 
 const DOCKER_HUB_HOSTS: ReadonlySet<string> = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io'])
+
+/** How registries, and engines with either image store, word a refused login. A task's status has only the text. */
+const REFUSED_LOGIN =
+  /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden/i
 
 /**
  * `offered` is the header of the request, or the previous login in a rollback. If it has no credentials, the service keeps its own, unless
@@ -20,13 +25,42 @@ export function nextLogin(current: Service, next: ServiceSpec, offered: string):
   return paddedLogin(keeps ? current.registryAuth : offered)
 }
 
+/**
+ * The login with which a service returns to its `previous` spec. Docker takes the previous login, whose password may have been changed
+ * since. So the newer one stays, unless it may be what the rollback is to undo, or may not open the previous image.
+ */
+export function loginAfterRollback(current: Service, previous: ServiceSpec, tasks: readonly Task[]): string {
+  const isOnlyChange = specsEqual(current.spec, previous)
+  const keeps = !isOnlyChange && !wasRefused(current, tasks) && opens(current, previous)
+  return nextLogin(current, previous, keeps ? current.registryAuth : current.previousRegistryAuth)
+}
+
+function wasRefused({ specVersion }: Service, tasks: readonly Task[]): boolean {
+  return tasks.some(
+    (task) =>
+      task.specVersion === specVersion && task.status.state === 'rejected' && REFUSED_LOGIN.test(task.status.error),
+  )
+}
+
+/** Another user's login counts only for the same repository: a token is often valid for one project. */
+function opens(current: Service, previous: ServiceSpec): boolean {
+  const { registryAuth, previousRegistryAuth, spec } = current
+  if (!hasCredentials(registryAuth) || !isSame(registryOfLogin(current), registryOf(previous))) return false
+  const isSameUser = decodeLogin(registryAuth).username === decodeLogin(previousRegistryAuth).username
+  return isSameUser || repositoryOfImage(imageOf(spec)) === repositoryOfImage(imageOf(previous))
+}
+
 function registryOfLogin({ registryAuth, spec }: Service): string {
   const { serveraddress } = decodeLogin(registryAuth)
   return serveraddress === undefined ? registryOf(spec) : registryHost(serveraddress)
 }
 
 function registryOf(spec: ServiceSpec): string {
-  return registryOfImage(spec.TaskTemplate?.ContainerSpec?.Image ?? '')
+  return registryOfImage(imageOf(spec))
+}
+
+function imageOf(spec: ServiceSpec): string {
+  return spec.TaskTemplate?.ContainerSpec?.Image ?? ''
 }
 
 function isSame(one: string, other: string): boolean {

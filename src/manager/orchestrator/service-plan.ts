@@ -57,6 +57,11 @@ export class ServicePlan {
     return this.#view.get('node', nodeId)
   }
 
+  /** All tasks of the service, as they were before this pass. */
+  storedTasks(): readonly Task[] {
+    return this.#view.tasksOfService(this.service.id)
+  }
+
   /** Whether the task has to leave its node now. On a drained node, a task runs on while its volumes are copied. */
   hasLostNode(task: Task): boolean {
     if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId))) return false

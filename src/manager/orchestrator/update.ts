@@ -11,7 +11,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { endOfWait, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
-import { nextLogin } from './next-login.ts'
+import { loginAfterRollback } from './next-login.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { currentUpdateSettings, isRollingBack, type UpdateSettings } from './service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive, isRunning, isStarting, mayRun, newest, type Slot } from './slots.ts'
@@ -127,7 +127,7 @@ function actOnFailure(
       specVersion: 0,
       previousSpec: undefined,
       previousSpecVersion: undefined,
-      registryAuth: nextLogin(service, service.previousSpec, service.previousRegistryAuth),
+      registryAuth: loginAfterRollback(service, service.previousSpec, plan.storedTasks()),
       previousRegistryAuth: '',
       updateStatus: { ...service.updateStatus, State: 'rollback_started', Message: `update rolled back ${cause}` },
       updateProgress: undefined,

@@ -65,7 +65,8 @@ class Log implements Proposer {
 
 /**
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
- * (completes), `broken` (fails before RUNNING), `missing` (rejected), `stop=3000` (ms to stop).
+ * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
+ * stop).
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
   const parts = image.split(':').map((part) => part.split('='))
@@ -348,7 +349,12 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
     assigned: { name: 'prepare', afterMs: 5, state: 'preparing' },
     preparing:
       does.missing && !pushed.has(image)
-        ? { name: 'reject', afterMs: 50, state: 'rejected', error: `No such image: ${image}` }
+        ? {
+            name: 'reject',
+            afterMs: 50,
+            state: 'rejected',
+            error: does.locked ? 'unauthorized: authentication required' : `No such image: ${image}`,
+          }
         : { name: 'ready', afterMs: 50, state: 'ready' },
     ready: task.desiredState === 'ready' ? undefined : { name: 'start', afterMs: 10, state: 'starting' },
     starting: does.broken
