@@ -135,6 +135,43 @@ t.test("an expired login shows the registry's refusal, and a renewed one starts 
   await cluster.swarmctl(n1, 'service', 'rm', 'renewed')
 })
 
+t.test('a rollback keeps a new password and undoes a refused one, of which a deployment warns', async (t) => {
+  t.setTimeout(600_000)
+  const file = join(n1.paths.dir, 'stack.json')
+  const deploy = (image: string, replicas: number) => {
+    const web = { image, deploy: { replicas, placement: { max_replicas_per_node: 1 } } }
+    writeFileSync(file, JSON.stringify({ services: { web } }))
+    return asUser('stack', 'deploy', '--detach', AUTH, '-c', file, 'back')
+  }
+  /** The earlier version had no replicas, so that each node must pull its image now. */
+  const rollBack = async () => {
+    await cluster.swarmctl(n1, 'service', 'rollback', '-d', 'back_web')
+    await cluster.swarmctl(n1, 'service', 'scale', '-d', 'back_web=2')
+  }
+  const other = await registry.publish(n1, 'back:other', 'other')
+  await deploy(await registry.publish(n1, 'back:1', 'new password'), 0)
+  await registry.changePassword('fourth')
+  await deploy(other, 0)
+  await rollBack()
+  await says('back_web', 'new password')
+  await cluster.swarmctl(n1, 'service', 'rm', 'back_web')
+
+  await deploy(await registry.publish(n1, 'back:2', 'old password'), 0)
+  const auth = Buffer.from('ann:wrong').toString('base64')
+  writeFileSync(
+    join(registry.loggedIn().DOCKER_CONFIG!, 'config.json'),
+    JSON.stringify({ auths: { [registry.address]: { auth } } }),
+  )
+  const { stderr } = await deploy(other, 2)
+  t.comment(stderr)
+  t.match(stderr.split('versions of the image.\nCause: ')[1], REFUSED)
+  await rejections('back_web')
+  await rollBack()
+  await says('back_web', 'old password')
+  await registry.changePassword('fifth')
+  await cluster.swarmctl(n1, 'service', 'rm', 'back_web')
+})
+
 t.test('image push says why a service would not run the pushed image, and its advice works', async (t) => {
   t.setTimeout(600_000)
   const image = await registry.publish(n1, 'rival:1', 'from the registry')
