@@ -286,7 +286,7 @@ t.test('prune removes unused networks of this engine and of the cluster, but nev
     status: 200,
     json: { NetworksDeleted: ['spare'] },
   })
-  t.match(engine.seen.at(-1), /^POST \/v1.41\/networks\/prune/, 'the engine was asked as well')
+  t.match(engine.seen.join('\n'), /^POST \/v1.41\/networks\/prune/m, 'the engine was asked as well')
   t.same(new Set(cluster.store.list('network').map(({ spec }) => spec.Name)), new Set(['front', 'ingress', 'kept']))
   t.match((await call('POST', '/networks/prune?filters={"until":["2000-01-01"]}')).json, { NetworksDeleted: null })
   t.match((await call('POST', '/networks/prune')).json, { NetworksDeleted: ['kept'] })

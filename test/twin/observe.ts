@@ -135,7 +135,7 @@ async function buildWorld(twin: Twin): Promise<World> {
     here,
     'run -d --name twin-sibling-before --network twin-local --network-alias store busybox',
   )
-  // Docker 29 cannot rename a container that runs on an overlay.
+  // Engine 28 cannot rename a container that runs on an overlay.
   await docker(twin, there, 'rename twin-far-before twin-far')
   await docker(twin, there, 'start twin-far')
   await docker(twin, here, 'rename twin-sibling-before twin-sibling')

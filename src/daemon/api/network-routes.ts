@@ -20,6 +20,7 @@ import { encodeNetwork, encodeNetworkSummary } from '../../manager/control/rende
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../overlay/records/driver-options.ts'
 import { booleanParameter, type Call, parameter, sendEmpty, sendJson, sendJsonText, sendText } from './call.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
+import { pruneEngineNetworks } from './engine-prune.ts'
 import { createNetworkRoute } from './network-create.ts'
 import { localNetwork, managerState, managersAnswer } from './network-lookup.ts'
 import { networkPartOf } from './network-parts.ts'
@@ -193,24 +194,11 @@ function noSuchNetwork(term: string): CodedError {
  */
 const PRUNED_HERE = 'swarmd-pruned'
 
-/**
- * Returns the query for the engine's prune request, with a filter that protects this node's parts of cluster networks.
- */
-function engineOwnOnly(call: Call): string {
-  const given = asObject(parseJson(parameter(call, 'filters')))
-  const before = given['label!']
-  const values = Array.isArray(before) ? before : Object.keys(asObject(before))
-  const query = new URLSearchParams(call.query)
-  query.set('filters', JSON.stringify({ ...given, 'label!': [...values, NETWORK_ID_KEY] }))
-  return `?${query.toString()}`
-}
-
 /** Prunes the engine's own networks first: if the engine refuses an unknown filter, nothing has been removed yet. */
 async function prune(server: ServerContext, call: Call): Promise<void> {
   let own: readonly unknown[] = call.forwarded ? parameter(call, PRUNED_HERE).split(',').filter(Boolean) : []
   if (!call.forwarded) {
-    const path = await server.engine.versionedPath(call.version, '/networks/prune')
-    const answer = await server.engine.get(`${path}${engineOwnOnly(call)}`, 'POST')
+    const answer = await pruneEngineNetworks(server, call)
     if (answer.status !== 200) {
       sendText(call, answer.status, 'application/json', answer.body)
       return

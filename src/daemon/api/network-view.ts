@@ -55,14 +55,15 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
   const idOf = (name: string) => (taskId === '' ? '' : names.idOf(name))
   const shown = networks.flatMap(([name, settings]) => shownEndpoint(name, asObject(settings), { ...names, idOf }))
   const isChanged = shown.length < networks.length || shown.some(([, , changed]) => changed)
-  if (!isChanged && taskId === '') return container
+  const host = asObject(container.HostConfig)
+  const hasOurServer = asList(host.Dns).includes(DNS_ADDRESS)
+  if (!isChanged && !hasOurServer && taskId === '') return container
   const isRunning = container.State === 'running' || asObject(container.State).Running === true
   const ports = isRunning ? portsOf(labels[ENDPOINT_PORTS_KEY]) : []
   const files = taskId === '' ? '/swarm/resolvers/' : `/task-files/${taskId}/`
   const visible = (mount: unknown) => !(asText(mount) || asText(asObject(mount).Source)).includes(files)
-  const host = asObject(container.HostConfig)
   const isCreatedOnCluster =
-    asList(host.Dns).includes(DNS_ADDRESS) ||
+    hasOurServer ||
     networks.some(
       ([name, settings]) =>
         name === host.NetworkMode &&
@@ -83,8 +84,9 @@ export function shownContainer(container: JsonObject, names: NetworkNames): Json
       HostConfig: {
         ...host,
         ...(isTask && isChanged && { NetworkMode: 'default' }),
-        // The engine then knows only swarmd's name server. Those that the user gave are in the options of an end point.
-        ...(isCreatedOnCluster && host.Dns !== undefined && { Dns: orNull(ownNameServers(networks)) }),
+        // The engine may have swarmd's name server first. Those that the user gave follow it, or are in the options of an end point.
+        ...(isCreatedOnCluster &&
+          host.Dns !== undefined && { Dns: orNull(ownNameServers(networks, asList(host.Dns))) }),
         ...(taskId !== '' && host.DnsOptions !== undefined && { DnsOptions: orNull(ownOptions(host.DnsOptions)) }),
         ...(taskId !== '' && host.PortBindings === null && { PortBindings: {} }),
         ...(taskId !== '' && host.Ulimits === null && { Ulimits: [] }),
@@ -136,9 +138,13 @@ function ownOptions(options: unknown): readonly unknown[] {
   return asList(options).filter((option) => option !== NO_ENGINE_RESOLVER)
 }
 
-function ownNameServers(networks: readonly (readonly [string, unknown])[]): readonly string[] {
+function ownNameServers(
+  networks: readonly (readonly [string, unknown])[],
+  engines: readonly unknown[],
+): readonly unknown[] {
   const options = networks.map(([, settings]) => asObject(asObject(settings).DriverOpts)[ENDPOINT_DNS_KEY])
-  return upstreamsOf(options.find((option) => option !== undefined))
+  const option = options.find((one) => one !== undefined)
+  return option === undefined && engines[0] === DNS_ADDRESS ? engines.slice(1) : upstreamsOf(option)
 }
 
 function shownEndpoint(

@@ -4,6 +4,7 @@
 
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { randomName } from '../../manager/control/random-name.ts'
+import { restoreOwnName } from '../../overlay/driver/own-name.ts'
 import type { Attached } from '../../worker/attachments.ts'
 import { clusterNameOf } from '../../worker/docker/part-names.ts'
 import type { EndpointSettings } from '../../worker/docker/task-networks.ts'
@@ -15,18 +16,29 @@ import { type NetworkPart, networkPartOf } from './network-parts.ts'
 import { passThrough } from './pass-through.ts'
 import type { Route } from './router.ts'
 import type { ServerContext } from './server-context.ts'
+import { publishesOnHost, WaysOut } from './way-out.ts'
 
 export function plainContainerRoutes(server: ServerContext): readonly Route[] {
+  const ways = new WaysOut(server)
   return [
     { place: 'node', method: 'POST', path: '/containers/create', handle: (call) => create(server, call) },
-    { place: 'node', method: 'POST', path: '/networks/{id}/connect', handle: (call) => connect(server, call) },
-    { place: 'node', method: 'POST', path: '/networks/{id}/disconnect', handle: (call) => disconnect(server, call) },
+    { place: 'node', method: 'POST', path: '/networks/{id}/connect', handle: (call) => connect(server, ways, call) },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/networks/{id}/disconnect',
+      handle: (call) => disconnect(server, ways, call),
+    },
+    { place: 'node', method: 'POST', path: '/containers/{id}/start', handle: (call) => start(server, ways, call) },
+    { place: 'node', method: 'POST', path: '/containers/{id}/restart', handle: (call) => start(server, ways, call) },
   ]
 }
 
 const NOT_USER_DEFINED: ReadonlySet<string> = new Set(['', 'default', 'bridge', 'host', 'none'])
 const ENGINES_OWN: ReadonlySet<string> = new Set(['bridge', 'host', 'none'])
 const NAME_ATTEMPTS = 5
+/** Engines of this API version (28) start a container's program only after swarmd-net has taken over 127.0.0.11. */
+const WAITS_FOR_RESOLVER_MINOR = 48
 
 function isUserDefined(mode: string): boolean {
   return !NOT_USER_DEFINED.has(mode) && !mode.startsWith('container:')
@@ -58,12 +70,14 @@ async function create(server: ServerContext, call: Call): Promise<void> {
     const [anyPart = ''] = settings.keys()
     const modePart = [...settings.keys()].find((part) => grantedAs(granted, part)?.term === mode)
     const first = modePart ?? (settings.has(mode) ? mode : anyPart)
+    // The engine's list of name servers cannot change later, and swarmd's is out of reach for a container that has left the cluster's
+    // networks. So it is listed only where the first queries need it, and the user's servers follow it.
+    const needsOurs = own.length === 0 && (await server.engine.limits()).newestMinor < WAITS_FOR_RESOLVER_MINOR
     const rewritten = {
       ...body,
-      // With a network of the engine, the container may leave the cluster's networks and must still reach its name servers.
       HostConfig: {
         ...host,
-        ...(own.length === 0 && networks.nameServer && { Dns: [networks.nameServer] }),
+        ...(needsOurs && networks.nameServer && { Dns: [networks.nameServer, ...asList(host.Dns)] }),
         NetworkMode: first,
       },
       NetworkingConfig: { EndpointsConfig: { [first]: settings.get(first) ?? {} } },
@@ -97,12 +111,35 @@ async function createNamed(
   }
 }
 
-async function connect(server: ServerContext, call: Call): Promise<void> {
+async function connect(server: ServerContext, ways: WaysOut, call: Call): Promise<void> {
+  const answer = await connectToCluster(server, ways, call.id, asObject(parseJson(call.body.toString('utf8'))))
+  if (answer) passOn(call, answer)
+  else await passThrough(server.engine, call.request, call.response, call.body)
+}
+
+/** The engine starts a container that has left all networks on the one that it was created with. There it needs an address again. */
+async function start(server: ServerContext, ways: WaysOut, call: Call): Promise<void> {
+  const container = server.cluster.attachments() && (await inspectContainer(server, call.id))
+  const mode = asText(asObject(container?.HostConfig).NetworkMode)
+  const willStart = asObject(container?.State).Running !== true || call.request.url?.split('?')[0]?.endsWith('/restart')
+  const isAlone = Object.keys(asObject(asObject(container?.NetworkSettings).Networks)).length === 0
+  const rejoins = willStart && isAlone && isUserDefined(mode)
+  const answer = rejoins ? await connectToCluster(server, ways, mode, { Container: call.id }) : undefined
+  if (answer && answer.status !== 200) passOn(call, answer)
+  else await passThrough(server.engine, call.request, call.response, call.body)
+}
+
+/** undefined: the cluster has no such network, or the engine no such container */
+async function connectToCluster(
+  server: ServerContext,
+  ways: WaysOut,
+  term: string,
+  body: JsonObject,
+): Promise<EngineAnswer | undefined> {
   const attachments = server.cluster.attachments()
-  const body = asObject(parseJson(call.body.toString('utf8')))
-  const found = attachments ? await sorted(server, [call.id]) : { cluster: [], own: [] }
+  const found = attachments ? await sorted(server, [term]) : { cluster: [], own: [] }
   const container = found.cluster.length > 0 ? await inspectContainer(server, asText(body.Container)) : undefined
-  const endpoints = { [call.id]: body.EndpointConfig }
+  const endpoints = { [term]: body.EndpointConfig }
   const containerName = asText(container?.Name).replace(/^\//, '')
   const attachedTo = asObject(asObject(container?.NetworkSettings).Networks)
   const name = found.cluster[0]?.part?.name ?? ''
@@ -112,36 +149,65 @@ async function connect(server: ServerContext, call: Call): Promise<void> {
   const who = { containerName, hostname, endpoints }
   const granted = attachments && container ? await attachAll(server, attachments, found.cluster, who) : []
   const [first] = granted
-  if (attachments === undefined || first === undefined) {
-    await passThrough(server.engine, call.request, call.response, call.body)
-    return
-  }
+  if (attachments === undefined || first === undefined) return undefined
+  let answer: EngineAnswer | undefined
   await withAttachments(attachments, granted, async () => {
-    // `bridge` stands for the networks that the container already has. Without it, `hold` would add a network for
-    // outside connections, even to a container that was created without one on purpose.
+    // `bridge` stands for the networks that the container already has, so that `hold` adds no way out. `ways` decides about that.
     const own = ['bridge']
     const networks = await attachments.hold(holderOf(granted), wishesOf(granted, { endpoints, host: {}, own }))
     const [network = '', ours = {}] = networks.endpoints[0] ?? []
     const EndpointConfig = merged(userSettings(granted, endpoints, network), ours)
     // For a container that does not run, new settings replace the old ones. The engine does that only for its own Swarm's networks.
-    if (attachedTo[network] !== undefined && asObject(container?.State).Running !== true) {
-      const path = await server.engine.versionedUrl(`/networks/${encodeURIComponent(network)}/disconnect`)
-      await server.engine.post(path, { Container: body.Container })
+    const path = await server.engine.versionedUrl(`/networks/${encodeURIComponent(network)}/disconnect`)
+    const leave = () => server.engine.post(path, { Container: body.Container })
+    if (attachedTo[network] !== undefined && asObject(container?.State).Running !== true) await leave()
+    answer = await connectTo(server, network, { ...body, EndpointConfig })
+    if (answer.status !== 200) return false
+    let isWhole = false
+    try {
+      answer = (await ways.settle(attachments, asText(container?.Id), first.attached.network)) ?? answer
+      isWhole = answer.status === 200
+    } finally {
+      if (!isWhole) await leave()
     }
-    return passOn(call, await connectTo(server, network, { ...body, EndpointConfig }))
+    return isWhole
   })
+  return answer
 }
 
-async function disconnect(server: ServerContext, call: Call): Promise<void> {
+async function disconnect(server: ServerContext, ways: WaysOut, call: Call): Promise<void> {
   const local = (await localNetwork(server, call.id)) ?? {}
   const part = networkPartOf(local) ?? (local.Id === undefined ? await server.parts.find(call.id) : undefined)
-  if (part === undefined) {
+  if (part?.hidden) throw noSuchNetwork(call.id)
+  const attachments = server.cluster.attachments()
+  if (part === undefined && (attachments === undefined || local.Id === undefined)) {
     await passThrough(server.engine, call.request, call.response, call.body)
     return
   }
-  if (part.hidden) throw noSuchNetwork(call.id)
-  const path = await server.engine.versionedPath(call.version, `/networks/${part.engineId}/disconnect`)
-  passOn(call, await server.engine.post(path, asObject(parseJson(call.body.toString('utf8')))))
+  const body = asObject(parseJson(call.body.toString('utf8')))
+  const network = part?.engineId ?? encodeURIComponent(call.id)
+  const answer = await server.engine.post(
+    await server.engine.versionedPath(call.version, `/networks/${network}/disconnect`),
+    body,
+  )
+  const container = answer.status === 200 ? await inspectContainer(server, asText(body.Container)) : undefined
+  const refusal = container && attachments && (await ways.settle(attachments, asText(container.Id)))
+  if (container && part) await keepOwnName(server, container)
+  passOn(call, refusal ?? answer)
+}
+
+async function keepOwnName(server: ServerContext, container: JsonObject): Promise<void> {
+  const endpoints = Object.values(asObject(asObject(container.NetworkSettings).Networks)).map(asObject)
+  const parts = await server.parts.of(endpoints.map(({ NetworkID }) => asText(NetworkID)))
+  const addresses = endpoints
+    .filter(({ NetworkID }) => !parts.get(asText(NetworkID))?.hidden)
+    .flatMap(({ IPAddress, GlobalIPv6Address }) => [asText(IPAddress), asText(GlobalIPv6Address)].filter(Boolean))
+  const { Hostname, Domainname } = asObject(container.Config)
+  const full = [asText(Hostname), asText(Domainname)].filter(Boolean).join('.')
+  const names = [...new Set([full, full.split('.')[0]])].join(' ')
+  // Any other path is a file that the user has mounted. The file is missing if the container has been removed meanwhile.
+  const path = asText(container.HostsPath)
+  if (path.endsWith(`/${asText(container.Id)}/hosts`)) await restoreOwnName(path, names, addresses).catch(() => {})
 }
 
 interface Granted {
@@ -192,6 +258,8 @@ async function attachAll(
       const settings = asObject(endpoints[term])
       const { IPv4Address, IPv6Address } = asObject(settings.IPAMConfig)
       const addresses = [asText(IPv4Address), asText(IPv6Address)].filter((address) => address !== '')
+      // the container that had the address may have been removed a moment ago
+      if (addresses.length > 0) await attachments.tidy()
       const named = [...asList(settings.Aliases).map(asText), hostname]
       const aliases = [...new Set(named)].filter((alias) => alias !== '' && alias !== containerName)
       granted.push({ term, attached: await attachments.attach({ network, containerName, aliases, addresses }) })
@@ -249,7 +317,7 @@ function wishesOf(
     })),
     networks: new Map(granted.map(({ attached }) => [attached.network.id, attached.network])),
     others: own,
-    publishesOnHost: Object.keys(asObject(host.PortBindings)).length > 0 || host.PublishAllPorts === true,
+    publishesOnHost: publishesOnHost(host),
     nameServers: asList(host.Dns).map(asText),
   }
 }

@@ -77,7 +77,7 @@ export class ContainerInteriors {
     this.#options.containers.wake()
     const { prefix, rename } = linkNaming(linkName, hasNamespace(sandbox))
     if (rename !== undefined) this.#interiorOf(sandbox).renames.set(endpointId, rename)
-    await Promise.all([this.#leadQueries(sandbox), this.#correctHosts(local)])
+    await Promise.all([this.#leadQueries(sandbox), this.#correctHosts(local, local.networkId === EGRESS_NETWORK_ID)])
     return prefix
   }
 
@@ -95,7 +95,7 @@ export class ContainerInteriors {
   /** Call this when a plain container has started. Engines 26 and 27 write its hosts file again after their last call to the driver. */
   async started(endpointIds: readonly string[]): Promise<void> {
     const local = [...this.#options.locals()].find(({ endpointId }) => endpointIds.includes(endpointId))
-    if (local) await this.#correctHosts(local)
+    if (local) await this.#correctHosts(local, true)
   }
 
   /** Call this when the attachment is no longer among the locals. Never rejects. */
@@ -160,12 +160,13 @@ export class ContainerInteriors {
     }
   }
 
-  async #correctHosts({ sandbox = '' }: LocalAttachment): Promise<void> {
+  /** @param mayHaveNewWayOut the engine may have created the network of the way out since the last look at its subnets */
+  async #correctHosts({ sandbox = '' }: LocalAttachment, mayHaveNewWayOut = false): Promise<void> {
     const interior = this.#interiors.get(sandbox)
     const overlay = this.#attachmentsOf(sandbox).find((local) => this.#mayBePlain(local))
     if (!interior || !overlay) return
     try {
-      interior.hosts ??= this.#findHosts(overlay)
+      if (mayHaveNewWayOut || !interior.hosts) interior.hosts = this.#findHosts(overlay)
       const hosts = await interior.hosts
       if (hosts) await correctHostsFile(hosts.path, hosts.subnets)
       else interior.hosts = undefined

@@ -1,5 +1,5 @@
 // The engine lists all addresses of a container under its host name in /etc/hosts, also that of its hidden way out. A program that
-// looks up its own name could then announce an address that nobody reaches. Docker 29 also writes the IPv4 addresses of
+// looks up its own name could then announce an address that nobody reaches. Engine 28 also writes the IPv4 addresses of
 // a network driver as IPv6 addresses, `::ffff:10.0.1.5`. Tasks have a hosts file from swarmd instead.
 
 import { constants, open } from 'node:fs/promises'
@@ -22,13 +22,28 @@ export function correctedHosts(hosts: string, subnets: readonly string[]): strin
     .join('\n')
 }
 
-/** Changes the file in place, because it may be mounted. @throws system errors */
-export async function correctHostsFile(path: string, subnets: readonly string[]): Promise<void> {
+/** @throws system errors */
+export function correctHostsFile(path: string, subnets: readonly string[]): Promise<void> {
+  return changeFile(path, (hosts) => correctedHosts(hosts, subnets))
+}
+
+/**
+ * Adds lines for the container's own name if it has none. Older engines remove them all when it leaves one network.
+ * @param names as in a line of the file: the full name, and the short one if it differs
+ * @throws system errors
+ */
+export function restoreOwnName(path: string, names: string, addresses: readonly string[]): Promise<void> {
+  const lines = addresses.map((address) => `${address}\t${names}\n`).join('')
+  return changeFile(path, (hosts) => (hosts.includes(`\t${names}\n`) ? hosts : hosts + lines))
+}
+
+/** Changes the file in place, because it may be mounted. */
+async function changeFile(path: string, change: (content: string) => string): Promise<void> {
   const file = await open(path, constants.O_RDWR | constants.O_NOFOLLOW)
   try {
     if ((await file.stat()).size > FILE_BYTES_MAX) return
     const before = await file.readFile('latin1')
-    const after = correctedHosts(before, subnets)
+    const after = change(before)
     if (after === before) return
     await file.write(after, 0, 'latin1')
     await file.truncate(after.length)

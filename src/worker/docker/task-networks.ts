@@ -81,6 +81,8 @@ export interface NetworkWishes {
   readonly networks: ReadonlyMap<string, Network>
   /** names of networks outside the cluster to which the container is connected too, such as `bridge` */
   readonly others: readonly string[]
+  /** The container already is on an overlay that is not internal, and needs a way out even without `attachments`. */
+  readonly isOnOpenOverlay?: boolean
   readonly publishesOnHost: boolean
   /** host-mode ports, if the container is on the ingress network; for other containers, the engine's bridge publishes them */
   readonly ports?: readonly HostModePort[]
@@ -165,7 +167,7 @@ function overlaysFor(wishes: NetworkWishes, facts: DataPlaneFacts): ContainerNet
     return placeOf(network, attachment, facts)
   })
   const onIngress = places.some(({ network }) => network.spec.Ingress)
-  const isInternal = places.every(({ network }) => network.spec.Internal)
+  const isInternal = !wishes.isOnOpenOverlay && places.every(({ network }) => network.spec.Internal)
   const ports = onIngress ? (wishes.ports ?? []) : []
   const publishes = !isInternal && !onIngress && wishes.publishesOnHost
   const hasOther = others.length > 0
@@ -177,7 +179,7 @@ function overlaysFor(wishes: NetworkWishes, facts: DataPlaneFacts): ContainerNet
   const common = wishes.nameServers.length > 0 ? { [ENDPOINT_DNS_KEY]: upstreamsOption(wishes.nameServers) } : {}
   const wayOut = {
     ...common,
-    ...(overlays.length > 0 && { [LINK_NAME_KEY]: `${WAY_OUT_PREFIX}0` }),
+    ...((overlays.length > 0 || wishes.isOnOpenOverlay) && { [LINK_NAME_KEY]: `${WAY_OUT_PREFIX}0` }),
     ...(ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(ports) }),
   }
   const optionsOf = ({ id, spec }: Network) => (spec.Ingress ? wayOut : { ...wishes.driverOptions?.get(id), ...common })
