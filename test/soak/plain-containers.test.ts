@@ -110,8 +110,19 @@ for (const host of lab.hosts) {
   })
 
   scenario('the address of a removed container is free at once', async (t) => {
-    const run = `run -d --name box --network shared --ip 10.63.1.${host.role === 'worker' ? 222 : 221} busybox`
-    for (let round = 0; round < 6; round++) await t.resolves(docker(run, 'rm -f box'))
+    // through the API, because the start of a client would hide the time that the release takes
+    const shared = { IPAMConfig: { IPv4Address: `10.63.1.${host.role === 'worker' ? 222 : 221}` } }
+    const body = {
+      Image: 'busybox',
+      HostConfig: { NetworkMode: 'shared' },
+      NetworkingConfig: { EndpointsConfig: { shared } },
+    }
+    const round = async () => {
+      await cluster.api(host, 'POST', '/containers/create?name=box', body)
+      await cluster.api(host, 'POST', '/containers/box/start')
+      await cluster.api(host, 'DELETE', '/containers/box?force=true')
+    }
+    for (let count = 0; count < 10; count++) await t.resolves(round())
   })
 
   scenario('prune keeps the networks that `label!` names, and those of swarmd', async (t) => {
