@@ -1,7 +1,7 @@
 // Requests about volumes that the leader answers with the help of nodes: refreshing the records, `volume rm` and `prune`. Data is deleted
 // only if a node has just shown that it has every write of it, or if the user has named it.
 
-import type { Volume } from '../../api/objects.ts'
+import type { Task, Volume } from '../../api/objects.ts'
 import type { VolumePruneJson } from '../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { contains, covers, type Lineage } from '../../api/volumes/lineage.ts'
@@ -13,6 +13,7 @@ import type { StoreView } from '../store/types.ts'
 import { removed, updated } from '../volumes/binding.ts'
 import { contestedVolumes, isContested, relativesOf } from '../volumes/lines.ts'
 import type { NodeOrders } from '../volumes/node-orders.ts'
+import { hasWriter } from '../volumes/slot-data.ts'
 import { eachCopy, type FoundCopy } from '../volumes/survey-copies.ts'
 import type { Surveyor } from '../volumes/surveyor.ts'
 import { nodeObstacle } from '../volumes/targets.ts'
@@ -122,13 +123,10 @@ export async function removeVolume(context: UpkeepContext, id: string, force: bo
 
 /** After a restore, a slot gets its claim only once all nodes have reported. */
 function isAwaited(view: StoreView, volume: Volume): boolean {
-  return (volume.lineage?.writers ?? []).some(({ service, slot }) =>
-    view
-      .tasksOfSlot(view.byName('service', service)?.id ?? '', slot)
-      .some(
-        (task) => task.nodeId === '' && isLive(task) && dataMounts(task).some(({ name }) => name === volume.spec.Name),
-      ),
-  )
+  const mounts = (task: Task): boolean => dataMounts(task).some(({ name }) => name === volume.spec.Name)
+  return view
+    .list('task')
+    .some((task) => task.nodeId === '' && isLive(task) && mounts(task) && hasWriter(view, volume, task))
 }
 
 async function deleteVolume(context: UpkeepContext, volume: Volume, isOnNode: boolean): Promise<void> {
