@@ -1,5 +1,6 @@
 // Prunes the engine's own networks, and spares this node's parts of cluster networks.
 
+import { parseTime } from '../../lib/clock.ts'
 import { hasLabels, parseFilters } from '../../manager/control/filters.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
 import { type Call, parameter } from './call.ts'
@@ -31,7 +32,7 @@ export async function pruneEngineNetworks({ engine, clock }: ServerContext, call
     const labels = Object.fromEntries(Object.entries(asObject(Labels)).map(([key, value]) => [key, asText(value)]))
     const isSpared = NETWORK_ID_KEY in labels || ConfigOnly === true || Scope === 'swarm'
     const isAsked = hasLabels(filters, 'label', labels) && !hasLabels(filters, 'label!', labels)
-    if (isSpared || !isAsked || Date.parse(asText(Created)) > untilMs) continue
+    if (isSpared || !isAsked || parseTime(asText(Created)) > untilMs) continue
     // the engine refuses to remove its predefined networks and those in use
     if ((await engine.get(`${path}/${asText(Id)}`, 'DELETE')).status === 204) removed.push(asText(Name))
   }
