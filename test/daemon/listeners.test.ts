@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import t from 'tap'
-import { Listeners } from '../../src/daemon/api/connections.ts'
+import { Listeners } from '../../src/daemon/api/http/connections.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newWebRoot } from '../../src/manager/http/web-certificates.ts'
 

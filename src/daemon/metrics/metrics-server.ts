@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { LoopDelayMonitor } from '../../lib/loop-delay.ts'
-import { Listeners } from '../api/connections.ts'
+import { Listeners } from '../api/http/connections.ts'
 import { CONTENT_TYPE, renderMetrics } from './exporter.ts'
 import { readinessOf } from './readiness.ts'
 import type { Sampler } from './sampler.ts'

@@ -5,7 +5,7 @@ import { statfs } from 'node:fs/promises'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
-import type { Engine } from '../api/engine.ts'
+import type { Engine } from '../api/engine/engine.ts'
 import type { DiskState } from '../disk/disk-watch.ts'
 import type { Answering, NodeFacts, Sample } from './node-facts.ts'
 

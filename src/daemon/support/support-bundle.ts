@@ -17,7 +17,7 @@ import {
   encodeTask,
 } from '../../manager/control/render.ts'
 import type { StoreView } from '../../manager/store/types.ts'
-import type { Engine } from '../api/engine.ts'
+import type { Engine } from '../api/engine/engine.ts'
 import { type ManagerState, sightOf } from '../api/node-state.ts'
 import type { Sample } from '../metrics/node-facts.ts'
 import { readinessOf } from '../metrics/readiness.ts'

@@ -1,0 +1,169 @@
+// GET /services/{id}/logs and /tasks/{id}/logs: one stream with the logs of all matching tasks, sorted by time. The leader answers, because workers are
+// connected to the leader.
+
+import type { LogOptions } from '../../../api/dispatcher.ts'
+import type { Task } from '../../../api/objects.ts'
+import { compareTaskStates } from '../../../api/spec.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import { compareText } from '../../../lib/compare-text.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import type { ClusterAccess } from '../cluster-access.ts'
+import { parseUnixTime } from '../engine/events-route.ts'
+import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
+import { encodeFrame, FrameReader, STREAM, styleLine, timeOfLine } from '../http/log-frames.ts'
+import type { ManagerState } from '../node-state.ts'
+import type { ServerContext } from '../server-context.ts'
+import { type Log, mergeLogs, type TimedLine } from './merge-logs.ts'
+
+/** Without `follow`, this many logs are being opened at a time. */
+const OPENING_MAX = 16
+/** Without `follow`, the logs of this many tasks are sorted together, because each may hold a connection and its buffer. */
+const SORTED_TASKS_MAX = 500
+const PATIENCE_MS = 5_000
+/** A followed log does not end, so only its silence shows that its old lines are through. */
+const FOLLOW_PATIENCE_MS = 1_000
+
+export interface LogSource {
+  /** the id of the service; undefined for the logs of one task */
+  readonly serviceId: string | undefined
+  readonly tasks: readonly Task[]
+  readonly tty: boolean
+}
+
+function logOptions(call: Call): LogOptions {
+  const stdout = flagParameter(call, 'stdout')
+  const stderr = flagParameter(call, 'stderr')
+  if (!stdout && !stderr) throw refusal("must specify at least one of 'stdout' or 'stderr'")
+  const since = parameter(call, 'since')
+  const until = parameter(call, 'until')
+  parseUnixTime(since, 'since')
+  parseUnixTime(until, 'until')
+  const tail = parameter(call, 'tail')
+  const lines = tail === '' || tail === 'all' ? undefined : Number(tail)
+  if (lines !== undefined && !Number.isSafeInteger(lines)) {
+    throw refusal('tail value must be a positive integer or "all"')
+  }
+  if (lines !== undefined && lines < 0) throw refusal('negative tail values not supported')
+  const details = flagParameter(call, 'details')
+  return { follow: flagParameter(call, 'follow'), tail: lines, since, until, stdout, stderr, details }
+}
+
+/** Only a task that has had a container can have logs. */
+export function hasLogs(task: Task): boolean {
+  return task.nodeId !== '' && task.status.container !== undefined
+}
+
+export async function streamLogs(
+  call: Call,
+  { cluster, clock }: Pick<ServerContext, 'cluster' | 'clock'>,
+  state: ManagerState,
+  source: LogSource,
+): Promise<void> {
+  const options = logOptions(call)
+  const multiplexed = !source.tty
+  call.response.writeHead(200, {
+    'Content-Type':
+      multiplexed && call.version >= 42
+        ? 'application/vnd.docker.multiplexed-stream'
+        : 'application/vnd.docker.raw-stream',
+  })
+  call.response.flushHeaders()
+  const problems: string[] = []
+  const logOf = (task: Task): Log =>
+    async function* () {
+      try {
+        yield* linesOf(call, cluster, task, options, multiplexed)
+      } catch (error) {
+        if (!call.signal.aborted) problems.push(`task ${task.id} on node ${task.nodeId}: ${errorMessage(error)}`)
+      }
+    }
+  const pace = options.follow
+    ? { patienceMs: FOLLOW_PATIENCE_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
+    : { patienceMs: PATIENCE_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
+  const relay = async (tasks: readonly Task[]) => {
+    for await (const chunk of mergeLogs(tasks.map(logOf), { clock, ...pace })) await writeChunk(call, chunk)
+  }
+  const tasks = source.tasks.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
+  if (options.follow && source.serviceId !== undefined) await followService(call, state, source.serviceId, tasks, relay)
+  else for (let at = 0; at < tasks.length; at += SORTED_TASKS_MAX) await relay(tasks.slice(at, at + SORTED_TASKS_MAX))
+  if (problems.length > 0 && multiplexed && !call.signal.aborted) {
+    const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.join(', ')}\n`
+    call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
+  }
+  call.response.end()
+}
+
+/**
+ * Sends the logs of all tasks of a service, including tasks that start later. Ends when the client disconnects, or when the service is
+ * removed and its last task has ended.
+ */
+export function followService(
+  call: Call,
+  state: ManagerState,
+  serviceId: string,
+  tasks: readonly Task[],
+  relay: (tasks: readonly Task[]) => Promise<void>,
+): Promise<void> {
+  const known = new Set(tasks.map(({ id }) => id))
+  return new Promise((resolve) => {
+    let running = 0
+    const finish = () => {
+      stop()
+      resolve()
+    }
+    const settle = () => {
+      if (running === 0 && state.view.get('service', serviceId) === undefined) finish()
+    }
+    const start = (more: readonly Task[]) => {
+      running++
+      relay(more).then(() => {
+        running--
+        settle()
+      }, finish)
+    }
+    const stop = state.subscribe((events) => {
+      for (const { new: next, id, objectKind } of events) {
+        if (objectKind === 'service' && id === serviceId) settle()
+        if (next?.kind !== 'task' || next.serviceId !== serviceId || known.has(next.id)) continue
+        if (!hasLogs(next) || compareTaskStates(next.status.state, 'starting') < 0) continue
+        known.add(next.id)
+        start([next])
+      }
+    })
+    call.signal.addEventListener('abort', finish, { once: true })
+    start(tasks)
+    if (call.signal.aborted) finish()
+  })
+}
+
+async function* linesOf(
+  call: Call,
+  cluster: ClusterAccess,
+  task: Task,
+  options: LogOptions,
+  multiplexed: boolean,
+): AsyncIterable<readonly TimedLine[]> {
+  const timestamps = flagParameter(call, 'timestamps')
+  const details = options.details
+    ? {
+        'com.docker.swarm.node.id': task.nodeId,
+        'com.docker.swarm.service.id': task.serviceId,
+        'com.docker.swarm.task.id': task.id,
+      }
+    : undefined
+  const reader = new FrameReader()
+  let hasDetails = false
+  for await (const chunk of cluster.taskLogs(task, options, call.signal)) {
+    const frames = reader.push(chunk)
+    if (frames === undefined) throw new Error('the node sent a malformed log stream')
+    yield frames.flatMap(({ stream, payload }) => {
+      if (stream === STREAM.details) {
+        hasDetails = true
+        return []
+      }
+      const line = styleLine(payload, { timestamps, details, hasDetails })
+      return [{ timeUs: timeOfLine(payload), bytes: multiplexed ? encodeFrame(stream, line) : line }]
+    })
+    if (call.signal.aborted) return
+  }
+}

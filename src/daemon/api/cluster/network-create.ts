@@ -1,0 +1,65 @@
+// POST /networks/create: decides whether the network belongs to the cluster or to this node's engine, and checks what only this node knows.
+
+import { NODE_LOCAL_DRIVERS } from '../../../api/node-local-network.ts'
+import { type NetworkCreateBody, networkCreateDecoder } from '../../../api/validation/object-decoders.ts'
+import { invalidArgument } from '../../../api/validation/refusal.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { createNetwork, nameTaken, networkSpecOf, networkWarnings } from '../../../manager/control/networks.ts'
+import { networkPlugin } from '../../plugins/network-plugin.ts'
+import { networkPartOf } from '../engine/network-parts.ts'
+import { passThrough } from '../engine/pass-through.ts'
+import { type Call, decodeJson, sendJson } from '../http/call.ts'
+import { requireManager } from '../node-state.ts'
+import { controlOf, type ServerContext } from '../server-context.ts'
+import { localNetwork, managerState } from './network-lookup.ts'
+
+const BUILT_IN: ReadonlySet<string> = new Set(['', 'overlay', 'host', 'null', ...NODE_LOCAL_DRIVERS])
+
+export async function createNetworkRoute(server: ServerContext, call: Call): Promise<void> {
+  const body = decodeJson(call, networkCreateDecoder)
+  const ofCluster = !body.ConfigOnly && (body.Driver === 'overlay' || body.Ingress || body.Scope === 'swarm')
+  if (ofCluster) requireManager(server.cluster.state())
+  if (!call.forwarded && !body.ConfigOnly) await checkDriver(server, call, body.Driver, ofCluster)
+  if (!ofCluster) return createOnEngine(server, call, body.Name)
+  if (!call.forwarded) await checkOnEngine(server, body)
+  await server.onLeader(call, async (state) => {
+    const Id = await createNetwork(controlOf(server, state, call), networkSpecOf(body))
+    sendJson(call, 201, { Id, Warning: networkWarnings(state.view, Id).join('; ') })
+  })
+}
+
+/** @throws {CodedError} INVALID_ARGUMENT, FORBIDDEN, NO_SUCH_OBJECT */
+async function checkDriver(server: ServerContext, call: Call, driver: string, ofCluster: boolean): Promise<void> {
+  if (ofCluster && (driver === 'host' || driver === 'null')) {
+    throw new CodedError('FORBIDDEN', `only one instance of "${driver}" network is allowed`)
+  }
+  if (BUILT_IN.has(driver) || server.cluster.state().kind === 'inactive') return
+  const plugin = await networkPlugin(driver, { ...server, places: server.pluginPlaces }, call.signal)
+  // The engine is in no Swarm, so it would create a network that only seems to span the nodes.
+  if (plugin?.isGlobal) {
+    const kind = plugin.isManaged ? 'global' : 'legacy'
+    throw invalidArgument(`${kind} plugin ${driver} of type NetworkDriver is not supported in swarm mode`)
+  }
+  if (!plugin && ofCluster) throw new CodedError('NO_SUCH_OBJECT', `plugin ${JSON.stringify(driver)} not found`)
+}
+
+async function createOnEngine(server: ServerContext, call: Call, name: string): Promise<void> {
+  const state = await managerState(server)
+  if (state?.view.byName('network', name) !== undefined) throw nameTaken(name)
+  // The part of a removed cluster network may still have the name.
+  const left = state && networkPartOf((await localNetwork(server, name)) ?? {})
+  if (left?.name === name && !left.hidden) await server.parts.remove(left)
+  await passThrough(server.engine, call.request, call.response, call.body)
+}
+
+/** @throws {CodedError} CONFLICT, NO_SUCH_OBJECT */
+async function checkOnEngine(server: ServerContext, { Name, ConfigFrom }: NetworkCreateBody): Promise<void> {
+  const local = await localNetwork(server, Name)
+  // This node may still have its part of a removed network with the same name. That does not prevent the new network.
+  if (local?.Name === Name && networkPartOf(local) === undefined) throw nameTaken(Name)
+  const from = ConfigFrom?.Network ?? ''
+  const config = from === '' ? undefined : await localNetwork(server, from)
+  if (from !== '' && (config?.ConfigOnly !== true || config.Name !== from)) {
+    throw new CodedError('NO_SUCH_OBJECT', `configuration network ${JSON.stringify(from)} does not exist`)
+  }
+}

@@ -1,0 +1,37 @@
+// The two places in which a request finds a network: the manager's state and this node's engine. Either may be missing.
+
+import { errorCode } from '../../../lib/errors.ts'
+import { unlessAbsent } from '../engine/absent-engine.ts'
+import { asObject, type JsonObject, parseJson } from '../engine/engine-json.ts'
+import type { ManagerState } from '../node-state.ts'
+import type { ServerContext } from '../server-context.ts'
+
+/**
+ * Returns this manager's state once it is current, or its last known state if the cluster has no leader. undefined: this node is not a
+ * manager.
+ */
+export async function managerState(server: ServerContext): Promise<ManagerState | undefined> {
+  if (server.cluster.state().kind !== 'manager') return undefined
+  try {
+    await server.cluster.readIndex()
+  } catch (error) {
+    if (errorCode(error) === undefined) throw error
+  }
+  const state = server.cluster.state()
+  return state.kind === 'manager' ? state : undefined
+}
+
+/**
+ * Sends a request to the engine with `ask`. On a manager whose engine does not run, returns undefined, because a manager can still answer
+ * with the cluster's networks.
+ */
+export async function managersAnswer<T>(server: ServerContext, ask: () => Promise<T>): Promise<T | undefined> {
+  const state = server.cluster.state()
+  return state.kind === 'manager' ? unlessAbsent(state, ask) : ask()
+}
+
+export async function localNetwork(server: ServerContext, term: string): Promise<JsonObject | undefined> {
+  const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(term)}`)
+  const answer = await managersAnswer(server, () => server.engine.get(path))
+  return answer?.status === 200 ? asObject(parseJson(answer.body)) : undefined
+}

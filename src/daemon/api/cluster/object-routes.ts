@@ -1,0 +1,179 @@
+// /nodes, /secrets and /configs. retirement-routes.ts removes nodes.
+
+import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
+import type { Decoder } from '../../../api/validation/decode.ts'
+import { configSpecDecoder, nodeSpecDecoder, secretSpecDecoder } from '../../../api/validation/object-decoders.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import { parseFilters } from '../../../manager/control/filters.ts'
+import { find } from '../../../manager/control/lookup.ts'
+import { listNodes, NODE_FILTERS, updateNode } from '../../../manager/control/nodes.ts'
+import { encodeConfig, encodeNode, encodeSecret } from '../../../manager/control/render.ts'
+import {
+  CONFIG_FILTERS,
+  createConfig,
+  createSecret,
+  listSecretsOrConfigs,
+  removeUnused,
+  SECRET_FILTERS,
+  updateLabels,
+} from '../../../manager/control/secrets-configs.ts'
+import { versionText } from '../http/api-version.ts'
+import {
+  type Call,
+  decodeJson,
+  parameter,
+  sendEmpty,
+  sendJson,
+  sendJsonText,
+  sendList,
+  versionParameter,
+} from '../http/call.ts'
+import type { Route } from '../http/router.ts'
+import { sightOf } from '../node-state.ts'
+import { controlOf, type ServerContext } from '../server-context.ts'
+
+/**
+ * The leader answers, because only the leader knows which managers are reachable. No route handles the id `self`,
+ * because the docker CLI replaces it by the id from /info.
+ */
+export function nodeRoutes(server: ServerContext): readonly Route[] {
+  return [
+    {
+      place: 'leader',
+      method: 'GET',
+      path: '/nodes',
+      handle: async (call, state) => {
+        const nodes = listNodes(state.view, parseFilters(parameter(call, 'filters'), NODE_FILTERS))
+        const sight = sightOf(state)
+        await sendList(
+          call,
+          server.clock,
+          nodes.map((node) => encodeNode(node, sight)),
+        )
+      },
+    },
+    {
+      place: 'leader',
+      method: 'GET',
+      path: '/nodes/{id}',
+      handle: async (call, state) =>
+        sendJsonText(call, 200, encodeNode(find(state.view, 'node', call.id), sightOf(state))),
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: '/nodes/{id}/update',
+      handle: async (call, state) => {
+        const version = versionParameter(call, 'node')
+        const spec = decodeJson(call, nodeSpecDecoder)
+        await updateNode(controlOf(server, state, call), sightOf(state), call.id, version, spec)
+        sendEmpty(call, 200)
+      },
+    },
+  ]
+}
+
+function templatingSince137(call: Call, what: string, templating: unknown): void {
+  if (templating !== undefined && call.version < 37) {
+    throw refusal(`${what} templating is not supported on the specified API version: ${versionText(call.version)}`)
+  }
+}
+
+/** Routes that update and remove secrets or configs. */
+function changeRoutes(
+  server: ServerContext,
+  kind: 'secret' | 'config',
+  decoder: Decoder<SecretSpec | ConfigSpec>,
+): readonly Route[] {
+  return [
+    {
+      place: 'leader',
+      method: 'POST',
+      path: `/${kind}s/{id}/update`,
+      handle: async (call, state) => {
+        const spec = decodeJson(call, decoder, { untyped: true })
+        await updateLabels(controlOf(server, state, call), kind, call.id, versionParameter(call, kind), spec)
+        sendEmpty(call, 200)
+      },
+    },
+    {
+      place: 'leader',
+      method: 'DELETE',
+      path: `/${kind}s/{id}`,
+      handle: async (call, state) => {
+        await removeUnused(controlOf(server, state, call), kind, call.id)
+        sendEmpty(call, 204)
+      },
+    },
+  ]
+}
+
+export function secretRoutes(server: ServerContext): readonly Route[] {
+  return [
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/secrets',
+      handle: async (call, state) => {
+        const filters = parseFilters(parameter(call, 'filters'), SECRET_FILTERS)
+        await sendList(call, server.clock, listSecretsOrConfigs(state.view, 'secret', filters).map(encodeSecret))
+      },
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: '/secrets/create',
+      handle: async (call, state) => {
+        const spec = decodeJson(call, secretSpecDecoder, { untyped: true })
+        templatingSince137(call, 'secret', spec.Templating)
+        sendJson(call, 201, { ID: await createSecret(controlOf(server, state, call), spec) })
+      },
+    },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/secrets/{id}',
+      handle: async (call, state) => sendJsonText(call, 200, encodeSecret(find(state.view, 'secret', call.id))),
+    },
+    ...changeRoutes(server, 'secret', secretSpecDecoder),
+  ]
+}
+
+export function configRoutes(server: ServerContext): readonly Route[] {
+  return [
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/configs',
+      handle: async (call, state) => {
+        const filters = parseFilters(parameter(call, 'filters'), CONFIG_FILTERS)
+        const configs = listSecretsOrConfigs(state.view, 'config', filters)
+        await sendList(
+          call,
+          server.clock,
+          // Configs may be large, so each is encoded only when it is sent.
+          (function* () {
+            for (const config of configs) yield encodeConfig(config)
+          })(),
+        )
+      },
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: '/configs/create',
+      handle: async (call, state) => {
+        const spec = decodeJson(call, configSpecDecoder, { untyped: true })
+        templatingSince137(call, 'config', spec.Templating)
+        sendJson(call, 201, { ID: await createConfig(controlOf(server, state, call), spec) })
+      },
+    },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/configs/{id}',
+      handle: async (call, state) => sendJsonText(call, 200, encodeConfig(find(state.view, 'config', call.id))),
+    },
+    ...changeRoutes(server, 'config', configSpecDecoder),
+  ]
+}

@@ -1,0 +1,112 @@
+// `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. Docker's own `/volumes` stays the engine's.
+
+import { list as listOf, object, taskCount, text } from '../../../api/validation/decode.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import type { VolumeClaimJson } from '../../../api/volumes/json.ts'
+import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../manager/control/filters.ts'
+import { checkVolumes } from '../../../manager/control/volume-check.ts'
+import { useVolume } from '../../../manager/control/volume-choice.ts'
+import { claimVolume } from '../../../manager/control/volume-claims.ts'
+import { pruneVolumes, removeVolume, surveyAll, type UpkeepContext } from '../../../manager/control/volume-upkeep.ts'
+import {
+  copyVolume,
+  findVolume,
+  moveVolume,
+  recoverVolume,
+  requireVolumeRecords,
+  stopMove,
+  volumeRenderer,
+} from '../../../manager/control/volumes.ts'
+import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../http/call.ts'
+import type { Route } from '../http/router.ts'
+import type { ManagerState } from '../node-state.ts'
+import { controlOf, type ServerContext } from '../server-context.ts'
+
+/** Measuring reads every directory, so repeated listings share their sizes. */
+const SIZE_AGE_MS = 5_000
+
+const claimDecoder = object<VolumeClaimJson>({
+  Name: text,
+  Node: text,
+  Slots: listOf(object<NonNullable<VolumeClaimJson['Slots']>[number]>({ Service: text, Slot: taskCount })),
+})
+
+export function volumeRoutes(server: ServerContext): readonly Route[] {
+  const route = (
+    method: string,
+    path: string,
+    handle: (call: Call, context: UpkeepContext) => Promise<void>,
+  ): Route => ({
+    place: 'leader',
+    method,
+    path,
+    handle: async (call, state) => {
+      requireVolumeRecords(state.view)
+      const context = upkeepOf(server, state, call)
+      if (flagParameter(call, 'refresh')) await surveyAll(context, SIZE_AGE_MS)
+      await handle(call, context)
+    },
+  })
+  return [
+    route('GET', '/swarmd/volumes', list),
+    route('GET', '/swarmd/volumes/{id}', async (call, context) => show(call, context, call.id)),
+    route('POST', '/swarmd/volumes/{id}/move', move),
+    route('DELETE', '/swarmd/volumes/{id}/move', async (call, context) => {
+      await stopMove(context, call.id)
+      sendEmpty(call, 204)
+    }),
+    route('POST', '/swarmd/volumes/{id}/copy', async (call, context) => {
+      await copyVolume(context, call.id, parameter(call, 'node'))
+      show(call, context, call.id)
+    }),
+    route('POST', '/swarmd/volumes/{id}/use', async (call, context) =>
+      sendJson(call, 200, await useVolume(context, call.id)),
+    ),
+    route('POST', '/swarmd/volume-claims', async (call, context) => {
+      await claimVolume(context, decodeJson(call, claimDecoder))
+      sendEmpty(call, 204)
+    }),
+    route('DELETE', '/swarmd/volumes/{id}', async (call, context) => {
+      await removeVolume(context, call.id, flagParameter(call, 'force'))
+      sendEmpty(call, 204)
+    }),
+    route('POST', '/swarmd/volumes/prune', async (call, context) => sendJson(call, 200, await pruneVolumes(context))),
+    route('GET', '/swarmd/volume-check', async (call, context) => sendJson(call, 200, await checkVolumes(context))),
+  ]
+}
+
+export function upkeepOf(server: ServerContext, state: ManagerState, call: Call): UpkeepContext {
+  return { ...controlOf(server, state, call), ...server.cluster.volumeLoops(), signal: call.signal }
+}
+
+function rendererOf({ view, keeper, clock }: UpkeepContext): ReturnType<typeof volumeRenderer> {
+  return volumeRenderer(view, (id) => keeper.transferOf(id), clock.wallMs())
+}
+
+function show(call: Call, context: UpkeepContext, id: string): void {
+  sendJson(call, 200, rendererOf(context)(findVolume(context.view, id)))
+}
+
+async function list(call: Call, context: UpkeepContext): Promise<void> {
+  const filters = parseFilters(parameter(call, 'filters'), ['label', 'name', 'node', 'state'])
+  const render = rendererOf(context)
+  function* items(): Iterable<string> {
+    for (const volume of context.view.list('volume')) {
+      const { Name, Labels } = volume.spec
+      if (volume.storage === 'shared' || !beginsWithOne(filters, 'name', Name) || !hasLabels(filters, 'label', Labels))
+        continue
+      const json = render(volume)
+      const isOnNode = equalsOne(filters, 'node', json.Node) || equalsOne(filters, 'node', json.NodeID)
+      if (isOnNode && equalsOne(filters, 'state', json.State)) yield JSON.stringify(json)
+    }
+  }
+  await sendList(call, context.clock, items())
+}
+
+async function move(call: Call, context: UpkeepContext): Promise<void> {
+  const node = parameter(call, 'node')
+  if (node === '') throw refusal('the parameter node is necessary')
+  const { id } = findVolume(context.view, call.id)
+  await (flagParameter(call, 'fromCopy') ? recoverVolume : moveVolume)(context, id, node)
+  show(call, context, id)
+}

@@ -1,0 +1,121 @@
+// Lists and inspects the engine's containers. Their networks are shown with the names and ids that they have in the cluster.
+
+import { filterText, parseFilters } from '../../../manager/control/filters.ts'
+import { type Call, sendJson, sendText } from '../http/call.ts'
+import type { Route } from '../http/router.ts'
+import type { ServerContext } from '../server-context.ts'
+import { asList, asObject, type JsonObject, parseJson } from './engine-json.ts'
+import { ExposedPorts, withExposedPorts } from './exposed-ports.ts'
+import { namesOf } from './network-names.ts'
+import type { NetworkParts } from './network-parts.ts'
+import { type NetworkNames, networkIdsOf, shownContainer } from './network-view.ts'
+
+export function containerRoutes(server: ServerContext): readonly Route[] {
+  const exposed = new ExposedPorts(server.engine)
+  return [
+    { place: 'node', method: 'GET', path: '/containers/json', handle: (call) => list(server, exposed, call) },
+    { place: 'node', method: 'GET', path: '/containers/{id}/json', handle: (call) => inspect(server, call) },
+  ]
+}
+
+function isOnCluster(container: JsonObject, { parts }: NetworkNames): boolean {
+  return networkIdsOf(container).some((id) => parts.has(id))
+}
+
+async function list(server: ServerContext, exposed: ExposedPorts, call: Call): Promise<void> {
+  const path = await server.engine.versionedPath(call.version, '/containers/json')
+  const query = withTaskFilter(call.query)
+  const search = await engineSearch(server.parts, { query, search: query === call.query ? call.search : `?${query}` })
+  const answer = await server.engine.get(`${path}${search}`)
+  const containers = answer.status === 200 ? asList(parseJson(answer.body)).map(asObject) : []
+  const wanted = tasksExcluded(call.query) ? withoutTasks(containers, call.query) : containers
+  const names = await namesOf(server, wanted.flatMap(networkIdsOf))
+  const shown = await Promise.all(
+    wanted.map(async (container) => {
+      const named = shownContainer(container, names)
+      return container.State === 'running' && isOnCluster(container, names) ? exposed.listed(named) : named
+    }),
+  )
+  const isSame = wanted === containers && shown.every((container, at) => container === containers[at])
+  if (isSame) sendText(call, answer.status, 'application/json', answer.body)
+  else sendJson(call, 200, shown)
+}
+
+const TASK_LABEL = 'com.docker.swarm.task.id'
+
+/**
+ * The value of the client's filter `is-task`. undefined if it is absent or invalid: the engine then gets the filter as
+ * it is, and refuses an invalid one.
+ */
+function taskFilter(query: URLSearchParams): boolean | undefined {
+  const text = query.get('filters') ?? ''
+  if (!text.includes('"is-task"')) return undefined
+  const [value, ...others] = parseFilters(text).get('is-task') ?? []
+  if (others.length > 0) return undefined
+  return ['1', 'true'].includes(value ?? '') ? true : ['0', 'false'].includes(value ?? '') ? false : undefined
+}
+
+function tasksExcluded(query: URLSearchParams): boolean {
+  return taskFilter(query) === false
+}
+
+/**
+ * Removes the filter `is-task` from the query, because the engine knows only the tasks of its own Swarm mode. For
+ * `is-task=true`, the engine filters by the label of swarmd's tasks instead. For `is-task=false`, `withoutTasks`
+ * filters the engine's answer, because an engine cannot filter for a missing label.
+ */
+function withTaskFilter(query: URLSearchParams): URLSearchParams {
+  const wanted = taskFilter(query)
+  if (wanted === undefined) return query
+  const filters = new Map(parseFilters(query.get('filters') ?? ''))
+  filters.delete('is-task')
+  if (wanted) filters.set('label', [...(filters.get('label') ?? []), TASK_LABEL])
+  const changed = new URLSearchParams(query)
+  changed.set('filters', filterText(filters))
+  if (!wanted && Number(changed.get('limit') ?? 0) > 0) {
+    // `withoutTasks` applies the limit after it has removed the tasks, so the engine must not apply it. With a limit,
+    // Docker also lists stopped containers; `all` does the same without a limit.
+    changed.delete('limit')
+    changed.set('all', '1')
+  }
+  return changed
+}
+
+function withoutTasks(containers: readonly JsonObject[], query: URLSearchParams): readonly JsonObject[] {
+  const plain = containers.filter(({ Labels }) => asObject(Labels)[TASK_LABEL] === undefined)
+  const limit = Number(query.get('limit') ?? 0)
+  return limit > 0 ? plain.slice(0, limit) : plain
+}
+
+async function inspect(server: ServerContext, call: Call): Promise<void> {
+  const path = await server.engine.versionedPath(call.version, `/containers/${encodeURIComponent(call.id)}/json`)
+  const answer = await server.engine.get(`${path}${call.search}`)
+  const container = answer.status === 200 ? asObject(parseJson(answer.body)) : {}
+  const names = await namesOf(server, networkIdsOf(container))
+  const named = shownContainer(container, names)
+  const isExposed = asObject(container.State).Running === true && isOnCluster(container, names)
+  const shown = isExposed ? withExposedPorts(named) : named
+  // If nothing has changed, the engine's own text is sent, because JSON.parse would round large numbers.
+  if (shown === container) sendText(call, answer.status, 'application/json', answer.body)
+  else sendJson(call, 200, shown)
+}
+
+/**
+ * Returns the query string for the engine. In the client's filter `network`, the engine's ids replace ids of cluster
+ * networks.
+ */
+export async function engineSearch(parts: NetworkParts, call: Pick<Call, 'query' | 'search'>): Promise<string> {
+  const filters = call.query.get('filters') ?? ''
+  if (!/"network"/.test(filters)) return call.search // passed on even if invalid: the engine then refuses it
+  const given = parseFilters(filters)
+  const wanted = given.get('network')
+  if (wanted === undefined) return call.search
+  const values = await Promise.all(
+    wanted.map(async (value) => (CLUSTER_ID.test(value) ? ((await parts.find(value))?.engineId ?? value) : value)),
+  )
+  const query = new URLSearchParams(call.query)
+  query.set('filters', filterText(new Map([...given, ['network', values]])))
+  return `?${query.toString()}`
+}
+
+const CLUSTER_ID = /^[0-9a-z]{25}$/

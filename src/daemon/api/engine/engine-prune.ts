@@ -1,0 +1,40 @@
+// Prunes the engine's own networks, and spares this node's parts of cluster networks.
+
+import { parseTime } from '../../../lib/clock.ts'
+import { hasLabels, parseFilters } from '../../../manager/control/filters.ts'
+import { NETWORK_ID_KEY } from '../../../overlay/records/driver-options.ts'
+import { type Call, parameter } from '../http/call.ts'
+import type { ServerContext } from '../server-context.ts'
+import type { EngineAnswer } from './engine.ts'
+import { asList, asObject, asText, parseJson } from './engine-json.ts'
+import { parsePruneTime } from './prune-time.ts'
+
+/**
+ * The engine spares only networks that have all labels of `label!`, so swarmd cannot add its own to the user's. With such a filter, the
+ * engine only checks the request, and swarmd removes the networks one by one.
+ */
+export async function pruneEngineNetworks({ engine, clock }: ServerContext, call: Call): Promise<EngineAnswer> {
+  const filters = parseFilters(parameter(call, 'filters'))
+  const isByHand = filters.has('label!')
+  // no network both has and lacks the label
+  const ours = { 'label!': [NETWORK_ID_KEY], ...(isByHand && { label: [NETWORK_ID_KEY] }) }
+  const query = new URLSearchParams(call.query)
+  query.set('filters', JSON.stringify({ ...Object.fromEntries(filters), ...ours }))
+  const answer = await engine.get(`${await engine.versionedPath(call.version, '/networks/prune')}?${query}`, 'POST')
+  if (answer.status !== 200 || !isByHand) return answer
+  const [until] = filters.get('until') ?? []
+  const untilMs = until === undefined ? Number.POSITIVE_INFINITY : parsePruneTime(until, clock.wallMs())
+  const path = await engine.versionedPath(41, '/networks')
+  const listing = await engine.get(path)
+  if (listing.status !== 200) return listing
+  const removed: string[] = []
+  for (const { Id, Name, Labels, Created, ConfigOnly, Scope } of asList(parseJson(listing.body)).map(asObject)) {
+    const labels = Object.fromEntries(Object.entries(asObject(Labels)).map(([key, value]) => [key, asText(value)]))
+    const isSpared = NETWORK_ID_KEY in labels || ConfigOnly === true || Scope === 'swarm'
+    const isAsked = hasLabels(filters, 'label', labels) && !hasLabels(filters, 'label!', labels)
+    if (isSpared || !isAsked || parseTime(asText(Created)) > untilMs) continue
+    // the engine refuses to remove its predefined networks and those in use
+    if ((await engine.get(`${path}/${asText(Id)}`, 'DELETE')).status === 204) removed.push(asText(Name))
+  }
+  return { ...answer, body: JSON.stringify({ NetworksDeleted: removed.length === 0 ? null : removed }) }
+}

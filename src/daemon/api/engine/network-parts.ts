@@ -1,0 +1,102 @@
+// On each node that uses a cluster network, Docker Engine has a network of its own for it: the node's "part" of the cluster network. This
+// file finds the parts in the engine's list of networks, including hidden networks that only swarmd uses.
+
+import { EGRESS_NETWORK_ID } from '../../../overlay/records/desired-state.ts'
+import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID } from '../../../overlay/records/driver-options.ts'
+import { clusterNameOf } from '../../../worker/docker/part-names.ts'
+import type { Engine } from './engine.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
+
+export interface NetworkPart {
+  /** the engine's id of the part: 64 hexadecimal digits, never reused */
+  readonly engineId: string
+  /** name in the cluster */
+  readonly name: string
+  /** id in the cluster */
+  readonly clusterId: string
+  /** used by swarmd only, and never shown to clients */
+  readonly hidden: boolean
+  /** true: the part has a driver of the engine, not swarmd's */
+  readonly isNodeLocal?: boolean
+}
+
+const HIDDEN_IDS: ReadonlySet<string> = new Set([EGRESS_NETWORK_ID, PORTS_NETWORK_ID])
+/** Maximum size of the cache, which also keeps networks that have been removed. */
+const KNOWN_MAX = 10_000
+
+/**
+ * @param network from the engine's list of networks
+ * @returns undefined if the network is not a part of a cluster network
+ */
+export function networkPartOf(network: JsonObject): NetworkPart | undefined {
+  const clusterId = asText(asObject(network.Labels)[NETWORK_ID_KEY])
+  if (clusterId === '') return undefined
+  return {
+    engineId: asText(network.Id),
+    name: clusterNameOf(asText(network.Name), clusterId),
+    clusterId,
+    hidden: HIDDEN_IDS.has(clusterId),
+    isNodeLocal: !OUR_DRIVER.test(asText(network.Driver)),
+  }
+}
+
+export class NetworkParts {
+  readonly #engine: Engine
+  /**
+   * Parts by the engine's id of the network. undefined: this network of the engine is no part of a cluster network, or
+   * it was removed before swarmd asked for it.
+   */
+  readonly #known = new Map<string, NetworkPart | undefined>()
+
+  constructor(engine: Engine) {
+    this.#engine = engine
+  }
+
+  /**
+   * Finds the cluster networks to which these networks of the engine belong. Other networks of the engine are left out.
+   * Asks the engine only if it does not know an id yet.
+   */
+  async of(engineIds: Iterable<string>): Promise<ReadonlyMap<string, NetworkPart>> {
+    const ids = [...engineIds]
+    if (ids.some((id) => !this.#known.has(id))) {
+      const answered = await this.#read()
+      for (const id of answered ? ids : []) if (!this.#known.has(id)) this.#known.set(id, undefined)
+    }
+    return new Map(
+      ids.flatMap((id): readonly [string, NetworkPart][] => {
+        const part = this.#known.get(id)
+        return part ? [[id, part]] : []
+      }),
+    )
+  }
+
+  /** Finds this node's part of a cluster network by the network's id or a prefix of the id. */
+  async find(clusterId: string): Promise<NetworkPart | undefined> {
+    if (clusterId === '') return undefined
+    const parts = await this.list()
+    return (
+      parts.find((part) => part.clusterId === clusterId) ??
+      parts.find((part) => !part.hidden && part.clusterId.startsWith(clusterId))
+    )
+  }
+
+  /** Lists this node's parts of all cluster networks. */
+  async list(): Promise<readonly NetworkPart[]> {
+    return (await this.#read()) ?? []
+  }
+
+  /** Removes a part from the engine, which refuses while a running container uses it. */
+  async remove({ engineId }: NetworkPart): Promise<void> {
+    await this.#engine.get(await this.#engine.versionedPath(41, `/networks/${engineId}`), 'DELETE')
+  }
+
+  /** undefined if the engine answers with an error */
+  async #read(): Promise<readonly NetworkPart[] | undefined> {
+    const answer = await this.#engine.get(await this.#engine.versionedPath(41, '/networks'))
+    if (answer.status !== 200) return undefined
+    if (this.#known.size > KNOWN_MAX) this.#known.clear()
+    const networks = asList(parseJson(answer.body)).map(asObject)
+    for (const network of networks) this.#known.set(asText(network.Id), networkPartOf(network))
+    return networks.flatMap((network) => networkPartOf(network) ?? [])
+  }
+}

@@ -1,0 +1,38 @@
+// Finds the name servers that the engine would give a container without `--dns`. A plain container needs them when it has left the
+// cluster's networks, if its settings name the cluster's name server.
+
+import { readFile } from 'node:fs/promises'
+import { nameServersOf } from '../../../overlay/dns/host-name-servers.ts'
+import { engineNameServers } from '../../../overlay/driver/engine-name-servers.ts'
+import type { ServerContext } from '../server-context.ts'
+import { asObject, asText, parseJson } from './engine-json.ts'
+
+/** The second file has the servers behind systemd-resolved's stub. */
+const RESOLVER_FILES = ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf']
+/** A search reads the machine's list of processes, and makes the engine start programs. */
+const FRESH_MS = 60_000
+
+export class SpareNameServers {
+  readonly #server: Pick<ServerContext, 'engine' | 'clock'>
+  #known: { readonly servers: readonly string[]; readonly readMs: number } | undefined
+
+  constructor(server: Pick<ServerContext, 'engine' | 'clock'>) {
+    this.#server = server
+  }
+
+  /** Without loopback addresses, which would mean the container itself. */
+  async current(): Promise<readonly string[]> {
+    const { engine, clock } = this.#server
+    if (this.#known && clock.nowMs() - this.#known.readMs < FRESH_MS) return this.#known.servers
+    const info = asObject(parseJson((await engine.get(await engine.versionedPath(41, '/info'))).body))
+    const files = RESOLVER_FILES.map((path) => readFile(path, 'utf8').then(nameServersOf, () => []))
+    const lists = await Promise.all([engineNameServers(asText(info.DockerRootDir)), ...files])
+    const servers = lists.map((list) => list.filter(isRemote)).find((list) => list.length > 0) ?? []
+    this.#known = { servers, readMs: clock.nowMs() }
+    return servers
+  }
+}
+
+function isRemote(server: string): boolean {
+  return !server.startsWith('127.') && server !== '::1'
+}

@@ -1,0 +1,184 @@
+// /_ping, /version, /info and /events: the engine's answers, with information about the cluster added.
+
+import { TASK_SOCKET_LABEL, taskSocketOf } from '../../../api/cluster-settings.ts'
+import { type DiskPressure, pressureText } from '../../../api/disk-pressure.ts'
+import { encodeClusterInfo } from '../../../manager/control/render.ts'
+import { enginesSwarmProblem } from '../cluster/swarm-routes.ts'
+import type { ClusterState } from '../cluster-access.ts'
+import { NEWEST_MINOR, OLDEST_MINOR, versionText } from '../http/api-version.ts'
+import { type Call, sendJson, sendJsonText, sendText } from '../http/call.ts'
+import type { Route } from '../http/router.ts'
+import { LOCKED, localNodeState, type ManagerState, swarmHeader } from '../node-state.ts'
+import type { ServerContext } from '../server-context.ts'
+import { unlessAbsent } from './absent-engine.ts'
+import { asList, asObject, parseJson } from './engine-json.ts'
+import { streamEvents } from './events-route.ts'
+
+export function systemRoutes(server: ServerContext): readonly Route[] {
+  const { engine } = server
+  const ping = async (call: Call) => {
+    const { builderVersion } = await engine.limits()
+    const { response } = call
+    response.setHeader('Cache-Control', 'no-cache, no-store, must-revalidate')
+    response.setHeader('Pragma', 'no-cache')
+    if (builderVersion !== '') response.setHeader('Builder-Version', builderVersion)
+    response.setHeader('Swarm', swarmHeader(server.cluster.state()))
+    sendText(call, 200, 'text/plain; charset=utf-8', call.method === 'HEAD' ? '' : 'OK')
+  }
+  return [
+    { place: 'node', method: 'GET', path: '/_ping', handle: ping },
+    { place: 'node', method: 'HEAD', path: '/_ping', handle: ping },
+    { place: 'node', method: 'GET', path: '/version', handle: (call) => version(server, call) },
+    { place: 'node', method: 'GET', path: '/info', handle: (call) => info(server, call) },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/events',
+      handle: (call) => streamEvents(server, call),
+    },
+  ]
+}
+
+/**
+ * Sends a GET request to the engine.
+ * @returns the engine's answer; {} if the engine is unreachable but this node is in a cluster; undefined if the engine answered with an
+ *   error, which the client has then received
+ */
+async function fromEngine({ engine, cluster }: ServerContext, call: Call, path: string) {
+  const asked = async () => engine.get(await engine.versionedPath(call.version, path))
+  const answer = await unlessAbsent(cluster.state(), asked)
+  if (answer === undefined) return {}
+  const body = parseJson(answer.body)
+  if (answer.status === 200 && body !== undefined) return asObject(body)
+  sendText(call, answer.status, 'application/json', answer.body)
+  return undefined
+}
+
+const GO_ARCH: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm', ia32: '386' }
+
+async function version(server: ServerContext, call: Call): Promise<void> {
+  const own = await fromEngine(server, call, '/version')
+  if (own === undefined) return
+  const { oldestMinor, newestMinor } = await server.engine.limits()
+  // Some clients read the platform from this answer, so swarmd adds its own if the engine does not run.
+  const platform =
+    own.Version === undefined ? { Version: server.version, Os: 'linux', Arch: GO_ARCH[process.arch] } : {}
+  const component = {
+    Name: 'swarmd',
+    Version: server.version,
+    Details: { ApiVersion: versionText(NEWEST_MINOR), MinAPIVersion: versionText(OLDEST_MINOR) },
+  }
+  sendJson(call, 200, {
+    ...platform,
+    ...own,
+    Components: [...asList(own.Components), component],
+    ApiVersion: versionText(newestMinor),
+    MinAPIVersion: versionText(Math.max(OLDEST_MINOR, oldestMinor)),
+  })
+}
+
+async function info(server: ServerContext, call: Call): Promise<void> {
+  const own = await fromEngine(server, call, '/info')
+  if (own === undefined) return
+  const state = server.cluster.state()
+  const { swarm, labels, ...told } = swarmInfo(state)
+  const warnings = [...told.warnings, ...pressureWarnings(state, server.cluster.diskPressure())]
+  const { Swarm: _engines, ...rest } = own
+  const beside = state.kind === 'inactive' ? undefined : enginesSwarmProblem(server.engine, own)
+  if (beside !== undefined) warnings.push(`WARNING: ${beside}`)
+  const isAbsent = own.ID === undefined
+  if (isAbsent)
+    warnings.push(
+      `WARNING: the Docker Engine at ${server.engine.name} does not answer: the values above are only the cluster's`,
+    )
+  const merged = JSON.stringify({
+    ...(isAbsent && state.kind === 'manager' && { Name: hostnameOf(state) }),
+    ...rest,
+    Labels: [...asList(own.Labels), ...labels],
+    Warnings: warnings.length === 0 ? (own.Warnings ?? null) : [...asList(own.Warnings), ...warnings],
+  })
+  sendJsonText(call, 200, `${merged.slice(0, -1)},"Swarm":${swarm}}`)
+}
+
+const MAX_PRESSURE_WARNINGS = 10
+
+/** Names this node's disk pressure and, on a manager, that of the other nodes. */
+function pressureWarnings(state: ClusterState, own: readonly DiskPressure[]): readonly string[] {
+  if (state.kind !== 'worker' && state.kind !== 'manager') return []
+  const warning = (who: string, disks: readonly DiskPressure[] = []): readonly string[] =>
+    disks.map((disk) => `WARNING: ${who} takes no new replicas because of ${pressureText(disk)}`)
+  const others = (state.kind === 'manager' ? state.view.list('node') : [])
+    .filter(({ id, status }) => id !== state.nodeId && status.state === 'ready')
+    .flatMap(({ id, description }) => warning(`node ${description.Hostname || id}`, description.DiskPressure))
+  const more = others.length - MAX_PRESSURE_WARNINGS
+  return [
+    ...warning('this node', own),
+    ...others.slice(0, MAX_PRESSURE_WARNINGS),
+    ...(more > 0 ? [`WARNING: ${more} more disks are nearly full: \`swarmctl node ls\` lists them`] : []),
+  ]
+}
+
+function hostnameOf({ view, nodeId }: ManagerState): string {
+  return view.get('node', nodeId)?.description.Hostname ?? ''
+}
+
+const TWO_MANAGERS = `WARNING: Running Swarm in a two-manager configuration. This configuration provides
+         no fault tolerance, and poses a high risk to lose control over the cluster.
+         Refer to https://docs.docker.com/engine/swarm/admin_guide/ to configure the
+         Swarm for fault-tolerance.`
+
+function swarmInfo(state: ClusterState): {
+  readonly swarm: string
+  readonly warnings: readonly string[]
+  readonly labels: readonly string[]
+} {
+  const LocalNodeState = localNodeState(state)
+  const failure = state.kind === 'error' ? state.message : state.kind === 'locked' ? LOCKED : ''
+  const nothing = {
+    NodeID: '',
+    NodeAddr: '',
+    LocalNodeState,
+    ControlAvailable: false,
+    Error: failure,
+    RemoteManagers: null,
+  }
+  const plain = (fields: object) => ({ swarm: JSON.stringify(fields), warnings: [], labels: [] })
+  switch (state.kind) {
+    case 'inactive':
+    case 'locked':
+    case 'error':
+      return plain(nothing)
+    case 'pending':
+      return plain({ ...nothing, NodeID: state.nodeId })
+    case 'worker':
+      return plain({
+        ...nothing,
+        NodeID: state.nodeId,
+        NodeAddr: state.nodeAddress,
+        RemoteManagers: state.managers.map(({ nodeId, address }) => ({ NodeID: nodeId, Addr: address })),
+      })
+    case 'manager': {
+      const managers = state.view
+        .list('node')
+        .flatMap((node) => (node.manager === undefined ? [] : [{ NodeID: node.id, Addr: node.manager.address }]))
+      const warnings = managers.length === 2 ? [TWO_MANAGERS] : []
+      const fields = JSON.stringify({
+        NodeID: state.nodeId,
+        NodeAddr: state.nodeAddress,
+        LocalNodeState,
+        ControlAvailable: true,
+        Error: failure,
+        RemoteManagers: managers,
+        Nodes: state.view.count('node'),
+        Managers: managers.length,
+        ...(warnings.length === 0 ? {} : { Warnings: warnings }),
+      })
+      const cluster = state.view.cluster()
+      return {
+        swarm: cluster === undefined ? fields : `${fields.slice(0, -1)},"Cluster":${encodeClusterInfo(cluster)}}`,
+        warnings,
+        labels: cluster === undefined ? [] : [`${TASK_SOCKET_LABEL}=${taskSocketOf(cluster.spec)}`],
+      }
+    }
+  }
+}

@@ -1,0 +1,99 @@
+// Keeps a plain container's way out in step with its networks. The way out is a hidden network, which also publishes the container's
+// ports. As Docker's `docker_gwbridge`, it comes with the first overlay that is not internal, and goes with the last.
+
+import type { Network } from '../../../api/objects.ts'
+import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
+import type { AttachmentAccess } from '../cluster-access.ts'
+import type { ServerContext } from '../server-context.ts'
+import type { EngineAnswer } from './engine.ts'
+import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
+import { networkPartOf } from './network-parts.ts'
+
+/** What a network means for the way out. `unknown`: an overlay whose record this node lacks. */
+type Role = 'way out' | 'open overlay' | 'gateway' | 'closed' | 'unknown'
+
+/** A way out stays beside a later bridge, so that open connections continue. */
+function wayOutChange(roles: readonly Role[]): 'add' | 'remove' | undefined {
+  if (roles.includes('open overlay')) return roles.includes('way out') || roles.includes('gateway') ? undefined : 'add'
+  return roles.includes('way out') && !roles.includes('unknown') ? 'remove' : undefined
+}
+
+export function publishesOnHost(host: JsonObject): boolean {
+  return Object.keys(asObject(host.PortBindings)).length > 0 || host.PublishAllPorts === true
+}
+
+export class WaysOut {
+  readonly #server: ServerContext
+  /** by id of the container: its last change; the next one waits for it */
+  readonly #turns = new Map<string, Promise<unknown>>()
+
+  constructor(server: ServerContext) {
+    this.#server = server
+  }
+
+  /**
+   * Call this when a container has joined or left a network.
+   * @param joined the network that it has joined, whose record may still be on its way
+   * @returns the engine's refusal, if there is one
+   */
+  settle(attachments: AttachmentAccess, id: string, joined?: Network): Promise<EngineAnswer | undefined> {
+    const done = (this.#turns.get(id) ?? Promise.resolve()).then(() => this.#change(attachments, id, joined))
+    const turn: Promise<unknown> = done
+      .catch(() => {}) // the caller gets the error
+      .then(() => this.#turns.get(id) === turn && this.#turns.delete(id))
+    this.#turns.set(id, turn)
+    return done
+  }
+
+  async #change(attachments: AttachmentAccess, id: string, joined?: Network): Promise<EngineAnswer | undefined> {
+    const container = asObject(await this.#read(`/containers/${id}/json`))
+    if (asObject(asObject(container.Config).Labels)[TASK_ID_LABEL] !== undefined) return undefined
+    const names = Object.keys(asObject(asObject(container.NetworkSettings).Networks))
+    const networks = asList(await this.#read('/networks'))
+      .map(asObject)
+      .filter(({ Name }) => names.includes(asText(Name)))
+      .map((network) => ({ name: asText(network.Name), role: this.#roleOf(network, joined) }))
+    const change = wayOutChange(networks.map(({ role }) => role))
+    if (change === undefined) return undefined
+    const present = networks.find(({ role }) => role === 'way out')
+    if (present) return this.#post(`/networks/${present.name}/disconnect`, { Container: id })
+    const holder = `way out of ${id}`
+    try {
+      const { endpoints } = await attachments.hold(holder, {
+        attachments: [],
+        networks: new Map(),
+        others: [],
+        isOnOpenOverlay: true,
+        publishesOnHost: publishesOnHost(asObject(container.HostConfig)),
+        nameServers: [],
+      })
+      const [name, EndpointConfig] = endpoints[0] ?? []
+      return await this.#post(`/networks/${name}/connect`, { Container: id, EndpointConfig })
+    } finally {
+      attachments.release(holder)
+    }
+  }
+
+  #roleOf(network: JsonObject, joined: Network | undefined): Role {
+    const part = networkPartOf(network)
+    if (part?.hidden) return 'way out'
+    if (part === undefined || part.isNodeLocal) return network.Internal === true ? 'closed' : 'gateway'
+    const isInternal =
+      part.clusterId === joined?.id
+        ? joined.spec.Internal === true
+        : this.#server.cluster.records()?.networks.get(part.clusterId)?.internal
+    if (isInternal === undefined) return 'unknown'
+    return isInternal ? 'closed' : 'open overlay'
+  }
+
+  async #read(path: string): Promise<unknown> {
+    const { engine } = this.#server
+    return parseJson((await engine.get(await engine.versionedPath(41, path))).body)
+  }
+
+  async #post(path: string, body: JsonObject): Promise<EngineAnswer | undefined> {
+    const { engine } = this.#server
+    const answer = await engine.post(await engine.versionedUrl(path), body)
+    return answer.status === 200 ? undefined : answer
+  }
+}

@@ -1,0 +1,213 @@
+// Checks clients that use the API over TCP, if swarmd serves TLS without certificate files. The cluster's CA then
+// creates all certificates: `swarmctl context export` makes one for each client. The cluster's settings list the valid
+// ones; when one is revoked, its clients are disconnected.
+
+import { constants, type X509Certificate } from 'node:crypto'
+import { hostname } from 'node:os'
+import type { TLSSocket, TlsOptions } from 'node:tls'
+import type { Cluster } from '../../../api/objects.ts'
+import { accessesOf } from '../../../api/remote-access.ts'
+import { realClock } from '../../../lib/awake-clock.ts'
+import { type Clock, sleep, type Timer } from '../../../lib/clock.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import type { Log } from '../../../lib/log.ts'
+import type { Random } from '../../../lib/random.ts'
+import { createKey, publicKeyOf } from '../../../lib/x509.ts'
+import { validityOf } from '../../../lib/x509-node.ts'
+import { accessName, createApiCertificate } from '../../../manager/ca/access-certificates.ts'
+import { certLifeMs } from '../../../manager/ca/create-cluster.ts'
+import { trustOf } from '../../../manager/ca/root-rotation.ts'
+import { accessState } from '../../../manager/control/remote-access.ts'
+import { machineAddresses } from '../../addresses.ts'
+import type { ClusterAccess } from '../cluster-access.ts'
+import type { ConnectionGuard } from './connections.ts'
+
+export interface AccessGuardOptions {
+  readonly cluster: ClusterAccess
+  /** whether clients need a certificate */
+  readonly verify: boolean
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
+/**
+ * How long a new connection waits until this manager has the latest revocations. After that, the manager checks the
+ * client against the revocations that it already knows.
+ */
+const CURRENT_MS = 1_000
+/** How long a refused client stays connected, so that it can send a request and read the reason in the response. */
+const REFUSED_MS = 10_000
+/**
+ * The longest single timer, one day. Node's timers cannot exceed 2^31 ms (about 25 days), so a longer wait uses several
+ * timers.
+ */
+const MAX_TIMER_MS = 24 * 3_600_000
+
+interface Live {
+  readonly certificate: X509Certificate
+  timer: Timer
+}
+
+interface Credentials {
+  /** host names and root certificates that the server certificate was created for; when they change, a new certificate is created */
+  readonly madeOf: string
+  readonly renewMs: number
+  readonly options: TlsOptions
+}
+
+export class AccessGuard implements ConnectionGuard {
+  readonly #options: AccessGuardOptions
+  readonly #keyPem = createKey()
+  readonly #live = new Map<TLSSocket, Live>()
+  #credentials: Credentials | undefined
+  #source: { readonly view: unknown; readonly stop: () => void } | undefined
+
+  constructor(options: AccessGuardOptions) {
+    this.#options = options
+  }
+
+  /**
+   * The options for new TLS connections, with a server certificate from the cluster's CA.
+   * @returns undefined if this machine cannot create the certificate: it is not a manager, or only an external CA has
+   *   the root's private key
+   */
+  credentials(): TlsOptions | undefined {
+    const cluster = this.#cluster()
+    if (!cluster || !(cluster.rootCa.rotation ?? cluster.rootCa).keyPem) {
+      const why = cluster ? "the root's key is not in the cluster" : 'this machine is not a manager'
+      this.#options.log.info({ reason: why }, 'closed an API connection, because no server certificate can be created')
+      return undefined
+    }
+    const { clock, random } = this.#options
+    const wallMs = clock.wallMs()
+    const hosts = hostsOf(cluster)
+    const { rootsPem } = trustOf(cluster)
+    const madeOf = JSON.stringify([hosts, rootsPem])
+    if (this.#credentials?.madeOf !== madeOf || this.#credentials.renewMs <= wallMs) {
+      const lifeMs = certLifeMs(cluster)
+      const publicKey = publicKeyOf(this.#keyPem)
+      const cert = createApiCertificate({ cluster, publicKey, hosts, wallMs, lifeMs, random })
+      const options = {
+        cert,
+        key: this.#keyPem,
+        ca: [...rootsPem],
+        requestCert: this.#options.verify,
+        // A client without a valid certificate is refused with an HTTP response that says why: see `admit`.
+        rejectUnauthorized: false,
+        // Without session tickets, clients cannot resume a TLS session: that would skip the check of their certificate.
+        secureOptions: constants.SSL_OP_NO_TICKET,
+      }
+      this.#credentials = { madeOf, renewMs: wallMs + lifeMs / 2, options }
+    }
+    return this.#credentials.options
+  }
+
+  /** Resolves if the client may use the API. @throws {CodedError} FORBIDDEN with the reason */
+  async admit(socket: TLSSocket): Promise<void> {
+    const { verify, cluster, clock, log } = this.#options
+    if (!verify) return
+    const isCurrent = new AbortController()
+    const read = cluster.readIndex().then(
+      () => isCurrent.abort(),
+      () => isCurrent.abort(),
+    )
+    await Promise.race([read, sleep(clock, CURRENT_MS, isCurrent.signal)])
+    if (socket.destroyed) throw new CodedError('CONNECTION_CLOSED', 'the client has disconnected')
+    const certificate = socket.getPeerX509Certificate()
+    const problem = this.#problem(socket, certificate)
+    if (problem !== undefined || !certificate) {
+      log.info({ remoteAddress: socket.remoteAddress, reason: problem }, 'refused an API client')
+      const timer = clock.setTimer(REFUSED_MS, () => socket.destroy())
+      socket.once('close', () => timer.cancel())
+      throw new CodedError('FORBIDDEN', problem ?? '')
+    }
+    this.#live.set(socket, { certificate, timer: this.#atExpiry(certificate) })
+    socket.once('close', () => {
+      this.#live.get(socket)?.timer.cancel()
+      this.#live.delete(socket)
+    })
+  }
+
+  /**
+   * Checks all open connections now, and again whenever the cluster's settings change. Call this when this node's role
+   * may have changed.
+   */
+  refresh(): void {
+    const state = this.#options.cluster.state()
+    const view = state.kind === 'manager' ? state.view : undefined
+    if (this.#source?.view !== view) {
+      this.close()
+      if (state.kind === 'manager') {
+        const stop = state.subscribe((events) => {
+          if (events.some(({ objectKind }) => objectKind === 'cluster')) this.#recheck()
+        })
+        this.#source = { view, stop }
+      }
+    }
+    this.#recheck()
+  }
+
+  close(): void {
+    this.#source?.stop()
+    this.#source = undefined
+  }
+
+  #cluster(): Cluster | undefined {
+    const state = this.#options.cluster.state()
+    return state.kind === 'manager' ? state.view.cluster() : undefined
+  }
+
+  #recheck(): void {
+    for (const [socket, { certificate }] of this.#live) {
+      const problem = this.#problem(socket, certificate)
+      if (problem === undefined) continue
+      this.#options.log.info(
+        { remoteAddress: socket.remoteAddress, reason: problem },
+        'closed an API connection, because its client lost access',
+      )
+      socket.destroy()
+    }
+  }
+
+  #atExpiry(certificate: X509Certificate): Timer {
+    const { clock } = this.#options
+    const leftMs = Math.max(validityOf(certificate).untilMs - clock.wallMs(), 0)
+    return realClock(clock).setTimer(Math.min(leftMs + 1, MAX_TIMER_MS), () => {
+      for (const live of this.#live.values()) {
+        if (live.certificate === certificate) live.timer = this.#atExpiry(certificate)
+      }
+      this.#recheck()
+    })
+  }
+
+  /** @returns why the client is refused, or undefined if it is accepted */
+  #problem(socket: TLSSocket, certificate: X509Certificate | undefined): string | undefined {
+    const cluster = this.#cluster()
+    if (!cluster) return 'this machine is not a manager of the cluster any more'
+    if (!certificate) return 'a certificate is necessary: "swarmctl context export NAME" on a manager makes one'
+    const name = accessName(certificate, cluster.id)
+    const again = `"swarmctl context export ${name ?? 'NAME'}" on a manager makes a new one`
+    if (name === undefined) return `the certificate is not one for this API: ${again}`
+    const access = accessesOf(cluster.spec.Labels).find((one) => one.name === name)
+    if (!access) return `the access of "${name}" was revoked: ${again}`
+    if (access.serial !== certificate.serialNumber) return `the certificate of "${name}" was replaced by a newer one`
+    const state = accessState(cluster, access, this.#options.clock.wallMs())
+    if (state === 'expired') return `the certificate of "${name}" expired at ${access.until}: ${again}`
+    if (state === 'root rotated') return `the cluster has another root certificate now: ${again}`
+    return socket.authorized ? undefined : `the certificate of "${name}" is not signed by the cluster's root`
+  }
+}
+
+/**
+ * The host names and addresses in this manager's server certificate: its own, and those that clients of `swarmctl
+ * context export` connect to.
+ */
+function hostsOf(cluster: Cluster): readonly string[] {
+  const given = accessesOf(cluster.spec.Labels).map(
+    ({ address }) => new URL(address.replace(/^tcp:/, 'http:')).hostname,
+  )
+  const own = machineAddresses().map(({ address }) => address)
+  const all = ['localhost', hostname(), ...own, ...given.map((host) => host.replace(/^\[|\]$/g, ''))]
+  return [...new Set(all)].filter((host) => /^[\w.:-]+$/.test(host)).sort()
+}

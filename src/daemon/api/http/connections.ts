@@ -1,0 +1,158 @@
+// The API's unix and tcp sockets, and the open connections on them.
+
+import { once } from 'node:events'
+import { chmod, chown, unlink } from 'node:fs/promises'
+import { connect, createServer, type Server, type Socket } from 'node:net'
+import { createServer as createTlsServer, type TLSSocket, type TlsOptions } from 'node:tls'
+import { CodedError, errorCode } from '../../../lib/errors.ts'
+import { refuseRaw } from '../engine/pass-through.ts'
+
+/** Provides the TLS options for each new connection and checks its client. The options and the check can change while swarmd listens. */
+export interface ConnectionGuard {
+  /**
+   * Returns the TLS options for the next connection: the same object as before if nothing has changed, or undefined if the connection must
+   * be closed.
+   */
+  credentials(): TlsOptions | undefined
+  /** Rejects if the client may not use the API. The client receives the error's message. */
+  admit(socket: TLSSocket): Promise<void>
+}
+
+/**
+ * `clusterView`: clients of this socket see the containers of all nodes.
+ * `groupId`: the group that may use the unix socket besides root (mode 0660).
+ */
+export type ListenAddress = { readonly clusterView?: boolean } & (
+  | { readonly kind: 'unix'; readonly path: string; readonly groupId?: number }
+  | { readonly kind: 'tcp'; readonly host: string; readonly port: number; readonly tls?: TlsOptions | ConnectionGuard }
+)
+
+const DEFAULT_TCP_PORT = 2375
+/** Size of a socket's buffer. Whole files pass through these sockets, and Node's default of 16 KiB would lead to many small writes. */
+const AHEAD_BYTES = 256 * 1024
+
+/**
+ * Parses a value of `-H`: unix:///path, tcp://host[:port], or a bare path.
+ * @throws {CodedError} INVALID_PARAMETER
+ */
+export function parseListenAddress(text: string): ListenAddress {
+  if (text.startsWith('unix://') && text.length > 'unix://'.length)
+    return { kind: 'unix', path: text.slice('unix://'.length) }
+  if (text.startsWith('/')) return { kind: 'unix', path: text }
+  const tcp = /^tcp:\/\/(\[[0-9a-fA-F:]+\]|[^:/[\]]*)(?::(\d{1,5}))?\/?$/.exec(text)
+  const port = Number(tcp?.[2] ?? DEFAULT_TCP_PORT)
+  if (tcp === null || port > 65_535) {
+    throw new CodedError(
+      'INVALID_PARAMETER',
+      `invalid address to listen on: ${JSON.stringify(text)} (use unix:///path/to/socket or tcp://address:port)`,
+    )
+  }
+  return { kind: 'tcp', host: (tcp[1] ?? '').replace(/^\[|\]$/g, '') || '127.0.0.1', port }
+}
+
+export class Listeners {
+  readonly #accept: (socket: Socket, address: ListenAddress) => void
+  readonly #servers: { readonly server: Server; readonly address: ListenAddress }[] = []
+  readonly #sockets = new Set<Socket>()
+
+  constructor(accept: (socket: Socket, address: ListenAddress) => void) {
+    this.#accept = accept
+  }
+
+  /**
+   * @returns the port of a TCP address, which the system chooses if the address has port 0; undefined for a unix socket
+   * @throws {CodedError} ADDRESS_IN_USE
+   */
+  async listen(address: ListenAddress): Promise<number | undefined> {
+    const accept = (socket: Socket) => {
+      // Handlers learn of a lost client from 'close'. Without this listener, an error would stop the process.
+      socket.on('error', () => {})
+      this.#accept(socket, address)
+    }
+    const options = { allowHalfOpen: true, highWaterMark: AHEAD_BYTES }
+    const tls = address.kind === 'tcp' ? address.tls : undefined
+    const server =
+      tls === undefined
+        ? createServer(options, accept)
+        : 'admit' in tls
+          ? guardedServer(options, tls, accept)
+          : createTlsServer({ ...options, ...tls }, accept)
+    // `close` must also end connections that are refused or never finish their handshake.
+    server.on('connection', (socket: Socket) => {
+      this.#sockets.add(socket)
+      socket.on('close', () => this.#sockets.delete(socket))
+    })
+    // A failed TLS handshake is ignored, because it affects only that client.
+    server.on('tlsClientError', () => {})
+    if (address.kind === 'unix') {
+      await removeStaleSocket(address.path)
+      server.listen(address.path)
+    } else server.listen(address.port, address.host)
+    try {
+      await once(server, 'listening')
+    } catch (error) {
+      if (errorCode(error) === 'EADDRINUSE') throw inUse(addressText(address))
+      throw error
+    }
+    this.#servers.push({ server, address })
+    if (address.kind === 'unix') {
+      if (address.groupId !== undefined) await chown(address.path, 0, address.groupId)
+      await chmod(address.path, 0o660)
+    }
+    const bound = server.address()
+    return typeof bound === 'object' && bound !== null ? bound.port : undefined
+  }
+
+  /** Stops listening and drops every connection. */
+  async close(): Promise<void> {
+    const closing = this.#servers.splice(0).map(async ({ server }) => {
+      const closed = once(server, 'close')
+      server.close()
+      await closed
+    })
+    for (const socket of this.#sockets) socket.destroy()
+    await Promise.all(closing)
+  }
+}
+
+function guardedServer(options: TlsOptions, guard: ConnectionGuard, accept: (socket: Socket) => void): Server {
+  const server = createTlsServer({ ...options, requestCert: true, rejectUnauthorized: false }, (socket) => {
+    socket.on('error', () => {})
+    guard.admit(socket).then(
+      () => accept(socket),
+      // HTTP clients read a response only after they have sent a request, so the refusal waits for the request.
+      (error: unknown) => socket.once('data', () => refuseRaw(socket, error)),
+    )
+  })
+  let current: TlsOptions | undefined
+  // This listener must run before the server's own, which starts the TLS handshake.
+  server.prependListener('connection', (socket: Socket) => {
+    const credentials = guard.credentials()
+    if (credentials && credentials !== current) server.setSecureContext(credentials)
+    current = credentials
+    if (!credentials) socket.destroy()
+  })
+  return server
+}
+
+function addressText(address: ListenAddress): string {
+  return address.kind === 'unix' ? `unix://${address.path}` : `tcp://${address.host}:${address.port}`
+}
+
+function inUse(address: string): CodedError {
+  return new CodedError('ADDRESS_IN_USE', `cannot listen on ${address}: another process serves it`)
+}
+
+/** Removes the socket file that a killed swarmd has left. @throws {CodedError} ADDRESS_IN_USE if a process still listens on it */
+async function removeStaleSocket(path: string): Promise<void> {
+  const probe = connect({ path })
+  try {
+    await once(probe, 'connect')
+  } catch (error) {
+    if (errorCode(error) === 'ECONNREFUSED') await unlink(path)
+    return
+  } finally {
+    probe.destroy()
+  }
+  throw inUse(`unix://${path}`)
+}

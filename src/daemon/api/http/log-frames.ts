@@ -1,0 +1,95 @@
+// The engine's multiplexed log stream. A frame has an 8-byte header (number of the stream, three zeros, length) and contains one line.
+// Workers send each line with the engine's timestamp; clients get the line with the timestamp and details that they asked for.
+
+import { parseTime } from '../../../lib/clock.ts'
+
+/**
+ * Numbers of the streams. A worker sends an empty frame of stream 0 (DETAILS_FRAME) to announce that each later line
+ * has details after its timestamp.
+ */
+export const STREAM = { details: 0, stdout: 1, stderr: 2, systemError: 3 } as const
+
+const STAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[+-]\d\d:\d\d) /
+const STAMP_BYTES_MAX = 36
+const HEADER_BYTES = 8
+const MAX_FRAME_BYTES = 16 * 1024 * 1024
+
+export interface Frame {
+  readonly stream: number
+  readonly payload: Buffer
+}
+
+export function encodeFrame(stream: number, payload: Uint8Array): Buffer {
+  const frame = Buffer.alloc(HEADER_BYTES + payload.length)
+  frame[0] = stream
+  frame.writeUInt32BE(payload.length, 4)
+  frame.set(payload, HEADER_BYTES)
+  return frame
+}
+
+/** Splits a byte stream into frames; chunks may begin and end anywhere. */
+export class FrameReader {
+  #rest: Buffer = Buffer.alloc(0)
+
+  /** @returns the frames that are complete; undefined if the bytes are not a multiplexed log stream */
+  push(chunk: Uint8Array): readonly Frame[] | undefined {
+    let bytes: Buffer = this.#rest.length === 0 ? Buffer.from(chunk) : Buffer.concat([this.#rest, chunk])
+    const frames: Frame[] = []
+    while (bytes.length >= HEADER_BYTES) {
+      const size = bytes.readUInt32BE(4)
+      if (size > MAX_FRAME_BYTES || bytes[1] !== 0 || bytes[2] !== 0 || bytes[3] !== 0) return undefined
+      if (bytes.length < HEADER_BYTES + size) break
+      frames.push({ stream: bytes[0] ?? 0, payload: bytes.subarray(HEADER_BYTES, HEADER_BYTES + size) })
+      bytes = bytes.subarray(HEADER_BYTES + size)
+    }
+    this.#rest = bytes
+    return frames
+  }
+}
+
+export interface LineStyle {
+  readonly timestamps: boolean
+  /** ids of the task, its service and its node, to be added as details; undefined if the client did not ask for details */
+  readonly details: Readonly<Record<string, string>> | undefined
+  /** whether the worker sends each line with the log driver's own details after the timestamp */
+  readonly hasDetails: boolean
+}
+
+/** Replaces the timestamp and details at the start of a line with those that the client asked for. */
+export function styleLine(payload: Buffer, { timestamps, details, hasDetails }: LineStyle): Buffer {
+  const [stamp, afterStamp] = splitAtSpace(payload)
+  const isStamped = /^\d{4}-\d\d-\d\dT/.test(stamp)
+  const [engines, line] = isStamped && hasDetails ? splitAtSpace(afterStamp) : ['', isStamped ? afterStamp : payload]
+  const prefix = [
+    timestamps && isStamped ? `${stamp} ` : '',
+    details === undefined ? '' : `${encodeDetails({ ...decodeDetails(engines), ...details })} `,
+  ]
+  return Buffer.concat([Buffer.from(prefix.join(''), 'utf8'), line])
+}
+
+/** The timestamp of a worker's line, in microseconds since 1970; NaN if it has none. */
+export function timeOfLine(payload: Buffer): number {
+  const [, seconds, fraction = '', zone] = STAMP.exec(payload.toString('latin1', 0, STAMP_BYTES_MAX)) ?? []
+  return parseTime(`${seconds}${zone}`) * 1000 + Number(fraction.padEnd(6, '0').slice(0, 6))
+}
+
+function splitAtSpace(bytes: Buffer): readonly [string, Buffer] {
+  const space = bytes.indexOf(0x20)
+  return space < 0 ? ['', bytes] : [bytes.subarray(0, space).toString('latin1'), bytes.subarray(space + 1)]
+}
+
+function decodeDetails(text: string): Readonly<Record<string, string>> {
+  return Object.fromEntries(new URLSearchParams(text.replaceAll(',', '&')))
+}
+
+/** Encodes keys and values like Go's url.QueryEscape, sorted by key. */
+export function encodeDetails(details: Readonly<Record<string, string>>): string {
+  const queryEscape = (text: string) =>
+    encodeURIComponent(text)
+      .replace(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`)
+      .replace(/%20/g, '+')
+  return Object.keys(details)
+    .sort()
+    .map((key) => `${queryEscape(key)}=${queryEscape(details[key] ?? '')}`)
+    .join(',')
+}

@@ -1,0 +1,338 @@
+// The cluster's view: a client sees the containers, images, volumes and events of all nodes, and swarmd sends a request about one object to
+// the node that has it. This manager stores nothing about these objects, except on which node each exec was created.
+//
+// A client asks for this view with the header `X-Swarmd-View: cluster` (the docker CLI sends it if config.json has it under HttpHeaders),
+// or by connecting to cluster.sock beside swarmd's own socket. All other clients see only this machine's containers, as with Docker.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { type Task, taskName } from '../../../api/objects.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import { CodedError, errorCode } from '../../../lib/errors.ts'
+import { isDown, isLive, newest, slotsOf } from '../../../manager/orchestrator/slots.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
+import type { EventHub } from '../cluster/event-hub.ts'
+import type { ClusterAccess } from '../cluster-access.ts'
+import type { Engine } from '../engine/engine.ts'
+import { asObject, asText, parseJson } from '../engine/engine-json.ts'
+import { passRaw, passThrough, passUpgrade } from '../engine/pass-through.ts'
+import { PEER_MINOR, parseTarget, type Target, versionPrefix } from '../http/api-version.ts'
+import { readBody } from '../http/call.ts'
+import { eventFormat } from '../http/event-format.ts'
+import { type ManagerState, requireManager } from '../node-state.ts'
+import { ClusterEngines, isNamed, nameOf, readyNodes } from './cluster-engines.ts'
+import { streamClusterEvents } from './cluster-events.ts'
+import { listingPath, sendListing } from './cluster-listings.ts'
+
+export const VIEW_HEADER = 'x-swarmd-view'
+
+const VIEW_LINE = new RegExp(`^${VIEW_HEADER}:.*\\r\\n`, 'im')
+
+const EXECS_KEPT = 4096
+
+const ACTIONS =
+  'json|top|logs|changes|export|stats|resize|start|stop|restart|kill|update|rename|pause|unpause|attach|attach/ws|wait|archive|exec'
+const ONE_CONTAINER = new RegExp(`^/containers/(?!(?:create|prune|json)$)(.+?)(?:/(${ACTIONS}))?$`)
+const ONE_IMAGE =
+  /^\/images\/(?!(?:create|get|json|load|prune|search)$)(.+?)(?:\/(json|history|get|tag|push|attestations))?$/
+const ONE_VOLUME = /^\/volumes\/(?!(?:create|prune)$)(.+)$/
+/**
+ * Requests that are refused in this view, because they do not say which machine is meant: `prune`, and `commit`, whose path does not
+ * contain the container.
+ */
+const OF_ONE_MACHINE = /^\/(?:(?:containers|images|volumes|build)\/prune|commit)$/
+/** Path that exports several images as one archive; all of them must be on one machine. */
+const SAVED = '/images/get'
+const ONE_EXEC = /^\/exec\/([^/]+)\/(?:start|resize|json)$/
+
+interface Place {
+  readonly engine: Engine
+  readonly nodeId: string
+  /** the object's name or id on its node */
+  readonly reference: string
+}
+
+export interface ClusterViewOptions {
+  readonly cluster: ClusterAccess
+  readonly events: EventHub
+  readonly clock: Clock
+  /** the socket that shows only this machine's objects; error texts tell users to connect to it */
+  readonly ownSocket: () => string
+}
+
+export class ClusterView {
+  readonly #options: ClusterViewOptions
+  readonly #engines: ClusterEngines
+  /** Node id of each exec, by the id of the exec, oldest first. */
+  readonly #execs = new Map<string, string>()
+
+  constructor(options: ClusterViewOptions) {
+    this.#options = options
+    this.#engines = new ClusterEngines(options.cluster, options.clock)
+  }
+
+  /** Whether the answer to this request is different in the cluster's view. */
+  concerns(method: string, path: string): boolean {
+    // Only managers know the other nodes, so /info on any other machine describes that machine alone.
+    if (path === '/info' && this.#options.cluster.state().kind !== 'manager') return false
+    return (
+      listingPath(method, path) !== undefined ||
+      path === '/events' ||
+      path === SAVED ||
+      OF_ONE_MACHINE.test(path) ||
+      [ONE_CONTAINER, ONE_IMAGE, ONE_VOLUME, ONE_EXEC].some((one) => one.test(path))
+    )
+  }
+
+  /** @param minor the API version to answer in */
+  async serve(request: IncomingMessage, response: ServerResponse, minor: number): Promise<void> {
+    const { cluster, clock, events: hub, ownSocket } = this.#options
+    const target = { ...parseTarget(request.url ?? '/'), minor }
+    const state = requireManager(cluster.state())
+    const listing = listingPath(request.method ?? 'GET', target.path)
+    if (listing !== undefined)
+      return sendListing(this.#engines, { view: state.view, self: state.nodeId }, listing, target, response)
+    if (target.path === '/events') {
+      const isManager = () => cluster.state().kind === 'manager'
+      return streamClusterEvents({ engines: this.#engines, hub, clock, isManager }, state, target, {
+        response,
+        format: eventFormat(request, minor),
+      })
+    }
+    if (OF_ONE_MACHINE.test(target.path)) {
+      throw new CodedError(
+        'UNIMPLEMENTED',
+        `${request.method} ${target.path} needs one machine, but this connection shows the whole cluster: use the machine's own socket (docker -H ${ownSocket()} …, without the header X-Swarmd-View)`,
+      )
+    }
+    const { engine, url, place } = await this.#find(target, request.method ?? 'GET')
+    if (request.method === 'POST' && target.path.endsWith('/exec') && place) {
+      return this.#createExec(place.nodeId, engine, url, request, response)
+    }
+    asMachine(request, url)
+    await passThrough(engine, request, response)
+  }
+
+  async upgrade(request: IncomingMessage, client: Duplex, head: Buffer): Promise<void> {
+    const { engine, url } = await this.#find(parseTarget(request.url ?? '/'), request.method ?? 'GET')
+    asMachine(request, url)
+    await passUpgrade(engine, request, client, head)
+  }
+
+  /**
+   * Passes on a request that takes over its connection (hijack-gate.ts).
+   * @param rest everything that the client has sent after the request's path
+   */
+  async takeOver(target: Target, client: Duplex, rest: string): Promise<void> {
+    const { engine, url } = await this.#find(target, 'POST')
+    const versioned = await engine.versionedUrl(url)
+    await passRaw(engine, client, Buffer.from(`POST ${versioned}${rest.replace(VIEW_LINE, '')}`, 'latin1'))
+  }
+
+  // ---- finding the node of an object ----
+
+  /**
+   * Finds the engine that has the object in this path, and the URL of the request for that engine.
+   * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
+   */
+  async #find(
+    target: Target,
+    method: string,
+  ): Promise<{ readonly engine: Engine; readonly url: string; readonly place?: { readonly nodeId: string } }> {
+    const state = requireManager(this.#options.cluster.state())
+    const version = versionPrefix(target.minor)
+    const exec = ONE_EXEC.exec(target.path)?.[1]
+    if (exec !== undefined) {
+      const node = state.view.get('node', this.#execs.get(exec) ?? '')
+      const engine = node
+        ? this.#engines.of(node)
+        : (
+            await this.#ask(state, {
+              what: 'exec instance',
+              reference: exec,
+              path: `/exec/${encodeURIComponent(exec)}/json`,
+            })
+          ).engine
+      return { engine, url: `${version}${target.path}${target.search}` }
+    }
+    if (target.path === SAVED) {
+      const [first = '', ...names] = target.query.getAll('names')
+      const { engine, reference } = await this.#place(state, 'image', first, true)
+      const query = new URLSearchParams([reference, ...names].map((name): [string, string] => ['names', name]))
+      return { engine, url: `${version}${SAVED}?${query.toString()}` }
+    }
+    const [kind, match] = objectOf(target.path)
+    const [, given = '', action] = match
+    const { engine, nodeId, reference } = await this.#place(state, kind, decoded(given), method === 'GET')
+    const suffix = action === undefined ? '' : `/${action}`
+    const url = `${version}/${kind}s/${encodeURIComponent(reference)}${suffix}${target.search}`
+    return { engine, url, place: { nodeId } }
+  }
+
+  /**
+   * Finds the node of an object that is given as `node/name`, or by a name or id that only one node knows.
+   * Several nodes may have an image of the same name. Then this machine's image is used. If this machine has none, the
+   * image can only be read, and only if it is the same on all these nodes.
+   */
+  async #place(state: ManagerState, kind: Kind, reference: string, isRead: boolean): Promise<Place> {
+    const { view } = state
+    const found = kind === 'container' ? taskContainer(view, reference) : undefined
+    const owner = found && view.get('node', found.nodeId)
+    if (found && owner) return { engine: this.#engines.of(owner), nodeId: owner.id, reference: found.containerId }
+    const [, hostname = '', name = ''] = /^([^/]+)\/(.+)$/.exec(reference) ?? []
+    const node = hostname === '' ? undefined : readyNodes(view).find((each) => isNamed(each, hostname))
+    const there = node && { engine: this.#engines.of(node), nodeId: node.id, reference: name }
+    // For an image, `a/b` may mean image `b` on node `a`, or an image whose name is `a/b`. So all nodes are first asked
+    // for the whole name.
+    if (there && kind !== 'image') return there
+    const question = {
+      what: kind,
+      reference,
+      path: `/${kind}s/${encodeURIComponent(reference)}${kind === 'volume' ? '' : '/json'}`,
+    }
+    try {
+      return { ...(await this.#ask(state, question, kind === 'image' ? { isRead } : undefined)), reference }
+    } catch (error) {
+      if (there && errorCode(error) === 'NO_SUCH_OBJECT') return there
+      throw error
+    }
+  }
+
+  /**
+   * Asks all nodes for an object, and returns the node that has it.
+   * @param image set if the object is an image, which several nodes may have (see `#place`)
+   */
+  async #ask(
+    { view, nodeId: self }: ManagerState,
+    { what, reference, path }: { readonly what: string; readonly reference: string; readonly path: string },
+    image?: { readonly isRead: boolean },
+  ): Promise<Pick<Place, 'engine' | 'nodeId'>> {
+    const answers = await this.#engines.ask(readyNodes(view), `${versionPrefix(PEER_MINOR)}${path}`)
+    const known = answers.filter(({ status }) => status === 200)
+    const [first] = known
+    const own = known.find(({ node }) => node.id === self)
+    const isSame = new Set(known.map(({ body }) => asText(asObject(parseJson(body)).Id))).size === 1
+    const one = image ? (own ?? (image.isRead && isSame ? first : undefined)) : undefined
+    if (known.length > 1 && !one) {
+      const names = known.map(({ node }) => `${nameOf(node)}/${reference}`).join(', ')
+      throw new CodedError('AMBIGUOUS', `${what} ${reference} is on more than one node: choose one of ${names}`)
+    }
+    const chosen = one ?? first
+    if (chosen) return { engine: chosen.engine, nodeId: chosen.node.id }
+    const silent = answers.filter(({ status }) => status === 0).map(({ node }) => nameOf(node))
+    const doubt = silent.length === 0 ? '' : ` (no answer from ${silent.join(', ')})`
+    throw new CodedError('NO_SUCH_OBJECT', `No such ${what}: ${reference}${doubt}`)
+  }
+
+  /** Creates an exec and remembers its node, because later requests contain only the id of the exec. */
+  async #createExec(
+    nodeId: string,
+    engine: Engine,
+    url: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    const body = parseJson((await readBody(request)).toString('utf8'))
+    const answer = await engine.post(await engine.versionedUrl(url), body)
+    const id = asText(asObject(parseJson(answer.body)).Id)
+    if (answer.status === 201 && id !== '') {
+      this.#execs.set(id, nodeId)
+      for (const oldest of this.#execs.keys()) {
+        if (this.#execs.size <= EXECS_KEPT) break
+        this.#execs.delete(oldest)
+      }
+    }
+    response.writeHead(answer.status, { 'content-type': 'application/json' })
+    response.end(answer.body)
+  }
+}
+
+type Kind = 'container' | 'image' | 'volume'
+
+function objectOf(path: string): readonly [Kind, RegExpExecArray] {
+  for (const [kind, pattern] of [
+    ['container', ONE_CONTAINER],
+    ['image', ONE_IMAGE],
+    ['volume', ONE_VOLUME],
+  ] as const) {
+    const match = pattern.exec(path)
+    if (match) return [kind, match]
+  }
+  throw refusal(`no object in ${path}`)
+}
+
+/**
+ * Prepares the request for the node that has the object. Removes the header that asks for the cluster's view, so that the node answers only
+ * for itself.
+ */
+function asMachine(request: IncomingMessage, url: string): void {
+  request.url = url
+  delete request.headers[VIEW_HEADER]
+  for (let at = request.rawHeaders.length - 2; at >= 0; at -= 2) {
+    if (request.rawHeaders[at]?.toLowerCase() === VIEW_HEADER) request.rawHeaders.splice(at, 2)
+  }
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    throw refusal(`invalid URL escape in ${JSON.stringify(text)}`)
+  }
+}
+
+/**
+ * Finds a task's container by the container's id or a prefix of it, by the task's id or name (`web.1`), or by the service's name if only
+ * one of the service's tasks is running.
+ * @returns undefined if no task or service matches
+ * @throws {CodedError} AMBIGUOUS if several tasks match; NO_SUCH_OBJECT if the task has no container, or no task of the service is running
+ */
+export function taskContainer(
+  view: StoreView,
+  reference: string,
+): { readonly nodeId: string; readonly containerId: string } | undefined {
+  const task = findTask(view, reference)
+  if (!task) return undefined
+  const containerId = task.status.container?.ContainerID
+  if (containerId === undefined || containerId === '') {
+    throw new CodedError('NO_SUCH_OBJECT', `task ${taskName(task)} has no container (${task.status.state})`)
+  }
+  return { nodeId: task.nodeId, containerId }
+}
+
+function findTask(view: StoreView, reference: string): Task | undefined {
+  if (reference === '') return undefined
+  const exact = view.get('task', reference)
+  if (exact) return exact
+  const isHex = /^[0-9a-f]{4,64}$/.test(reference)
+  const tasks = view.list('task')
+  const byContainer = isHex ? tasks.filter(({ status }) => status.container?.ContainerID?.startsWith(reference)) : []
+  if (byContainer.length > 0) return only(byContainer, reference)
+  const named = tasks.find((task) => taskName(task) === reference)
+  if (named) return named
+  const [, serviceName = reference, slot] = /^(.+)\.(\d+)$/.exec(reference) ?? []
+  const service =
+    view.byName('service', serviceName) ?? view.byName('service', reference) ?? view.get('service', reference)
+  if (!service) return undefined
+  // A task on a lost node counts as running until that node returns.
+  const running = view
+    .tasksOfService(service.id)
+    .filter((task) => task.status.state === 'running' && (slot === undefined || task.slot === Number(slot)))
+    .filter((task) => !isDown(view.get('node', task.nodeId)))
+  if (running.length === 0) {
+    throw new CodedError('NO_SUCH_OBJECT', `no task of ${reference} is running`)
+  }
+  // Tasks overlap while one stops, and in a slot during a start-first update.
+  const live = running.some(isLive) ? running.filter(isLive) : running
+  const latest = slotsOf(live, live[0]?.slot === 0).flatMap(({ tasks }) => newest(tasks) ?? [])
+  return only(latest, reference)
+}
+
+function only(tasks: readonly Task[], reference: string): Task {
+  const [first, ...others] = tasks
+  if (first && others.length === 0) return first
+  const names = tasks.slice(0, 8).map((task) => taskName(task))
+  const more = tasks.length > names.length ? `, … (${tasks.length})` : ''
+  throw new CodedError('AMBIGUOUS', `${reference} matches more than one task: ${names.join(', ')}${more}`)
+}
