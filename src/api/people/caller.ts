@@ -1,0 +1,19 @@
+// Who sent a request. A caller is only an identity: its rights are read from the store for each decision, so that a change applies at once.
+
+export type Identity =
+  /** Always an admin: a local socket, a port without the cluster's certificates, or another manager that asks for itself. */
+  | { readonly kind: 'machine'; readonly name: string }
+  /** The serial number tells a certificate from those of a removed user with the same name. */
+  | { readonly kind: 'user'; readonly name: string; readonly serial: string }
+  /** A task, through the Docker socket of its service. */
+  | { readonly kind: 'service'; readonly name: string; readonly serviceId: string }
+
+export interface Caller {
+  readonly identity: Identity
+  /** the client's address, or the path of the socket */
+  readonly from: string
+  /** host name of the node that accepted the connection */
+  readonly node: string
+  /** the user whose rights an admin tries */
+  readonly as?: string | undefined
+}

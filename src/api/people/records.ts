@@ -1,0 +1,60 @@
+// What the store keeps about people: users, the exceptions of stacks, and the audit log.
+
+import type { Caller } from './caller.ts'
+import type { Action, Rights } from './rights.ts'
+
+export interface UserCertificate {
+  /** in the format of node:crypto */
+  readonly serial: string
+  /** digest of the root that signed it, in the format of `RootCa.digest` */
+  readonly root: string
+  /** RFC 3339 */
+  readonly until: string
+  /** `tcp://host:port` at which the user reaches managers, whose own certificates name these hosts */
+  readonly addresses: readonly string[]
+}
+
+export interface UserRecord {
+  readonly name: string
+  readonly rights: Rights
+  /** undefined until a context is exported, and after it is revoked */
+  readonly certificate?: UserCertificate | undefined
+}
+
+/** What an admin allows the deployers of a stack beyond the stack. */
+export interface Exceptions {
+  /** names of networks */
+  readonly networks: readonly string[]
+  /** host names of routes */
+  readonly hosts: readonly string[]
+  /** published ports or ranges, with their protocol */
+  readonly ports: readonly string[]
+  /** folders of the nodes that may be bound */
+  readonly folders: readonly string[]
+}
+
+export interface StackRecord {
+  readonly name: string
+  readonly exceptions: Exceptions
+}
+
+export interface AuditRecord {
+  readonly caller: Caller
+  readonly action: Action
+  /** method and path, without version and query */
+  readonly request: string
+  readonly objects: readonly AuditedObject[]
+  readonly outcome: 'done' | 'refused' | 'failed'
+  /** why the request was refused or failed */
+  readonly reason?: string | undefined
+}
+
+export interface AuditedObject {
+  readonly kind: string
+  readonly id?: string | undefined
+  readonly name?: string | undefined
+  readonly stack?: string | undefined
+  readonly change?: 'create' | 'update' | 'remove' | undefined
+  /** paths of the changed fields, never their values */
+  readonly fields?: readonly string[] | undefined
+}

@@ -1,0 +1,39 @@
+// What a caller may do: the roles, the actions that requests name, and the one rule that connects them.
+
+/** Each role may do all that the roles before it may. */
+export const ROLES = ['viewer', 'operator', 'deployer', 'admin'] as const
+export type Role = (typeof ROLES)[number]
+
+export interface Rights {
+  readonly role: Role
+  /** undefined: all stacks. An admin has no list. */
+  readonly stacks?: readonly string[] | undefined
+  /** lets a viewer read logs */
+  readonly logs?: boolean | undefined
+}
+
+export const ADMIN: Rights = { role: 'admin' }
+
+/** The least role for each action, and the words with which a refusal names the action. */
+export const ACTIONS = {
+  read: { role: 'viewer', verb: 'list or inspect' },
+  logs: { role: 'operator', verb: 'read logs' },
+  operate: { role: 'operator', verb: 'scale, restart or roll back' },
+  deploy: { role: 'deployer', verb: 'deploy or remove' },
+  exec: { role: 'deployer', verb: 'run commands in tasks' },
+  administer: { role: 'admin', verb: 'administer the cluster or its machines' },
+} as const satisfies Record<string, { readonly role: Role; readonly verb: string }>
+export type Action = keyof typeof ACTIONS
+
+export function hasRole({ role }: Rights, least: Role): boolean {
+  return ROLES.indexOf(role) >= ROLES.indexOf(least)
+}
+
+export function may(rights: Rights, action: Action): boolean {
+  return hasRole(rights, ACTIONS[action].role) || (action === 'logs' && rights.logs === true)
+}
+
+/** @param stack undefined for an object outside any stack, which only those see who have all stacks */
+export function sees({ stacks }: Rights, stack: string | undefined): boolean {
+  return stacks === undefined || (stack !== undefined && stacks.includes(stack))
+}
