@@ -11,9 +11,9 @@ import { WsDialer } from '../src/lib/ws-connection.ts'
 import { OWN_FEATURE_LEVEL } from '../src/manager/membership/feature-level.ts'
 import { Agent } from '../src/worker/agent.ts'
 import { Limiter } from '../src/worker/docker/limiter.ts'
-import { MemoryWorkerStorage } from '../src/worker/memory-worker-storage.ts'
-import { SimulatedEngine } from '../src/worker/simulated-engine.ts'
-import { SimulatedExecutor } from '../src/worker/simulated-executor.ts'
+import { SimulatedEngine } from '../test/sim/simulated-engine.ts'
+import { SimulatedExecutor } from '../test/sim/simulated-executor.ts'
+import { MemoryWorkerStorage } from '../test/worker/memory-worker-storage.ts'
 import { sum } from './usage.ts'
 
 export interface CrowdPlan {

@@ -108,20 +108,10 @@ t.test('time, chance and locale come from src/lib only', async (t) => {
   t.same(found, [])
 })
 
-t.test('every source file is used', async (t) => {
-  const users = [...source, ...['test', 'bench', 'lab'].flatMap(filesBelow).map(read)]
-  const used = new Set(users.flatMap((file) => file.imports))
-  const product = new Set(source.flatMap((file) => file.imports))
-  const dead = source.map((file) => file.path).filter((path) => !used.has(path) && !ENTRY_POINTS.includes(path))
-  t.same(dead, [])
-  const onlyTested = source
-    .map((file) => file.path)
-    .filter((path) => used.has(path) && !product.has(path) && !ENTRY_POINTS.includes(path))
-  // Implementations for the simulator and the conformance suites.
-  t.same(
-    onlyTested.filter((path) => !/memory-|simulated-/.test(path)),
-    [],
-  )
+t.test('the programs use every source file', async (t) => {
+  const used = new Set([...ENTRY_POINTS, ...source.flatMap((file) => file.imports)])
+  const unused = source.map((file) => file.path).filter((path) => !used.has(path))
+  t.same(unused, [])
 })
 
 t.test('the checks above detect violations', async (t) => {

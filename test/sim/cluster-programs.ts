@@ -3,7 +3,7 @@
 
 import type { TaskSpec } from '../../src/api/spec.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
-import type { Behaviour } from '../../src/worker/simulated-engine.ts'
+import type { Behaviour } from './simulated-engine.ts'
 
 export const PROGRAMS = ['good', 'slow', 'stubborn', 'missing', 'unpushed', 'broken', 'sick', 'crashy', 'once'] as const
 export type Program = (typeof PROGRAMS)[number]

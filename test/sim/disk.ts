@@ -5,8 +5,8 @@ import type { Clock } from '../../src/lib/clock.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
-import { applyOperations } from '../../src/raft/memory-record-store.ts'
 import type { RecordOperation, RecordStore } from '../../src/raft/record-store.ts'
+import { applyOperations } from '../raft/memory-record-store.ts'
 
 export interface DiskFaults {
   /** duration of a synced write, uniform in [min, max] */

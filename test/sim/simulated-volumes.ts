@@ -22,7 +22,6 @@ import { type RequiredVolume, stampsMatch } from '../../src/api/volumes/record.t
 import { type Clock, formatTime, sleep } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { Random } from '../../src/lib/random.ts'
-import { engineDown, type SimulatedEngine } from '../../src/worker/simulated-engine.ts'
 import {
   lineageAfter,
   type NodeVolumes,
@@ -30,6 +29,7 @@ import {
   type Sender,
   volumeGone,
 } from '../../src/worker/volumes/node-volumes.ts'
+import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
 
 export interface Write {
   /** the same in all volumes that the container wrote to at that moment */

@@ -8,7 +8,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { WITNESS_ANSWER_MS } from '../../src/overlay/control/control-protocol.ts'
 import { type WatchedMachine, Witness } from '../../src/overlay/witness/witness.ts'
 import type { WitnessHost } from '../../src/worker/departure.ts'
-import type { SimulatedEngine } from '../../src/worker/simulated-engine.ts'
+import type { SimulatedEngine } from './simulated-engine.ts'
 
 export class SimulatedWitness implements WitnessHost {
   readonly #engine: SimulatedEngine

@@ -8,9 +8,9 @@ import type { TaskStatus } from '../../src/api/objects.ts'
 import { encode } from '../../src/lib/codec.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { LevelWorkerStorage } from '../../src/worker/level-worker-storage.ts'
-import { MemoryWorkerStorage } from '../../src/worker/memory-worker-storage.ts'
 import { StorageWriter } from '../../src/worker/storage-writer.ts'
 import type { WorkerChange, WorkerStorage } from '../../src/worker/worker-storage.ts'
+import { MemoryWorkerStorage } from './memory-worker-storage.ts'
 import { makeConfig, makeSecret, makeTask } from './task-factory.ts'
 
 const sync = { sync: true }

@@ -1,8 +1,14 @@
 // Keeps the worker's state in memory, for tests and the simulator, with the same records as on disk. To simulate a restart, pass the same
 // storage to the next agent.
 
-import { compareText } from '../lib/compare-text.ts'
-import { fromRecords, toRecords, type WorkerChange, type WorkerState, type WorkerStorage } from './worker-storage.ts'
+import { compareText } from '../../src/lib/compare-text.ts'
+import {
+  fromRecords,
+  toRecords,
+  type WorkerChange,
+  type WorkerState,
+  type WorkerStorage,
+} from '../../src/worker/worker-storage.ts'
 
 export class MemoryWorkerStorage implements WorkerStorage {
   readonly #records = new Map<string, Uint8Array>()

@@ -1,14 +1,14 @@
 // Simulates a machine's data plane on virtual time, for the simulator and for tests. The data plane outlives the worker, needs time for
 // changes, and can be unreachable.
 
-import type { DataPlaneReport } from '../api/data-plane.ts'
-import type { ProbeAnswer } from '../api/network-check.ts'
-import { completeRanges, DEFAULT_NODE_RANGES } from '../api/node-ranges.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
-import { CodedError } from '../lib/errors.ts'
-import { untilAborted } from '../lib/scope.ts'
-import type { DataPlane, DataPlaneFacts, DrainOptions } from '../overlay/control/client.ts'
-import { type DesiredChange, type DesiredState, DesiredStore } from '../overlay/records/desired-state.ts'
+import type { DataPlaneReport } from '../../src/api/data-plane.ts'
+import type { ProbeAnswer } from '../../src/api/network-check.ts'
+import { completeRanges, DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
+import { type Clock, sleep } from '../../src/lib/clock.ts'
+import { CodedError } from '../../src/lib/errors.ts'
+import { untilAborted } from '../../src/lib/scope.ts'
+import type { DataPlane, DataPlaneFacts, DrainOptions } from '../../src/overlay/control/client.ts'
+import { type DesiredChange, type DesiredState, DesiredStore } from '../../src/overlay/records/desired-state.ts'
 
 const APPLY_MS = 5
 const POLL_MS = 50

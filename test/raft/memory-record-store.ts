@@ -1,8 +1,8 @@
 // Keeps Raft's records in memory, for tests. The simulator's faulty disk (test/sim/disk.ts) implements the same
 // interface.
 
-import { compareText } from '../lib/compare-text.ts'
-import type { RecordOperation, RecordStore } from './record-store.ts'
+import { compareText } from '../../src/lib/compare-text.ts'
+import type { RecordOperation, RecordStore } from '../../src/raft/record-store.ts'
 
 export class MemoryRecordStore implements RecordStore {
   readonly #records = new Map<string, Uint8Array>()

@@ -1,9 +1,9 @@
 // Runs tasks as containers of the simulated engine. It passes the same conformance suite as DockerExecutor.
 
-import type { LogOptions } from '../api/dispatcher.ts'
-import type { NodeDescription } from '../api/spec.ts'
-import type { Clock } from '../lib/clock.ts'
-import { asMultiplexed } from './docker/multiplexed.ts'
+import type { LogOptions } from '../../src/api/dispatcher.ts'
+import type { NodeDescription } from '../../src/api/spec.ts'
+import type { Clock } from '../../src/lib/clock.ts'
+import { asMultiplexed } from '../../src/worker/docker/multiplexed.ts'
 import {
   type ContainerWatcher,
   type Executor,
@@ -11,7 +11,7 @@ import {
   stepAborted,
   type TaskOrder,
   taskFailed,
-} from './executor.ts'
+} from '../../src/worker/executor.ts'
 import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
 
 const DEFAULT_MS = { pull: 20, create: 15, start: 60 }

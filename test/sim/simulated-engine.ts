@@ -1,11 +1,11 @@
 // Simulates a machine's container engine on virtual time, for the simulator and for tests. Containers follow a script: slow pulls, crashes,
 // failing health checks, restarts of the engine.
 
-import type { Task } from '../api/objects.ts'
-import type { NodeDescription, PortConfig } from '../api/spec.ts'
-import { type Clock, formatTime, type Timer } from '../lib/clock.ts'
-import { CodedError } from '../lib/errors.ts'
-import type { ContainerWatcher, ObservedContainer } from './executor.ts'
+import type { Task } from '../../src/api/objects.ts'
+import type { NodeDescription, PortConfig } from '../../src/api/spec.ts'
+import { type Clock, formatTime, type Timer } from '../../src/lib/clock.ts'
+import { CodedError } from '../../src/lib/errors.ts'
+import type { ContainerWatcher, ObservedContainer } from '../../src/worker/executor.ts'
 
 /** The script of a container. By default, each step succeeds after a short time, and the container runs until it is stopped. */
 export interface Behaviour {
