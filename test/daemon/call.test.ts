@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import t, { type Test } from 'tap'
+import type { Visit } from '../../src/daemon/api/door/visit.ts'
 import { parseTarget } from '../../src/daemon/api/http/api-version.ts'
 import { Call } from '../../src/daemon/api/http/call.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -18,8 +19,9 @@ async function arrived(t: Test): Promise<{ readonly call: Call; readonly client:
   })
   client.write('GET /events HTTP/1.1\r\nHost: docker\r\n\r\n')
   const [request, response] = (await once(server, 'request')) as [IncomingMessage, ServerResponse]
-  const rest = { version: 51, id: '', body: Buffer.alloc(0), forwarded: false, random: new SeededRandom(1) }
-  return { call: new Call({ target: parseTarget('/events'), request, response, ...rest }), client }
+  const visit = { via: 'client', method: 'GET', target: parseTarget('/events') } as Visit
+  const rest = { version: 51, body: Buffer.alloc(0), random: new SeededRandom(1) }
+  return { call: new Call({ visit, request, response, ...rest }), client }
 }
 
 for (const when of ['before', 'after']) {

@@ -2,11 +2,12 @@
 // others go to the local engine. Errors become Docker's JSON.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { httpStatus } from '../../api/error-status.ts'
+import type { Caller } from '../../api/people/caller.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { duplexPair } from '../../lib/duplex-pair.ts'
-import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { assert, CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
@@ -14,6 +15,10 @@ import { DOCKER_PLACES, type PluginPlaces } from '../plugins/find-plugin.ts'
 import { apiRoutes } from './api-routes.ts'
 import { EventHub } from './cluster/event-hub.ts'
 import { type ClusterAccess, FORWARD_PREFIX } from './cluster-access.ts'
+import { Door } from './door/door.ts'
+import type { RequestName } from './door/request-name.ts'
+import { RequestTable } from './door/request-table.ts'
+import type { Arrival, Via, Visit } from './door/visit.ts'
 import { Engine, type EngineAddress } from './engine/engine.ts'
 import { NetworkParts } from './engine/network-parts.ts'
 import { passRaw, passThrough, passUpgrade, refuseRaw } from './engine/pass-through.ts'
@@ -22,7 +27,7 @@ import { asksForRetry, Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBod
 import { type ListenAddress, Listeners } from './http/connections.ts'
 import { forward } from './http/forward.ts'
 import { gate } from './http/hijack-gate.ts'
-import { type Match, Router } from './http/router.ts'
+import { isOwnPath, type Route } from './http/router.ts'
 import { type ManagerState, noLeader, requireManager, unknownOutcome } from './node-state.ts'
 import type { ServerContext } from './server-context.ts'
 import { ClusterView, VIEW_HEADER } from './view/cluster-view.ts'
@@ -41,6 +46,12 @@ export interface ApiServerOptions {
   readonly version: string
 }
 
+/** Where the requests of a connection come from. */
+interface Origin extends Pick<Arrival, 'caller' | 'via'> {
+  /** The client sees the containers of all nodes, not only those of this machine. */
+  readonly seesCluster: boolean
+}
+
 const ASKS_FOR_CLUSTER = new RegExp(`^${VIEW_HEADER}: *cluster *\r$`, 'im')
 
 /** How long a request waits for a leader before it fails. */
@@ -56,7 +67,9 @@ export class ApiServer {
   readonly #options: ApiServerOptions
   readonly #engine: Engine
   readonly #events: EventHub
-  readonly #router: Router
+  readonly #table: RequestTable
+  readonly #door: Door
+  readonly #hostname = hostname()
   readonly #http: Server
   readonly #listeners: Listeners
   readonly #clusterView: ClusterView
@@ -67,8 +80,7 @@ export class ApiServer {
   #ownSocket = 'unix:///run/swarmd/swarmd.sock'
   /** The TCP address for clients with certificates from the cluster's CA. If there are several, it is the last one. */
   #guarded: { readonly host: string; readonly port: number } | undefined
-  /** Connections whose clients see the containers of all nodes, not only those of this machine. */
-  readonly #viewers = new WeakSet<object>()
+  readonly #origins = new WeakMap<object, Origin>()
 
   constructor(options: ApiServerOptions) {
     this.#options = options
@@ -86,18 +98,28 @@ export class ApiServer {
       remoteAddress: (nodeAddress) => this.#remoteAddress(nodeAddress),
       onLeader: (call, handle, url) => this.#onLeader(call, handle, url),
     }
-    this.#router = new Router(apiRoutes(context, options.supportBundle))
+    this.#table = new RequestTable(apiRoutes(context, options.supportBundle))
+    this.#door = new Door({ ...options, table: this.#table })
     // Requests have no time limit, because uploads (build, load) can take long.
     this.#http = createServer({ requestTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS })
     this.#http.on('request', (request: IncomingMessage, response: ServerResponse) => {
-      void this.#serve(request, response, false)
+      void this.#serve(request, response, this.#originOf(request))
     })
     this.#http.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       void this.#upgrade(request, socket, head)
     })
     this.#clusterView = new ClusterView({ ...options, events: this.#events, ownSocket: () => this.#ownSocket })
-    this.#listeners = new Listeners((socket, address) => this.#accept(socket, address.clusterView === true))
+    this.#listeners = new Listeners((socket, address, identity) => {
+      const from = address.kind === 'unix' ? address.path : (socket.remoteAddress ?? '')
+      const caller = { identity, from, node: this.#hostname }
+      this.#accept(socket, { caller, via: 'client', seesCluster: address.clusterView === true })
+    })
     this.#events.refresh()
+  }
+
+  /** Every request that has a name. All others are for admins. */
+  get requests(): readonly RequestName[] {
+    return this.#table.rows
   }
 
   /**
@@ -122,7 +144,7 @@ export class ApiServer {
   /** Connects to this API from inside the process. */
   dial(): Duplex {
     const [near, far] = duplexPair()
-    this.#accept(far, false)
+    this.#accept(far, this.#managerOrigin('tunnel', 'tunnel'))
     return near
   }
 
@@ -134,7 +156,7 @@ export class ApiServer {
   /** Serves a request that another manager forwarded to this node's control port. Its path begins with FORWARD_PREFIX. */
   handleForwarded(request: IncomingMessage, response: ServerResponse): void {
     request.url = (request.url ?? '/').slice(FORWARD_PREFIX.length)
-    void this.#serve(request, response, true)
+    void this.#serve(request, response, this.#managerOrigin('forwarded', request.socket.remoteAddress ?? ''))
   }
 
   async close(): Promise<void> {
@@ -143,66 +165,76 @@ export class ApiServer {
     this.#http.close()
   }
 
-  #accept(socket: Duplex, seesCluster: boolean): void {
-    if (seesCluster) this.#viewers.add(socket)
+  #managerOrigin(via: Via, from: string): Origin {
+    const caller: Caller = { identity: { kind: 'machine', name: 'manager' }, from, node: this.#hostname }
+    return { caller, via, seesCluster: false }
+  }
+
+  #accept(socket: Duplex, origin: Origin): void {
+    this.#origins.set(socket, origin)
     gate(socket, {
       serve: (each) => this.#http.emit('connection', each),
-      takeOver: (each, head) => void this.#takeOver(each, head),
+      takeOver: (each, head) => void this.#takeOver(each, head, origin),
     })
   }
 
-  async #takeOver(socket: Duplex, head: Buffer): Promise<void> {
+  #originOf(request: IncomingMessage): Origin {
+    const origin = this.#origins.get(request.socket)
+    assert(origin, 'the HTTP server gets its connections from #accept')
+    return request.headers[VIEW_HEADER] === 'cluster' ? { ...origin, seesCluster: true } : origin
+  }
+
+  async #takeOver(socket: Duplex, head: Buffer, origin: Origin): Promise<void> {
+    const text = head.toString('latin1')
+    const [, url = '/', rest = ''] = /^POST (\S+)([\s\S]*)$/.exec(text) ?? []
     try {
-      const text = head.toString('latin1')
-      const [, url = '/', rest = ''] = /^POST (\S+)([\s\S]*)$/.exec(text) ?? []
-      const target = parseTarget(url)
-      await this.#checkVersion(target)
-      if (this.#viewers.has(socket) || ASKS_FOR_CLUSTER.test(text)) {
-        await this.#clusterView.takeOver(target, socket, rest)
-        return
-      }
-      const versioned = await this.#engine.versionedUrl(url)
-      await passRaw(this.#engine, socket, Buffer.from(`POST ${versioned}${rest}`, 'latin1'))
+      await this.#door.enter(arrivalOf({ method: 'POST', url }, origin), async (visit) => {
+        await this.#checkVersion(visit.target)
+        if (origin.seesCluster || ASKS_FOR_CLUSTER.test(text)) await this.#clusterView.takeOver(visit, socket, rest)
+        else {
+          const versioned = await this.#engine.versionedUrl(url)
+          await passRaw(this.#engine, socket, Buffer.from(`POST ${versioned}${rest}`, 'latin1'))
+        }
+        return 101
+      })
     } catch (error) {
       refuseRaw(socket, error)
     }
   }
 
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+    const origin = this.#originOf(request)
     try {
-      const target = parseTarget(request.url ?? '/')
-      const { path } = target
-      if (this.#router.isOwn(path)) throw pageNotFound()
-      await this.#checkVersion(target)
-      if (this.#seesCluster(request) && this.#clusterView.concerns(request.method ?? 'GET', path)) {
-        await this.#clusterView.upgrade(request, socket, head)
-      } else await passUpgrade(this.#engine, request, socket, head)
+      await this.#door.enter(arrivalOf(request, origin), async (visit) => {
+        if (isOwnPath(visit.target.path)) throw pageNotFound()
+        await this.#checkVersion(visit.target)
+        if (origin.seesCluster && this.#clusterView.concerns(visit)) {
+          await this.#clusterView.upgrade(visit, request, socket, head)
+        } else await passUpgrade(this.#engine, request, socket, head)
+        return 101
+      })
     } catch (error) {
       refuseRaw(socket, error)
     }
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse, forwarded: boolean): Promise<void> {
-    const target = parseTarget(request.url ?? '/')
+  async #serve(request: IncomingMessage, response: ServerResponse, origin: Origin): Promise<void> {
+    const arrival = arrivalOf(request, origin)
+    const { path, minor } = arrival.target
     try {
       // Clients choose their API version from the answer to a ping, so only that one must show an engine that was just replaced.
-      const { newestMinor } = await (target.path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
+      const { newestMinor } = await (path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
       this.#setHeaders(response, newestMinor)
-      const version = acceptedMinor(target.minor, newestMinor)
-      if (
-        !forwarded &&
-        this.#seesCluster(request) &&
-        this.#clusterView.concerns(request.method ?? 'GET', target.path)
-      ) {
-        await this.#clusterView.serve(request, response, version)
-        return
-      }
-      const match = this.#router.match(request.method ?? 'GET', target.path)
-      if (match !== undefined) await this.#answer(request, response, target, version, match, forwarded)
-      else if (forwarded || this.#router.isOwn(target.path)) throw pageNotFound()
-      else await passThrough(this.#engine, request, response)
+      await this.#door.enter(arrival, async (visit) => {
+        const version = acceptedMinor(minor, newestMinor)
+        if (origin.seesCluster && this.#clusterView.concerns(visit)) {
+          await this.#clusterView.serve(visit, request, response, version)
+        } else if (visit.route) await this.#answer(visit, visit.route, request, response, version)
+        else if (visit.via === 'forwarded' || isOwnPath(path)) throw pageNotFound()
+        else await passThrough(this.#engine, request, response)
+        return response.statusCode
+      })
     } catch (error) {
-      this.#report(request, target, error)
       if (!response.destroyed) sendError(response, error)
     }
   }
@@ -212,10 +244,6 @@ export class ApiServer {
     acceptedMinor(minor, (await this.#engine.knownLimits()).newestMinor)
   }
 
-  #seesCluster(request: IncomingMessage): boolean {
-    return this.#viewers.has(request.socket) || request.headers[VIEW_HEADER] === 'cluster'
-  }
-
   #setHeaders(response: ServerResponse, newestMinor: number): void {
     response.setHeader('Api-Version', versionText(newestMinor))
     response.setHeader('Docker-Experimental', 'false')
@@ -223,29 +251,18 @@ export class ApiServer {
     response.setHeader('Server', `swarmd/${this.#options.version} (linux)`)
   }
 
-  #report(request: IncomingMessage, target: Target, error: unknown): void {
-    const fields = { method: request.method, path: target.path, code: errorCode(error), error: errorMessage(error) }
-    if (httpStatus(error) === 500 && !(error instanceof CodedError)) {
-      this.#options.log.error(
-        { ...fields, stack: error instanceof Error ? error.stack : undefined },
-        'API request failed',
-      )
-    } else this.#options.log.debug(fields, 'API request refused')
-  }
-
   async #answer(
+    visit: Visit,
+    route: Route,
     request: IncomingMessage,
     response: ServerResponse,
-    target: Target,
     version: number,
-    { route, id }: Match,
-    forwarded: boolean,
   ): Promise<void> {
     const body = route.streamsBody
       ? Buffer.alloc(0)
       : await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
     const { random } = this.#options
-    const call = new Call({ target, request, response, version, id, body, forwarded, random })
+    const call = new Call({ visit, request, response, version, body, random })
     switch (route.place) {
       case 'node':
         return route.handle(call)
@@ -264,7 +281,7 @@ export class ApiServer {
     await this.#untilLed(call, async () => {
       requireManager(this.#options.cluster.state())
       await this.#readIndex(call)
-      await handle(requireManager(this.#options.cluster.state()))
+      await handle(requireManager(call.state()))
       return 'answered'
     })
   }
@@ -281,7 +298,7 @@ export class ApiServer {
         // Checks that this manager still leads: a leader that has lost the connection to the other managers has old
         // state.
         if (call.method === 'GET') await this.#readIndex(call)
-        await handle(manager)
+        await handle(requireManager(call.state()))
         return 'answered'
       }
       return manager.leader === undefined ? 'retry' : forward(cluster, clock, manager.leader, call, url)
@@ -334,6 +351,13 @@ export class ApiServer {
       await sleep(clock, LEADER_RETRY_MS, call.signal)
     }
   }
+}
+
+function arrivalOf(
+  { method = 'GET', url = '/' }: Pick<IncomingMessage, 'method' | 'url'>,
+  { caller, via }: Origin,
+): Arrival {
+  return { caller, via, method, target: parseTarget(url) }
 }
 
 function pageNotFound(): CodedError {

@@ -12,7 +12,8 @@ import type { Call } from './http/call.ts'
 import type { ManagerState } from './node-state.ts'
 
 export interface ServerContext {
-  readonly cluster: ClusterAccess
+  /** The node's state is not here: a handler gets it from its call, cut to the caller's rights. */
+  readonly cluster: Omit<ClusterAccess, 'state'>
   readonly engine: Engine
   readonly parts: NetworkParts
   readonly pluginPlaces: PluginPlaces

@@ -17,13 +17,24 @@ export function accessRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: PATH,
+      action: 'administer',
+      object: 'user',
       handle: async (call, { view }) => sendJson(call, 200, listAccess(requireCluster(view), server.clock.wallMs())),
     },
-    { place: 'node', method: 'POST', path: PATH, handle: (call) => grant(server, call) },
+    {
+      place: 'node',
+      method: 'POST',
+      path: PATH,
+      action: 'administer',
+      object: 'user',
+      handle: (call) => grant(server, call),
+    },
     {
       place: 'leader',
       method: 'DELETE',
       path: '/swarmd/access/{id}',
+      action: 'administer',
+      object: 'user',
       handle: async (call, state) => {
         await revokeAccess(controlOf(server, state, call), call.id)
         sendEmpty(call, 204)
@@ -38,7 +49,7 @@ export function accessRoutes(server: ServerContext): readonly Route[] {
  */
 async function grant(server: ServerContext, call: Call): Promise<void> {
   const request = decodeJson(call, accessRequestDecoder)
-  const manager = requireManager(server.cluster.state())
+  const manager = requireManager(call.state())
   const address = parameter(call, 'address') || request.Address || server.remoteAddress(manager.nodeAddress)
   if (address === undefined) {
     throw refusal(

@@ -37,6 +37,9 @@ export function backupRoutes({ cluster, clock }: ServerContext): readonly Route[
       place: 'manager',
       method: 'GET',
       path: '/swarmd/backup',
+      action: 'administer',
+      object: 'cluster',
+      recorded: true,
       handle: (call, { view }) => send(call, () => view),
     },
     // Snapshots of earlier states are on this manager's disk, so this route also works without a leader, for example after the loss of the
@@ -45,8 +48,11 @@ export function backupRoutes({ cluster, clock }: ServerContext): readonly Route[
       place: 'node',
       method: 'GET',
       path: '/swarmd/snapshots/{id}/backup',
+      action: 'administer',
+      object: 'cluster',
+      recorded: true,
       handle: (call) => {
-        requireManager(cluster.state())
+        requireManager(call.state())
         return send(call, () => cluster.snapshotState(snapshotIndex(call.id)))
       },
     },

@@ -16,18 +16,24 @@ export function httpRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'GET',
       path: '/swarmd/routes/logs',
+      action: 'logs',
+      object: 'route',
       handle: (call, state) => streamAccessLog(server, call, state),
     },
     {
       place: 'manager',
       method: 'GET',
       path: '/swarmd/routes',
+      action: 'read',
+      object: 'route',
       handle: async (call, { view }) => sendJson(call, 200, listRoutes(view, server.clock.wallMs())),
     },
     {
       place: 'manager',
       method: 'GET',
       path: '/swarmd/routes/ca',
+      action: 'read',
+      object: 'route',
       handle: async (call, { view }) => {
         const root = view.get('certificate', ROOT_ID)
         if (!root) throw new CodedError('NO_SUCH_OBJECT', 'the cluster creates its web CA with the first https route')
@@ -38,6 +44,8 @@ export function httpRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: '/swarmd/routes/renew',
+      action: 'administer',
+      object: 'route',
       handle: async (call, state) =>
         sendJson(call, 200, { Host: await renewCertificate(state, parameter(call, 'host')) }),
     },

@@ -64,6 +64,9 @@ export function imagePushRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'POST',
       path: '/swarmd/images/push',
+      action: 'administer',
+      object: 'image',
+      recorded: true,
       handle: (call) => push(server, call),
     },
   ]
@@ -76,7 +79,7 @@ export function imagePushRoutes(server: ServerContext): readonly Route[] {
 async function push(server: ServerContext, call: Call): Promise<void> {
   const name = parameter(call, 'name')
   if (name === '') throw refusal('name is required: which image of this machine')
-  const { view, nodeId: self } = requireManager(server.cluster.state())
+  const { view, nodeId: self } = requireManager(call.state())
   const wanted = parameter(call, 'node')
     .split(',')
     .filter((name) => name !== '')

@@ -138,7 +138,7 @@ export function followService(
 
 async function* linesOf(
   call: Call,
-  cluster: ClusterAccess,
+  cluster: Pick<ClusterAccess, 'taskLogs'>,
   task: Task,
   options: LogOptions,
   multiplexed: boolean,

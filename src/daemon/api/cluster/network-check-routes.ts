@@ -23,9 +23,18 @@ export function networkCheckRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'GET',
       path: '/swarmd/network-check',
+      action: 'administer',
+      object: 'network',
       handle: (call, state) => check(server, call, state),
     },
-    { place: 'node', method: 'POST', path: '/swarmd/network-keys/rotate', handle: (call) => rotate(server, call) },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/swarmd/network-keys/rotate',
+      action: 'administer',
+      object: 'network',
+      handle: (call) => rotate(server, call),
+    },
   ]
 }
 
@@ -54,7 +63,7 @@ async function check(server: ServerContext, call: Call, state: ManagerState): Pr
 }
 
 async function rotate(server: ServerContext, call: Call): Promise<void> {
-  requireManager(server.cluster.state())
+  requireManager(call.state())
   await server.cluster.rotateNetworkKeys()
   sendEmpty(call, 204)
 }

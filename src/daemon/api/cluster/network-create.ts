@@ -18,10 +18,10 @@ const BUILT_IN: ReadonlySet<string> = new Set(['', 'overlay', 'host', 'null', ..
 export async function createNetworkRoute(server: ServerContext, call: Call): Promise<void> {
   const body = decodeJson(call, networkCreateDecoder)
   const ofCluster = !body.ConfigOnly && (body.Driver === 'overlay' || body.Ingress || body.Scope === 'swarm')
-  if (ofCluster) requireManager(server.cluster.state())
+  if (ofCluster) requireManager(call.state())
   if (!call.forwarded && !body.ConfigOnly) await checkDriver(server, call, body.Driver, ofCluster)
   if (!ofCluster) return createOnEngine(server, call, body.Name)
-  if (!call.forwarded) await checkOnEngine(server, body)
+  if (!call.forwarded) await checkOnEngine(server, call, body)
   await server.onLeader(call, async (state) => {
     const Id = await createNetwork(controlOf(server, state, call), networkSpecOf(body))
     sendJson(call, 201, { Id, Warning: networkWarnings(state.view, Id).join('; ') })
@@ -33,7 +33,7 @@ async function checkDriver(server: ServerContext, call: Call, driver: string, of
   if (ofCluster && (driver === 'host' || driver === 'null')) {
     throw new CodedError('FORBIDDEN', `only one instance of "${driver}" network is allowed`)
   }
-  if (BUILT_IN.has(driver) || server.cluster.state().kind === 'inactive') return
+  if (BUILT_IN.has(driver) || call.state().kind === 'inactive') return
   const plugin = await networkPlugin(driver, { ...server, places: server.pluginPlaces }, call.signal)
   // The engine is in no Swarm, so it would create a network that only seems to span the nodes.
   if (plugin?.isGlobal) {
@@ -44,21 +44,25 @@ async function checkDriver(server: ServerContext, call: Call, driver: string, of
 }
 
 async function createOnEngine(server: ServerContext, call: Call, name: string): Promise<void> {
-  const state = await managerState(server)
+  const state = await managerState(server, call)
   if (state?.view.byName('network', name) !== undefined) throw nameTaken(name)
   // The part of a removed cluster network may still have the name.
-  const left = state && networkPartOf((await localNetwork(server, name)) ?? {})
+  const left = state && networkPartOf((await localNetwork(server, call, name)) ?? {})
   if (left?.name === name && !left.hidden) await server.parts.remove(left)
   await passThrough(server.engine, call.request, call.response, call.body)
 }
 
 /** @throws {CodedError} CONFLICT, NO_SUCH_OBJECT */
-async function checkOnEngine(server: ServerContext, { Name, ConfigFrom }: NetworkCreateBody): Promise<void> {
-  const local = await localNetwork(server, Name)
+async function checkOnEngine(
+  server: ServerContext,
+  call: Call,
+  { Name, ConfigFrom }: NetworkCreateBody,
+): Promise<void> {
+  const local = await localNetwork(server, call, Name)
   // This node may still have its part of a removed network with the same name. That does not prevent the new network.
   if (local?.Name === Name && networkPartOf(local) === undefined) throw nameTaken(Name)
   const from = ConfigFrom?.Network ?? ''
-  const config = from === '' ? undefined : await localNetwork(server, from)
+  const config = from === '' ? undefined : await localNetwork(server, call, from)
   if (from !== '' && (config?.ConfigOnly !== true || config.Name !== from)) {
     throw new CodedError('NO_SUCH_OBJECT', `configuration network ${JSON.stringify(from)} does not exist`)
   }

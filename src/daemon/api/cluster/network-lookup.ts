@@ -3,6 +3,7 @@
 import { errorCode } from '../../../lib/errors.ts'
 import { unlessAbsent } from '../engine/absent-engine.ts'
 import { asObject, type JsonObject, parseJson } from '../engine/engine-json.ts'
+import type { Call } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 
@@ -10,14 +11,14 @@ import type { ServerContext } from '../server-context.ts'
  * Returns this manager's state once it is current, or its last known state if the cluster has no leader. undefined: this node is not a
  * manager.
  */
-export async function managerState(server: ServerContext): Promise<ManagerState | undefined> {
-  if (server.cluster.state().kind !== 'manager') return undefined
+export async function managerState(server: ServerContext, call: Call): Promise<ManagerState | undefined> {
+  if (call.state().kind !== 'manager') return undefined
   try {
     await server.cluster.readIndex()
   } catch (error) {
     if (errorCode(error) === undefined) throw error
   }
-  const state = server.cluster.state()
+  const state = call.state()
   return state.kind === 'manager' ? state : undefined
 }
 
@@ -25,13 +26,13 @@ export async function managerState(server: ServerContext): Promise<ManagerState 
  * Sends a request to the engine with `ask`. On a manager whose engine does not run, returns undefined, because a manager can still answer
  * with the cluster's networks.
  */
-export async function managersAnswer<T>(server: ServerContext, ask: () => Promise<T>): Promise<T | undefined> {
-  const state = server.cluster.state()
+export async function managersAnswer<T>(call: Call, ask: () => Promise<T>): Promise<T | undefined> {
+  const state = call.state()
   return state.kind === 'manager' ? unlessAbsent(state, ask) : ask()
 }
 
-export async function localNetwork(server: ServerContext, term: string): Promise<JsonObject | undefined> {
+export async function localNetwork(server: ServerContext, call: Call, term: string): Promise<JsonObject | undefined> {
   const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(term)}`)
-  const answer = await managersAnswer(server, () => server.engine.get(path))
+  const answer = await managersAnswer(call, () => server.engine.get(path))
   return answer?.status === 200 ? asObject(parseJson(answer.body)) : undefined
 }

@@ -38,11 +38,46 @@ const HIDDEN_NETWORKS: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS
 
 export function networkRoutes(server: ServerContext): readonly Route[] {
   return [
-    { place: 'node', method: 'GET', path: '/networks', handle: (call) => list(server, call) },
-    { place: 'node', method: 'GET', path: '/networks/{id}', handle: (call) => inspect(server, call) },
-    { place: 'node', method: 'POST', path: '/networks/prune', handle: (call) => prune(server, call) },
-    { place: 'node', method: 'POST', path: '/networks/create', handle: (call) => createNetworkRoute(server, call) },
-    { place: 'node', method: 'DELETE', path: '/networks/{id}', handle: (call) => remove(server, call) },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/networks',
+      action: 'read',
+      object: 'network',
+      handle: (call) => list(server, call),
+    },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/networks/{id}',
+      action: 'read',
+      object: 'network',
+      handle: (call) => inspect(server, call),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/networks/prune',
+      action: 'administer',
+      object: 'network',
+      handle: (call) => prune(server, call),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/networks/create',
+      action: 'deploy',
+      object: 'network',
+      handle: (call) => createNetworkRoute(server, call),
+    },
+    {
+      place: 'node',
+      method: 'DELETE',
+      path: '/networks/{id}',
+      action: 'deploy',
+      object: 'network',
+      handle: (call) => remove(server, call),
+    },
   ]
 }
 
@@ -89,12 +124,12 @@ async function list(server: ServerContext, call: Call): Promise<void> {
   const filters = parseFilters(parameter(call, 'filters'), NETWORK_FILTERS)
   const asked = async () =>
     server.engine.get(`${await server.engine.versionedPath(call.version, '/networks')}${call.search}`)
-  const answer = (await managersAnswer(server, asked)) ?? NO_NETWORKS
+  const answer = (await managersAnswer(call, asked)) ?? NO_NETWORKS
   if (answer.status !== 200) {
     sendText(call, answer.status, 'application/json', answer.body)
     return
   }
-  const state = await managerState(server)
+  const state = await managerState(server, call)
   const cluster = state === undefined ? [] : listNetworks(state.view, filters)
   const local = asList(parseJson(answer.body)).map(asObject)
   // The engine's list also contains this node's parts of cluster networks. They are skipped in `local`, because the
@@ -108,9 +143,9 @@ async function list(server: ServerContext, call: Call): Promise<void> {
 }
 
 /** This node's part of a cluster network, as the engine describes it. */
-async function partOf(server: ServerContext, clusterId: string): Promise<JsonObject | undefined> {
-  const part = await managersAnswer(server, () => server.parts.find(clusterId))
-  return part === undefined || part.hidden ? undefined : localNetwork(server, part.engineId)
+async function partOf(server: ServerContext, call: Call, clusterId: string): Promise<JsonObject | undefined> {
+  const part = await managersAnswer(call, () => server.parts.find(clusterId))
+  return part === undefined || part.hidden ? undefined : localNetwork(server, call, part.engineId)
 }
 
 function ambiguous(term: string): CodedError {
@@ -126,10 +161,10 @@ interface Found {
  * Finds a network by its full id, then by its name, then by a prefix of its id.
  * @throws {CodedError} AMBIGUOUS if the cluster and the engine each have a network of this name
  */
-async function resolve(server: ServerContext, term: string, scope: string): Promise<Found> {
-  const state = await managerState(server)
+async function resolve(server: ServerContext, call: Call, term: string, scope: string): Promise<Found> {
+  const state = await managerState(server, call)
   const cluster = state === undefined || scope === 'local' ? undefined : findOptional(state.view, 'network', term)
-  const found = scope === 'swarm' && state !== undefined ? undefined : await localNetwork(server, term)
+  const found = scope === 'swarm' && state !== undefined ? undefined : await localNetwork(server, call, term)
   const part = found && networkPartOf(found)
   if (part !== undefined) {
     if (part.hidden) return { cluster, local: undefined }
@@ -138,18 +173,18 @@ async function resolve(server: ServerContext, term: string, scope: string): Prom
       ? { cluster: owner, local: undefined }
       : { cluster: owner, local: found }
   }
-  if (cluster === undefined) return { cluster, local: found ?? (await partOf(server, term)) }
+  if (cluster === undefined) return { cluster, local: found ?? (await partOf(server, call, term)) }
   const isClusters = found === undefined || cluster.id === term || (found.Id !== term && found.Name !== term)
-  if (isClusters) return { cluster, local: await partOf(server, cluster.id) }
+  if (isClusters) return { cluster, local: await partOf(server, call, cluster.id) }
   if (found.Id !== term && cluster.spec.Name === term) throw ambiguous(term)
   return { cluster: undefined, local: found }
 }
 
 async function inspect(server: ServerContext, call: Call): Promise<void> {
-  const { cluster, local } = await resolve(server, call.id, parameter(call, 'scope'))
+  const { cluster, local } = await resolve(server, call, call.id, parameter(call, 'scope'))
   if (cluster !== undefined) {
     // The managers know neither the addresses nor the peers of a node-local network.
-    const state = isNodeLocal(cluster) ? undefined : await managerState(server)
+    const state = isNodeLocal(cluster) ? undefined : await managerState(server, call)
     const verbose = booleanParameter(call, 'verbose')
     const details = state === undefined ? {} : networkDetails(state.view, cluster, verbose)
     const status = state !== undefined && call.version >= 52 && { Status: networkStatus(state.view, cluster) }
@@ -159,7 +194,7 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
   }
   const part = local && networkPartOf(local)
   // A part outlives its network for a while. Compose would take it for the network, and not create a new one.
-  if (part !== undefined && server.cluster.state().kind === 'manager') throw noSuchNetwork(call.id)
+  if (part !== undefined && call.state().kind === 'manager') throw noSuchNetwork(call.id)
   if (part !== undefined) {
     const records = server.cluster.records()
     const details = records ? recordedDetails(records, part.clusterId, booleanParameter(call, 'verbose')) : {}
@@ -167,7 +202,7 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
   } else if (PREDEFINED.has(call.id) && parameter(call, 'scope') === 'swarm') {
     // Docker shows these predefined networks with scope `swarm` too, because every node has them. Services refer to them by name, so the
     // name is also shown as the id.
-    sendJson(call, 200, { ...(await localNetwork(server, call.id)), Id: call.id, Scope: 'swarm', Containers: {} })
+    sendJson(call, 200, { ...(await localNetwork(server, call, call.id)), Id: call.id, Scope: 'swarm', Containers: {} })
   } else if (HIDDEN_NETWORKS.has(call.id)) throw noSuchNetwork(call.id)
   else await passThrough(server.engine, call.request, call.response, call.body)
 }
@@ -203,7 +238,7 @@ async function prune(server: ServerContext, call: Call): Promise<void> {
       sendText(call, answer.status, 'application/json', answer.body)
       return
     }
-    if (server.cluster.state().kind !== 'manager') {
+    if (call.state().kind !== 'manager') {
       sendText(call, 200, 'application/json', answer.body)
       return
     }
@@ -233,20 +268,20 @@ async function releaseAttachments(server: ServerContext, call: Call): Promise<vo
 }
 
 async function remove(server: ServerContext, call: Call): Promise<void> {
-  const state = await managerState(server)
+  const state = await managerState(server, call)
   // The leader gets the network's full id from the manager that forwarded the request. It finds the id in the store, so
   // it does not search its own engine for the network.
   const known = state?.view.get('network', call.id)
-  const found = known === undefined ? await resolve(server, call.id, '') : undefined
+  const found = known === undefined ? await resolve(server, call, call.id, '') : undefined
   const id = (known ?? found?.cluster)?.id ?? call.removal.id
   if (id === undefined) {
     if (call.forwarded) throw managerRefusal('NOT_FOUND', `network ${call.id} not found`)
-    if (found?.local !== undefined && networkPartOf(found.local) !== undefined) requireManager(server.cluster.state())
+    if (found?.local !== undefined && networkPartOf(found.local) !== undefined) requireManager(call.state())
     if (HIDDEN_NETWORKS.has(call.id)) throw noSuchNetwork(call.id)
     await passThrough(server.engine, call.request, call.response, call.body)
     return
   }
-  requireManager(server.cluster.state())
+  requireManager(call.state())
   await releaseAttachments(server, call)
   await server.onLeader(
     call,

@@ -24,6 +24,8 @@ export function nodeStreamRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: '/swarmd/nodes/{id}/stream',
+      action: 'administer',
+      object: 'node',
       handle: async (call) => {
         if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may ask for streams of nodes')
         const { StreamId, NodeId, Address } = decodeJson(call, decoder)

@@ -42,6 +42,8 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'GET',
       path: '/nodes',
+      action: 'read',
+      object: 'node',
       handle: async (call, state) => {
         const nodes = listNodes(state.view, parseFilters(parameter(call, 'filters'), NODE_FILTERS))
         const sight = sightOf(state)
@@ -56,6 +58,8 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'GET',
       path: '/nodes/{id}',
+      action: 'read',
+      object: 'node',
       handle: async (call, state) =>
         sendJsonText(call, 200, encodeNode(find(state.view, 'node', call.id), sightOf(state))),
     },
@@ -63,6 +67,8 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: '/nodes/{id}/update',
+      action: 'administer',
+      object: 'node',
       handle: async (call, state) => {
         const version = versionParameter(call, 'node')
         const spec = decodeJson(call, nodeSpecDecoder)
@@ -90,6 +96,8 @@ function changeRoutes(
       place: 'leader',
       method: 'POST',
       path: `/${kind}s/{id}/update`,
+      action: 'deploy',
+      object: kind,
       handle: async (call, state) => {
         const spec = decodeJson(call, decoder, { untyped: true })
         await updateLabels(controlOf(server, state, call), kind, call.id, versionParameter(call, kind), spec)
@@ -100,6 +108,8 @@ function changeRoutes(
       place: 'leader',
       method: 'DELETE',
       path: `/${kind}s/{id}`,
+      action: 'deploy',
+      object: kind,
       handle: async (call, state) => {
         await removeUnused(controlOf(server, state, call), kind, call.id)
         sendEmpty(call, 204)
@@ -114,6 +124,8 @@ export function secretRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/secrets',
+      action: 'read',
+      object: 'secret',
       handle: async (call, state) => {
         const filters = parseFilters(parameter(call, 'filters'), SECRET_FILTERS)
         await sendList(call, server.clock, listSecretsOrConfigs(state.view, 'secret', filters).map(encodeSecret))
@@ -123,6 +135,8 @@ export function secretRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: '/secrets/create',
+      action: 'deploy',
+      object: 'secret',
       handle: async (call, state) => {
         const spec = decodeJson(call, secretSpecDecoder, { untyped: true })
         templatingSince137(call, 'secret', spec.Templating)
@@ -133,6 +147,8 @@ export function secretRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/secrets/{id}',
+      action: 'read',
+      object: 'secret',
       handle: async (call, state) => sendJsonText(call, 200, encodeSecret(find(state.view, 'secret', call.id))),
     },
     ...changeRoutes(server, 'secret', secretSpecDecoder),
@@ -145,6 +161,8 @@ export function configRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/configs',
+      action: 'read',
+      object: 'config',
       handle: async (call, state) => {
         const filters = parseFilters(parameter(call, 'filters'), CONFIG_FILTERS)
         const configs = listSecretsOrConfigs(state.view, 'config', filters)
@@ -162,6 +180,8 @@ export function configRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: '/configs/create',
+      action: 'deploy',
+      object: 'config',
       handle: async (call, state) => {
         const spec = decodeJson(call, configSpecDecoder, { untyped: true })
         templatingSince137(call, 'config', spec.Templating)
@@ -172,6 +192,8 @@ export function configRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/configs/{id}',
+      action: 'read',
+      object: 'config',
       handle: async (call, state) => sendJsonText(call, 200, encodeConfig(find(state.view, 'config', call.id))),
     },
     ...changeRoutes(server, 'config', configSpecDecoder),

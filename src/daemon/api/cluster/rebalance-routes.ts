@@ -28,17 +28,28 @@ export function rebalanceRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: PATH,
+      action: 'read',
+      object: 'service',
       handle: async (call, { view }) => {
         const named = call.query.getAll('service').map((input) => find(view, 'service', input))
         const services = named.length > 0 ? named : view.list('service')
         sendJson(call, 200, rebalanceStatus(view, services, server.clock.wallMs()))
       },
     },
-    { place: 'leader', method: 'POST', path: PATH, handle: (call, state) => begin(server, call, state) },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: PATH,
+      action: 'administer',
+      object: 'service',
+      handle: (call, state) => begin(server, call, state),
+    },
     {
       place: 'leader',
       method: 'POST',
       path: `${PATH}/stop`,
+      action: 'administer',
+      object: 'service',
       handle: async (call, state) => {
         const { Services = [] } = decodeJson(call, rebalanceRequestDecoder)
         for (const service of Services) await stopRebalance(controlOf(server, state, call), service)

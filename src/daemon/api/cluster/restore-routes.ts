@@ -20,6 +20,8 @@ export function restoreRoutes(server: ServerContext): readonly Route[] {
       place: 'node',
       method: 'POST',
       path: '/swarmd/restore',
+      action: 'administer',
+      object: 'machine',
       maxBodyBytes: MAX_BACKUP_BYTES,
       handle: (call) => restore(server, call),
     },
@@ -27,6 +29,8 @@ export function restoreRoutes(server: ServerContext): readonly Route[] {
       place: 'node',
       method: 'POST',
       path: '/swarmd/rejoin',
+      action: 'administer',
+      object: 'machine',
       handle: async (call) => {
         const { Address = '' } = decodeJson(call, rejoinDecoder)
         if (Address === '') throw refusal('the address of a manager is necessary')
@@ -39,7 +43,7 @@ export function restoreRoutes(server: ServerContext): readonly Route[] {
 
 /** The client decrypts the backup and sends the archive, so that this machine never gets the key of the backup. */
 async function restore({ cluster, engine, events }: ServerContext, call: Call): Promise<void> {
-  if (cluster.state().kind !== 'inactive') throw swarmExists()
+  if (call.state().kind !== 'inactive') throw swarmExists()
   const availability = (['active', 'pause', 'drain'] as const).find((each) => each === parameter(call, 'availability'))
   if (availability === undefined)
     throw refusal(`invalid availability ${JSON.stringify(parameter(call, 'availability'))}`)

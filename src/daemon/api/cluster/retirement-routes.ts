@@ -20,6 +20,8 @@ export function retirementRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'GET',
       path: '/swarmd/nodes/{id}/drain',
+      action: 'administer',
+      object: 'node',
       handle: async (call, { view }) => {
         const drain = drainOf(view, find(view, 'node', call.id), server.clock.wallMs())
         const { keeper } = server.cluster.volumeLoops()
@@ -31,26 +33,42 @@ export function retirementRoutes(server: ServerContext): readonly Route[] {
       place: 'node',
       method: 'GET',
       path: '/swarmd/retirement',
+      action: 'administer',
+      object: 'machine',
       handle: async (call) => {
         const { cluster } = server
         // Only a worker waits before it leaves.
-        sendJson(call, 200, { Holds: cluster.state().kind === 'worker' ? await cluster.ownProgress() : [] })
+        sendJson(call, 200, { Holds: call.state().kind === 'worker' ? await cluster.ownProgress() : [] })
       },
     },
-    { place: 'node', method: 'POST', path: '/swarm/leave', handle: (call) => leave(server, call) },
-    { place: 'node', method: 'DELETE', path: '/nodes/{id}', handle: (call) => remove(server, call) },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/swarm/leave',
+      action: 'administer',
+      object: 'machine',
+      handle: (call) => leave(server, call),
+    },
+    {
+      place: 'node',
+      method: 'DELETE',
+      path: '/nodes/{id}',
+      action: 'administer',
+      object: 'node',
+      handle: (call) => remove(server, call),
+    },
   ]
 }
 
 async function leave(server: ServerContext, call: Call): Promise<void> {
   const { cluster } = server
   const force = flagParameter(call, 'force')
-  const before = cluster.state()
+  const before = call.state()
   if (before.kind === 'worker' && !force) {
     await awaitOwnVolumes(server, call, before.nodeId)
     if (call.signal.aborted) return
   }
-  const state = cluster.state()
+  const state = call.state()
   if (state.kind === 'inactive') throw notInSwarm()
   if (state.kind === 'locked' && !force) {
     throw new CodedError(
@@ -80,7 +98,7 @@ async function awaitOwnVolumes(server: ServerContext, call: Call, nodeId: string
   const { cluster, clock } = server
   let known: readonly HoldJson[] | undefined
   const look = async (): Promise<readonly HoldJson[]> => {
-    const state = cluster.state()
+    const state = call.state()
     if (state.kind === 'error') return []
     // Another request may have made the machine leave, and even join again.
     if (!('nodeId' in state) || state.nodeId !== nodeId) throw notInSwarm()
@@ -120,7 +138,7 @@ async function remove(server: ServerContext, call: Call): Promise<void> {
 
 /** The leader checks again when it removes the node, so a follower that is behind may let the request pass. */
 async function awaitNodesVolumes({ cluster, clock }: ServerContext, call: Call): Promise<void> {
-  const { view } = requireManager(cluster.state())
+  const { view } = requireManager(call.state())
   const node = findOptional(view, 'node', call.id)
   if (!node) return
   const read = (): readonly HoldJson[] => {
@@ -129,7 +147,7 @@ async function awaitNodesVolumes({ cluster, clock }: ServerContext, call: Call):
   }
   const look = async (): Promise<readonly HoldJson[]> => {
     await cluster.readIndex().catch(() => {
-      requireManager(cluster.state())
+      requireManager(call.state())
       throw noLeader()
     })
     return read()

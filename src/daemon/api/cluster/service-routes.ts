@@ -80,11 +80,20 @@ async function explainNetwork(server: ServerContext, error: unknown): Promise<ne
 
 export function serviceRoutes(server: ServerContext): readonly Route[] {
   return [
-    { place: 'manager', method: 'GET', path: '/services', handle: (call, state) => list(server, call, state) },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/services',
+      action: 'read',
+      object: 'service',
+      handle: (call, state) => list(server, call, state),
+    },
     {
       place: 'leader',
       method: 'POST',
       path: '/services/create',
+      action: 'deploy',
+      object: 'service',
       handle: async (call, state) => {
         const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
         const { id, warnings } = await createService(controlOf(server, state, call), spec, registryAuth(call)).catch(
@@ -97,6 +106,8 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/services/{id}',
+      action: 'read',
+      object: 'service',
       handle: async (call, state) => {
         const defaults = booleanParameter(call, 'insertDefaults')
         const service = find(state.view, 'service', call.id)
@@ -108,6 +119,8 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: '/services/{id}/update',
+      action: 'operate',
+      object: 'service',
       handle: async (call, state) => {
         const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
         const warnings = await updateService(controlOf(server, state, call), {
@@ -125,6 +138,8 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'DELETE',
       path: '/services/{id}',
+      action: 'deploy',
+      object: 'service',
       handle: async (call, state) => {
         await removeService(controlOf(server, state, call), call.id)
         sendEmpty(call, 200)
@@ -134,6 +149,8 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'GET',
       path: '/services/{id}/logs',
+      action: 'logs',
+      object: 'service',
       handle: async (call, state) => {
         const service = find(state.view, 'service', call.id)
         requireContainerService(service)
@@ -148,6 +165,8 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/tasks',
+      action: 'read',
+      object: 'task',
       handle: async (call, state) => {
         const tasks = listTasks(state.view, parseFilters(parameter(call, 'filters'), TASK_FILTERS))
         await sendList(
@@ -163,12 +182,16 @@ export function serviceRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/tasks/{id}',
+      action: 'read',
+      object: 'task',
       handle: async (call, state) => sendJsonText(call, 200, encodeTask(state.view, find(state.view, 'task', call.id))),
     },
     {
       place: 'leader',
       method: 'GET',
       path: '/tasks/{id}/logs',
+      action: 'logs',
+      object: 'task',
       handle: async (call, state) => {
         const task = find(state.view, 'task', call.id)
         await streamLogs(call, server, state, {

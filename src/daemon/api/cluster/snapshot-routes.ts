@@ -16,8 +16,10 @@ export function snapshotRoutes({ cluster }: ServerContext): readonly Route[] {
       place: 'node',
       method: 'GET',
       path: '/swarmd/snapshots',
+      action: 'administer',
+      object: 'cluster',
       handle: async (call) => {
-        requireManager(cluster.state())
+        requireManager(call.state())
         sendJson(call, 200, cluster.snapshots().map(shown))
       },
     },
@@ -25,8 +27,10 @@ export function snapshotRoutes({ cluster }: ServerContext): readonly Route[] {
       place: 'node',
       method: 'GET',
       path: '/swarmd/snapshots/{id}',
+      action: 'administer',
+      object: 'cluster',
       handle: async (call) => {
-        requireManager(cluster.state())
+        requireManager(call.state())
         sendJson(call, 200, contents(await cluster.snapshotState(snapshotIndex(call.id))))
       },
     },

@@ -14,6 +14,8 @@ export function stackRoutes(): readonly Route[] {
       place: 'manager',
       method: 'POST',
       path: '/swarmd/stacks/{id}/plan',
+      action: 'deploy',
+      object: 'stack',
       handle: async (call, state) => {
         if (call.id === '') throw refusal('invalid stack name: ""')
         sendJson(call, 200, planStackDeployment(state.view, call.id, decodeJson(call, wantedStackDecoder)))
@@ -23,6 +25,8 @@ export function stackRoutes(): readonly Route[] {
       place: 'manager',
       method: 'POST',
       path: '/swarmd/plan',
+      action: 'deploy',
+      object: 'stack',
       handle: async (call, state) =>
         sendJson(call, 200, planStackDeployment(state.view, ANY_STACK, decodeJson(call, wantedStackDecoder))),
     },

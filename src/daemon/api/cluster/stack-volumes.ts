@@ -33,6 +33,8 @@ export function stackVolumeRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'DELETE',
       path: '/swarmd/stacks/{id}/volumes',
+      action: 'administer',
+      object: 'stack',
       handle: (call, state) => removeAll(server, call, state),
     },
   ]

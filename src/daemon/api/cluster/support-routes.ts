@@ -12,5 +12,15 @@ export function supportRoutes(bundle: (() => Promise<Buffer>) | undefined): read
     response.writeHead(200, { 'Content-Type': 'application/gzip', 'Content-Length': body.length })
     response.end(body)
   }
-  return [{ place: 'node', method: 'GET', path: '/swarmd/support-bundle', handle }]
+  return [
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/swarmd/support-bundle',
+      action: 'administer',
+      object: 'machine',
+      recorded: true,
+      handle,
+    },
+  ]
 }

@@ -31,14 +31,33 @@ export function swarmRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/swarm',
+      action: 'administer',
+      object: 'cluster',
+      recorded: true,
       handle: async (call, state) => sendJsonText(call, 200, encodeSwarm(requireCluster(state.view))),
     },
-    { place: 'node', method: 'POST', path: '/swarm/init', handle: (call) => init(server, call) },
-    { place: 'node', method: 'POST', path: '/swarm/join', handle: (call) => join(server, call) },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/swarm/init',
+      action: 'administer',
+      object: 'machine',
+      handle: (call) => init(server, call),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/swarm/join',
+      action: 'administer',
+      object: 'machine',
+      handle: (call) => join(server, call),
+    },
     {
       place: 'leader',
       method: 'POST',
       path: '/swarm/update',
+      action: 'administer',
+      object: 'cluster',
       handle: async (call, state) => {
         const rotate = {
           workerToken: booleanParameter(call, 'rotateWorkerToken'),
@@ -57,6 +76,9 @@ export function swarmRoutes(server: ServerContext): readonly Route[] {
       place: 'manager',
       method: 'GET',
       path: '/swarm/unlockkey',
+      action: 'administer',
+      object: 'cluster',
+      recorded: true,
       handle: async (call, state) =>
         sendJson(call, 200, { UnlockKey: showUnlockKey(requireCluster(state.view).unlockKey) }),
     },
@@ -64,8 +86,10 @@ export function swarmRoutes(server: ServerContext): readonly Route[] {
       place: 'node',
       method: 'POST',
       path: '/swarm/unlock',
+      action: 'administer',
+      object: 'machine',
       handle: async (call) => {
-        const state = cluster.state()
+        const state = call.state()
         if (state.kind !== 'locked') {
           requireManager(state)
           throw new CodedError('NOT_LOCKED', 'swarm is not locked')
@@ -105,7 +129,7 @@ export function enginesSwarmProblem(engine: Engine, info: Readonly<Record<string
 
 async function init(server: ServerContext, call: Call): Promise<void> {
   const body = decodeJson(call, initDecoder)
-  const state = server.cluster.state()
+  const state = call.state()
   if (state.kind !== 'inactive' && !body.ForceNewCluster) throw swarmExists()
   // ForceNewCluster starts from a manager's state, so it is refused on a worker. On a machine in no cluster, the flag has no effect.
   if (state.kind !== 'inactive') requireManager(state)
@@ -146,7 +170,7 @@ async function init(server: ServerContext, call: Call): Promise<void> {
 
 async function join(server: ServerContext, call: Call): Promise<void> {
   const body = decodeJson(call, joinDecoder)
-  if (server.cluster.state().kind !== 'inactive') throw swarmExists()
+  if (call.state().kind !== 'inactive') throw swarmExists()
   validateJoin(body)
   await refuseEnginesSwarm(server.engine)
   await server.cluster.join({

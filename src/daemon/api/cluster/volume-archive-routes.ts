@@ -48,16 +48,44 @@ interface Place {
 export function volumeArchiveRoutes(server: ServerContext): readonly Route[] {
   const [path, onNode] = ['/swarmd/volumes/{id}/archive', '/swarmd/node-volumes/{id}/archive']
   return [
-    { place: 'manager', method: 'GET', path, handle: (call, { view }) => passOn(server, call, view, backupPlace) },
+    {
+      place: 'manager',
+      method: 'GET',
+      path,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
+      handle: (call, { view }) => passOn(server, call, view, backupPlace),
+    },
     {
       place: 'manager',
       method: 'PUT',
       path,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
       streamsBody: true,
       handle: (call, { view }) => passOn(server, call, view, restorePlace),
     },
-    { place: 'node', method: 'GET', path: onNode, handle: (call) => backUp(server, call) },
-    { place: 'node', method: 'PUT', path: onNode, streamsBody: true, handle: (call) => restore(server, call) },
+    {
+      place: 'node',
+      method: 'GET',
+      path: onNode,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
+      handle: (call) => backUp(server, call),
+    },
+    {
+      place: 'node',
+      method: 'PUT',
+      path: onNode,
+      action: 'administer',
+      object: 'volume',
+      recorded: true,
+      streamsBody: true,
+      handle: (call) => restore(server, call),
+    },
   ]
 }
 

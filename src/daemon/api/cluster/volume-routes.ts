@@ -1,5 +1,6 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. Docker's own `/volumes` stays the engine's.
 
+import type { Action } from '../../../api/people/rights.ts'
 import { list as listOf, object, taskCount, text } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../../api/volumes/json.ts'
@@ -35,11 +36,14 @@ export function volumeRoutes(server: ServerContext): readonly Route[] {
   const route = (
     method: string,
     path: string,
+    action: Action,
     handle: (call: Call, context: UpkeepContext) => Promise<void>,
   ): Route => ({
     place: 'leader',
     method,
     path,
+    action,
+    object: 'volume',
     handle: async (call, state) => {
       requireVolumeRecords(state.view)
       const context = upkeepOf(server, state, call)
@@ -48,30 +52,34 @@ export function volumeRoutes(server: ServerContext): readonly Route[] {
     },
   })
   return [
-    route('GET', '/swarmd/volumes', list),
-    route('GET', '/swarmd/volumes/{id}', async (call, context) => show(call, context, call.id)),
-    route('POST', '/swarmd/volumes/{id}/move', move),
-    route('DELETE', '/swarmd/volumes/{id}/move', async (call, context) => {
+    route('GET', '/swarmd/volumes', 'read', list),
+    route('GET', '/swarmd/volumes/{id}', 'read', async (call, context) => show(call, context, call.id)),
+    route('POST', '/swarmd/volumes/{id}/move', 'administer', move),
+    route('DELETE', '/swarmd/volumes/{id}/move', 'administer', async (call, context) => {
       await stopMove(context, call.id)
       sendEmpty(call, 204)
     }),
-    route('POST', '/swarmd/volumes/{id}/copy', async (call, context) => {
+    route('POST', '/swarmd/volumes/{id}/copy', 'administer', async (call, context) => {
       await copyVolume(context, call.id, parameter(call, 'node'))
       show(call, context, call.id)
     }),
-    route('POST', '/swarmd/volumes/{id}/use', async (call, context) =>
+    route('POST', '/swarmd/volumes/{id}/use', 'administer', async (call, context) =>
       sendJson(call, 200, await useVolume(context, call.id)),
     ),
-    route('POST', '/swarmd/volume-claims', async (call, context) => {
+    route('POST', '/swarmd/volume-claims', 'administer', async (call, context) => {
       await claimVolume(context, decodeJson(call, claimDecoder))
       sendEmpty(call, 204)
     }),
-    route('DELETE', '/swarmd/volumes/{id}', async (call, context) => {
+    route('DELETE', '/swarmd/volumes/{id}', 'administer', async (call, context) => {
       await removeVolume(context, call.id, flagParameter(call, 'force'))
       sendEmpty(call, 204)
     }),
-    route('POST', '/swarmd/volumes/prune', async (call, context) => sendJson(call, 200, await pruneVolumes(context))),
-    route('GET', '/swarmd/volume-check', async (call, context) => sendJson(call, 200, await checkVolumes(context))),
+    route('POST', '/swarmd/volumes/prune', 'administer', async (call, context) =>
+      sendJson(call, 200, await pruneVolumes(context)),
+    ),
+    route('GET', '/swarmd/volume-check', 'administer', async (call, context) =>
+      sendJson(call, 200, await checkVolumes(context)),
+    ),
   ]
 }
 

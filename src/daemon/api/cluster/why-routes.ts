@@ -17,7 +17,14 @@ const MAX_LIMIT = 100
 
 export function whyRoutes(server: ServerContext): readonly Route[] {
   return [
-    { place: 'manager', method: 'GET', path: '/swarmd/why', handle: (call, state) => answer(server, call, state) },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: '/swarmd/why',
+      action: 'read',
+      object: 'service',
+      handle: (call, state) => answer(server, call, state),
+    },
   ]
 }
 

@@ -13,8 +13,22 @@ import { type NetworkNames, networkIdsOf, shownContainer } from './network-view.
 export function containerRoutes(server: ServerContext): readonly Route[] {
   const exposed = new ExposedPorts(server.engine)
   return [
-    { place: 'node', method: 'GET', path: '/containers/json', handle: (call) => list(server, exposed, call) },
-    { place: 'node', method: 'GET', path: '/containers/{id}/json', handle: (call) => inspect(server, call) },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/containers/json',
+      action: 'read',
+      object: 'container',
+      handle: (call) => list(server, exposed, call),
+    },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/containers/{id}/json',
+      action: 'read',
+      object: 'container',
+      handle: (call) => inspect(server, call),
+    },
   ]
 }
 
@@ -29,7 +43,7 @@ async function list(server: ServerContext, exposed: ExposedPorts, call: Call): P
   const answer = await server.engine.get(`${path}${search}`)
   const containers = answer.status === 200 ? asList(parseJson(answer.body)).map(asObject) : []
   const wanted = tasksExcluded(call.query) ? withoutTasks(containers, call.query) : containers
-  const names = await namesOf(server, wanted.flatMap(networkIdsOf))
+  const names = await namesOf(server, call, wanted.flatMap(networkIdsOf))
   const shown = await Promise.all(
     wanted.map(async (container) => {
       const named = shownContainer(container, names)
@@ -91,7 +105,7 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
   const path = await server.engine.versionedPath(call.version, `/containers/${encodeURIComponent(call.id)}/json`)
   const answer = await server.engine.get(`${path}${call.search}`)
   const container = answer.status === 200 ? asObject(parseJson(answer.body)) : {}
-  const names = await namesOf(server, networkIdsOf(container))
+  const names = await namesOf(server, call, networkIdsOf(container))
   const named = shownContainer(container, names)
   const isExposed = asObject(container.State).Running === true && isOnCluster(container, names)
   const shown = isExposed ? withExposedPorts(named) : named

@@ -88,6 +88,7 @@ async function past(server: ServerContext, call: Call, path: string, filters: Fi
   }
   const shown = await shownLines(
     server,
+    call,
     answer.body.split('\n').filter((line) => line.trim() !== ''),
   )
   const own = recorded(hub, filters, span).map((event) => encodeEvent(event).trimEnd())
@@ -121,7 +122,7 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
   const ended = new AbortController()
   passLines(
     incoming,
-    (lines) => shownLines(server, lines),
+    (lines) => shownLines(server, call, lines),
     write,
     () => ended.abort(),
   )
@@ -148,10 +149,10 @@ export function opened(engine: Engine, outgoing: ClientRequest): Promise<Incomin
  * Rewrites the engine's events, each on its own line: networks get their names in the cluster, and events of swarmd's hidden networks are
  * left out.
  */
-async function shownLines(server: ServerContext, lines: readonly string[]): Promise<readonly string[]> {
+async function shownLines(server: ServerContext, call: Call, lines: readonly string[]): Promise<readonly string[]> {
   const concerned = lines.map((line) => (OURS.test(line) ? asObject(parseJson(line)) : undefined))
   const ids = concerned.flatMap((event) => (event?.Type === 'network' ? [asText(asObject(event.Actor).ID)] : []))
-  const names = await namesOf(server, ids)
+  const names = await namesOf(server, call, ids)
   return lines.flatMap((line, at) => {
     const event = concerned[at]
     if (event === undefined) return [line]

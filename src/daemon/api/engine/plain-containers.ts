@@ -25,16 +25,46 @@ export function plainContainerRoutes(server: ServerContext): readonly Route[] {
   const ways = new WaysOut(server)
   const spares = new SpareNameServers(server)
   return [
-    { place: 'node', method: 'POST', path: '/containers/create', handle: (call) => create(server, spares, call) },
-    { place: 'node', method: 'POST', path: '/networks/{id}/connect', handle: (call) => connect(server, ways, call) },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/containers/create',
+      action: 'administer',
+      object: 'container',
+      handle: (call) => create(server, spares, call),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/networks/{id}/connect',
+      action: 'administer',
+      object: 'network',
+      handle: (call) => connect(server, ways, call),
+    },
     {
       place: 'node',
       method: 'POST',
       path: '/networks/{id}/disconnect',
+      action: 'administer',
+      object: 'network',
       handle: (call) => disconnect(server, ways, call),
     },
-    { place: 'node', method: 'POST', path: '/containers/{id}/start', handle: (call) => start(server, ways, call) },
-    { place: 'node', method: 'POST', path: '/containers/{id}/restart', handle: (call) => start(server, ways, call) },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/containers/{id}/start',
+      action: 'administer',
+      object: 'container',
+      handle: (call) => start(server, ways, call),
+    },
+    {
+      place: 'node',
+      method: 'POST',
+      path: '/containers/{id}/restart',
+      action: 'administer',
+      object: 'container',
+      handle: (call) => start(server, ways, call),
+    },
   ]
 }
 

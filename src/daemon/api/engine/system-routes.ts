@@ -22,18 +22,34 @@ export function systemRoutes(server: ServerContext): readonly Route[] {
     response.setHeader('Cache-Control', 'no-cache, no-store, must-revalidate')
     response.setHeader('Pragma', 'no-cache')
     if (builderVersion !== '') response.setHeader('Builder-Version', builderVersion)
-    response.setHeader('Swarm', swarmHeader(server.cluster.state()))
+    response.setHeader('Swarm', swarmHeader(call.state()))
     sendText(call, 200, 'text/plain; charset=utf-8', call.method === 'HEAD' ? '' : 'OK')
   }
   return [
-    { place: 'node', method: 'GET', path: '/_ping', handle: ping },
-    { place: 'node', method: 'HEAD', path: '/_ping', handle: ping },
-    { place: 'node', method: 'GET', path: '/version', handle: (call) => version(server, call) },
-    { place: 'node', method: 'GET', path: '/info', handle: (call) => info(server, call) },
+    { place: 'node', method: 'GET', path: '/_ping', action: 'read', object: 'api', handle: ping },
+    { place: 'node', method: 'HEAD', path: '/_ping', action: 'read', object: 'api', handle: ping },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/version',
+      action: 'read',
+      object: 'api',
+      handle: (call) => version(server, call),
+    },
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/info',
+      action: 'read',
+      object: 'machine',
+      handle: (call) => info(server, call),
+    },
     {
       place: 'node',
       method: 'GET',
       path: '/events',
+      action: 'read',
+      object: 'event',
       handle: (call) => streamEvents(server, call),
     },
   ]
@@ -44,9 +60,9 @@ export function systemRoutes(server: ServerContext): readonly Route[] {
  * @returns the engine's answer; {} if the engine is unreachable but this node is in a cluster; undefined if the engine answered with an
  *   error, which the client has then received
  */
-async function fromEngine({ engine, cluster }: ServerContext, call: Call, path: string) {
+async function fromEngine({ engine }: ServerContext, call: Call, path: string) {
   const asked = async () => engine.get(await engine.versionedPath(call.version, path))
-  const answer = await unlessAbsent(cluster.state(), asked)
+  const answer = await unlessAbsent(call.state(), asked)
   if (answer === undefined) return {}
   const body = parseJson(answer.body)
   if (answer.status === 200 && body !== undefined) return asObject(body)
@@ -80,7 +96,7 @@ async function version(server: ServerContext, call: Call): Promise<void> {
 async function info(server: ServerContext, call: Call): Promise<void> {
   const own = await fromEngine(server, call, '/info')
   if (own === undefined) return
-  const state = server.cluster.state()
+  const state = call.state()
   const { swarm, labels, ...told } = swarmInfo(state)
   const warnings = [...told.warnings, ...pressureWarnings(state, server.cluster.diskPressure())]
   const { Swarm: _engines, ...rest } = own

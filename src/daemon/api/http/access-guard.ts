@@ -6,6 +6,7 @@ import { constants, type X509Certificate } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { TLSSocket, TlsOptions } from 'node:tls'
 import type { Cluster } from '../../../api/objects.ts'
+import type { Identity } from '../../../api/people/caller.ts'
 import { accessesOf } from '../../../api/remote-access.ts'
 import { realClock } from '../../../lib/awake-clock.ts'
 import { type Clock, sleep, type Timer } from '../../../lib/clock.ts'
@@ -20,7 +21,7 @@ import { trustOf } from '../../../manager/ca/root-rotation.ts'
 import { accessState } from '../../../manager/control/remote-access.ts'
 import { machineAddresses } from '../../addresses.ts'
 import type { ClusterAccess } from '../cluster-access.ts'
-import type { ConnectionGuard } from './connections.ts'
+import { ANONYMOUS, type ConnectionGuard } from './connections.ts'
 
 export interface AccessGuardOptions {
   readonly cluster: ClusterAccess
@@ -103,10 +104,10 @@ export class AccessGuard implements ConnectionGuard {
     return this.#credentials.options
   }
 
-  /** Resolves if the client may use the API. @throws {CodedError} FORBIDDEN with the reason */
-  async admit(socket: TLSSocket): Promise<void> {
+  /** @throws {CodedError} FORBIDDEN with the reason */
+  async admit(socket: TLSSocket): Promise<Identity> {
     const { verify, cluster, clock, log } = this.#options
-    if (!verify) return
+    if (!verify) return ANONYMOUS
     const isCurrent = new AbortController()
     const read = cluster.readIndex().then(
       () => isCurrent.abort(),
@@ -127,6 +128,8 @@ export class AccessGuard implements ConnectionGuard {
       this.#live.get(socket)?.timer.cancel()
       this.#live.delete(socket)
     })
+    const name = accessName(certificate, this.#cluster()?.id ?? '') ?? ''
+    return { kind: 'user', name, serial: certificate.serialNumber }
   }
 
   /**

@@ -4,6 +4,8 @@ import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatus } from '../../../api/error-status.ts'
 import { LIMITS } from '../../../api/limits.ts'
+import type { Caller } from '../../../api/people/caller.ts'
+import type { Rights } from '../../../api/people/rights.ts'
 import { type Decoder, decodeBody } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
@@ -11,16 +13,20 @@ import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Random } from '../../../lib/random.ts'
 import { shortMessage } from '../../../lib/short-message.ts'
 import type { Removal } from '../../../manager/control/context.ts'
+import type { Visit } from '../door/visit.ts'
 import type { Target } from './api-version.ts'
 
-export interface CallOptions extends Pick<Call, 'request' | 'response' | 'version' | 'id' | 'body' | 'forwarded'> {
-  readonly target: Target
+export interface CallOptions extends Pick<Call, 'visit' | 'request' | 'response' | 'version' | 'body'> {
   readonly random: Random
 }
 
 const OBJECT_ID = /^[0-9a-z]{25}$/
 
 export class Call implements Target {
+  readonly visit: Visit
+  readonly caller: Caller
+  readonly rights: Rights
+  readonly state: Visit['state']
   readonly minor: number | undefined
   readonly path: string
   readonly query: URLSearchParams
@@ -48,16 +54,22 @@ export class Call implements Target {
   readonly removal: Removal
   #signal: AbortSignal | undefined
 
-  constructor({ target, request, response, version, id, body, forwarded, random }: CallOptions) {
+  constructor({ visit, request, response, version, body, random }: CallOptions) {
+    const { target } = visit
+    const forwarded = visit.via === 'forwarded'
+    this.visit = visit
+    this.caller = visit.caller
+    this.rights = visit.rights
+    this.state = visit.state
     this.minor = target.minor
     this.path = target.path
     this.query = target.query
     this.search = target.search
     this.request = request
     this.response = response
-    this.method = request.method ?? 'GET'
+    this.method = visit.method
     this.version = version
-    this.id = id
+    this.id = visit.id
     this.body = body
     this.forwarded = forwarded
     // Only managers bring these ids along: clients cannot choose them.

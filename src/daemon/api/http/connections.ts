@@ -3,7 +3,8 @@
 import { once } from 'node:events'
 import { chmod, chown, unlink } from 'node:fs/promises'
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { createServer as createTlsServer, type TLSSocket, type TlsOptions } from 'node:tls'
+import { createServer as createTlsServer, TLSSocket, type TlsOptions } from 'node:tls'
+import type { Identity } from '../../../api/people/caller.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { refuseRaw } from '../engine/pass-through.ts'
 
@@ -14,18 +15,22 @@ export interface ConnectionGuard {
    * be closed.
    */
   credentials(): TlsOptions | undefined
-  /** Rejects if the client may not use the API. The client receives the error's message. */
-  admit(socket: TLSSocket): Promise<void>
+  /** Resolves with who the client is. Rejects if he may not use the API; the client receives the error's message. */
+  admit(socket: TLSSocket): Promise<Identity>
 }
 
 /**
  * `clusterView`: clients of this socket see the containers of all nodes.
+ * `identity`: who all clients of the unix socket are; by default the machine itself.
  * `groupId`: the group that may use the unix socket besides root (mode 0660).
  */
 export type ListenAddress = { readonly clusterView?: boolean } & (
-  | { readonly kind: 'unix'; readonly path: string; readonly groupId?: number }
+  | { readonly kind: 'unix'; readonly path: string; readonly identity?: Identity; readonly groupId?: number }
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number; readonly tls?: TlsOptions | ConnectionGuard }
 )
+
+/** A client of a TCP port that asks for no certificate. */
+export const ANONYMOUS: Identity = { kind: 'machine', name: 'anonymous' }
 
 const DEFAULT_TCP_PORT = 2375
 /** Size of a socket's buffer. Whole files pass through these sockets, and Node's default of 16 KiB would lead to many small writes. */
@@ -50,12 +55,14 @@ export function parseListenAddress(text: string): ListenAddress {
   return { kind: 'tcp', host: (tcp[1] ?? '').replace(/^\[|\]$/g, '') || '127.0.0.1', port }
 }
 
+type Accept = (socket: Socket, address: ListenAddress, identity: Identity) => void
+
 export class Listeners {
-  readonly #accept: (socket: Socket, address: ListenAddress) => void
+  readonly #accept: Accept
   readonly #servers: { readonly server: Server; readonly address: ListenAddress }[] = []
   readonly #sockets = new Set<Socket>()
 
-  constructor(accept: (socket: Socket, address: ListenAddress) => void) {
+  constructor(accept: Accept) {
     this.#accept = accept
   }
 
@@ -64,10 +71,10 @@ export class Listeners {
    * @throws {CodedError} ADDRESS_IN_USE
    */
   async listen(address: ListenAddress): Promise<number | undefined> {
-    const accept = (socket: Socket) => {
+    const accept = (socket: Socket, identity = unguardedIdentity(socket, address)) => {
       // Handlers learn of a lost client from 'close'. Without this listener, an error would stop the process.
       socket.on('error', () => {})
-      this.#accept(socket, address)
+      this.#accept(socket, address, identity)
     }
     const options = { allowHalfOpen: true, highWaterMark: AHEAD_BYTES }
     const tls = address.kind === 'tcp' ? address.tls : undefined
@@ -115,11 +122,22 @@ export class Listeners {
   }
 }
 
-function guardedServer(options: TlsOptions, guard: ConnectionGuard, accept: (socket: Socket) => void): Server {
+/** Whoever reaches these sockets is an admin. A certificate from files only gives him a name. */
+function unguardedIdentity(socket: Socket, address: ListenAddress): Identity {
+  if (address.kind === 'unix') return address.identity ?? { kind: 'machine', name: 'local' }
+  const name: unknown = socket instanceof TLSSocket && socket.authorized && socket.getPeerCertificate().subject?.CN
+  return typeof name === 'string' ? { kind: 'machine', name } : ANONYMOUS
+}
+
+function guardedServer(
+  options: TlsOptions,
+  guard: ConnectionGuard,
+  accept: (socket: Socket, identity: Identity) => void,
+): Server {
   const server = createTlsServer({ ...options, requestCert: true, rejectUnauthorized: false }, (socket) => {
     socket.on('error', () => {})
     guard.admit(socket).then(
-      () => accept(socket),
+      (identity) => accept(socket, identity),
       // HTTP clients read a response only after they have sent a request, so the refusal waits for the request.
       (error: unknown) => socket.once('data', () => refuseRaw(socket, error)),
     )

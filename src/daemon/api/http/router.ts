@@ -1,40 +1,30 @@
 // Finds the route for a request's method and path. Each route says where the request is answered: on this node, on any manager, or on the
 // leader.
 
+import type { RequestName } from '../door/request-name.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { Call } from './call.ts'
 
 type Handle<Context extends unknown[]> = (call: Call, ...context: Context) => Promise<void>
 
-export type Route = {
-  /** The handler reads the request's body itself. */
-  readonly streamsBody?: boolean
-} & PlacedRoute
+export type Route = RequestName &
+  PlacedRoute & {
+    /** The handler reads the request's body itself. */
+    readonly streamsBody?: boolean
+  }
 
 type PlacedRoute =
   /** answered on this node, even if it is not in a cluster */
   | {
       readonly place: 'node'
-      readonly method: string
-      readonly path: string
       /** default: MAX_BODY_BYTES */
       readonly maxBodyBytes?: number
       readonly handle: Handle<[]>
     }
   /** answered by any manager from its own state, once that state is current */
-  | {
-      readonly place: 'manager'
-      readonly method: string
-      readonly path: string
-      readonly handle: Handle<[ManagerState]>
-    }
+  | { readonly place: 'manager'; readonly handle: Handle<[ManagerState]> }
   /** answered by the leader; other managers forward the request */
-  | {
-      readonly place: 'leader'
-      readonly method: string
-      readonly path: string
-      readonly handle: Handle<[ManagerState]>
-    }
+  | { readonly place: 'leader'; readonly handle: Handle<[ManagerState]> }
 
 export interface Match {
   readonly route: Route
@@ -79,10 +69,10 @@ export class Router {
     const parts = path.slice(1).split('/')
     return walk(this.#root, parts, 0, '', method)
   }
+}
 
-  isOwn(path: string): boolean {
-    return OWN.has(path.split('/')[1] ?? '')
-  }
+export function isOwnPath(path: string): boolean {
+  return OWN.has(path.split('/')[1] ?? '')
 }
 
 function walk(node: Node, parts: readonly string[], at: number, id: string, method: string): Match | undefined {
@@ -97,7 +87,8 @@ function walk(node: Node, parts: readonly string[], at: number, id: string, meth
   return walk(node.any, parts, at + 1, decodePart(part), method)
 }
 
-function decodePart(part: string): string {
+/** Text with an invalid escape stays as it is. */
+export function decodePart(part: string): string {
   try {
     return decodeURIComponent(part)
   } catch {

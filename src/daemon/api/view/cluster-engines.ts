@@ -27,12 +27,12 @@ export interface NodeAnswer {
 }
 
 export class ClusterEngines {
-  readonly #cluster: ClusterAccess
+  readonly #cluster: Pick<ClusterAccess, 'dialNode'>
   readonly #clock: Clock
   /** By node id. They are kept, because each remembers the API versions of its node. */
   readonly #engines = new Map<string, Engine>()
 
-  constructor(cluster: ClusterAccess, clock: Clock) {
+  constructor(cluster: Pick<ClusterAccess, 'dialNode'>, clock: Clock) {
     this.#cluster = cluster
     this.#clock = clock
   }

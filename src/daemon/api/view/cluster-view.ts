@@ -14,10 +14,11 @@ import { isDown, isLive, newest, slotsOf } from '../../../manager/orchestrator/s
 import type { StoreView } from '../../../manager/store/types.ts'
 import type { EventHub } from '../cluster/event-hub.ts'
 import type { ClusterAccess } from '../cluster-access.ts'
+import type { Visit } from '../door/visit.ts'
 import type { Engine } from '../engine/engine.ts'
 import { asObject, asText, parseJson } from '../engine/engine-json.ts'
 import { passRaw, passThrough, passUpgrade } from '../engine/pass-through.ts'
-import { PEER_MINOR, parseTarget, type Target, versionPrefix } from '../http/api-version.ts'
+import { PEER_MINOR, versionPrefix } from '../http/api-version.ts'
 import { readBody } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
@@ -54,7 +55,7 @@ interface Place {
 }
 
 export interface ClusterViewOptions {
-  readonly cluster: ClusterAccess
+  readonly cluster: Pick<ClusterAccess, 'dialNode'>
   readonly events: EventHub
   readonly clock: Clock
   /** the socket that shows only this machine's objects; error texts tell users to connect to it */
@@ -73,9 +74,9 @@ export class ClusterView {
   }
 
   /** Whether the answer to this request is different in the cluster's view. */
-  concerns(method: string, path: string): boolean {
+  concerns({ method, target: { path }, state }: Visit): boolean {
     // Only managers know the other nodes, so /info on any other machine describes that machine alone.
-    if (path === '/info' && this.#options.cluster.state().kind !== 'manager') return false
+    if (path === '/info' && state().kind !== 'manager') return false
     return (
       listingPath(method, path) !== undefined ||
       path === '/events' ||
@@ -86,15 +87,15 @@ export class ClusterView {
   }
 
   /** @param minor the API version to answer in */
-  async serve(request: IncomingMessage, response: ServerResponse, minor: number): Promise<void> {
-    const { cluster, clock, events: hub, ownSocket } = this.#options
-    const target = { ...parseTarget(request.url ?? '/'), minor }
-    const state = requireManager(cluster.state())
-    const listing = listingPath(request.method ?? 'GET', target.path)
+  async serve(visit: Visit, request: IncomingMessage, response: ServerResponse, minor: number): Promise<void> {
+    const { clock, events: hub, ownSocket } = this.#options
+    const target = { ...visit.target, minor }
+    const state = requireManager(visit.state())
+    const listing = listingPath(visit.method, target.path)
     if (listing !== undefined)
       return sendListing(this.#engines, { view: state.view, self: state.nodeId }, listing, target, response)
     if (target.path === '/events') {
-      const isManager = () => cluster.state().kind === 'manager'
+      const isManager = () => visit.state().kind === 'manager'
       return streamClusterEvents({ engines: this.#engines, hub, clock, isManager }, state, target, {
         response,
         format: eventFormat(request, minor),
@@ -106,7 +107,7 @@ export class ClusterView {
         `${request.method} ${target.path} needs one machine, but this connection shows the whole cluster: use the machine's own socket (docker -H ${ownSocket()} …, without the header X-Swarmd-View)`,
       )
     }
-    const { engine, url, place } = await this.#find(target, request.method ?? 'GET')
+    const { engine, url, place } = await this.#find({ ...visit, target })
     if (request.method === 'POST' && target.path.endsWith('/exec') && place) {
       return this.#createExec(place.nodeId, engine, url, request, response)
     }
@@ -114,8 +115,8 @@ export class ClusterView {
     await passThrough(engine, request, response)
   }
 
-  async upgrade(request: IncomingMessage, client: Duplex, head: Buffer): Promise<void> {
-    const { engine, url } = await this.#find(parseTarget(request.url ?? '/'), request.method ?? 'GET')
+  async upgrade(visit: Visit, request: IncomingMessage, client: Duplex, head: Buffer): Promise<void> {
+    const { engine, url } = await this.#find(visit)
     asMachine(request, url)
     await passUpgrade(engine, request, client, head)
   }
@@ -124,8 +125,8 @@ export class ClusterView {
    * Passes on a request that takes over its connection (hijack-gate.ts).
    * @param rest everything that the client has sent after the request's path
    */
-  async takeOver(target: Target, client: Duplex, rest: string): Promise<void> {
-    const { engine, url } = await this.#find(target, 'POST')
+  async takeOver(visit: Visit, client: Duplex, rest: string): Promise<void> {
+    const { engine, url } = await this.#find(visit)
     const versioned = await engine.versionedUrl(url)
     await passRaw(engine, client, Buffer.from(`POST ${versioned}${rest.replace(VIEW_LINE, '')}`, 'latin1'))
   }
@@ -137,10 +138,10 @@ export class ClusterView {
    * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
    */
   async #find(
-    target: Target,
-    method: string,
+    visit: Visit,
   ): Promise<{ readonly engine: Engine; readonly url: string; readonly place?: { readonly nodeId: string } }> {
-    const state = requireManager(this.#options.cluster.state())
+    const { target, method } = visit
+    const state = requireManager(visit.state())
     const version = versionPrefix(target.minor)
     const exec = ONE_EXEC.exec(target.path)?.[1]
     if (exec !== undefined) {

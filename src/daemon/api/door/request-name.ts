@@ -1,0 +1,36 @@
+// What a request asks for, in the words of roles and of the audit log.
+
+import type { Action } from '../../../api/people/rights.ts'
+
+/** `api` is the API itself (ping, version); `machine` is the node that answers, with its engine. */
+export type RequestObject =
+  | 'api'
+  | 'machine'
+  | 'cluster'
+  | 'node'
+  | 'stack'
+  | 'service'
+  | 'task'
+  | 'network'
+  | 'secret'
+  | 'config'
+  | 'volume'
+  | 'route'
+  | 'container'
+  | 'exec'
+  | 'image'
+  | 'event'
+  | 'user'
+  | 'audit'
+
+/** One row of the table of requests. */
+export interface RequestName {
+  readonly method: string
+  /** without version; `{id}` stands for the object */
+  readonly path: string
+  /** The door refuses a caller who may not do this. Rules for single objects come on top. */
+  readonly action: Action
+  readonly object: RequestObject
+  /** The audit log records the request even if it changes nothing in the store: it hands out keys or data, or runs a command. */
+  readonly recorded?: true
+}

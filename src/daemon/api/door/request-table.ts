@@ -1,0 +1,42 @@
+// Names every request: by one of swarmd's routes, by a request for the engine that has a name, or as a matter for admins.
+
+import { decodePart, type Route, Router } from '../http/router.ts'
+import { ENGINE_REQUESTS } from './engine-requests.ts'
+import type { RequestName } from './request-name.ts'
+
+export interface NamedRequest {
+  readonly name: RequestName
+  /** the value of `{id}`, decoded; '' if the row has none */
+  readonly id: string
+  /** undefined if swarmd does not answer the request itself */
+  readonly route: Route | undefined
+}
+
+/** As in the engine, `{id}` may contain slashes: the cluster's view has `node/name`, and images have `repository/name`. */
+const ENGINE_PATTERNS = ENGINE_REQUESTS.map((name) => ({
+  name,
+  pattern: new RegExp(`^${name.path.replace('{id}', '(.+)')}$`, 's'),
+}))
+
+export class RequestTable {
+  readonly rows: readonly RequestName[]
+  readonly #router: Router
+
+  constructor(routes: readonly Route[]) {
+    this.rows = [...routes, ...ENGINE_REQUESTS]
+    this.#router = new Router(routes)
+  }
+
+  /** @param path without version and query, still percent-encoded */
+  find(method: string, path: string): NamedRequest {
+    const match = this.#router.match(method, path)
+    if (match) return { name: match.route, id: match.id, route: match.route }
+    // An engine decodes the whole path before it looks for a route.
+    const decoded = decodePart(path)
+    for (const { name, pattern } of ENGINE_PATTERNS) {
+      const found = name.method === method ? pattern.exec(decoded) : null
+      if (found) return { name, id: found[1] ?? '', route: undefined }
+    }
+    return { name: { method, path, action: 'administer', object: 'machine' }, id: '', route: undefined }
+  }
+}
