@@ -3,47 +3,48 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
-import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../api/data-plane.ts'
+import type { DataPlaneProblem } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import {
   type AttachmentRequest,
   DATA_PLANE_FEATURE_LEVEL,
   type ManagerAddress,
   type ManagerMessage,
-  type StreamRequest,
 } from '../api/dispatcher.ts'
 import { completeRanges } from '../api/node-ranges.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
-import { compareTaskStates, type NodeDescription } from '../api/spec.ts'
-import { PLANNED_STOP_MS } from '../api/witness.ts'
+import type { NodeDescription } from '../api/spec.ts'
 import { AwakeClock } from '../lib/awake-clock.ts'
-import { type Clock, formatTime, parseTime, sleep } from '../lib/clock.ts'
-import type { Connection, Dialer } from '../lib/connection.ts'
-import { CodedError, errorMessage } from '../lib/errors.ts'
+import type { Clock } from '../lib/clock.ts'
+import type { Dialer } from '../lib/connection.ts'
 import { Histogram } from '../lib/histogram.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
-import { AssignmentSet, type AssignmentsMessage } from './assignment-set.ts'
+import { AssignmentReceiver } from './assignment-receiver.ts'
+import { AssignmentSet } from './assignment-set.ts'
 import { type Attached, Attachments, isAttachment } from './attachments.ts'
+import { removeAllTasks, removeTaskFiles } from './cleanup.ts'
 import { DataPlaneLink } from './data-plane-link.ts'
-import { Departure, type WitnessHost, watched } from './departure.ts'
+import { DataPlaneReporter } from './data-plane-reporter.ts'
+import type { WitnessHost } from './departure.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
 import { LeaderContact } from './leader-contact.ts'
-import { type Attempt, ManagerPicker } from './manager-picker.ts'
+import { ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
-import { serveStream, serveTunnel, spliced } from './node-stream.ts'
+import { PlannedStop } from './planned-stop.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { RequestCounter } from './proxy/request-counter.ts'
-import { type AgentMessage, Session, type SessionEnd, type Welcome } from './session.ts'
+import type { AgentMessage, SessionOptions, Welcome } from './session.ts'
+import { type ManagerSession, SessionKeeper } from './session-keeper.ts'
 import { StatusSender } from './status-sender.ts'
 import { StorageWriter } from './storage-writer.ts'
-import { streamSource } from './stream-source.ts'
+import { StreamServer } from './stream-server.ts'
 import { TaskManager } from './task-manager.ts'
-import { type NodeVolumes, serveOrder } from './volumes/node-volumes.ts'
-import type { WorkerChange, WorkerState, WorkerStorage } from './worker-storage.ts'
+import type { NodeVolumes } from './volumes/node-volumes.ts'
+import type { WorkerState, WorkerStorage } from './worker-storage.ts'
 
 export type ClusterMessage = Extract<ManagerMessage, { kind: 'cluster' }>
 
@@ -81,63 +82,62 @@ export interface AgentOptions {
   readonly onClusterChange: (message: ClusterMessage) => void
 }
 
-const DIAL_TIMEOUT_MS = 2_000
-/** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
-const BUSY_DIAL_TIMEOUT_MS = 8_000
-const REPLACED_PAUSE_MS = 2_000
-/**
- * Upper limits of the histogram's buckets for heartbeat latencies. 200 is one of them, since a delay of up to 200 ms by
- * other traffic is acceptable.
- */
+/** The parts that exist only while the worker runs. */
+interface Running {
+  readonly scope: Scope
+  readonly tasks: TaskManager
+  readonly receiver: AssignmentReceiver
+  readonly streams: StreamServer
+}
+
+/** One bucket ends at 200 ms, because other traffic may delay a heartbeat by that much. */
 const HEARTBEAT_BUCKETS_MS = [1, 2.5, 5, 10, 25, 50, 100, 200, 500, 1000, 2500, 5000]
-const STREAMS_MAX = 128
 
 export class Agent {
   readonly #options: AgentOptions
-  readonly #log: Log
   readonly #assignments = new AssignmentSet()
   readonly #statuses: StatusSender
   readonly #describer: NodeDescriber
   readonly #picker: ManagerPicker
   readonly #writer: StorageWriter
   readonly #contact: LeaderContact
-  /** The answer to `hello` counts only with the complete assignments, which may say that a waiting task must not start. */
-  #helloAnswered: () => void = () => {}
-  #session: Session | undefined
-  #connectedTo: ManagerAddress | undefined
+  readonly #sessions: SessionKeeper
+  readonly #attachments: Attachments
+  readonly #reporter: DataPlaneReporter
+  readonly #stop: PlannedStop
   #previousSessionId = ''
-  #streams = 0
-  #leaving = false
+  /** whether the manager of the last session is new enough to know data planes */
+  #managerKnowsDataPlane = false
   /** set while the worker runs */
   #tasks: TaskManager | undefined
-  #welcome: Welcome | undefined
-  #departure: Departure | undefined
-  #isDeparting = false
-  #hasWitness = false
-  readonly #attachments: Attachments
   #proxies: ProxyKeeper | undefined
-  /** Counts only while its owner runs it. */
-  readonly requests: RequestCounter
   #link: DataPlaneLink | undefined
-  /** The data plane's last report, and the same with `#ownProblems`. */
-  #dataPlaneReport: DataPlaneReport | undefined
-  #report: DataPlaneReport | undefined
-  #ownProblems: readonly DataPlaneProblem[] = []
-  #toldReport: DataPlaneReport | undefined
-  /** feature level of the manager in the current session */
-  #managerLevel = 0
+  /** Counts the proxy's requests, but only while the agent's owner runs it. */
+  readonly requests: RequestCounter
   /** Time from sending a heartbeat to its answer. It shows delays of the manager, the network and this node. */
   readonly heartbeats = new Histogram(HEARTBEAT_BUCKETS_MS)
 
   constructor(given: AgentOptions) {
     const options = { ...given, clock: AwakeClock.of(given.clock) }
     this.#options = options
-    this.#log = options.log
     this.#picker = new ManagerPicker({ random: options.random, managers: options.managers })
     this.#contact = new LeaderContact(options.clock)
     this.#writer = new StorageWriter(options.storage)
     this.#attachments = new Attachments(options)
     this.#statuses = new StatusSender(options.clock)
+    this.#stop = new PlannedStop(options)
+    this.#sessions = new SessionKeeper({
+      ...options,
+      picker: this.#picker,
+      contact: this.#contact,
+      goodbye: () => this.#stop.goodbye(),
+      onHeartbeat: (latencyMs) => this.heartbeats.observe(latencyMs),
+    })
+    this.#reporter = new DataPlaneReporter((report) => {
+      const current = this.#managerKnowsDataPlane ? this.#sessions.current : undefined
+      current?.session.send({ kind: 'data-path', report })
+      return current !== undefined
+    })
     this.#describer = new NodeDescriber({
       ...options,
       describe: async () => ({
@@ -145,7 +145,7 @@ export class Agent {
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
         ...(options.volumes && { VolumeProblem: await options.volumes.problem() }),
       }),
-      onChange: (description) => this.#session?.send({ kind: 'describe', description }),
+      onChange: (description) => this.#sessions.current?.session.send({ kind: 'describe', description }),
     })
     const runs = ({ id, httpRole }: Task): boolean =>
       httpRole === 'proxy' && this.#tasks?.container(id)?.state === 'running'
@@ -157,13 +157,13 @@ export class Agent {
       },
       sites: () => this.#proxies?.sites ?? [],
       clock: options.clock,
-      log: this.#log,
+      log: options.log,
     })
   }
 
   /** The manager that has accepted the current session. */
   get connectedTo(): ManagerAddress | undefined {
-    return this.#connectedTo
+    return this.#sessions.current?.manager
   }
 
   get managers(): readonly ManagerAddress[] {
@@ -222,29 +222,21 @@ export class Agent {
     return new Map(found.flatMap((one) => (one?.kind === 'network' ? [[one.network.id, one.network]] : [])))
   }
 
+  /** Sets the problems of this node's network that only swarmd knows. Managers get them with the data plane's report. */
+  setOwnProblems(problems: readonly DataPlaneProblem[]): void {
+    this.#reporter.setOwnProblems(problems)
+  }
+
   /** Call this before the worker stops for good, so that managers do not wait for its return. */
   announceLeave(): void {
-    this.#leaving = true
+    this.#stop.announceLeave()
   }
 
   /** Call this before the worker stops as planned, if its machine may shut down. It takes some seconds at most. */
-  async depart(): Promise<void> {
-    const { nodeId, witness, dataPlane, clock } = this.#options
-    const [manager, session, welcome] = [this.#tasks, this.#session, this.#welcome]
-    if (!manager || !welcome) return
-    this.#isDeparting = true
-    manager.hold()
-    const tasks = this.#assignments.tasks()
-    const others = this.managers.filter((one) => one.nodeId !== nodeId)
-    const first = this.#connectedTo ? [this.#connectedTo] : []
-    const witnessed = witness?.begin({
-      managers: welcome.takesDepartures && others.length > 0 ? [...first, ...others] : [],
-      heartbeatMs: welcome.heartbeatMs,
-      containers: tasks.flatMap((task) => watched(task, manager.container(task.id))),
-    })
-    if (session && welcome.takesDepartures) this.#departure = new Departure({ session, tasks, dataPlane, clock })
-    await this.#departure?.run()
-    this.#hasWitness = (await witnessed) === true
+  depart(): Promise<void> {
+    if (!this.#tasks) return Promise.resolve()
+    const { current } = this.#sessions
+    return this.#stop.depart({ taskManager: this.#tasks, tasks: this.tasks(), managers: this.managers, current })
   }
 
   /**
@@ -253,18 +245,17 @@ export class Agent {
    *   WORKER_STORAGE_UNKNOWN_FORMAT
    */
   async run(options: { readonly signal: AbortSignal }): Promise<void> {
-    const { storage, executor, clock, random, log } = this.#options
+    const { nodeId, storage, executor, dataPlane, volumes, dialer, localApi, clock, random, log } = this.#options
     const known = await storage.open()
     const scope = new Scope(options.signal)
     setMaxListeners(0, scope.signal) // 0 means no limit: every stream and every waiting step adds a listener
-    const { nodeId, dataPlane } = this.#options
     const tasks: TaskManager = new TaskManager({
       executor,
       clock,
       random,
       log,
       dataPlane,
-      volumes: this.#options.volumes,
+      volumes,
       contact: this.#contact,
       order: (task) => this.#order(task),
       onStatus: (task, status, unhealthy) => this.#onStatus(task, status, unhealthy),
@@ -281,14 +272,28 @@ export class Agent {
       log,
     })
     this.#proxies = proxies
-    this.#link = new DataPlaneLink({
+    const link = new DataPlaneLink({
       nodeId,
       dataPlane: dataPlane ?? { apply: async () => {} },
       clock,
       log,
-      onProgrammed: (sequence) => this.#session?.send({ kind: 'programmed', sequence }),
+      onProgrammed: (sequence) => this.#sessions.current?.session.send({ kind: 'programmed', sequence }),
       isOccupied: (endpoint) => tasks.isOccupied(endpoint),
     })
+    this.#link = link
+    const receiver = new AssignmentReceiver({
+      assignments: this.#assignments,
+      tasks,
+      link,
+      statuses: this.#statuses,
+      writer: this.#writer,
+      contact: this.#contact,
+      clock,
+      log,
+      sendsRecords: () => this.#managerKnowsDataPlane,
+      onComplete: () => scope.spawn('sweep', () => removeTaskFiles(this.#options, (id) => tasks.taskIds().has(id))),
+    })
+    const streams = new StreamServer({ dialer, executor, dataPlane, tasks, proxies, localApi, volumes, clock, log })
     const writing = new AbortController()
     const written = this.#writer.run(writing.signal)
     try {
@@ -298,14 +303,15 @@ export class Agent {
       scope.spawn('tasks', (signal) => tasks.run(signal))
       scope.spawn('proxies', (signal) => proxies.run(signal))
       scope.spawn('engine', (signal) => executor.watch(this.#watcher(tasks), signal))
-      scope.spawn('session', (signal) => this.#runSessions(tasks, scope, signal))
+      scope.spawn('session', (signal) => this.#runSessions({ scope, tasks, receiver, streams }, signal))
       const { attachmentsInUse } = this.#options
       if (attachmentsInUse)
         scope.spawn('attachments', (signal) =>
           this.#attachments.sweep({ held: () => this.attachments(), inUse: attachmentsInUse, signal }),
         )
-      scope.spawn('data plane records', (signal) => this.#link!.run(signal))
-      if (dataPlane) scope.spawn('data plane', (signal) => dataPlane.watch((report) => this.#onReport(report), signal))
+      scope.spawn('data plane records', (signal) => link.run(signal))
+      if (dataPlane)
+        scope.spawn('data plane', (signal) => dataPlane.watch((report) => this.#reporter.onReport(report), signal))
       await Promise.race([scope.wait(), untilAborted(options.signal)])
     } finally {
       this.#tasks = undefined
@@ -323,31 +329,8 @@ export class Agent {
    * Stops and removes all containers of this node's tasks. Call it after `run` has ended, when the node leaves the cluster. Resolves when
    * no container is left, or when `signal` aborts.
    */
-  async removeContainers(options: { readonly signal: AbortSignal }): Promise<void> {
-    const { executor, clock, random, log } = this.#options
-    const scope = new Scope(options.signal)
-    const tasks = new TaskManager({ executor, clock, random, log, order: () => undefined, onStatus: () => {} })
-    try {
-      tasks.confirm()
-      scope.spawn('engine', (signal) => executor.watch(tasks, signal))
-      await tasks.untilEmpty(scope.signal)
-      await this.#leaveDataPlane(scope.signal)
-      await this.#sweep(() => false)
-    } finally {
-      await tasks.close()
-      await scope.close()
-    }
-  }
-
-  /** Tells swarmd-net to remove everything that it has created, because the node is in no cluster any more. */
-  async #leaveDataPlane(signal: AbortSignal): Promise<void> {
-    const { dataPlane, clock, log } = this.#options
-    try {
-      const nothing = { self: undefined, revision: clock.wallMs(), complete: true, set: [], removed: [] }
-      await Promise.race([dataPlane?.apply(nothing), untilAborted(signal)])
-    } catch (error) {
-      log.warn({ err: errorMessage(error) }, 'could not remove the networks from the data plane')
-    }
+  removeContainers(options: { readonly signal: AbortSignal }): Promise<void> {
+    return removeAllTasks(this.#options, options.signal)
   }
 
   #restore(known: WorkerState, tasks: TaskManager): void {
@@ -379,127 +362,54 @@ export class Agent {
     }
   }
 
-  // ---- sessions ----
+  #onStatus(task: Task, status: TaskStatus, unhealthy: boolean): void {
+    this.#writer.add([{ kind: 'status', taskId: task.id, known: { status, unhealthy } }])
+    if (task.httpRole === 'proxy') this.#proxies?.poke()
+    this.#statuses.add(task.id, status)
+  }
 
-  async #runSessions(tasks: TaskManager, scope: Scope, signal: AbortSignal): Promise<void> {
+  async #runSessions(running: Running, signal: AbortSignal): Promise<void> {
     await this.#describer.first(signal)
-    tasks.pokeAll()
-    scope.spawn('describe', (inner) => this.#describer.follow(inner))
-    while (!signal.aborted) {
-      const attempt = this.#picker.next()
-      await sleep(this.#options.clock, attempt?.delayMs ?? DIAL_TIMEOUT_MS, signal)
-      if (!attempt || signal.aborted) continue
-      const end = await this.#runSession(attempt, tasks, scope, signal)
-      switch (end.kind) {
-        case 'redirected':
-          this.#picker.update(end.managers)
-          this.#picker.redirected(end.leader)
-          break
-        case 'lost':
-          this.#log.info({ manager: attempt.manager.address, reason: end.reason }, 'no session with this manager')
-          break
-        case 'replaced':
-          this.#log.warn(
-            { manager: attempt.manager.address },
-            'another session of this node has replaced this one: is a second swarmd running with the same identity?',
-          )
-          await sleep(this.#options.clock, REPLACED_PAUSE_MS * (0.5 + this.#options.random.float()), signal)
-          break
-        case 'removed':
-          throw new CodedError('NODE_REMOVED', end.reason || 'this node was removed from the cluster')
-        case 'stopped':
-          return
-      }
-    }
-  }
-
-  async #runSession(
-    { manager, isBusy }: Attempt,
-    tasks: TaskManager,
-    scope: Scope,
-    signal: AbortSignal,
-  ): Promise<SessionEnd> {
-    const connection = await this.#dial(manager, '/session', signal, isBusy)
-    if (connection instanceof CodedError)
-      return connection.code === 'NODE_REMOVED'
-        ? { kind: 'removed', reason: connection.message }
-        : { kind: 'lost', reason: connection.message }
-    this.#assignments.beginSession()
-    this.#link?.beginSession()
-    this.#toldReport = this.#report
-    this.#helloAnswered = this.#contact.sent()
-    const session = new Session({
-      connection,
-      contact: this.#contact,
-      clock: this.#options.clock,
-      hello: {
-        kind: 'hello',
-        description: this.#describer.description ?? {},
-        address: this.#options.address,
-        dataPathAddress: this.#options.dataPathAddress,
-        previousSessionId: this.#previousSessionId,
-        featureLevel: this.#options.featureLevel,
-        ...(this.#report && { dataPath: this.#report }),
-        awaitsWithdrawals: true,
+    running.tasks.pokeAll()
+    running.scope.spawn('describe', (inner) => this.#describer.follow(inner))
+    await this.#sessions.run(
+      {
+        onConnected: () => {
+          running.receiver.beginSession()
+          return this.#hello()
+        },
+        onWelcome: (welcome, from) => this.#onWelcome(welcome, from, running),
+        onMessage: (message, from) => this.#onMessage(message, from, running),
+        onStopping: () => this.#statuses.flushAll(),
+        onEnded: () => {
+          this.#attachments.sessionEnded()
+          this.#statuses.sessionEnded()
+        },
       },
-      goodbye: () => ({
-        kind: 'goodbye',
-        graceMs: this.#leaving ? 0 : PLANNED_STOP_MS,
-        ...(this.#hasWitness && { hasWitness: true }),
-      }),
-      onWelcome: (welcome) => {
-        tasks.sessionBegan(welcome.tellsWithdrawals === true)
-        this.#onWelcome(welcome, manager, session)
-      },
-      onMessage: (message) => this.#onMessage(message, manager, tasks, scope, session),
-      onHeartbeat: (latencyMs) => this.heartbeats.observe(latencyMs),
-    })
-    const stopping = () => this.#statuses.flushAll()
-    signal.addEventListener('abort', stopping, { once: true })
-    const end = await session.run(signal)
-    signal.removeEventListener('abort', stopping)
-    if (this.#session === session) {
-      this.#session = undefined
-      this.#attachments.sessionEnded()
-      this.#connectedTo = undefined
-      this.#statuses.sessionEnded()
-      this.#picker.lost(manager.address)
-    }
-    return end
+      signal,
+    )
   }
 
-  async #dial(
-    manager: ManagerAddress,
-    path: string,
-    signal: AbortSignal,
-    isBusy = false,
-  ): Promise<Connection | CodedError> {
-    try {
-      return await this.#options.dialer.dial({
-        address: manager.address,
-        path,
-        ...(manager.nodeId !== '' && { nodeId: manager.nodeId }),
-        timeoutMs: isBusy ? BUSY_DIAL_TIMEOUT_MS : DIAL_TIMEOUT_MS,
-        signal,
-      })
-    } catch (error) {
-      if (!(error instanceof CodedError)) throw error
-      if (error.code === 'CONNECTION_FORBIDDEN' && error.details.reason === 'removed')
-        return new CodedError('NODE_REMOVED', error.message, { cause: error })
-      return error
+  #hello(): SessionOptions['hello'] {
+    const { address, dataPathAddress, featureLevel } = this.#options
+    const dataPath = this.#reporter.takeForHello()
+    return {
+      kind: 'hello',
+      description: this.#describer.description ?? {},
+      address,
+      dataPathAddress,
+      previousSessionId: this.#previousSessionId,
+      featureLevel,
+      ...(dataPath && { dataPath }),
+      awaitsWithdrawals: true,
     }
   }
 
-  #onWelcome(welcome: Welcome, manager: ManagerAddress, session: Session): void {
-    this.#session = session
-    this.#connectedTo = manager
-    if (!this.#welcome) void this.#options.witness?.dismiss()
-    this.#welcome = welcome
-    // A new session would otherwise count as the node's return.
-    if (this.#isDeparting && welcome.takesDepartures) session.send({ kind: 'leaving' })
-    this.#managerLevel = welcome.featureLevel ?? 1
-    if (this.#managerLevel >= DATA_PLANE_FEATURE_LEVEL)
-      this.#attachments.sessionBegan((message) => session.send(message))
+  #onWelcome(welcome: Welcome, { session, manager }: ManagerSession, { tasks }: Running): void {
+    tasks.sessionBegan(welcome.tellsWithdrawals === true)
+    this.#stop.sessionBegan(welcome, session)
+    this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= DATA_PLANE_FEATURE_LEVEL
+    if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))
     this.#previousSessionId = welcome.sessionId
     this.#picker.connected()
     this.#picker.update(welcome.managers)
@@ -507,15 +417,15 @@ export class Agent {
       { kind: 'session', sessionId: welcome.sessionId },
       { kind: 'managers', managers: this.#picker.managers },
     ])
-    this.#log.info({ manager: manager.address, sessionId: welcome.sessionId }, 'session established')
-    this.#sendReport()
+    this.#options.log.info({ manager: manager.address, sessionId: welcome.sessionId }, 'session established')
+    this.#reporter.flush()
     this.#statuses.sessionBegan((message) => session.send(message))
   }
 
-  #onMessage(message: AgentMessage, manager: ManagerAddress, tasks: TaskManager, scope: Scope, session: Session): void {
+  #onMessage(message: AgentMessage, { session, manager }: ManagerSession, running: Running): void {
     switch (message.kind) {
       case 'assignments':
-        this.#onAssignments(message, tasks, scope, session)
+        running.receiver.receive(message, session)
         return
       case 'status-ack':
         this.#statuses.acknowledged(message.sequence)
@@ -527,10 +437,10 @@ export class Agent {
         this.#proxies?.accept(message)
         return
       case 'withdrawn':
-        tasks.withdrawn(message.taskIds)
+        running.tasks.withdrawn(message.taskIds)
         return
       case 'bypassed':
-        this.#departure?.bypassed(message.taskIds)
+        this.#stop.bypassed(message.taskIds)
         return
       case 'cluster':
         this.#link?.setSettings(message.dataPathPort ?? DEFAULT_DATA_PATH_PORT, completeRanges(message.nodeRanges))
@@ -540,149 +450,15 @@ export class Agent {
         return
       case 'open-stream':
         // An order about volumes ends with its session, because the next leader gives its own orders.
-        scope.spawn('stream', (signal) =>
-          this.#serve(
+        running.scope.spawn('stream', (signal) =>
+          running.streams.serve(
             message.streamId,
             message.request,
             message.manager ?? manager,
-            tasks,
             message.request.kind === 'volume' ? session.signal : signal,
           ),
         )
         return
     }
   }
-
-  // ---- assignments in, statuses out ----
-
-  /**
-   * Reports the attachment of a plain container (`docker run --network`) as running at once, since the worker starts no
-   * container for it.
-   */
-  #attached({ id, status, desiredState }: Task): void {
-    if (compareTaskStates(status.state, 'running') >= 0 || compareTaskStates(desiredState, 'running') > 0) return
-    const timestamp = formatTime(this.#options.clock.wallMs())
-    this.#statuses.add(id, { ...status, state: 'running', message: 'attached', timestamp })
-  }
-
-  /** Sets the problems of this node's network that only swarmd knows. Managers get them with the data plane's report. */
-  setOwnProblems(problems: readonly DataPlaneProblem[]): void {
-    if (problems.length + this.#ownProblems.length === 0) return
-    this.#ownProblems = problems
-    if (this.#dataPlaneReport) this.#onReport(this.#dataPlaneReport)
-  }
-
-  #onReport(report: DataPlaneReport): void {
-    this.#dataPlaneReport = report
-    this.#report = { ...report, problems: [...this.#ownProblems, ...report.problems].slice(0, MAX_REPORTED) }
-    this.#sendReport()
-  }
-
-  #sendReport(): void {
-    const report = this.#report
-    if (!report || report === this.#toldReport || !this.#session || this.#managerLevel < DATA_PLANE_FEATURE_LEVEL)
-      return
-    this.#toldReport = report
-    this.#session.send({ kind: 'data-path', report })
-  }
-
-  #onAssignments(message: AssignmentsMessage, tasks: TaskManager, scope: Scope, session: Session): void {
-    const change = this.#assignments.apply(message)
-    if (change === 'more') return
-    if (change === 'gap') {
-      this.#log.warn({ sequence: message.sequence }, 'an assignment message is missing: requesting the complete set')
-      session.send({ kind: 'resync' })
-      return
-    }
-    const changes: WorkerChange[] = [
-      ...change.removed.map((key) => ({ kind: 'removed' as const, key })),
-      ...change.set.map((assigned) => ({ kind: 'assigned' as const, assigned })),
-    ]
-    this.#writer.addDurable(changes, () => session.send({ kind: 'applied', sequence: message.sequence }))
-    for (const key of change.removed)
-      if (key.kind === 'task') {
-        this.#statuses.drop(key.id)
-        tasks.unassign(key.id)
-      }
-    // `#assignments` already contains the secrets, configs and networks to which these tasks refer.
-    for (const assigned of change.set) {
-      if (assigned.kind !== 'task') continue
-      if (isAttachment(assigned.task)) this.#attached(assigned.task)
-      else tasks.assign(assigned.task)
-    }
-    if (change.set.some(({ kind }) => kind !== 'task')) tasks.pokeAll()
-    // Pass on the data plane records after the tasks, because the tasks decide which addresses are still in use. Older managers send no
-    // records, so the data plane keeps those that it has.
-    if (this.#managerLevel >= DATA_PLANE_FEATURE_LEVEL)
-      this.#link?.accept({ complete: change.complete, ...change.records }, message.sequence)
-    if (!change.complete) return
-    this.#helloAnswered()
-    this.#reportAll(tasks)
-    tasks.confirm()
-    scope.spawn('sweep', () => this.#sweep((taskId) => tasks.taskIds().has(taskId)))
-  }
-
-  /** Reports every status that is newer than the leader's. A new leader may even lack statuses that an earlier leader has acknowledged. */
-  #reportAll(tasks: TaskManager): void {
-    for (const task of this.#assignments.tasks()) {
-      const status = tasks.status(task.id)
-      if (status && isNews(status, task.status)) this.#statuses.add(task.id, status)
-    }
-  }
-
-  async #sweep(exists: (taskId: string) => boolean): Promise<void> {
-    try {
-      await this.#options.executor.sweep(exists)
-    } catch (error) {
-      this.#log.warn({ err: errorMessage(error) }, 'could not remove files of ended tasks')
-    }
-  }
-
-  #onStatus(task: Task, status: TaskStatus, unhealthy: boolean): void {
-    this.#writer.add([{ kind: 'status', taskId: task.id, known: { status, unhealthy } }])
-    if (task.httpRole === 'proxy') this.#proxies?.poke()
-    this.#statuses.add(task.id, status)
-  }
-
-  // ---- streams ----
-
-  async #serve(
-    streamId: string,
-    request: StreamRequest,
-    manager: ManagerAddress,
-    tasks: TaskManager,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const connection = await this.#dial(manager, '/bulk', signal)
-    if (connection instanceof CodedError) {
-      this.#log.warn({ streamId, err: connection.message }, 'could not open a node stream')
-      return
-    }
-    const full = this.#streams >= STREAMS_MAX
-    const { executor, dataPlane, localApi, volumes, clock } = this.#options
-    const source = (inner: AbortSignal) =>
-      full ? exhausted() : streamSource({ executor, dataPlane, tasks, proxies: this.#proxies, clock }, request, inner)
-    this.#streams++
-    try {
-      if (request.kind === 'tunnel' && localApi && !full) {
-        await serveTunnel(connection, streamId, async (tunnel) => spliced(tunnel, await localApi(), signal))
-      } else if (request.kind === 'volume' && volumes && !full) {
-        await serveTunnel(connection, streamId, (tunnel) => serveOrder(volumes, request.order, tunnel, clock, signal))
-      } else await serveStream(connection, streamId, source, signal)
-    } finally {
-      this.#streams--
-    }
-  }
-}
-
-/** A stream that only reports to the manager that this node serves too many streams. */
-async function* exhausted(): AsyncIterable<Uint8Array> {
-  yield* []
-  throw new CodedError('STREAMS_EXHAUSTED', `this node already serves ${STREAMS_MAX} streams`)
-}
-
-/** Whether our status is newer than the managers'. */
-function isNews(ours: TaskStatus, theirs: TaskStatus): boolean {
-  const rank = compareTaskStates(ours.state, theirs.state)
-  return rank > 0 || (rank === 0 && parseTime(ours.timestamp) > parseTime(theirs.timestamp))
 }

@@ -1,0 +1,106 @@
+// Acts on the leader's assignments: stores them, hands tasks to the task manager and records to the data plane, and reports the statuses
+// that the leader lacks.
+
+import type { Task, TaskStatus } from '../api/objects.ts'
+import { compareTaskStates } from '../api/spec.ts'
+import { type Clock, formatTime, parseTime } from '../lib/clock.ts'
+import type { Log } from '../lib/log.ts'
+import type { AssignmentSet, AssignmentsMessage } from './assignment-set.ts'
+import { isAttachment } from './attachments.ts'
+import type { DataPlaneLink } from './data-plane-link.ts'
+import type { LeaderContact } from './leader-contact.ts'
+import type { Session } from './session.ts'
+import type { StatusSender } from './status-sender.ts'
+import type { StorageWriter } from './storage-writer.ts'
+import type { TaskManager } from './task-manager.ts'
+import type { WorkerChange } from './worker-storage.ts'
+
+export interface AssignmentReceiverOptions {
+  readonly assignments: AssignmentSet
+  readonly tasks: TaskManager
+  readonly link: DataPlaneLink
+  readonly statuses: StatusSender
+  readonly writer: StorageWriter
+  readonly contact: LeaderContact
+  readonly clock: Clock
+  readonly log: Log
+  /** false for a manager that is too old to send data plane records */
+  readonly sendsRecords: () => boolean
+  /** Called when the worker knows all of its tasks. */
+  readonly onComplete: () => void
+}
+
+export class AssignmentReceiver {
+  readonly #options: AssignmentReceiverOptions
+  /** Only the complete assignments count as the answer to `hello`, because they may say that a waiting task must not start. */
+  #helloAnswered: () => void = () => {}
+
+  constructor(options: AssignmentReceiverOptions) {
+    this.#options = options
+  }
+
+  /** Call this just before `hello` is sent. */
+  beginSession(): void {
+    const { assignments, link, contact } = this.#options
+    assignments.beginSession()
+    link.beginSession()
+    this.#helloAnswered = contact.sent()
+  }
+
+  receive(message: AssignmentsMessage, session: Session): void {
+    const { assignments, tasks, link, statuses, writer, log, sendsRecords, onComplete } = this.#options
+    const change = assignments.apply(message)
+    if (change === 'more') return
+    if (change === 'gap') {
+      log.warn({ sequence: message.sequence }, 'an assignment message is missing: requesting the complete set')
+      session.send({ kind: 'resync' })
+      return
+    }
+    const changes: WorkerChange[] = [
+      ...change.removed.map((key) => ({ kind: 'removed' as const, key })),
+      ...change.set.map((assigned) => ({ kind: 'assigned' as const, assigned })),
+    ]
+    writer.addDurable(changes, () => session.send({ kind: 'applied', sequence: message.sequence }))
+    for (const key of change.removed)
+      if (key.kind === 'task') {
+        statuses.drop(key.id)
+        tasks.unassign(key.id)
+      }
+    // `assignments` already contains the secrets, configs and networks to which these tasks refer.
+    for (const assigned of change.set) {
+      if (assigned.kind !== 'task') continue
+      if (isAttachment(assigned.task)) this.#reportAttached(assigned.task)
+      else tasks.assign(assigned.task)
+    }
+    if (change.set.some(({ kind }) => kind !== 'task')) tasks.pokeAll()
+    // The records follow the tasks, because the tasks decide which addresses are still in use. Under an older manager, the data plane keeps
+    // the records that it has.
+    if (sendsRecords()) link.accept({ complete: change.complete, ...change.records }, message.sequence)
+    if (!change.complete) return
+    this.#helloAnswered()
+    this.#reportNews()
+    tasks.confirm()
+    onComplete()
+  }
+
+  /** The attachment of a plain container (`docker run --network`) runs at once, because the worker starts no container for it. */
+  #reportAttached({ id, status, desiredState }: Task): void {
+    const { statuses, clock } = this.#options
+    if (compareTaskStates(status.state, 'running') >= 0 || compareTaskStates(desiredState, 'running') > 0) return
+    statuses.add(id, { ...status, state: 'running', message: 'attached', timestamp: formatTime(clock.wallMs()) })
+  }
+
+  /** A new leader may lack even statuses that an earlier leader has acknowledged. */
+  #reportNews(): void {
+    const { assignments, tasks, statuses } = this.#options
+    for (const task of assignments.tasks()) {
+      const status = tasks.status(task.id)
+      if (status && isNewer(status, task.status)) statuses.add(task.id, status)
+    }
+  }
+}
+
+function isNewer(ours: TaskStatus, theirs: TaskStatus): boolean {
+  const rank = compareTaskStates(ours.state, theirs.state)
+  return rank > 0 || (rank === 0 && parseTime(ours.timestamp) > parseTime(theirs.timestamp))
+}

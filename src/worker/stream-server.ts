@@ -1,0 +1,57 @@
+// Serves the node streams that managers request: logs, probes, tunnels to this node's API, and orders about volumes.
+
+import type { Duplex } from 'node:stream'
+import type { ManagerAddress, StreamRequest } from '../api/dispatcher.ts'
+import type { Dialer } from '../lib/connection.ts'
+import { CodedError } from '../lib/errors.ts'
+import type { Log } from '../lib/log.ts'
+import { dialManager } from './dial-manager.ts'
+import { serveStream, serveTunnel, spliced } from './node-stream.ts'
+import { type StreamSourceOptions, streamSource } from './stream-source.ts'
+import { type NodeVolumes, serveOrder } from './volumes/node-volumes.ts'
+
+export interface StreamServerOptions extends StreamSourceOptions {
+  readonly dialer: Dialer
+  readonly localApi: (() => Promise<Duplex>) | undefined
+  readonly volumes: NodeVolumes | undefined
+  readonly log: Log
+}
+
+const STREAMS_MAX = 128
+
+export class StreamServer {
+  readonly #options: StreamServerOptions
+  #streams = 0
+
+  constructor(options: StreamServerOptions) {
+    this.#options = options
+  }
+
+  /** Connects to `manager` and serves the stream until it ends. */
+  async serve(streamId: string, request: StreamRequest, manager: ManagerAddress, signal: AbortSignal): Promise<void> {
+    const { dialer, localApi, volumes, clock, log } = this.#options
+    const connection = await dialManager(dialer, { manager, path: '/bulk', signal })
+    if (connection instanceof CodedError) {
+      log.warn({ streamId, err: connection.message }, 'could not open a node stream')
+      return
+    }
+    const full = this.#streams >= STREAMS_MAX
+    const source = (inner: AbortSignal) => (full ? exhausted() : streamSource(this.#options, request, inner))
+    this.#streams++
+    try {
+      if (request.kind === 'tunnel' && localApi && !full) {
+        await serveTunnel(connection, streamId, async (tunnel) => spliced(tunnel, await localApi(), signal))
+      } else if (request.kind === 'volume' && volumes && !full) {
+        await serveTunnel(connection, streamId, (tunnel) => serveOrder(volumes, request.order, tunnel, clock, signal))
+      } else await serveStream(connection, streamId, source, signal)
+    } finally {
+      this.#streams--
+    }
+  }
+}
+
+/** A stream that only reports to the manager that this node serves too many streams. */
+async function* exhausted(): AsyncIterable<Uint8Array> {
+  yield* []
+  throw new CodedError('STREAMS_EXHAUSTED', `this node already serves ${STREAMS_MAX} streams`)
+}
