@@ -81,13 +81,19 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
   }
 }
 
+type Place = Pick<VolumeJson, 'Node' | 'NodeID' | 'Name' | 'Slots' | 'State'>
+
 /** A restore on another node than that of a slot's data does not move the slot. */
-function unusedNote(reference: string, namesakes: readonly VolumeJson[]): string {
+export function unusedNote(reference: string, namesakes: readonly Place[]): string {
   const restored = namesakes.find(({ Node, NodeID, Name }) =>
     [Node, NodeID].some((node) => `${node}/${Name}` === reference),
   )
-  const used = namesakes.find(({ Slots, State }) => Slots.length > 0 && State !== 'missing' && State !== 'unreachable')
+  const [used, ...others] = namesakes.filter(
+    ({ Slots, State }) => Slots.length > 0 && State !== 'missing' && State !== 'unreachable',
+  )
   if (!used || restored?.Slots.length !== 0) return ''
+  if (others.length > 0)
+    return `no replica uses ${reference}, because each has its own volume: restore to the one that \`${PROGRAM} volume ls\` shows for the replica\n`
   return `${used.Slots[0]} stays on ${used.Node}/${used.Name}: \`${PROGRAM} volume use ${reference}\` gives it the restored data\n`
 }
 
