@@ -1,6 +1,7 @@
 // Decides what `stack rm --volumes` leaves. A volume keeps the label of the stack that has created it, also after a rename has given
 // its data to another stack.
 
+import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
@@ -23,6 +24,15 @@ export function removalObstacle(view: StoreView, stack: string, nodeId: string, 
   return old
     ? `node ${nodeName(view, old.nodeId)} is down, and has older data of it: repeat this when that node is back or removed`
     : ''
+}
+
+/**
+ * As `removalObstacle`, for a record whose volume no engine has listed.
+ * @param before the record when the engines were asked. A volume that has arrived since then is in no list, although its node has it.
+ */
+export function unlistedObstacle(view: StoreView, stack: string, volume: Volume, before: Volume | undefined): string {
+  const obstacle = removalObstacle(view, stack, volume.nodeId, volume.spec.Name)
+  return obstacle || (before?.nodeId === volume.nodeId ? '' : 'it has just come to this node: repeat this')
 }
 
 /** The service outside the stack that mounts the volume's name, or has written last to data of that name; undefined if there is none. */

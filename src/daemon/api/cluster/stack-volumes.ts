@@ -5,7 +5,7 @@ import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { forgetVolume } from '../../../manager/control/volume-upkeep.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
-import { removalObstacle } from '../../../manager/volumes/stack-data.ts'
+import { removalObstacle, unlistedObstacle } from '../../../manager/volumes/stack-data.ts'
 import { nodeName } from '../../../manager/volumes/volume-texts.ts'
 import { Engine } from '../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../engine/engine-json.ts'
@@ -43,13 +43,15 @@ export function stackVolumeRoutes(server: ServerContext): readonly Route[] {
 async function removeAll(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
   const { view } = state
   const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
+  const before = new Map(view.list('volume').map((volume) => [volume.id, volume]))
   const removed = await Promise.all(nodes.map((node) => removeOn(server, view, node, call.id)))
   const outcomes = new Map(nodes.map(({ id }, at) => [id, removed[at]!]))
   // No engine has listed the volumes that are gone from their nodes, or whose nodes are down.
-  for (const { nodeId, spec } of view.list('volume').filter(({ spec }) => spec.Labels[STACK_LABEL] === call.id)) {
+  for (const volume of view.list('volume').filter(({ spec }) => spec.Labels[STACK_LABEL] === call.id)) {
+    const { id, nodeId, spec } = volume
     const known = outcomes.get(nodeId) ?? []
     if (known.some(({ Name }) => Name === '' || Name === spec.Name)) continue
-    const obstacle = removalObstacle(view, call.id, nodeId, spec.Name)
+    const obstacle = unlistedObstacle(view, call.id, volume, before.get(id))
     if (!obstacle && !outcomes.has(nodeId)) continue
     outcomes.set(nodeId, [
       ...known,
