@@ -18,10 +18,11 @@ import { clusterEvent } from '../../src/manager/control/events.ts'
 import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { updated } from '../../src/manager/volumes/binding.ts'
+import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
-import { outsideUser, removalObstacle } from '../../src/manager/volumes/stack-data.ts'
-import { choiceText, volumeReference } from '../../src/manager/volumes/volume-texts.ts'
+import { outsideUser, removalObstacle, unlistedObstacle } from '../../src/manager/volumes/stack-data.ts'
+import { volumeReference } from '../../src/manager/volumes/volume-texts.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
   COPIED,
@@ -340,6 +341,33 @@ t.test("a stack whose name begins with another stack's is another stack", async 
 t.test('sides that are all gone can be given up', async (t) => {
   const c = await start(spec([COPIED]))
   t.match(choiceText(c.store, [{ ...record(c), presence: 'missing' }]), /`swarmctl volume rm --force n1\/data`/)
+})
+
+t.test('a side on a removed node is not offered as a choice, and can be given up (seed data:45750)', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', {})
+  const text = choiceText(c.store, [record(c), { ...record(c), id: 'other', nodeId: 'gone' }])
+  t.match(text, /`swarmctl volume use n1\/data`.*joined again, and `swarmctl volume rm --force gone\/data` gives it up/)
+  t.notMatch(text, /volume use gone/)
+})
+
+t.test('the choice of a copy says why its node cannot take the volume', async (t) => {
+  const c = await start(spec([COPIED]))
+  await report(c, 'n1', { lineage: first.own })
+  await reportWithCopies(c, 'n2', [], copies(record(c).id, first.copy))
+  const choice = (): string => choiceText(c.store, [{ ...record(c), presence: 'missing' }])
+  t.match(choice(), /^`swarmctl volume move --from-copy n1\/data n2` goes on with that data[^,]*; the other/)
+  await c.changeNode('n2', ({ spec }) => ({ spec: { ...spec, Availability: 'pause' } }))
+  t.match(choice(), /but that node cannot take it yet: db cannot run there/)
+})
+
+t.test('a stack keeps a volume that has moved while its nodes were asked', async (t) => {
+  const c = await start({ ...spec([COPIED]), Labels: { ...spec([COPIED]).Labels, [STACK_LABEL]: 'shop' } })
+  const now = record(c)
+  const move = { id: 'm', toNodeId: 'n1', cause: 'user', phase: 'copying' } as const
+  t.equal(unlistedObstacle(c.store, 'shop', now, now), '')
+  for (const before of [{ ...now, nodeId: 'n2', move }, { ...now, nodeId: 'n2' }, undefined])
+    t.match(unlistedObstacle(c.store, 'shop', now, before), /^it has just come to this node/)
 })
 
 t.test('a stack keeps its volume while it moves, or has data on a node that is down', async (t) => {

@@ -4,8 +4,9 @@
 import type { Certificate, Node, Service, StoreObject, Volume } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { choicesAmong } from '../volumes/choice-texts.ts'
 import { rivalsOf } from '../volumes/lines.ts'
-import { choicesAmong, lostSeconds } from '../volumes/volume-texts.ts'
+import { lostSeconds } from '../volumes/volume-texts.ts'
 import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {

@@ -5,14 +5,13 @@ import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { choiceText, divergenceText } from './choice-texts.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { newestUsableCopy, takeoverOf } from './recovery.ts'
 import { moveObstacle, targetObstacle } from './targets.ts'
 import {
   ago,
-  choiceText,
-  divergenceText,
   lastUsedAt,
   nodeName,
   nodeReference,
