@@ -3,6 +3,7 @@
 
 import type { DataPlaneReport } from './data-plane.ts'
 import type { HttpRole } from './http/backend-address.ts'
+import type { AuditRecord, StackRecord, UserRecord } from './people/records.ts'
 import type {
   ConfigSpec,
   Driver,
@@ -433,6 +434,20 @@ export interface Volume extends Base, VolumeRecord {
   readonly kind: 'volume'
 }
 
+export interface User extends Base, UserRecord {
+  readonly kind: 'user'
+}
+
+/** A stack exists through the labels of its objects. It has this record only if there is more to say about it. */
+export interface Stack extends Base, StackRecord {
+  readonly kind: 'stack'
+}
+
+export interface Audit extends Base, AuditRecord {
+  readonly kind: 'audit'
+}
+
+/** Each kind has a row in `kinds/kinds.ts`. */
 export interface ObjectsByKind {
   readonly cluster: Cluster
   readonly node: Node
@@ -443,18 +458,13 @@ export interface ObjectsByKind {
   readonly config: Config
   readonly certificate: Certificate
   readonly volume: Volume
+  readonly user: User
+  readonly stack: Stack
+  readonly audit: Audit
 }
 
 export type ObjectKind = keyof ObjectsByKind
 export type StoreObject = ObjectsByKind[ObjectKind]
-
-/**
- * The format version of a log entry, snapshot or backup with objects of these kinds. Format 2 adds kinds and changes nothing else. Data
- * without them keeps format 1, which older versions read.
- */
-export function formatFor(objects: readonly { readonly kind: ObjectKind }[]): 1 | 2 {
-  return objects.some(({ kind }) => kind === 'certificate' || kind === 'volume') ? 2 : 1
-}
 
 /** The name of the task and of its container: `service.slot.taskid`, or `service.nodeid.taskid` for global services. */
 export function taskName(task: Pick<Task, 'id' | 'serviceName' | 'slot' | 'nodeId'>): string {

@@ -9,12 +9,12 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { readState, type SwarmdOptions } from '../../lab/state.ts'
+import { NEWEST_FORMAT } from '../../src/api/kinds/kinds.ts'
 import { RecordKeyFile } from '../../src/daemon/identity/record-key-file.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { encode } from '../../src/lib/codec.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
-import { ENTRY_FORMAT } from '../../src/manager/store/entry.ts'
 import { LevelRecordStore } from '../../src/raft/level-record-store.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { RaftStorage } from '../../src/raft/raft-storage.ts'
@@ -137,7 +137,7 @@ t.test('an entry of an unknown format stops a build with an error, and container
   await appendNewerEntry(join(n3.paths.swarmdData, 'swarm'))
   t.match(await n3.exec(['timeout', '60', ...n3.swarmdArgv(old)]), {
     code: 1,
-    stderr: `the cluster's log holds an entry of format ${ENTRY_FORMAT + 1} that this version of swarmd does not know: upgrade swarmd on this node`,
+    stderr: `the cluster's log holds an entry of format ${NEWEST_FORMAT + 1} that this version of swarmd does not know: upgrade swarmd on this node`,
   })
   t.equal((await containers())[2], container)
 
@@ -158,7 +158,7 @@ async function appendNewerEntry(directory: string): Promise<void> {
   })
   const { hardState, snapshot, entries } = await storage.open()
   const index = (entries.at(-1)?.index ?? snapshot.index) + 1
-  const data = encodeEnvelope({ session: 1, requestId: 1, data: encode([ENTRY_FORMAT + 1, 0, null, []]) })
+  const data = encodeEnvelope({ session: 1, requestId: 1, data: encode([NEWEST_FORMAT + 1, 0, null, []]) })
   await storage.write({
     entries: [{ term: hardState.term, index, kind: 'normal', data }],
     hardState: { ...hardState, commit: index },

@@ -1,12 +1,12 @@
 // Orchestration from a spec to running tasks and back: swarm-behaviour.md, "Tasks", "Update, rollback, restart", "Scheduling".
 
 import t from 'tap'
+import { holdsAddresses } from '../../src/api/object-facts.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
 import { MAX_NODE_NUMBER, nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
 import { encodeNode } from '../../src/manager/control/render.ts'
 import { serviceStatus } from '../../src/manager/control/services.ts'
-import { holdsAddresses } from '../../src/manager/store/indexes.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 

@@ -4,12 +4,13 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import fc from 'fast-check'
 import t from 'tap'
+import { OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../src/manager/store/entry.ts'
-import { OBJECT_KINDS, Store } from '../../src/manager/store/store.ts'
+import { Store } from '../../src/manager/store/store.ts'
 import { CHECKPOINT_INTERVAL, StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change, StoreEvent, Transaction, TransactionResult } from '../../src/manager/store/types.ts'
@@ -287,7 +288,7 @@ t.test('entries preserve the data of secrets, and an unknown format stops the ma
   const transaction: Transaction = [{ kind: 'create', object: aSecret('s', { spec: { Name: 's', Data: data } }) }]
   const entry = decodeEntry(encodeEntry(5, { index: 1000, hash: 'ab' }, [encodeTransaction(transaction)]))
   t.strictSame(entry, { wallMs: 5, checkpoint: { index: 1000, hash: 'ab' }, transactions: [transaction] })
-  t.throws(() => decodeEntry(encode([3, 5, null, []])), { code: 'ENTRY_UNKNOWN' })
+  t.throws(() => decodeEntry(encode([4, 5, null, []])), { code: 'ENTRY_UNKNOWN' })
   const strange = encode([{ kind: 'teleport' }])
   t.throws(() => decodeEntry(encodeEntry(5, undefined, [strange])), { code: 'ENTRY_UNKNOWN' })
 })

@@ -1,12 +1,12 @@
 // Lists what is still wrong in a cluster after all faults have ended and users have stopped. The list must become empty within a time
 // limit: that is convergence.
 
+import { isAttachment } from '../../src/api/object-facts.ts'
 import type { Node, Service, Task } from '../../src/api/objects.ts'
 import { compareTaskStates } from '../../src/api/spec.ts'
 import { addressHolder, hasWished, wishedAddresses } from '../../src/manager/allocator/static-addresses.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { nodeMeetsExpressions } from '../../src/manager/scheduler/constraint.ts'
-import { isAttachment } from '../../src/manager/store/indexes.ts'
 import { staleAddresses } from './cluster-addresses.ts'
 import { issueCertificate } from './cluster-certificate.ts'
 import { leftBehind } from './cluster-checkers.ts'

@@ -1,11 +1,11 @@
 // Users run, rename and remove plain containers on an attachable network, also while swarmd or the managers are away. In the end each
 // container has its address under its present name and no other, and no attachment is left without a container.
 
+import { isAttachment } from '../../src/api/object-facts.ts'
 import { isTerminal } from '../../src/api/spec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { createNetwork } from '../../src/manager/control/networks.ts'
-import { isAttachment } from '../../src/manager/store/indexes.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { resolverOf } from './cluster-names.ts'
 import type { Requests } from './cluster-requests.ts'

@@ -11,9 +11,9 @@ import {
   NODE_SUBNET_LABEL,
   nodeRangesOf,
 } from '../../src/api/node-ranges.ts'
+import { overlappingNetwork } from '../../src/api/object-facts.ts'
 import { formatCidr, parseCidr } from '../../src/lib/cidr.ts'
 import { uniqueLocalPool } from '../../src/manager/allocator/subnets.ts'
-import { overlappingNetwork } from '../../src/manager/store/indexes.ts'
 import type { Store } from '../../src/manager/store/store.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'

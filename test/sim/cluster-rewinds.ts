@@ -2,10 +2,10 @@
 // one manager that the others have left behind. The disks of the nodes are then newer than the cluster's records.
 
 import type { BackupState } from '../../src/api/backup/backup-archive.ts'
+import { allObjects } from '../../src/api/kinds/kinds.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { createKey, createRequest } from '../../src/lib/x509.ts'
 import { restoredCluster } from '../../src/manager/membership/restored-cluster.ts'
-import { OBJECT_KINDS } from '../../src/manager/store/store.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { issueCertificate } from './cluster-certificate.ts'
 import { isMember } from './cluster-disaster.ts'
@@ -34,7 +34,7 @@ export class Rewinds {
   }
 
   backUp(view: StoreView): void {
-    const state = { index: view.index, objects: OBJECT_KINDS.flatMap((kind) => [...view.list(kind)]) }
+    const state = { index: view.index, objects: allObjects(view) }
     this.#backups.push({ state, marks: { ...this.#cluster.marks } })
   }
 

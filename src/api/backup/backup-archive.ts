@@ -10,26 +10,15 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { readTar, type TarEntry } from '../../lib/read-tar.ts'
 import { type TarFile, tarParts } from '../../lib/tar.ts'
 import { VERSION } from '../../lib/version.ts'
-import { formatFor, type ObjectKind, type StoreObject } from '../objects.ts'
+import { formatFor, KINDS, OBJECT_KINDS } from '../kinds/kinds.ts'
+import type { ObjectKind, StoreObject } from '../objects.ts'
 import { type BackupManifest, type BackupPart, damagedBackup, parseManifest } from './manifest.ts'
 
 /** Size limit before compression, because the whole backup is in memory. */
 export const MAX_BACKUP_BYTES = 512 * 1024 * 1024
 
 const MANIFEST = 'manifest.json'
-/** The file for each kind of object. A restored store loads the objects in this order. */
-const FILES: Readonly<Record<ObjectKind, string>> = {
-  cluster: 'cluster.jsonl',
-  node: 'nodes.jsonl',
-  network: 'networks.jsonl',
-  secret: 'secrets.jsonl',
-  certificate: 'certificates.jsonl',
-  config: 'configs.jsonl',
-  service: 'services.jsonl',
-  task: 'tasks.jsonl',
-  volume: 'volumes.jsonl',
-}
-const KINDS = Object.keys(FILES) as readonly ObjectKind[]
+const KINDS_IN_ORDER = OBJECT_KINDS.toSorted((a, b) => KINDS[a].backup.place - KINDS[b].backup.place)
 const OBJECTS_PER_SLICE = 100
 
 /** The cluster's state after the Raft log entry `index`. */
@@ -54,12 +43,13 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
   const parts: BackupPart[] = []
   const files: TarFile[] = []
   let sizeBytes = 0
-  for (const kind of KINDS) {
+  for (const kind of KINDS_IN_ORDER) {
+    const { format, backup } = KINDS[kind]
     const hash = createHash('sha256')
     const chunks: Buffer[] = []
     const ofKind = objects.filter((object) => object.kind === kind)
     // Older versions refuse a file that they do not know, even an empty one.
-    if (formatFor([{ kind }]) > 1 && ofKind.length === 0) continue
+    if (format > 1 && ofKind.length === 0) continue
     for (let at = 0; at < ofKind.length; at += OBJECTS_PER_SLICE) {
       const lines = ofKind.slice(at, at + OBJECTS_PER_SLICE).map((object) => `${JSON.stringify(object)}\n`)
       const chunk = Buffer.from(lines.join(''))
@@ -70,8 +60,8 @@ export async function packBackup({ index, objects }: BackupState, clock: Clock):
       await sleep(clock, 0)
     }
     const size = chunks.reduce((sum, { length }) => sum + length, 0)
-    files.push({ name: FILES[kind], data: chunks })
-    parts.push({ name: FILES[kind], count: ofKind.length, sizeBytes: size, sha256: hash.digest('hex') })
+    files.push({ name: backup.file, data: chunks })
+    parts.push({ name: backup.file, count: ofKind.length, sizeBytes: size, sha256: hash.digest('hex') })
   }
   const manifest: BackupManifest = {
     format: formatFor(objects),
@@ -102,7 +92,7 @@ export async function readBackup(archive: Uint8Array): Promise<Backup> {
   // Requires only the files that the manifest lists. A backup from an older version of swarmd has no files for kinds of
   // objects that were added later.
   const objects = manifest.parts.flatMap((part) => {
-    const kind = KINDS.find((each) => FILES[each] === part.name)
+    const kind = OBJECT_KINDS.find((each) => KINDS[each].backup.file === part.name)
     const file = files.find(({ name }) => name === part.name)
     if (!kind || !file) throw damagedBackup(`${part.name} is missing, or does not belong there`)
     return objectsOf(kind, part, file.data)
@@ -139,9 +129,10 @@ function objectOf(kind: ObjectKind, line: string, place: string): StoreObject {
   } catch (error) {
     throw damagedBackup(`${place} is no JSON`, error)
   }
-  const { kind: found, id, meta, spec, keyPem } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { field } = KINDS[kind].backup
+  const { kind: found, id, meta, [field]: content } = (value ?? {}) as Readonly<Record<string, unknown>>
   const isObject = (each: unknown) => typeof each === 'object' && each !== null
-  const hasContent = kind === 'certificate' ? typeof keyPem === 'string' : isObject(spec)
+  const hasContent = field === 'keyPem' ? typeof content === 'string' : isObject(content)
   if (found !== kind || typeof id !== 'string' || !isObject(meta) || !hasContent)
     throw damagedBackup(`${place} is no ${kind}`)
   return value as StoreObject

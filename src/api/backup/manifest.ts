@@ -2,9 +2,7 @@
 
 import { parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
-
-/** Increase this if older versions cannot read the new format. New versions must still read all earlier formats. */
-export const BACKUP_FORMAT = 2
+import { isKnownFormat, NEWEST_FORMAT } from '../kinds/kinds.ts'
 
 export interface BackupPart {
   /** name of the file in the archive: "services.jsonl" */
@@ -39,14 +37,14 @@ export function parseManifest(bytes: Uint8Array): BackupManifest {
     throw damagedBackup('its manifest is not JSON', error)
   }
   const { format, version, clusterId, index, createdAt, featureLevel, parts } = value
-  if (isCount(format) && format > BACKUP_FORMAT) {
+  if (isCount(format) && format > NEWEST_FORMAT) {
     throw new CodedError(
       'BACKUP_NEWER',
-      `the backup has format ${format} and was written by version ${String(version)}: this version knows format ${BACKUP_FORMAT}, so install a newer one`,
+      `the backup has format ${format} and was written by version ${String(version)}: this version knows format ${NEWEST_FORMAT}, so install a newer one`,
     )
   }
   if (
-    (format !== 1 && format !== BACKUP_FORMAT) ||
+    !isKnownFormat(format) ||
     typeof version !== 'string' ||
     typeof clusterId !== 'string' ||
     !isCount(index) ||

@@ -2,8 +2,8 @@
 // requests meanwhile.
 
 import { type BackupState, packBackup } from '../../api/backup/backup-archive.ts'
+import { allObjects } from '../../api/kinds/kinds.ts'
 import type { Clock } from '../../lib/clock.ts'
-import { OBJECT_KINDS } from '../../manager/store/store.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 
 /**
@@ -12,7 +12,7 @@ import type { StoreView } from '../../manager/store/types.ts'
  * @throws {CodedError} BACKUP_TOO_LARGE, NO_CLUSTER
  */
 export async function sealedBackup(view: StoreView, recipient: string, clock: Clock): Promise<Buffer> {
-  const state: BackupState = { index: view.index, objects: OBJECT_KINDS.flatMap((kind) => [...view.list(kind)]) }
+  const state: BackupState = { index: view.index, objects: allObjects(view) }
   // loaded only now, because most nodes never make a backup
   const { sealInSlices } = await import('../../lib/age-file.ts')
   return await sealInSlices(await packBackup(state, clock), recipient, clock)

@@ -3,8 +3,8 @@
 // previous leader is applied late. The store then refuses the second allocation of this address, and the allocator
 // tries again.
 
+import { holdsAddresses } from '../../api/object-facts.ts'
 import type { StoreObject } from '../../api/objects.ts'
-import { holdsAddresses } from '../store/indexes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { AddressPool, type AddressUse, type Region } from './address-pool.ts'
 

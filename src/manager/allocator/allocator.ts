@@ -5,6 +5,7 @@
 // In the ingress network, each node has its own block of addresses. So a task gets its address there only after the
 // scheduler has chosen a node, and before the task is sent to that node.
 
+import { awaitsAddresses, isAttachment } from '../../api/object-facts.ts'
 import type { Attachment, Network, Service, Task, VirtualIp } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -13,7 +14,6 @@ import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { awaitsAddresses, isAttachment } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { AddressBook } from './address-book.ts'
 import { ANYWHERE, type Region, SERVICE_BLOCK } from './address-pool.ts'

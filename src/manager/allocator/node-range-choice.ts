@@ -11,11 +11,11 @@ import {
   nodeRangesOf,
   RESERVED_RANGES,
 } from '../../api/node-ranges.ts'
+import { subnetsOf } from '../../api/object-facts.ts'
 import type { Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { type Cidr, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
-import { subnetsOf } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { parseRoute, reportedRoutes } from './reported-routes.ts'
 import { uniqueLocalPool } from './subnets.ts'

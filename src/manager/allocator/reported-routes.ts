@@ -3,9 +3,9 @@
 
 import type { DataPlaneProblem } from '../../api/data-plane.ts'
 import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
+import { subnetsOf } from '../../api/object-facts.ts'
 import type { Node } from '../../api/objects.ts'
 import { type Cidr, containsCidr, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
-import { subnetsOf } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface ReportedRoute {

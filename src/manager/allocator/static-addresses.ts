@@ -1,12 +1,12 @@
 // Virtual addresses that users choose for their services with labels (api/static-addresses.ts): finds the addresses for
 // a network, and explains why an address cannot be used. Pure.
 
+import { holdsAddresses } from '../../api/object-facts.ts'
 import type { Network, Service } from '../../api/objects.ts'
 import { taskName } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { type StaticAddress, staticAddresses } from '../../api/static-addresses.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
-import { holdsAddresses } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { ordinaryReserved } from './address-pool.ts'
 import { networkName } from './wanted-networks.ts'

@@ -12,11 +12,11 @@ import {
   OTHER_INGRESS_SUBNETS,
 } from '../../api/defaults.ts'
 import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
+import { overlappingNetwork, subnetsOf } from '../../api/object-facts.ts'
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
 import type { IpamConfig, NetworkSpec } from '../../api/spec.ts'
 import { VXLAN_IDS_OPTION } from '../../api/validation/payload.ts'
 import { addressCount, type Cidr, formatAddress, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
-import { overlappingNetwork, subnetsOf } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { ordinaryReserved } from './address-pool.ts'
 

@@ -1,7 +1,8 @@
 // Changes of the store in the format of `docker events`: scope swarm; type service, node, secret, config or network;
 // action create, update or remove; with the old and new values that Docker names. The type certificate is our own.
 
-import type { Certificate, Node, Service, StoreObject, Volume } from '../../api/objects.ts'
+import { kindOf } from '../../api/kinds/kinds.ts'
+import type { Certificate, Node, ObjectKind, Service, StoreObject, Volume } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { choicesAmong } from '../volumes/choice-texts.ts'
@@ -10,7 +11,7 @@ import { lostSeconds } from '../volumes/volume-texts.ts'
 import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
-  readonly type: 'service' | 'node' | 'secret' | 'config' | 'network' | 'certificate' | 'volume'
+  readonly type: ObjectKind
   readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover' | 'diverge' | 'problem'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
@@ -20,8 +21,11 @@ export interface ClusterEvent {
 /** @param nowMs wall time of a removal, because the removed object does not contain it */
 export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number): ClusterEvent | undefined {
   const object = event.new ?? event.old
-  if (object === undefined || object.kind === 'task' || object.kind === 'cluster') return undefined
-  if (object.kind === 'volume') return event.old?.kind === 'volume' ? volumeEvent(view, event.old, object) : undefined
+  if (object === undefined) return undefined
+  const { events } = kindOf(object)
+  if (events === 'none') return undefined
+  if (events === 'data')
+    return event.old?.kind === 'volume' && object.kind === 'volume' ? volumeEvent(view, event.old, object) : undefined
   const time = event.kind === 'create' ? object.meta.createdAt : object.meta.updatedAt
   const stored = event.kind === 'remove' ? nowMs : parseTime(time)
   return {
@@ -77,10 +81,10 @@ export function leadershipEvent(node: Node, isLeader: boolean, nowMs: number): C
   }
 }
 
-function nameOf(object: Exclude<StoreObject, { kind: 'task' | 'cluster' }>): string {
+function nameOf(object: StoreObject): string {
   if (object.kind === 'node') return object.spec.Name || (object.description.Hostname ?? '')
   if (object.kind === 'certificate') return object.id.replace(/^host:/, '')
-  return object.spec.Name ?? ''
+  return 'spec' in object && 'Name' in object.spec ? (object.spec.Name ?? '') : ''
 }
 
 function changes(old: StoreObject | undefined, next: StoreObject | undefined): Readonly<Record<string, string>> {

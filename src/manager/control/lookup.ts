@@ -46,7 +46,11 @@ function byFullName<K extends Findable>(view: StoreView, kind: K, name: string):
 export function nameOf(object: ObjectsByKind[Findable]): string {
   switch (object.kind) {
     case 'certificate':
+    case 'audit':
       return object.id
+    case 'user':
+    case 'stack':
+      return object.name
     case 'task':
       return taskName(object)
     case 'node':

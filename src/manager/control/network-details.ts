@@ -1,11 +1,11 @@
 // The details of `network inspect`: the nodes of the network and, with --verbose, its services with their virtual
 // addresses and tasks, for the whole cluster.
 
+import { holdsAddresses, isAttachment } from '../../api/object-facts.ts'
 import { type Network, type Service, type Task, taskName } from '../../api/objects.ts'
 import { compareTaskStates, type PortConfig } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
-import { holdsAddresses, isAttachment } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 
 interface TaskInfo {

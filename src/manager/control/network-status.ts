@@ -1,9 +1,9 @@
 // The field `Status` of a network (API 1.52): how many addresses of each subnet are taken, and how many can still be allocated.
 
+import { holdsAddresses } from '../../api/object-facts.ts'
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
 import { addressCount, containsAddress, type IpAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { ordinaryReserved } from '../allocator/address-pool.ts'
-import { holdsAddresses } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 
 interface SubnetStatus {

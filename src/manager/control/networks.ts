@@ -1,6 +1,7 @@
 // Cluster networks: create, remove if unused, list. The allocator chooses subnets and VXLAN ids.
 
 import { isNodeLocal, NODE_LOCAL_FEATURE_LEVEL } from '../../api/node-local-network.ts'
+import { isAttachment } from '../../api/object-facts.ts'
 import type { Network } from '../../api/objects.ts'
 import { compareTaskStates, isToRun, type NetworkSpec } from '../../api/spec.ts'
 import type { NetworkCreateBody } from '../../api/validation/object-decoders.ts'
@@ -11,7 +12,6 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { reportedRoutes } from '../allocator/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../allocator/subnets.ts'
-import { isAttachment } from '../store/indexes.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
 import { requireCluster } from './cluster.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'

@@ -1,12 +1,12 @@
 // Lists tasks. The API has no request that changes a task.
 
+import { isAttachment } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { taskName } from '../../api/objects.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
-import { isAttachment } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'

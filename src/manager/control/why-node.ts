@@ -2,6 +2,7 @@
 // tasks were last placed on it or left it.
 
 import { pressureText } from '../../api/disk-pressure.ts'
+import { isAttachment } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import type { WhyEventJson, WhyJson } from '../../api/why.ts'
 import { groupBy } from '../../lib/group-by.ts'
@@ -10,7 +11,6 @@ import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { refusalOf } from '../scheduler/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../scheduler/node-info.ts'
 import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
-import { isAttachment } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { newestEvents, newestTasks, taskEvents, type WhyOptions } from './why-history.ts'
 import { awaitsNode } from './why-placement.ts'

@@ -1,11 +1,11 @@
 // Finds the subject of `swarmctl why`: a task, a service or a node, by id, by name, by `service.slot` or
 // `service.node`, or by an unambiguous beginning of an id.
 
+import { isAttachment } from '../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import type { WhyKind } from '../../api/why.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isLive, newest } from '../orchestrator/slots.ts'
-import { isAttachment } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { nameOf } from './lookup.ts'
 

@@ -2,6 +2,7 @@
 // node's session.
 
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
+import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import {
   addressesOfPort,
@@ -10,7 +11,6 @@ import {
 } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
-import { awaitsAddresses } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitsSecrets, DRIVER_SECRET_FEATURE_LEVEL, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 

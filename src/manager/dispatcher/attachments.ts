@@ -4,6 +4,7 @@
 
 import type { AttachmentAnswer, AttachmentRequest } from '../../api/dispatcher.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
+import { isAttachment } from '../../api/object-facts.ts'
 import type { Network, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
@@ -12,7 +13,6 @@ import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { find } from '../control/lookup.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { isAttachment } from '../store/indexes.ts'
 import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
 
 export interface AttachmentsOptions {

@@ -98,6 +98,9 @@ export class DataPlaneIndex {
       case 'config':
       case 'volume':
       case 'certificate':
+      case 'user':
+      case 'stack':
+      case 'audit':
         break
     }
   }

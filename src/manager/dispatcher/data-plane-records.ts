@@ -11,6 +11,7 @@ import type {
 } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
+import { isAttachment, isEncrypted } from '../../api/object-facts.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { addressesOfOpenPort } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
@@ -18,7 +19,6 @@ import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
 import { MTU_OPTION } from '../../api/validation/payload.ts'
-import { isAttachment, isEncrypted } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>

@@ -25,7 +25,7 @@ function sizeOf(value: object | undefined): number {
 function estimatedBytes(change: Change): number {
   if (change.kind !== 'create' && change.kind !== 'update') return OBJECT_BYTES
   const { object } = change
-  if (object.kind === 'certificate' || object.kind === 'volume') return sizeOf(object)
+  if (!('spec' in object) || object.kind === 'volume') return sizeOf(object)
   return OBJECT_BYTES + sizeOf(object.spec) + (object.kind === 'service' ? sizeOf(object.previousSpec) : 0)
 }
 

@@ -1,6 +1,7 @@
 // Raises the cluster's feature level, which is the highest level that all managers support. The level rises after an upgrade and never
 // falls.
 
+import { LEVELS } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
@@ -8,14 +9,11 @@ import type { StoreEvent, StoreView } from '../store/types.ts'
 /** From this level on, all managers support autolock and root rotation. */
 export const SECURITY_FEATURE_LEVEL = 3
 
-/**
- * The highest feature level that this build supports. Level 2 introduced the data plane, level 3 autolock and root rotation, level 4
- * addresses for published ports and static addresses for services, level 5 volume records and HTTP routes, level 6 the lineage of
- * volumes and their new labels, level 7 the nodes' own address ranges and node-local networks, level 8 the remaining ranges and
- * further settings of routes and certificates. Test builds define another level.
- */
+/** Test builds define another level. */
 declare const SWARMCTL_FEATURE_LEVEL: number | undefined
-export const OWN_FEATURE_LEVEL: number = typeof SWARMCTL_FEATURE_LEVEL === 'number' ? SWARMCTL_FEATURE_LEVEL : 8
+/** The highest feature level that this build supports. */
+export const OWN_FEATURE_LEVEL: number =
+  typeof SWARMCTL_FEATURE_LEVEL === 'number' ? SWARMCTL_FEATURE_LEVEL : Math.max(...Object.values(LEVELS))
 
 /** Returns the cluster's new feature level, or undefined if the level stays the same. */
 export function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | undefined {

@@ -1,6 +1,7 @@
 // `swarm init --from-backup`: creates a cluster with one manager from the state in a backup, on a machine that is in no cluster.
 
 import type { BackupState } from '../../api/backup/backup-archive.ts'
+import { allObjects } from '../../api/kinds/kinds.ts'
 import type { Node } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -10,7 +11,7 @@ import { createNodeCertificate } from '../../lib/x509-node.ts'
 import { MAX_NODE_NUMBER, nextNodeNumber } from '../allocator/node-number.ts'
 import { certLifeMs, newNode } from '../ca/create-cluster.ts'
 import { trustOf } from '../ca/root-rotation.ts'
-import { OBJECT_KINDS, Store } from '../store/store.ts'
+import { Store } from '../store/store.ts'
 import type { Change, Transaction } from '../store/types.ts'
 import { OWN_FEATURE_LEVEL } from './feature-level.ts'
 import { forcedChanges } from './forced-cluster.ts'
@@ -88,7 +89,7 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
     raftId,
     certPem: createNodeCertificate({ root: rootCa, identity, publicKey, wallMs, lifeMs, random }),
     rootsPem: trustOf(cluster).rootsPem,
-    state: { index, objects: OBJECT_KINDS.flatMap((kind) => [...store.list(kind)]) },
+    state: { index, objects: allObjects(store) },
   }
 }
 

@@ -3,10 +3,10 @@
 // controller's keys are service ids.
 
 import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/data-plane.ts'
+import { ingressPorts } from '../../api/object-facts.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
-import { ingressPorts } from '../store/indexes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
 const IN_USE = 'PORT_IN_USE'

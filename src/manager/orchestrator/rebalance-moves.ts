@@ -2,6 +2,7 @@
 // preferences, then by the number of the service's tasks on each node, then by the number of all tasks on each node. A move is useful only
 // if the source has at least two tasks more than the target; with a smaller difference, the result would be equally uneven. Pure.
 
+import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
@@ -10,7 +11,6 @@ import { labelOf } from '../scheduler/constraint.ts'
 import { filtersFor, passes } from '../scheduler/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../scheduler/node-info.ts'
 import { spreadLabels } from '../scheduler/scheduler.ts'
-import { occupiesNode } from '../store/indexes.ts'
 import type { MoveUnderWay } from './rebalance-run.ts'
 import { isLive, newest } from './slots.ts'
 

@@ -1,10 +1,10 @@
 // Plans the moves of a rebalancing, and creates the record that starts it.
 
+import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
-import { isEncrypted } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
 import { movableTasks, obstacleOf } from './rebalance-rules.ts'

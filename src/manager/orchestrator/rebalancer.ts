@@ -4,6 +4,7 @@
 // rebalancing is stopped before that, the orchestrator stops the new task. All state is in the store. The controller
 // has a single key, because one pass handles all rebalancings.
 
+import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -11,7 +12,6 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { ClusterMap } from '../scheduler/cluster-map.ts'
-import { isEncrypted } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { withMove } from '../volumes/moves.ts'
 import { newTask } from './new-task.ts'

@@ -1,10 +1,10 @@
 // Removes two kinds of tasks from the store: tasks that are marked for removal and have ended or were never assigned to a node, and the
 // oldest ended tasks of a slot beyond the history limit. Each of the controller's keys identifies a slot.
 
+import { isAttachment } from '../../api/object-facts.ts'
 import type { Cluster, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
-import { isAttachment } from '../store/indexes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from './service-settings.ts'
 import { hasEnded, isOlder, newest } from './slots.ts'

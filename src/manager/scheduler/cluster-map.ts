@@ -1,9 +1,9 @@
 // The scheduler's map of the nodes, with their free resources and their tasks. Each new leader builds the map from the store and then
 // updates it with events. The map also contains assignments that are proposed but not applied yet.
 
+import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { occupiesNode } from '../store/indexes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { NodeInfo } from './node-info.ts'
 

@@ -1,8 +1,8 @@
 // The filters that a node has to pass to get a task, with the order and the error texts of Docker Swarm.
 
+import { isEncrypted } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { MountSpec, NodeDescription } from '../../api/spec.ts'
-import { isEncrypted } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from './architecture.ts'
 import { constraintsOf, nodeMeets, unmetConstraint } from './constraint.ts'

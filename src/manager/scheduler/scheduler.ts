@@ -3,6 +3,7 @@
 // A task that fits on no node shows the reason in Docker Swarm's words. It is tried again when a node changes or, if that could help, when
 // another task ends.
 
+import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
 import type { Task, TaskPlacement } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -11,7 +12,6 @@ import { groupBy } from '../../lib/group-by.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { isEncrypted, occupiesNode } from '../store/indexes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
 import { trackedMounts } from '../volumes/volume-users.ts'

@@ -2,13 +2,11 @@
 // after an earlier entry. With this hash, the other managers check that their state is the same. Each transaction is
 // encoded separately, because its size is checked before it is proposed.
 
-import { formatFor, type StoreObject } from '../../api/objects.ts'
+import { formatFor, isKnownFormat, NEWEST_FORMAT } from '../../api/kinds/kinds.ts'
+import type { StoreObject } from '../../api/objects.ts'
 import { decodeTransient, encode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Change, Transaction } from './types.ts'
-
-/** The newest format of entries. A manager that reads a newer one stops. */
-export const ENTRY_FORMAT = 2
 
 const CHANGE_KINDS: readonly string[] = [
   'create',
@@ -88,7 +86,7 @@ export function encodeEntry(
   wallMs: number,
   checkpoint: Checkpoint | undefined,
   transactions: readonly Uint8Array[],
-  format: number = ENTRY_FORMAT,
+  format: number = NEWEST_FORMAT,
 ): Uint8Array {
   return encode([format, wallMs, checkpoint ? [checkpoint.index, checkpoint.hash] : null, transactions])
 }
@@ -104,7 +102,7 @@ export function decodeEntry(data: Uint8Array): StoreEntry {
     readonly [number, string] | null,
     readonly Uint8Array[],
   ]
-  if (format !== 1 && format !== ENTRY_FORMAT) throw unknownEntry(`an entry of format ${format}`)
+  if (!isKnownFormat(format)) throw unknownEntry(`an entry of format ${String(format)}`)
   return {
     wallMs,
     checkpoint: checkpoint ? { index: checkpoint[0], hash: checkpoint[1] } : undefined,

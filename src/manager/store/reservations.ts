@@ -1,8 +1,8 @@
 // Sums up the CPUs and memory that tasks have reserved on each node. If two proposals at the same time assign tasks to the same free
 // resources, `Store.apply` refuses the second proposal with the help of these sums.
 
+import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { occupiesNode } from './indexes.ts'
 
 export interface Reserved {
   readonly nanoCpus: number

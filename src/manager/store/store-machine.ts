@@ -1,17 +1,15 @@
 // The store as Raft's state machine: applies entries, returns their results, writes and loads snapshots.
 
-import { formatFor, type StoreObject } from '../../api/objects.ts'
+import { allObjects, formatFor, isKnownFormat, NEWEST_FORMAT } from '../../api/kinds/kinds.ts'
+import type { StoreObject } from '../../api/objects.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { decode, encode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { atOnce, inSlices } from '../../lib/slices.ts'
 import { type Checkpoint, decodeEntry, decodeObject, encodeObject } from './entry.ts'
-import { OBJECT_KINDS, type Store } from './store.ts'
+import type { Store } from './store.ts'
 import type { TransactionResult } from './types.ts'
-
-/** The newest format of snapshots. A manager that reads a newer one stops. */
-export const SNAPSHOT_FORMAT = 2
 
 /** Managers compare the hashes of their states after each entry whose index is a multiple of this number. */
 export const CHECKPOINT_INTERVAL = 1000
@@ -60,9 +58,7 @@ export class StoreMachine {
 
   /** Returns the state at the moment of the call. Each chunk is encoded only when it is read. */
   snapshot(): AsyncIterable<Uint8Array> {
-    const index = this.#store.index
-    const objects = OBJECT_KINDS.flatMap((kind): readonly StoreObject[] => this.#store.list(kind))
-    return chunks(index, objects)
+    return chunks(this.#store.index, allObjects(this.#store))
   }
 
   async restore(source: AsyncIterable<Uint8Array>): Promise<void> {
@@ -76,7 +72,7 @@ export class StoreMachine {
       const record = decode(chunk) as readonly unknown[] | Part
       if (index === undefined) {
         const [format, at] = Array.isArray(record) ? (record as readonly unknown[]) : []
-        if (format !== 1 && format !== SNAPSHOT_FORMAT) throw unknownSnapshot(format)
+        if (!isKnownFormat(format)) throw unknownSnapshot(format)
         index = at as number
       } else if ('part' in record) {
         begun.push(record.part)
@@ -157,6 +153,6 @@ function* parts(bytes: Uint8Array): Iterable<Uint8Array> {
 function unknownSnapshot(found: unknown): CodedError {
   return new CodedError(
     'SNAPSHOT_UNKNOWN',
-    `the snapshot has format ${String(found)}, this version of swarmd knows format ${SNAPSHOT_FORMAT}: upgrade swarmd on this node`,
+    `the snapshot has format ${String(found)}, this version of swarmd knows format ${NEWEST_FORMAT}: upgrade swarmd on this node`,
   )
 }

@@ -2,20 +2,13 @@
 // results on every manager. Invalid changes do not throw errors: they are refused in the results.
 
 import { isDeepStrictEqual } from 'node:util'
+import { INGRESS_NETWORK_KEY, type NamedKind, nameKey, volumeKey } from '../../api/kinds/claims.ts'
+import { kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
+import { occupiesNode, overlappingNetwork, portKey, subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus, Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { atOnce, type Steps } from '../../lib/slices.ts'
-import {
-  claims,
-  INGRESS_NETWORK_KEY,
-  nameKey,
-  occupiesNode,
-  overlappingNetwork,
-  portKey,
-  subnetsOf,
-  volumeKey,
-} from './indexes.ts'
 import { reservationOf } from './reservations.ts'
 import { StoreState } from './store-state.ts'
 import {
@@ -27,18 +20,6 @@ import {
   type Transaction,
   type TransactionResult,
 } from './types.ts'
-
-export const OBJECT_KINDS = [
-  'cluster',
-  'node',
-  'service',
-  'task',
-  'network',
-  'secret',
-  'config',
-  'certificate',
-  'volume',
-] as const
 
 /**
  * Maximum number of objects that are hashed after each entry. It is higher than the number of changes in an entry, so that the objects of a
@@ -85,7 +66,7 @@ export class Store implements StoreView {
     return this.#specUnchangedSince.get(node) ?? node.meta.version
   }
 
-  byName<K extends 'service' | 'network' | 'secret' | 'config'>(kind: K, name: string): ObjectsByKind[K] | undefined {
+  byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined {
     const holder = this.#state.claims.get(nameKey(kind, name))
     return holder && this.get(kind, holder.id)
   }
@@ -95,43 +76,43 @@ export class Store implements StoreView {
   }
 
   tasksOfService(serviceId: string): readonly Task[] {
-    return this.#state.tasks.get(`service/${serviceId}`)
+    return this.#state.groups.task.get(`service/${serviceId}`)
   }
 
   tasksOfNode(nodeId: string): readonly Task[] {
-    return this.#state.tasks.get(`node/${nodeId}`)
+    return this.#state.groups.task.get(`node/${nodeId}`)
   }
 
   tasksOfSlot(serviceId: string, slot: number): readonly Task[] {
-    return this.#state.tasks.get(`slot/${serviceId}/${slot}`)
+    return this.#state.groups.task.get(`slot/${serviceId}/${slot}`)
   }
 
   servicesUsingSecret(secretId: string): readonly ObjectsByKind['service'][] {
-    return this.#state.services.get(`secret/${secretId}`)
+    return this.#state.groups.service.get(`secret/${secretId}`)
   }
 
   servicesUsingConfig(configId: string): readonly ObjectsByKind['service'][] {
-    return this.#state.services.get(`config/${configId}`)
+    return this.#state.groups.service.get(`config/${configId}`)
   }
 
   nodesNamed(hostname: string): readonly ObjectsByKind['node'][] {
-    return this.#state.nodes.get(hostname)
+    return this.#state.groups.node.get(hostname)
   }
 
   servicesMounting(source: string): readonly ObjectsByKind['service'][] {
-    return this.#state.services.get(`mount/${source}`)
+    return this.#state.groups.service.get(`mount/${source}`)
   }
 
   servicesUsingNetwork(networkId: string): readonly ObjectsByKind['service'][] {
-    return this.#state.services.get(`network/${networkId}`)
+    return this.#state.groups.service.get(`network/${networkId}`)
   }
 
   httpBackends(): readonly ObjectsByKind['service'][] {
-    return this.#state.services.get('http/backend')
+    return this.#state.groups.service.get('http/backend')
   }
 
   tasksUsingNetwork(networkId: string): readonly Task[] {
-    return this.#state.tasks.get(`network/${networkId}`)
+    return this.#state.groups.task.get(`network/${networkId}`)
   }
 
   ingressNetwork(): ObjectsByKind['network'] | undefined {
@@ -150,27 +131,27 @@ export class Store implements StoreView {
   }
 
   volumesNamed(name: string): readonly Volume[] {
-    return this.#state.volumes.get(`name/${name}`)
+    return this.#state.groups.volume.get(`name/${name}`)
   }
 
   volumesKeptFrom(name: string): readonly Volume[] {
-    return this.#state.volumes.get(`kept/${name}`)
+    return this.#state.groups.volume.get(`kept/${name}`)
   }
 
   volumesOfNode(nodeId: string): readonly Volume[] {
-    return this.#state.volumes.get(`node/${nodeId}`)
+    return this.#state.groups.volume.get(`node/${nodeId}`)
   }
 
   volumesCopiedTo(nodeId: string): readonly Volume[] {
-    return this.#state.volumes.get(`copy/${nodeId}`)
+    return this.#state.groups.volume.get(`copy/${nodeId}`)
   }
 
   volumesOfService(name: string): readonly Volume[] {
-    return this.#state.volumes.get(`service/${name}`)
+    return this.#state.groups.volume.get(`service/${name}`)
   }
 
   volumesOfSlot(serviceName: string, slot: number): readonly Volume[] {
-    return this.#state.volumes.get(`slot/${serviceName}/${slot}`)
+    return this.#state.groups.volume.get(`slot/${serviceName}/${slot}`)
   }
 
   /** Number of objects that `stateHash` still has to hash; a hundred objects take some milliseconds. */
@@ -326,7 +307,7 @@ export class Store implements StoreView {
   }
 
   #replace(index: number, old: StoreObject | undefined, next: StoreObject, events: StoreEvent[]): Refusal | undefined {
-    const claimed = claims(next)
+    const claimed = kindOf(next).claims(next)
     for (const claim of claimed) {
       const holder = this.#state.claims.get(claim.key)
       if (holder && holder.id !== next.id) {
@@ -408,6 +389,7 @@ function stamped(object: StoreObject, meta: StoreObject['meta']): StoreObject {
 }
 
 function nameOf(object: StoreObject): string {
+  if ('name' in object) return object.name
   if (!('spec' in object) || object.kind === 'task') return object.id
   return ('Name' in object.spec && object.spec.Name) || object.id
 }

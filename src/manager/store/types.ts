@@ -1,5 +1,6 @@
 // The store's vocabulary: changes, refusals, views and events.
 
+import type { ClaimCode, NamedKind } from '../../api/kinds/claims.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, TaskStatus } from '../../api/objects.ts'
 
 /**
@@ -34,12 +35,7 @@ export const MAX_CHANGES_PER_ENTRY = 200
 export type RefusalCode =
   | 'OUT_OF_SEQUENCE'
   | 'NOT_FOUND'
-  | 'EXISTS'
-  | 'NAME_CONFLICT'
-  | 'PORT_CONFLICT'
-  | 'ADDRESS_CONFLICT'
-  | 'VNI_CONFLICT'
-  | 'NODE_NUMBER_CONFLICT'
+  | ClaimCode
   | 'RESOURCES_CONFLICT'
   | 'IN_USE'
   | 'FEATURE_LEVEL'
@@ -82,8 +78,8 @@ export interface StoreView {
   count(kind: ObjectKind): number
   /** The node's version since which its spec is unchanged. Managers may differ: none knows a version before its snapshot. */
   specUnchangedSince(node: ObjectsByKind['node']): number
-  /** finds an object by `spec.Name`, which is unique for services, networks, secrets and configs, but not for nodes */
-  byName<K extends 'service' | 'network' | 'secret' | 'config'>(kind: K, name: string): ObjectsByKind[K] | undefined
+  /** finds an object by its unique name; case matters only for stacks */
+  byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined
   /** services with routes */
   httpBackends(): readonly ObjectsByKind['service'][]
   cluster(): ObjectsByKind['cluster'] | undefined

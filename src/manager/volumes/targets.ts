@@ -1,5 +1,6 @@
 // Decides whether volumes can leave their node, and which nodes can take them: a target has to be able to run the volumes' tasks.
 
+import { isEncrypted } from '../../api/object-facts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -7,7 +8,6 @@ import { newTask } from '../orchestrator/new-task.ts'
 import { isDown, isLive, newest } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { filtersFor, refusalOf } from '../scheduler/filters.ts'
-import { isEncrypted } from '../store/indexes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isUnheard, nodesInDoubt } from './history.ts'
 import { isContested } from './lines.ts'

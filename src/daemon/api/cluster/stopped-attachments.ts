@@ -1,7 +1,7 @@
 // Finds the attachments of stopped plain containers. As in Docker, such a container does not prevent the removal of its network. The store
 // does not know whether a plain container runs, so the leader asks the container's node.
 
-import { isAttachment } from '../../../manager/store/indexes.ts'
+import { isAttachment } from '../../../api/object-facts.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { attachmentKeys } from '../../../worker/docker/attachments-in-use.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'

@@ -1,0 +1,66 @@
+// What each feature level adds. A cluster's level is the highest that all its managers support, so a leader uses a feature only when every
+// possible successor understands it too. A worker tells the leader its own level, and gets only what it understands.
+
+import { managerRefusal } from './validation/refusal.ts'
+
+/** The level from which each feature exists. */
+export const LEVELS = {
+  /** what every version understands */
+  basics: 1,
+  /** workers get the records of the data plane */
+  dataPlane: 2,
+  /** autolock and rotation of the root CA */
+  security: 3,
+  /** An older worker would open such a port on all addresses. */
+  publishAddresses: 4,
+  /** workers get a secret of a driver once for each task */
+  driverSecrets: 4,
+  /** the store has records of volumes */
+  volumes: 5,
+  /** managers store web certificates, and workers configure the proxy */
+  http: 5,
+  scheduledBackups: 5,
+  /** durations such as `.5h` and `+1h` */
+  looseDurations: 5,
+  /** managers decide by the lineages of volumes */
+  lineages: 6,
+  /** managers tell nodes their node subnet and entry address */
+  nodeRanges: 7,
+  /** An older leader would give such a network subnets and a VXLAN id. */
+  nodeLocalNetworks: 7,
+  /** managers tell nodes the reserved ranges too */
+  reservedRanges: 8,
+  /** labels that publish an address for one target port */
+  targetAddresses: 8,
+  /** proxies know conditions, headers, other servers and tasks that speak HTTPS */
+  routeSteps: 8,
+  proxySettings: 8,
+  /** external ACME accounts, and ACME servers for single services */
+  acmeChoice: 8,
+  /** Users, roles, exceptions of stacks and the audit log. An older manager would serve everybody as an admin. */
+  people: 9,
+} as const
+export type Feature = keyof typeof LEVELS
+
+interface Leveled {
+  readonly featureLevel: number
+}
+
+/** @param holder the cluster, or a node; undefined (no cluster yet) has no feature */
+export function hasFeature(holder: Leveled | undefined, feature: Feature): boolean {
+  return holder !== undefined && holder.featureLevel >= LEVELS[feature]
+}
+
+/**
+ * Refuses what a manager of the cluster is too old for: as the leader, that manager would ignore it, or refuse other commands because of it.
+ * @param what the subject of the message, in the singular: "autolock"
+ * @throws {CodedError} FAILED_PRECONDITION
+ */
+export function requireLevel(cluster: Leveled | undefined, level: number, what: string): void {
+  const current = cluster?.featureLevel ?? 0
+  if (current >= level) return
+  throw managerRefusal(
+    'FAILED_PRECONDITION',
+    `${what} needs feature level ${level} and the cluster is at ${current}: upgrade swarmd on every manager first`,
+  )
+}

@@ -1,0 +1,112 @@
+// Claims: what no two objects may share, such as a name, a port or an address. They follow from the object alone, so the store's index of
+// claims always matches its objects.
+
+import { holdsAddresses, ingressPorts, occupiesNode, portKey } from '../object-facts.ts'
+import type { Network, Node, Service, Task, Volume } from '../objects.ts'
+import type { PortConfig } from '../spec.ts'
+
+export type ClaimCode =
+  | 'EXISTS'
+  | 'NAME_CONFLICT'
+  | 'PORT_CONFLICT'
+  | 'ADDRESS_CONFLICT'
+  | 'VNI_CONFLICT'
+  | 'NODE_NUMBER_CONFLICT'
+
+/** Something that only one object can have, such as a name, with the error for a second object that wants the same. */
+export interface Claim {
+  readonly key: string
+  readonly code: ClaimCode
+  /** for the message: "network name 'web'" */
+  readonly what: string
+}
+
+/** The kinds in which no two objects have the same name. */
+export type NamedKind = 'service' | 'network' | 'secret' | 'config' | 'user' | 'stack'
+
+/** Case does not matter in a name, as in Swarm. A stack is the exception: its name is the value of a label, so `Shop` is not `shop`. */
+export function nameKey(kind: NamedKind, name: string): string {
+  return `${kind}/${kind === 'stack' ? name : name.toLowerCase()}`
+}
+
+/** Unlike other names, those of volumes are unique only on their node, and case matters. */
+export function volumeKey(nodeId: string, name: string): string {
+  return `volume/${nodeId}/${name}`
+}
+
+/** Returns the task's host-mode ports with a fixed number. Only one task on a node can use such a port. */
+function hostPorts(task: Task): readonly PortConfig[] {
+  return (task.endpoint?.ports ?? []).filter((port) => port.PublishMode === 'host' && (port.PublishedPort ?? 0) > 0)
+}
+
+export function nameClaim(kind: NamedKind, name: string | undefined): readonly Claim[] {
+  return name ? [{ key: nameKey(kind, name), code: 'NAME_CONFLICT', what: `${kind} name '${name}'` }] : []
+}
+
+function addressOnly(cidr: string): string {
+  const slash = cidr.indexOf('/')
+  return slash < 0 ? cidr : cidr.slice(0, slash)
+}
+
+function addressClaim(networkId: string, cidr: string): Claim {
+  const address = addressOnly(cidr)
+  return { key: `address/${networkId}/${address}`, code: 'ADDRESS_CONFLICT', what: `address ${address}` }
+}
+
+export function serviceClaims(service: Service): readonly Claim[] {
+  return [
+    ...nameClaim('service', service.spec.Name),
+    ...ingressPorts(service).map(
+      ({ protocol, port }): Claim => ({
+        key: `port/${portKey(protocol, port)}`,
+        code: 'PORT_CONFLICT',
+        what: `port '${port}'`,
+      }),
+    ),
+    ...(service.endpoint?.virtualIps ?? []).map((ip) => addressClaim(ip.networkId, ip.address)),
+  ]
+}
+
+export function taskClaims(task: Task): readonly Claim[] {
+  const held = holdsAddresses(task) ? task.attachments : []
+  const addresses = held.flatMap((attachment) =>
+    attachment.addresses.map((address) => addressClaim(attachment.networkId, address)),
+  )
+  if (!occupiesNode(task)) return addresses
+  const ports = hostPorts(task).map(
+    (port): Claim => ({
+      key: `host-port/${task.nodeId}/${portKey(port.Protocol ?? 'tcp', port.PublishedPort ?? 0)}`,
+      code: 'PORT_CONFLICT',
+      what: `host-mode port ${port.PublishedPort} on node ${task.nodeId}`,
+    }),
+  )
+  return [...addresses, ...ports]
+}
+
+/** the claim that allows only one ingress network */
+export const INGRESS_NETWORK_KEY = 'ingress-network'
+
+export function networkClaims(network: Network): readonly Claim[] {
+  const vni = network.allocated?.vni
+  return [
+    ...nameClaim('network', network.spec.Name),
+    ...(vni ? [{ key: `vni/${vni}`, code: 'VNI_CONFLICT', what: `VXLAN network id ${vni}` } as const] : []),
+    ...(network.spec.Ingress
+      ? [{ key: INGRESS_NETWORK_KEY, code: 'NAME_CONFLICT', what: 'the ingress network' } as const]
+      : []),
+  ]
+}
+
+export function nodeClaims(node: Node): readonly Claim[] {
+  return node.number > 0
+    ? [{ key: `node-number/${node.number}`, code: 'NODE_NUMBER_CONFLICT', what: `node number ${node.number}` }]
+    : []
+}
+
+export function clusterClaims(): readonly Claim[] {
+  return [{ key: 'cluster', code: 'EXISTS', what: 'the cluster' }]
+}
+
+export function volumeClaims({ nodeId, spec }: Volume): readonly Claim[] {
+  return [{ key: volumeKey(nodeId, spec.Name), code: 'NAME_CONFLICT', what: `volume name '${spec.Name}'` }]
+}

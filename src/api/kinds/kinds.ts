@@ -1,0 +1,163 @@
+// The table of kinds: all that the store, its log, snapshots, backups and events must know about each kind of object. A kind in
+// `ObjectsByKind` without a row here does not compile.
+
+import { LEVELS } from '../feature-levels.ts'
+import type { ObjectKind, ObjectsByKind, StoreObject } from '../objects.ts'
+import {
+  type Claim,
+  clusterClaims,
+  nameClaim,
+  networkClaims,
+  nodeClaims,
+  serviceClaims,
+  taskClaims,
+  volumeClaims,
+} from './claims.ts'
+import { serviceGroups, taskGroups, volumeGroups } from './groups.ts'
+
+export interface Kind<T> {
+  /** The leader stores such objects only from this feature level on. */
+  readonly level: number
+  /** The oldest format of log entries, snapshots and backups that may hold such objects. */
+  readonly format: number
+  /** the keys of the indexes that list the object */
+  groups(object: T): readonly string[]
+  /** what no other object may have at the same time */
+  claims(object: T): readonly Claim[]
+  /** What `docker events` reports: every change, or only what happens to a volume's data. */
+  readonly events: 'none' | 'changes' | 'data'
+  readonly backup: {
+    readonly file: string
+    /** of the file in the archive */
+    readonly place: number
+    /** A line without this field is damaged. */
+    readonly field: keyof T & string
+  }
+}
+
+const NONE: readonly never[] = []
+const none = (): readonly never[] => NONE
+
+/** A snapshot holds the kinds in this order, so a new kind goes to the end. */
+export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
+  cluster: {
+    level: LEVELS.basics,
+    format: 1,
+    groups: none,
+    claims: clusterClaims,
+    events: 'none',
+    backup: { file: 'cluster.jsonl', place: 1, field: 'spec' },
+  },
+  node: {
+    level: LEVELS.basics,
+    format: 1,
+    groups: ({ description }) => [description.Hostname ?? ''],
+    claims: nodeClaims,
+    events: 'changes',
+    backup: { file: 'nodes.jsonl', place: 2, field: 'spec' },
+  },
+  service: {
+    level: LEVELS.basics,
+    format: 1,
+    groups: serviceGroups,
+    claims: serviceClaims,
+    events: 'changes',
+    backup: { file: 'services.jsonl', place: 7, field: 'spec' },
+  },
+  task: {
+    level: LEVELS.basics,
+    format: 1,
+    groups: taskGroups,
+    claims: taskClaims,
+    events: 'none',
+    backup: { file: 'tasks.jsonl', place: 8, field: 'spec' },
+  },
+  network: {
+    level: LEVELS.basics,
+    format: 1,
+    groups: none,
+    claims: networkClaims,
+    events: 'changes',
+    backup: { file: 'networks.jsonl', place: 3, field: 'spec' },
+  },
+  secret: {
+    level: LEVELS.basics,
+    format: 1,
+    groups: none,
+    claims: ({ spec }) => nameClaim('secret', spec.Name),
+    events: 'changes',
+    backup: { file: 'secrets.jsonl', place: 4, field: 'spec' },
+  },
+  config: {
+    level: LEVELS.basics,
+    format: 1,
+    groups: none,
+    claims: ({ spec }) => nameClaim('config', spec.Name),
+    events: 'changes',
+    backup: { file: 'configs.jsonl', place: 6, field: 'spec' },
+  },
+  certificate: {
+    level: LEVELS.http,
+    format: 2,
+    groups: none,
+    claims: none,
+    events: 'changes',
+    backup: { file: 'certificates.jsonl', place: 5, field: 'keyPem' },
+  },
+  volume: {
+    level: LEVELS.volumes,
+    format: 2,
+    groups: volumeGroups,
+    claims: volumeClaims,
+    events: 'data',
+    backup: { file: 'volumes.jsonl', place: 9, field: 'spec' },
+  },
+  user: {
+    level: LEVELS.people,
+    format: 3,
+    groups: none,
+    claims: ({ name }) => nameClaim('user', name),
+    events: 'none',
+    backup: { file: 'users.jsonl', place: 10, field: 'rights' },
+  },
+  stack: {
+    level: LEVELS.people,
+    format: 3,
+    groups: none,
+    claims: ({ name }) => nameClaim('stack', name),
+    events: 'none',
+    backup: { file: 'stacks.jsonl', place: 11, field: 'exceptions' },
+  },
+  audit: {
+    level: LEVELS.people,
+    format: 3,
+    groups: none,
+    claims: none,
+    events: 'none',
+    backup: { file: 'audit.jsonl', place: 12, field: 'caller' },
+  },
+}
+
+export const OBJECT_KINDS = Object.keys(KINDS) as readonly ObjectKind[]
+
+/** A version of swarmd stops at a log entry or snapshot with a format above its own, and refuses such a backup. */
+export const NEWEST_FORMAT: number = Math.max(...OBJECT_KINDS.map((kind) => KINDS[kind].format))
+
+/** The row of an object whose kind is known only at run time. */
+export function kindOf({ kind }: StoreObject): Omit<Kind<StoreObject>, 'backup'> {
+  return KINDS[kind]
+}
+
+/** A format only adds kinds. So data gets the oldest format that can hold its objects, and older versions read it if they can. */
+export function formatFor(objects: readonly { readonly kind: ObjectKind }[]): number {
+  return objects.reduce((format, { kind }) => Math.max(format, KINDS[kind].format), 1)
+}
+
+export function isKnownFormat(format: unknown): format is number {
+  return typeof format === 'number' && Number.isInteger(format) && format >= 1 && format <= NEWEST_FORMAT
+}
+
+/** The whole state, for a snapshot or a backup. */
+export function allObjects(view: { list(kind: ObjectKind): readonly StoreObject[] }): readonly StoreObject[] {
+  return OBJECT_KINDS.flatMap((kind) => view.list(kind))
+}

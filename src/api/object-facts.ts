@@ -1,0 +1,71 @@
+// Facts that follow from a stored object alone, such as whether a task occupies its node.
+
+import { type Cidr, overlaps, parseCidr } from '../lib/cidr.ts'
+import type { Network, Service, Task } from './objects.ts'
+import { isTerminal, isToRun, type PortConfig, TASK_STATES } from './spec.ts'
+import { ENCRYPTED_OPTION } from './validation/payload.ts'
+
+export function portKey(protocol: string, port: number): string {
+  return `${protocol}/${port}`
+}
+
+function isIngress(port: PortConfig): boolean {
+  return (port.PublishMode ?? 'ingress') === 'ingress' && (port.PublishedPort ?? 0) > 0
+}
+
+/**
+ * Returns the ports that the service publishes in ingress mode. Their numbers were chosen by the user or allocated
+ * automatically.
+ */
+export function ingressPorts(service: Service): readonly { readonly protocol: string; readonly port: number }[] {
+  const ports = [...(service.spec.EndpointSpec?.Ports ?? []), ...(service.endpoint?.ports ?? [])].filter(isIngress)
+  const byKey = new Map(
+    ports.map((port) => {
+      const held = { protocol: port.Protocol ?? 'tcp', port: port.PublishedPort ?? 0 }
+      return [portKey(held.protocol, held.port), held] as const
+    }),
+  )
+  return [...byKey.values()]
+}
+
+/** Whether the task uses resources of its node, which is the case from its assignment until its end. */
+export function occupiesNode(task: Task): boolean {
+  return task.nodeId !== '' && TASK_STATES[task.status.state] >= TASK_STATES.assigned && !isTerminal(task.status.state)
+}
+
+/**
+ * Whether the task keeps its addresses. Another task may get them only when no packet can reach this task any more: when its worker has
+ * reported its end, or when its node was removed or given up (ORPHANED). So managers must never set another final state on a task whose
+ * container may still be connected to a network.
+ */
+export function holdsAddresses(task: Task): boolean {
+  return !isTerminal(task.status.state)
+}
+
+/** Whether the task represents the network attachment of a container without a service (`docker run --network`). */
+export function isAttachment(task: Task): boolean {
+  return task.spec.NetworkAttachmentSpec !== undefined
+}
+
+/** Whether the task has a node but still waits for an address that depends on the node. */
+export function awaitsAddresses(task: Task): boolean {
+  return (
+    task.nodeId !== '' &&
+    task.status.state === 'assigned' &&
+    isToRun(task.desiredState) &&
+    task.attachments.some(({ addresses, isNodeLocal }) => addresses.length === 0 && !isNodeLocal)
+  )
+}
+
+/** Whether the network's traffic is encrypted between nodes. */
+export function isEncrypted(network: Network | undefined): boolean {
+  return network?.spec.DriverConfiguration?.Options?.[ENCRYPTED_OPTION] !== undefined
+}
+
+export function subnetsOf(network: Network): readonly Cidr[] {
+  return (network.allocated?.subnets ?? []).flatMap(({ subnet }) => parseCidr(subnet) ?? [])
+}
+
+export function overlappingNetwork(networks: readonly Network[], subnets: readonly Cidr[]): Network | undefined {
+  return networks.find((network) => subnetsOf(network).some((one) => subnets.some((other) => overlaps(one, other))))
+}
