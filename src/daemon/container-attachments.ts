@@ -9,7 +9,7 @@ import type { Log } from '../lib/log.ts'
 import type { Attached } from '../worker/attachments.ts'
 import type { AttachedContainer } from '../worker/docker/attachments-in-use.ts'
 import type { ContainerNetworks, NetworkWishes } from '../worker/docker/task-networks.ts'
-import type { AttachmentAccess } from './api/cluster-access.ts'
+import type { AttachmentAccess } from './api/access/network-access.ts'
 
 const SHORT_ID_LENGTH = 12
 

@@ -19,14 +19,10 @@ import type { DesiredState } from '../overlay/records/desired-state.ts'
 import type { StoredSnapshot } from '../raft/raft-storage.ts'
 import { type OwnData, ownData } from '../worker/own-data.ts'
 import type { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
-import type {
-  AttachmentAccess,
-  ClusterAccess,
-  ClusterState,
-  InitRequest,
-  JoinRequest,
-  RestoreRequest,
-} from './api/cluster-access.ts'
+import type { InitRequest, JoinRequest, RestoreRequest } from './api/access/membership-access.ts'
+import type { AttachmentAccess } from './api/access/network-access.ts'
+import type { ClusterAccess } from './api/cluster-access.ts'
+import type { ClusterState } from './api/node-state.ts'
 import { notInSwarm, notManager } from './api/node-state.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { Machine } from './machine.ts'

@@ -10,7 +10,7 @@ import { withNodeRanges } from '../manager/allocator/node-range-choice.ts'
 import { createCluster, createFirstNode } from '../manager/ca/create-cluster.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/membership/feature-level.ts'
 import { hostOf, type NodeAddresses } from './addresses.ts'
-import type { InitRequest } from './api/cluster-access.ts'
+import type { InitRequest } from './api/access/membership-access.ts'
 import type { Identity } from './identity/identity.ts'
 import { type Membership, newMembership, newRaftId } from './identity/membership-file.ts'
 

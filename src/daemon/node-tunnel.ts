@@ -7,7 +7,7 @@ import type { ManagerAddress } from '../api/dispatcher.ts'
 import { CodedError } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/tls-request.ts'
 import type { Manager } from '../manager/manager.ts'
-import { FORWARD_PREFIX } from './api/cluster-access.ts'
+import { FORWARD_PREFIX } from './api/access/state-access.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
 const MAX_ANSWER_BYTES = 64 * 1024

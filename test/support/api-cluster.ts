@@ -7,14 +7,10 @@ import type { LogOptions, ManagerAddress } from '../../src/api/dispatcher.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../src/api/network-check.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { HoldJson } from '../../src/api/retirement.ts'
-import type {
-  AttachmentAccess,
-  ClusterAccess,
-  ClusterState,
-  InitRequest,
-  JoinRequest,
-  RestoreRequest,
-} from '../../src/daemon/api/cluster-access.ts'
+import type { InitRequest, JoinRequest, RestoreRequest } from '../../src/daemon/api/access/membership-access.ts'
+import type { AttachmentAccess } from '../../src/daemon/api/access/network-access.ts'
+import type { ClusterAccess } from '../../src/daemon/api/cluster-access.ts'
+import type { ClusterState } from '../../src/daemon/api/node-state.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'

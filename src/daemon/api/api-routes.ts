@@ -20,6 +20,7 @@ import { swarmRoutes } from './cluster/swarm-routes.ts'
 import { volumeArchiveRoutes } from './cluster/volume-archive-routes.ts'
 import { volumeRoutes } from './cluster/volume-routes.ts'
 import { whyRoutes } from './cluster/why-routes.ts'
+import type { ClusterAccess } from './cluster-access.ts'
 import { containerRoutes } from './engine/container-routes.ts'
 import { plainContainerRoutes } from './engine/plain-containers.ts'
 import { systemRoutes } from './engine/system-routes.ts'
@@ -27,7 +28,10 @@ import type { Route } from './http/router.ts'
 import type { ServerContext } from './server-context.ts'
 
 /** @param supportBundle makes a support bundle (.tar.gz) of this node */
-export function apiRoutes(server: ServerContext, supportBundle?: () => Promise<Buffer>): readonly Route[] {
+export function apiRoutes(
+  server: ServerContext<ClusterAccess>,
+  supportBundle?: () => Promise<Buffer>,
+): readonly Route[] {
   return [
     ...systemRoutes(server),
     ...swarmRoutes(server),

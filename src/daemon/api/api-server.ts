@@ -12,9 +12,10 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
 import { DOCKER_PLACES, type PluginPlaces } from '../plugins/find-plugin.ts'
+import { FORWARD_PREFIX } from './access/state-access.ts'
 import { apiRoutes } from './api-routes.ts'
 import { EventHub } from './cluster/event-hub.ts'
-import { type ClusterAccess, FORWARD_PREFIX } from './cluster-access.ts'
+import type { ClusterAccess } from './cluster-access.ts'
 import { Door } from './door/door.ts'
 import type { RequestName } from './door/request-name.ts'
 import { RequestTable } from './door/request-table.ts'
@@ -86,7 +87,7 @@ export class ApiServer {
     this.#options = options
     this.#engine = new Engine(options.engine, options.clock)
     this.#events = new EventHub(options.cluster, options.clock)
-    const context: ServerContext = {
+    const context: ServerContext<ClusterAccess> = {
       cluster: options.cluster,
       engine: this.#engine,
       parts: new NetworkParts(this.#engine),

@@ -1,8 +1,38 @@
-// Checks whether this node is a manager, and creates errors with Docker's texts if it is not.
+// This node's place in a cluster, and Docker's errors for a node that is not a manager.
 
+import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ManagerSight } from '../../manager/control/render.ts'
-import type { ClusterState } from './cluster-access.ts'
+import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.ts'
+
+/** This machine's membership of a cluster. It may change at any time, so read it again for each request and after each `await`. */
+export type ClusterState =
+  | { readonly kind: 'inactive' }
+  /** This machine is joining: it has a node id, but is not connected to the cluster yet. */
+  | { readonly kind: 'pending'; readonly nodeId: string }
+  | { readonly kind: 'locked' }
+  | { readonly kind: 'error'; readonly message: string }
+  | {
+      readonly kind: 'worker'
+      readonly nodeId: string
+      /** this node's advertised IP address */
+      readonly nodeAddress: string
+      readonly managers: readonly ManagerAddress[]
+    }
+  | {
+      readonly kind: 'manager'
+      readonly nodeId: string
+      readonly nodeAddress: string
+      readonly isLeader: boolean
+      /** undefined while no leader is known */
+      readonly leader: ManagerAddress | undefined
+      readonly view: StoreView
+      readonly proposer: Proposer
+      /** Calls the listener with all later store events, in order; returns a function that unsubscribes. */
+      readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
+      /** Whether this manager can reach the manager with this node id. Followers often do not know. */
+      readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
+    }
 
 export type ManagerState = Extract<ClusterState, { kind: 'manager' }>
 

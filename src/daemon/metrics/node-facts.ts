@@ -6,7 +6,7 @@ import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
 import type { CleanUpCounts } from '../../worker/docker/clean-up.ts'
 import type { RouteCounts } from '../../worker/proxy/request-counter.ts'
-import type { ClusterState } from '../api/cluster-access.ts'
+import type { ClusterState } from '../api/node-state.ts'
 import type { BackupFacts } from '../backup/scheduled-backups.ts'
 import type { DiskState } from '../disk/disk-watch.ts'
 

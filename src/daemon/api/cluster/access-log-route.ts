@@ -19,6 +19,7 @@ import { proxyService } from '../../../manager/http/proxy-service.ts'
 import { routeTable } from '../../../manager/http/route-table.ts'
 import { mayRun } from '../../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
@@ -30,7 +31,11 @@ import { mergeLogs, type TimedLine } from './merge-logs.ts'
 const PACE = { patienceMs: 30_000, openingMax: 16, liveFromUs: Infinity } as const
 const MAX_LINE = 1024 * 1024
 
-export async function streamAccessLog(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
+export async function streamAccessLog(
+  server: ServerContext<StreamAccess>,
+  call: Call,
+  state: ManagerState,
+): Promise<void> {
   const { view } = state
   const query = orElse(
     () => queryOf(call, view),
@@ -101,7 +106,7 @@ class ProxyLog {
   #isOver = false
   #problem: string | undefined
 
-  constructor({ cluster }: ServerContext, call: Call, view: StoreView, task: Task, query: AccessQuery) {
+  constructor({ cluster }: ServerContext<StreamAccess>, call: Call, view: StoreView, task: Task, query: AccessQuery) {
     this.#call = call
     this.#task = task
     this.#node = view.get('node', task.nodeId)?.description.Hostname ?? task.nodeId

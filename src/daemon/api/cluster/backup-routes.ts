@@ -6,6 +6,7 @@ import { isAgeRecipient } from '../../../lib/age-recipient.ts'
 import { Turns } from '../../../lib/turns.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { sealedBackup } from '../../backup/sealed-backup.ts'
+import type { DiskAccess } from '../access/disk-access.ts'
 import { type Call, parameter, writeChunk } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { requireManager } from '../node-state.ts'
@@ -14,7 +15,7 @@ import { snapshotIndex } from './swarm-routes.ts'
 
 const CHUNK_BYTES = 1024 * 1024
 
-export function backupRoutes({ cluster, clock }: ServerContext): readonly Route[] {
+export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): readonly Route[] {
   /** Creates one backup at a time, because each needs memory for a second copy of the state. */
   const turns = new Turns()
   const send = async (call: Call, view: () => StoreView | Promise<StoreView>): Promise<void> => {

@@ -3,20 +3,20 @@
 import type { Clock } from '../../../lib/clock.ts'
 import { type ClusterEvent, clusterEvent, leadershipEvent } from '../../../manager/control/events.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
-import type { ClusterAccess } from '../cluster-access.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import { sightOf } from '../node-state.ts'
 
 const KEPT_EVENTS = 256
 
 export class EventHub {
-  readonly #cluster: ClusterAccess
+  readonly #cluster: StateAccess
   readonly #clock: Clock
   readonly #listeners = new Set<(event: ClusterEvent) => void>()
   readonly #history: ClusterEvent[] = []
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
   #leaderId: string | undefined
 
-  constructor(cluster: ClusterAccess, clock: Clock) {
+  constructor(cluster: StateAccess, clock: Clock) {
     this.#cluster = cluster
     this.#clock = clock
   }

@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises'
 import type { Node } from '../../../api/objects.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { Engine } from '../engine/engine.ts'
 import {
   type EngineImage,
@@ -24,6 +25,8 @@ import type { ServerContext } from '../server-context.ts'
 import { planArchive, rewriteArchive } from './image-archive.ts'
 import { type ImageContents, type ImageVariant, imageContents } from './image-contents.ts'
 import { isNative, variantFor } from './image-platform.ts'
+
+type Server = ServerContext<StreamAccess>
 
 /**
  * Number of nodes that get the image at the same time. It is small, because each transfer reads the whole image from this machine's engine.
@@ -58,7 +61,7 @@ interface Source {
   readonly contents: () => Promise<ImageContents>
 }
 
-export function imagePushRoutes(server: ServerContext): readonly Route[] {
+export function imagePushRoutes(server: Server): readonly Route[] {
   return [
     {
       place: 'manager',
@@ -76,7 +79,7 @@ export function imagePushRoutes(server: ServerContext): readonly Route[] {
  * `?name=` is an image on this machine. `?node=` is a comma-separated list of node ids or hostnames; without it, all ready nodes get the
  * image.
  */
-async function push(server: ServerContext, call: Call): Promise<void> {
+async function push(server: Server, call: Call): Promise<void> {
   const name = parameter(call, 'name')
   if (name === '') throw refusal('name is required: which image of this machine')
   const { view, nodeId: self } = requireManager(call.state())
@@ -119,7 +122,7 @@ function chosen(all: readonly Node[], wanted: readonly string[]): readonly Node[
   })
 }
 
-async function pushTo(server: ServerContext, node: Node, source: Source, say: (line: Progress) => void): Promise<void> {
+async function pushTo(server: Server, node: Node, source: Source, say: (line: Progress) => void): Promise<void> {
   const { image } = source
   const platform = node.description.Platform ?? {}
   const variant = async (): Promise<ImageVariant> => variantFor((await source.contents()).variants, platform)

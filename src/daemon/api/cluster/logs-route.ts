@@ -7,7 +7,7 @@ import { compareTaskStates } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import type { ClusterAccess } from '../cluster-access.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
 import { encodeFrame, FrameReader, STREAM, styleLine, timeOfLine } from '../http/log-frames.ts'
@@ -55,7 +55,7 @@ export function hasLogs(task: Task): boolean {
 
 export async function streamLogs(
   call: Call,
-  { cluster, clock }: Pick<ServerContext, 'cluster' | 'clock'>,
+  { cluster, clock }: Pick<ServerContext<StreamAccess>, 'cluster' | 'clock'>,
   state: ManagerState,
   source: LogSource,
 ): Promise<void> {
@@ -138,7 +138,7 @@ export function followService(
 
 async function* linesOf(
   call: Call,
-  cluster: Pick<ClusterAccess, 'taskLogs'>,
+  cluster: StreamAccess,
   task: Task,
   options: LogOptions,
   multiplexed: boolean,

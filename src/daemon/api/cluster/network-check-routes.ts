@@ -4,10 +4,13 @@ import type { ProbeAnswer } from '../../../api/network-check.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { checkResult, planCheck } from '../../../manager/control/network-check.ts'
+import type { NetworkAccess } from '../access/network-access.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
+
+type Server = ServerContext<NetworkAccess>
 
 /** Time limit for the nodes' answers. It is long, because a node that tests many unreachable peers answers late. */
 const ANSWER_WITHIN_MS = 60_000
@@ -17,7 +20,7 @@ const HINTS: Readonly<Record<string, string>> = {
   STREAM_UNKNOWN: '; its swarmd is an older version without this check',
 }
 
-export function networkCheckRoutes(server: ServerContext): readonly Route[] {
+export function networkCheckRoutes(server: Server): readonly Route[] {
   return [
     {
       place: 'leader',
@@ -42,7 +45,7 @@ export function networkCheckRoutes(server: ServerContext): readonly Route[] {
  * `?network=` is a name or id; without it, all networks are tested. The answer, a NetworkCheckJson, is sent when all nodes have answered or
  * the time limit is over.
  */
-async function check(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
+async function check(server: Server, call: Call, state: ManagerState): Promise<void> {
   const { request, nodes } = planCheck(state.view, parameter(call, 'network'))
   const late = new AbortController()
   const signal = AbortSignal.any([call.signal, late.signal])
@@ -62,7 +65,7 @@ async function check(server: ServerContext, call: Call, state: ManagerState): Pr
   sendJson(call, 200, checkResult(state.view, checked))
 }
 
-async function rotate(server: ServerContext, call: Call): Promise<void> {
+async function rotate(server: Server, call: Call): Promise<void> {
   requireManager(call.state())
   await server.cluster.rotateNetworkKeys()
   sendEmpty(call, 204)

@@ -18,6 +18,8 @@ import {
 } from '../../../manager/control/networks.ts'
 import { encodeNetwork, encodeNetworkSummary } from '../../../manager/control/render.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../overlay/records/driver-options.ts'
+import type { NetworkAccess } from '../access/network-access.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
 import { pruneEngineNetworks } from '../engine/engine-prune.ts'
 import { networkPartOf } from '../engine/network-parts.ts'
@@ -33,10 +35,12 @@ import { localNetwork, managerState, managersAnswer } from './network-lookup.ts'
 import { recordedDetails } from './recorded-details.ts'
 import { stoppedAttachments } from './stopped-attachments.ts'
 
+type Server = ServerContext<NetworkAccess & StreamAccess>
+
 const PREDEFINED: ReadonlySet<string> = new Set(['host', 'none', 'bridge'])
 const HIDDEN_NETWORKS: ReadonlySet<string> = new Set([EGRESS_NETWORK_NAME, PORTS_NETWORK_NAME])
 
-export function networkRoutes(server: ServerContext): readonly Route[] {
+export function networkRoutes(server: Server): readonly Route[] {
   return [
     {
       place: 'node',
@@ -97,7 +101,7 @@ function merged(network: Network, local: JsonObject | undefined): string {
  * On a worker: the cluster networks of which this node has a part. The client's filters are applied here, because the engine does not know
  * the cluster's ids and drivers.
  */
-async function partsHere(server: ServerContext, filters: Filters): Promise<readonly JsonObject[]> {
+async function partsHere(server: Server, filters: Filters): Promise<readonly JsonObject[]> {
   const query = encodeURIComponent(JSON.stringify({ label: [NETWORK_ID_KEY] }))
   const answer = await server.engine.get(`${await server.engine.versionedPath(41, '/networks')}?filters=${query}`)
   const has = (name: string, text: string) => filters.get(name)?.some((value) => text.includes(value)) ?? true
@@ -120,7 +124,7 @@ async function partsHere(server: ServerContext, filters: Filters): Promise<reado
 
 const NO_NETWORKS = { status: 200, body: '[]' }
 
-async function list(server: ServerContext, call: Call): Promise<void> {
+async function list(server: Server, call: Call): Promise<void> {
   const filters = parseFilters(parameter(call, 'filters'), NETWORK_FILTERS)
   const asked = async () =>
     server.engine.get(`${await server.engine.versionedPath(call.version, '/networks')}${call.search}`)
@@ -143,7 +147,7 @@ async function list(server: ServerContext, call: Call): Promise<void> {
 }
 
 /** This node's part of a cluster network, as the engine describes it. */
-async function partOf(server: ServerContext, call: Call, clusterId: string): Promise<JsonObject | undefined> {
+async function partOf(server: Server, call: Call, clusterId: string): Promise<JsonObject | undefined> {
   const part = await managersAnswer(call, () => server.parts.find(clusterId))
   return part === undefined || part.hidden ? undefined : localNetwork(server, call, part.engineId)
 }
@@ -161,7 +165,7 @@ interface Found {
  * Finds a network by its full id, then by its name, then by a prefix of its id.
  * @throws {CodedError} AMBIGUOUS if the cluster and the engine each have a network of this name
  */
-async function resolve(server: ServerContext, call: Call, term: string, scope: string): Promise<Found> {
+async function resolve(server: Server, call: Call, term: string, scope: string): Promise<Found> {
   const state = await managerState(server, call)
   const cluster = state === undefined || scope === 'local' ? undefined : findOptional(state.view, 'network', term)
   const found = scope === 'swarm' && state !== undefined ? undefined : await localNetwork(server, call, term)
@@ -180,7 +184,7 @@ async function resolve(server: ServerContext, call: Call, term: string, scope: s
   return { cluster: undefined, local: found }
 }
 
-async function inspect(server: ServerContext, call: Call): Promise<void> {
+async function inspect(server: Server, call: Call): Promise<void> {
   const { cluster, local } = await resolve(server, call, call.id, parameter(call, 'scope'))
   if (cluster !== undefined) {
     // The managers know neither the addresses nor the peers of a node-local network.
@@ -230,7 +234,7 @@ function noSuchNetwork(term: string): CodedError {
 const PRUNED_HERE = 'swarmd-pruned'
 
 /** Prunes the engine's own networks first: if the engine refuses an unknown filter, nothing has been removed yet. */
-async function prune(server: ServerContext, call: Call): Promise<void> {
+async function prune(server: Server, call: Call): Promise<void> {
   let own: readonly unknown[] = call.forwarded ? parameter(call, PRUNED_HERE).split(',').filter(Boolean) : []
   if (!call.forwarded) {
     const answer = await pruneEngineNetworks(server, call)
@@ -263,11 +267,11 @@ async function prune(server: ServerContext, call: Call): Promise<void> {
 }
 
 /** Releases the attachments of removed containers, because a network with attachments cannot be removed. */
-async function releaseAttachments(server: ServerContext, call: Call): Promise<void> {
+async function releaseAttachments(server: Server, call: Call): Promise<void> {
   if (!call.forwarded) await server.cluster.attachments()?.tidy()
 }
 
-async function remove(server: ServerContext, call: Call): Promise<void> {
+async function remove(server: Server, call: Call): Promise<void> {
   const state = await managerState(server, call)
   // The leader gets the network's full id from the manager that forwarded the request. It finds the id in the store, so
   // it does not search its own engine for the network.

@@ -4,6 +4,7 @@
 import { object, text } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { decodeJson, sendEmpty } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
@@ -18,7 +19,7 @@ export interface NodeStreamRequest {
 
 const decoder = object<NodeStreamRequest>({ StreamId: text, NodeId: text, Address: text })
 
-export function nodeStreamRoutes(server: ServerContext): readonly Route[] {
+export function nodeStreamRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   return [
     {
       place: 'leader',

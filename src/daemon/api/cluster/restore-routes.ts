@@ -4,6 +4,7 @@ import { MAX_BACKUP_BYTES, readBackup } from '../../../api/backup/backup-archive
 import { object, text } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { remoteAddress } from '../../addresses.ts'
+import type { MembershipAccess } from '../access/membership-access.ts'
 import { type Call, decodeJson, parameter, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { swarmExists } from '../node-state.ts'
@@ -14,7 +15,7 @@ const MAX_AWAIT_MS = 7 * 24 * 3_600_000
 
 const rejoinDecoder = object<{ readonly Address?: string }>({ Address: text })
 
-export function restoreRoutes(server: ServerContext): readonly Route[] {
+export function restoreRoutes(server: ServerContext<MembershipAccess>): readonly Route[] {
   return [
     {
       place: 'node',
@@ -42,7 +43,7 @@ export function restoreRoutes(server: ServerContext): readonly Route[] {
 }
 
 /** The client decrypts the backup and sends the archive, so that this machine never gets the key of the backup. */
-async function restore({ cluster, engine, events }: ServerContext, call: Call): Promise<void> {
+async function restore({ cluster, engine, events }: ServerContext<MembershipAccess>, call: Call): Promise<void> {
   if (call.state().kind !== 'inactive') throw swarmExists()
   const availability = (['active', 'pause', 'drain'] as const).find((each) => each === parameter(call, 'availability'))
   if (availability === undefined)

@@ -8,13 +8,17 @@ import { drainOf } from '../../../manager/control/drain.ts'
 import { find, findOptional } from '../../../manager/control/lookup.ts'
 import { dataRefusal, removalRefusal, removeNode } from '../../../manager/control/nodes.ts'
 import { volumeHolds } from '../../../manager/volumes/retirement.ts'
+import type { RetirementAccess } from '../access/retirement-access.ts'
+import type { VolumeAccess } from '../access/volume-access.ts'
 import { type Call, flagParameter, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { type ManagerState, noLeader, notInSwarm, requireManager, sightOf } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 import { awaitRetirement } from './await-retirement.ts'
 
-export function retirementRoutes(server: ServerContext): readonly Route[] {
+type Server = ServerContext<RetirementAccess & VolumeAccess>
+
+export function retirementRoutes(server: Server): readonly Route[] {
   return [
     {
       place: 'leader',
@@ -60,7 +64,7 @@ export function retirementRoutes(server: ServerContext): readonly Route[] {
   ]
 }
 
-async function leave(server: ServerContext, call: Call): Promise<void> {
+async function leave(server: Server, call: Call): Promise<void> {
   const { cluster } = server
   const force = flagParameter(call, 'force')
   const before = call.state()
@@ -94,7 +98,7 @@ function managerLeaveRefusal(state: ManagerState, nowMs: number): CodedError {
   return new CodedError(refusal.code, `${refusal.message}\n${data}`)
 }
 
-async function awaitOwnVolumes(server: ServerContext, call: Call, nodeId: string): Promise<void> {
+async function awaitOwnVolumes(server: Server, call: Call, nodeId: string): Promise<void> {
   const { cluster, clock } = server
   let known: readonly HoldJson[] | undefined
   const look = async (): Promise<readonly HoldJson[]> => {
@@ -117,9 +121,7 @@ async function awaitOwnVolumes(server: ServerContext, call: Call, nodeId: string
   if (lasting.length > 0) throw new CodedError('CONFLICT', retirementRefusal('This node', lasting))
 }
 
-async function suspectedData({
-  cluster,
-}: ServerContext): Promise<readonly Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[]> {
+async function suspectedData({ cluster }: Server): Promise<readonly Pick<HoldJson, 'ID' | 'Subject' | 'Loss'>[]> {
   return (await cluster.ownData()).map(({ name, serviceName }) => ({
     ID: name,
     Subject: `${name.startsWith('/') ? 'directory' : 'volume'} ${name}`,
@@ -127,7 +129,7 @@ async function suspectedData({
   }))
 }
 
-async function remove(server: ServerContext, call: Call): Promise<void> {
+async function remove(server: Server, call: Call): Promise<void> {
   const force = flagParameter(call, 'force')
   if (!force && !call.forwarded) await awaitNodesVolumes(server, call)
   await server.onLeader(call, async (state) => {
@@ -137,7 +139,7 @@ async function remove(server: ServerContext, call: Call): Promise<void> {
 }
 
 /** The leader checks again when it removes the node, so a follower that is behind may let the request pass. */
-async function awaitNodesVolumes({ cluster, clock }: ServerContext, call: Call): Promise<void> {
+async function awaitNodesVolumes({ cluster, clock }: Server, call: Call): Promise<void> {
   const { view } = requireManager(call.state())
   const node = findOptional(view, 'node', call.id)
   if (!node) return

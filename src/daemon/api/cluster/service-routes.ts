@@ -21,6 +21,7 @@ import {
   updateService,
 } from '../../../manager/control/services.ts'
 import { listTasks, TASK_FILTERS } from '../../../manager/control/tasks.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import {
   booleanParameter,
   type Call,
@@ -38,12 +39,14 @@ import { controlOf, type ServerContext } from '../server-context.ts'
 import { streamLogs } from './logs-route.ts'
 import { specForVersion } from './spec-versions.ts'
 
+type Server = ServerContext<StreamAccess>
+
 function registryAuth(call: Call): string {
   const header = call.request.headers['x-registry-auth']
   return typeof header === 'string' ? header : ''
 }
 
-async function list(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
+async function list(server: Server, call: Call, state: ManagerState): Promise<void> {
   const filters = parseFilters(parameter(call, 'filters'), SERVICE_FILTERS)
   const status = call.version >= 41 && booleanParameter(call, 'status')
   const services = listServices(state.view, filters)
@@ -64,7 +67,7 @@ async function list(server: ServerContext, call: Call, state: ManagerState): Pro
  * Explains why a network was not found: if this machine's engine has it, the error is Docker's text that services cannot use local
  * networks.
  */
-async function explainNetwork(server: ServerContext, error: unknown): Promise<never> {
+async function explainNetwork(server: Server, error: unknown): Promise<never> {
   if (error instanceof CodedError && error.code === 'NO_SUCH_OBJECT' && error.details.kind === 'network') {
     const name = String(error.details.input)
     const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(name)}`)
@@ -78,7 +81,7 @@ async function explainNetwork(server: ServerContext, error: unknown): Promise<ne
   throw error
 }
 
-export function serviceRoutes(server: ServerContext): readonly Route[] {
+export function serviceRoutes(server: Server): readonly Route[] {
   return [
     {
       place: 'manager',

@@ -4,13 +4,14 @@
 import { formatTime } from '../../../lib/clock.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import type { StoredSnapshot } from '../../../raft/raft-storage.ts'
+import type { DiskAccess } from '../access/disk-access.ts'
 import { sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { requireManager } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { snapshotIndex } from './swarm-routes.ts'
 
-export function snapshotRoutes({ cluster }: ServerContext): readonly Route[] {
+export function snapshotRoutes({ cluster }: ServerContext<DiskAccess>): readonly Route[] {
   return [
     {
       place: 'node',

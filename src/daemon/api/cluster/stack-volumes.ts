@@ -7,6 +7,8 @@ import { forgetVolume } from '../../../manager/control/volume-upkeep.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { removalObstacle, unlistedObstacle } from '../../../manager/volumes/stack-data.ts'
 import { nodeName } from '../../../manager/volumes/volume-texts.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
+import type { VolumeAccess } from '../access/volume-access.ts'
 import { Engine } from '../engine/engine.ts'
 import { asList, asObject, asText, parseJson } from '../engine/engine-json.ts'
 import { type Call, sendJson } from '../http/call.ts'
@@ -14,6 +16,8 @@ import type { Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { upkeepOf } from './volume-routes.ts'
+
+type Server = ServerContext<StreamAccess & VolumeAccess>
 
 const API = '/v1.41'
 
@@ -27,7 +31,7 @@ interface RemovedVolume {
   readonly Error?: string
 }
 
-export function stackVolumeRoutes(server: ServerContext): readonly Route[] {
+export function stackVolumeRoutes(server: Server): readonly Route[] {
   return [
     {
       place: 'leader',
@@ -40,7 +44,7 @@ export function stackVolumeRoutes(server: ServerContext): readonly Route[] {
   ]
 }
 
-async function removeAll(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
+async function removeAll(server: Server, call: Call, state: ManagerState): Promise<void> {
   const { view } = state
   const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
   const before = new Map(view.list('volume').map((volume) => [volume.id, volume]))
@@ -67,12 +71,7 @@ async function removeAll(server: ServerContext, call: Call, state: ManagerState)
   sendJson(call, 200, [...outcomes.values()].flat())
 }
 
-async function removeOn(
-  server: ServerContext,
-  view: StoreView,
-  node: Node,
-  stack: string,
-): Promise<readonly RemovedVolume[]> {
+async function removeOn(server: Server, view: StoreView, node: Node, stack: string): Promise<readonly RemovedVolume[]> {
   const Node = node.description.Hostname ?? node.id
   try {
     const engine = new Engine(

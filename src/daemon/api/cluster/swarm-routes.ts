@@ -9,6 +9,8 @@ import { showUnlockKey } from '../../../manager/ca/unlock-key.ts'
 import { requireCluster, updateCluster } from '../../../manager/control/cluster.ts'
 import { encodeSwarm } from '../../../manager/control/render.ts'
 import { remoteAddress } from '../../addresses.ts'
+import type { DiskAccess } from '../access/disk-access.ts'
+import type { MembershipAccess } from '../access/membership-access.ts'
 import type { Engine } from '../engine/engine.ts'
 import { asObject, asText, parseJson } from '../engine/engine-json.ts'
 import {
@@ -24,7 +26,9 @@ import type { Route } from '../http/router.ts'
 import { requireManager, swarmExists } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 
-export function swarmRoutes(server: ServerContext): readonly Route[] {
+type Server = ServerContext<MembershipAccess & DiskAccess>
+
+export function swarmRoutes(server: Server): readonly Route[] {
   const { cluster } = server
   return [
     {
@@ -127,7 +131,7 @@ export function enginesSwarmProblem(engine: Engine, info: Readonly<Record<string
   return `The Docker Engine at ${engine.name} is part of a swarm of its own (${state}). Take it out of that swarm first: docker -H ${engine.name} swarm leave --force. On the last manager this deletes its services, secrets, configs and overlay networks: \`swarmctl -H ${engine.name} swarm import --output swarm.yml\` saves them first`
 }
 
-async function init(server: ServerContext, call: Call): Promise<void> {
+async function init(server: Server, call: Call): Promise<void> {
   const body = decodeJson(call, initDecoder)
   const state = call.state()
   if (state.kind !== 'inactive' && !body.ForceNewCluster) throw swarmExists()
@@ -168,7 +172,7 @@ async function init(server: ServerContext, call: Call): Promise<void> {
   sendJson(call, 200, nodeId)
 }
 
-async function join(server: ServerContext, call: Call): Promise<void> {
+async function join(server: Server, call: Call): Promise<void> {
   const body = decodeJson(call, joinDecoder)
   if (call.state().kind !== 'inactive') throw swarmExists()
   validateJoin(body)

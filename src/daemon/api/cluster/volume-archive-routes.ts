@@ -14,12 +14,16 @@ import { isDown } from '../../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { nodeName } from '../../../manager/volumes/volume-texts.ts'
 import { isLost, lineageOf, settingsOf } from '../../../manager/volumes/volume-users.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
+import type { VolumeAccess } from '../access/volume-access.ts'
 import { Engine } from '../engine/engine.ts'
 import { parseJson } from '../engine/engine-json.ts'
 import { passThrough } from '../engine/pass-through.ts'
 import { type Call, parameter, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
+
+type Server = ServerContext<StreamAccess & VolumeAccess>
 
 /** What the node needs from the volume's record. */
 interface ArchiveOptions {
@@ -45,7 +49,7 @@ interface Place {
   readonly options: ArchiveOptions
 }
 
-export function volumeArchiveRoutes(server: ServerContext): readonly Route[] {
+export function volumeArchiveRoutes(server: Server): readonly Route[] {
   const [path, onNode] = ['/swarmd/volumes/{id}/archive', '/swarmd/node-volumes/{id}/archive']
   return [
     {
@@ -124,7 +128,7 @@ function replacing(volume: Volume): ArchiveOptions {
   return { Stamp: volume.stamp, Labels: volume.spec.Labels, ...(lineage && { Lineage: JSON.stringify(lineage) }) }
 }
 
-async function passOn(server: ServerContext, call: Call, view: StoreView, placeOf: typeof backupPlace): Promise<void> {
+async function passOn(server: Server, call: Call, view: StoreView, placeOf: typeof backupPlace): Promise<void> {
   requireVolumeRecords(view)
   const { nodeId, name, options } = placeOf(view, call.id)
   const node = view.get('node', nodeId)
@@ -146,7 +150,7 @@ function optionsOf(call: Call): ArchiveOptions {
   return decodeBody(optionsDecoder, parameter(call, 'options') || '{}')
 }
 
-async function backUp(server: ServerContext, call: Call): Promise<void> {
+async function backUp(server: Server, call: Call): Promise<void> {
   const { response, signal } = call
   const { Stamp: stamp = '', Hook: hook = '', MaxPauseMs: maxPauseMs = 0 } = optionsOf(call)
   response.setHeader('Content-Type', 'application/x-tar')
@@ -156,7 +160,7 @@ async function backUp(server: ServerContext, call: Call): Promise<void> {
   response.end()
 }
 
-async function restore(server: ServerContext, call: Call): Promise<void> {
+async function restore(server: Server, call: Call): Promise<void> {
   const { Stamp: stamp = '', Labels = {}, Lineage } = optionsOf(call)
   const lost = parseLineage(parseJson(Lineage ?? 'null'))
   const KeptAs = await server.cluster

@@ -18,6 +18,7 @@ import {
   stopMove,
   volumeRenderer,
 } from '../../../manager/control/volumes.ts'
+import type { VolumeAccess } from '../access/volume-access.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
@@ -32,7 +33,7 @@ const claimDecoder = object<VolumeClaimJson>({
   Slots: listOf(object<NonNullable<VolumeClaimJson['Slots']>[number]>({ Service: text, Slot: taskCount })),
 })
 
-export function volumeRoutes(server: ServerContext): readonly Route[] {
+export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Route[] {
   const route = (
     method: string,
     path: string,
@@ -83,7 +84,7 @@ export function volumeRoutes(server: ServerContext): readonly Route[] {
   ]
 }
 
-export function upkeepOf(server: ServerContext, state: ManagerState, call: Call): UpkeepContext {
+export function upkeepOf(server: ServerContext<VolumeAccess>, state: ManagerState, call: Call): UpkeepContext {
   return { ...controlOf(server, state, call), ...server.cluster.volumeLoops(), signal: call.signal }
 }
 

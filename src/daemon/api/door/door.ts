@@ -4,14 +4,14 @@ import { httpStatus } from '../../../api/error-status.ts'
 import { ADMIN } from '../../../api/people/rights.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
-import type { ClusterAccess } from '../cluster-access.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import type { NamedRequest, RequestTable } from './request-table.ts'
 import type { Arrival, Outcome, Visit } from './visit.ts'
 import { visitState } from './visit-state.ts'
 
 export interface DoorOptions {
   readonly table: RequestTable
-  readonly cluster: Pick<ClusterAccess, 'state' | 'readIndex'>
+  readonly cluster: StateAccess
   readonly log: Log
 }
 

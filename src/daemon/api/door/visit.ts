@@ -2,8 +2,8 @@
 
 import type { Caller } from '../../../api/people/caller.ts'
 import type { Rights } from '../../../api/people/rights.ts'
-import type { ClusterState } from '../cluster-access.ts'
 import type { Target } from '../http/api-version.ts'
+import type { ClusterState } from '../node-state.ts'
 import type { NamedRequest } from './request-table.ts'
 
 /** `forwarded` and `tunnel`: the request has passed the door of a manager before, and comes from there. */

@@ -2,7 +2,7 @@
 // describes both the engine and the cluster.
 
 import { errorCode } from '../../../lib/errors.ts'
-import type { ClusterState } from '../cluster-access.ts'
+import type { ClusterState } from '../node-state.ts'
 
 /**
  * Sends a request to the engine with `ask`.

@@ -10,7 +10,7 @@ import { asSpares, NAME_SERVER_LABEL } from '../../../overlay/records/driver-opt
 import type { Attached } from '../../../worker/attachments.ts'
 import { clusterNameOf } from '../../../worker/docker/part-names.ts'
 import type { EndpointSettings } from '../../../worker/docker/task-networks.ts'
-import type { AttachmentAccess } from '../cluster-access.ts'
+import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import { type Call, sendEmpty, sendJsonText, sendText } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
@@ -21,7 +21,9 @@ import { passThrough } from './pass-through.ts'
 import { SpareNameServers } from './spare-name-servers.ts'
 import { publishesOnHost, WaysOut } from './way-out.ts'
 
-export function plainContainerRoutes(server: ServerContext): readonly Route[] {
+type Server = ServerContext<NetworkAccess>
+
+export function plainContainerRoutes(server: Server): readonly Route[] {
   const ways = new WaysOut(server)
   const spares = new SpareNameServers(server)
   return [
@@ -78,7 +80,7 @@ function isUserDefined(mode: string): boolean {
   return !NOT_USER_DEFINED.has(mode) && !mode.startsWith('container:')
 }
 
-async function create(server: ServerContext, spares: SpareNameServers, call: Call): Promise<void> {
+async function create(server: Server, spares: SpareNameServers, call: Call): Promise<void> {
   const attachments = server.cluster.attachments()
   const body = asObject(parseJson(call.body.toString('utf8')))
   const host = asObject(body.HostConfig)
@@ -135,7 +137,7 @@ async function create(server: ServerContext, spares: SpareNameServers, call: Cal
 
 /** Creates the container. If swarmd chose its name and another container already has that name, tries another one. */
 async function createNamed(
-  server: ServerContext,
+  server: Server,
   call: Call,
   request: { readonly body: JsonObject; readonly name: string; readonly isChosen: boolean },
 ): Promise<EngineAnswer> {
@@ -149,14 +151,14 @@ async function createNamed(
   }
 }
 
-async function connect(server: ServerContext, ways: WaysOut, call: Call): Promise<void> {
+async function connect(server: Server, ways: WaysOut, call: Call): Promise<void> {
   const answer = await connectToCluster(server, ways, call.id, asObject(parseJson(call.body.toString('utf8'))))
   if (answer) passOn(call, answer)
   else await passThrough(server.engine, call.request, call.response, call.body)
 }
 
 /** The engine starts a container that has left all networks on the one that it was created with. There it needs an address again. */
-async function start(server: ServerContext, ways: WaysOut, call: Call): Promise<void> {
+async function start(server: Server, ways: WaysOut, call: Call): Promise<void> {
   const attachments = server.cluster.attachments()
   const container = attachments && (await inspectContainer(server, call.id))
   if (asObject(container?.State).Running === false) await attachments?.prepareStart(asText(container?.Id))
@@ -171,7 +173,7 @@ async function start(server: ServerContext, ways: WaysOut, call: Call): Promise<
 
 /** undefined: the cluster has no such network, or the engine no such container */
 async function connectToCluster(
-  server: ServerContext,
+  server: Server,
   ways: WaysOut,
   term: string,
   body: JsonObject,
@@ -215,7 +217,7 @@ async function connectToCluster(
   return answer
 }
 
-async function disconnect(server: ServerContext, ways: WaysOut, call: Call): Promise<void> {
+async function disconnect(server: Server, ways: WaysOut, call: Call): Promise<void> {
   const local = (await localNetwork(server, call.id)) ?? {}
   const part = networkPartOf(local) ?? (local.Id === undefined ? await server.parts.find(call.id) : undefined)
   if (part?.hidden) throw noSuchNetwork(call.id)
@@ -236,7 +238,7 @@ async function disconnect(server: ServerContext, ways: WaysOut, call: Call): Pro
   passOn(call, refusal ?? answer)
 }
 
-async function keepOwnName(server: ServerContext, container: JsonObject): Promise<void> {
+async function keepOwnName(server: Server, container: JsonObject): Promise<void> {
   const endpoints = Object.values(asObject(asObject(container.NetworkSettings).Networks)).map(asObject)
   const parts = await server.parts.of(endpoints.map(({ NetworkID }) => asText(NetworkID)))
   const addresses = endpoints
@@ -260,7 +262,7 @@ interface ClusterNetwork {
 }
 
 /** Divides the names into networks that may belong to the cluster (`cluster`) and networks that only the engine has (`own`). */
-async function sorted(server: ServerContext, names: readonly string[]) {
+async function sorted(server: Server, names: readonly string[]) {
   const cluster: ClusterNetwork[] = []
   const own: string[] = []
   for (const term of names) {
@@ -281,7 +283,7 @@ async function sorted(server: ServerContext, names: readonly string[]) {
  * list: the caller then passes the request to the engine, which reports that the network does not exist.
  */
 async function attachAll(
-  server: ServerContext,
+  server: Server,
   attachments: AttachmentAccess,
   networks: readonly ClusterNetwork[],
   who: { readonly containerName: string; readonly hostname: string; readonly endpoints: JsonObject },
@@ -376,7 +378,7 @@ function merged(users: JsonObject, ours: EndpointSettings): JsonObject {
   }
 }
 
-async function connectTo(server: ServerContext, network: string, body: JsonObject): Promise<EngineAnswer> {
+async function connectTo(server: Server, network: string, body: JsonObject): Promise<EngineAnswer> {
   const path = await server.engine.versionedUrl(`/networks/${encodeURIComponent(network)}/connect`)
   return server.engine.post(path, body)
 }
@@ -389,13 +391,13 @@ function passOn(call: Call, { status, body }: EngineAnswer): boolean {
   return status < 300
 }
 
-async function localNetwork(server: ServerContext, term: string): Promise<JsonObject | undefined> {
+async function localNetwork(server: Server, term: string): Promise<JsonObject | undefined> {
   const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(term)}`)
   const answer = await server.engine.get(path)
   return answer.status === 200 ? asObject(parseJson(answer.body)) : undefined
 }
 
-async function inspectContainer(server: ServerContext, term: string): Promise<JsonObject | undefined> {
+async function inspectContainer(server: Server, term: string): Promise<JsonObject | undefined> {
   const path = await server.engine.versionedPath(41, `/containers/${encodeURIComponent(term)}/json`)
   const answer = await server.engine.get(path)
   return answer.status === 200 ? asObject(parseJson(answer.body)) : undefined

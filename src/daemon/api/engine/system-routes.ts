@@ -3,18 +3,21 @@
 import { TASK_SOCKET_LABEL, taskSocketOf } from '../../../api/cluster-settings.ts'
 import { type DiskPressure, pressureText } from '../../../api/disk-pressure.ts'
 import { encodeClusterInfo } from '../../../manager/control/render.ts'
+import type { DiskAccess } from '../access/disk-access.ts'
 import { enginesSwarmProblem } from '../cluster/swarm-routes.ts'
-import type { ClusterState } from '../cluster-access.ts'
 import { NEWEST_MINOR, OLDEST_MINOR, versionText } from '../http/api-version.ts'
 import { type Call, sendJson, sendJsonText, sendText } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
+import type { ClusterState } from '../node-state.ts'
 import { LOCKED, localNodeState, type ManagerState, swarmHeader } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { unlessAbsent } from './absent-engine.ts'
 import { asList, asObject, parseJson } from './engine-json.ts'
 import { streamEvents } from './events-route.ts'
 
-export function systemRoutes(server: ServerContext): readonly Route[] {
+type Server = ServerContext<DiskAccess>
+
+export function systemRoutes(server: Server): readonly Route[] {
   const { engine } = server
   const ping = async (call: Call) => {
     const { builderVersion } = await engine.limits()
@@ -60,7 +63,7 @@ export function systemRoutes(server: ServerContext): readonly Route[] {
  * @returns the engine's answer; {} if the engine is unreachable but this node is in a cluster; undefined if the engine answered with an
  *   error, which the client has then received
  */
-async function fromEngine({ engine }: ServerContext, call: Call, path: string) {
+async function fromEngine({ engine }: Server, call: Call, path: string) {
   const asked = async () => engine.get(await engine.versionedPath(call.version, path))
   const answer = await unlessAbsent(call.state(), asked)
   if (answer === undefined) return {}
@@ -72,7 +75,7 @@ async function fromEngine({ engine }: ServerContext, call: Call, path: string) {
 
 const GO_ARCH: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm', ia32: '386' }
 
-async function version(server: ServerContext, call: Call): Promise<void> {
+async function version(server: Server, call: Call): Promise<void> {
   const own = await fromEngine(server, call, '/version')
   if (own === undefined) return
   const { oldestMinor, newestMinor } = await server.engine.limits()
@@ -93,7 +96,7 @@ async function version(server: ServerContext, call: Call): Promise<void> {
   })
 }
 
-async function info(server: ServerContext, call: Call): Promise<void> {
+async function info(server: Server, call: Call): Promise<void> {
   const own = await fromEngine(server, call, '/info')
   if (own === undefined) return
   const state = call.state()

@@ -3,7 +3,7 @@
 
 import type { Network } from '../../../api/objects.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
-import type { AttachmentAccess } from '../cluster-access.ts'
+import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
 import type { ServerContext } from '../server-context.ts'
 import type { EngineAnswer } from './engine.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from './engine-json.ts'
@@ -23,11 +23,11 @@ export function publishesOnHost(host: JsonObject): boolean {
 }
 
 export class WaysOut {
-  readonly #server: ServerContext
+  readonly #server: ServerContext<NetworkAccess>
   /** by id of the container: its last change; the next one waits for it */
   readonly #turns = new Map<string, Promise<unknown>>()
 
-  constructor(server: ServerContext) {
+  constructor(server: ServerContext<NetworkAccess>) {
     this.#server = server
   }
 

@@ -20,11 +20,11 @@ import { certLifeMs } from '../../../manager/ca/create-cluster.ts'
 import { trustOf } from '../../../manager/ca/root-rotation.ts'
 import { accessState } from '../../../manager/control/remote-access.ts'
 import { machineAddresses } from '../../addresses.ts'
-import type { ClusterAccess } from '../cluster-access.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import { ANONYMOUS, type ConnectionGuard } from './connections.ts'
 
 export interface AccessGuardOptions {
-  readonly cluster: ClusterAccess
+  readonly cluster: StateAccess
   /** whether clients need a certificate */
   readonly verify: boolean
   readonly clock: Clock

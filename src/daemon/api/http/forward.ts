@@ -5,7 +5,8 @@ import type { ManagerAddress } from '../../../api/dispatcher.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { findOptional } from '../../../manager/control/lookup.ts'
-import { type ClusterAccess, FORWARD_PREFIX } from '../cluster-access.ts'
+import type { StateAccess } from '../access/state-access.ts'
+import { FORWARD_PREFIX } from '../access/state-access.ts'
 import { endToEndHeaders } from '../engine/pass-through.ts'
 import { PEER_MINOR, parseTarget, versionPrefix } from './api-version.ts'
 import { type Call, isRepeatable, OBJECT_ID_HEADER, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
@@ -27,7 +28,7 @@ const LOOK_MS = 250
  * @throws {CodedError} PROPOSAL_UNKNOWN if the connection broke after the request was sent
  */
 export function forward(
-  cluster: ClusterAccess,
+  cluster: StateAccess,
   clock: Clock,
   leader: ManagerAddress,
   call: Call,
@@ -116,14 +117,14 @@ const KINDS = {
 } as const
 
 /** Returns the id of the object that the request removes; undefined if this manager does not know the object. */
-function meantBy(cluster: ClusterAccess, call: Call): string | undefined {
+function meantBy(cluster: StateAccess, call: Call): string | undefined {
   const state = cluster.state()
   const kind = KINDS[(call.path.split('/')[1] ?? '') as keyof typeof KINDS]
   if (call.method !== 'DELETE' || state.kind !== 'manager' || kind === undefined) return undefined
   return findOptional(state.view, kind, call.id)?.id
 }
 
-function hasOtherLeader(cluster: ClusterAccess, asked: ManagerAddress): boolean {
+function hasOtherLeader(cluster: StateAccess, asked: ManagerAddress): boolean {
   const state = cluster.state()
   if (state.kind !== 'manager') return false
   return state.isLeader || (state.leader !== undefined && state.leader.nodeId !== asked.nodeId)

@@ -6,7 +6,7 @@ import type { Node } from '../../../api/objects.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'
-import type { ClusterAccess } from '../cluster-access.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { Engine } from '../engine/engine.ts'
 import { type Target, versionPrefix } from '../http/api-version.ts'
 
@@ -27,12 +27,12 @@ export interface NodeAnswer {
 }
 
 export class ClusterEngines {
-  readonly #cluster: Pick<ClusterAccess, 'dialNode'>
+  readonly #cluster: Pick<StreamAccess, 'dialNode'>
   readonly #clock: Clock
   /** By node id. They are kept, because each remembers the API versions of its node. */
   readonly #engines = new Map<string, Engine>()
 
-  constructor(cluster: Pick<ClusterAccess, 'dialNode'>, clock: Clock) {
+  constructor(cluster: Pick<StreamAccess, 'dialNode'>, clock: Clock) {
     this.#cluster = cluster
     this.#clock = clock
   }

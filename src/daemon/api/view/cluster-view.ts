@@ -12,8 +12,8 @@ import type { Clock } from '../../../lib/clock.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { isDown, isLive, newest, slotsOf } from '../../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import type { EventHub } from '../cluster/event-hub.ts'
-import type { ClusterAccess } from '../cluster-access.ts'
 import type { Visit } from '../door/visit.ts'
 import type { Engine } from '../engine/engine.ts'
 import { asObject, asText, parseJson } from '../engine/engine-json.ts'
@@ -55,7 +55,7 @@ interface Place {
 }
 
 export interface ClusterViewOptions {
-  readonly cluster: Pick<ClusterAccess, 'dialNode'>
+  readonly cluster: StreamAccess
   readonly events: EventHub
   readonly clock: Clock
   /** the socket that shows only this machine's objects; error texts tell users to connect to it */

@@ -1,0 +1,48 @@
+// The cluster's networks on this node, and their check on all nodes.
+
+import type { AttachmentRequest } from '../../../api/dispatcher.ts'
+import type { ProbeAnswer, ProbeRequest } from '../../../api/network-check.ts'
+import type { DesiredState } from '../../../overlay/records/desired-state.ts'
+import type { Attached } from '../../../worker/attachments.ts'
+import type { ContainerNetworks, NetworkWishes } from '../../../worker/docker/task-networks.ts'
+
+/** Attaches plain containers (`docker run --network`, not tasks of services) to the cluster's networks. */
+export interface AttachmentAccess {
+  /**
+   * Attaches a container to an attachable network. The attachment is kept without a container until `settled` or
+   * `detach` is called with its id.
+   * @throws {CodedError} NO_MANAGER; NO_SUCH_OBJECT, PERMISSION_DENIED, INVALID_PARAMETER, NO_ADDRESS with Docker's
+   *   texts
+   */
+  attach(request: AttachmentRequest): Promise<Attached>
+  /** Call this when the container has been created. From then on, the attachment is released when the container is removed. */
+  settled(attachmentId: string): void
+  /** Releases the attachment. Never throws. */
+  detach(attachmentId: string): Promise<void>
+  /** Resolves when the attachments of all removed containers are released. Never throws. */
+  tidy(): Promise<void>
+  /**
+   * Creates the networks on this node's engine that a container needs. They are removed when no container uses them any
+   * more, but never before `release` is called with the same `holder`.
+   * @throws {CodedError} TASK_FAILED with the reason
+   */
+  hold(holder: string, wishes: NetworkWishes): Promise<ContainerNetworks>
+  release(holder: string): void
+  /** Brings back those networks of a stopped container that the engine has pruned. Never throws. */
+  prepareStart(containerId: string): Promise<void>
+}
+
+export interface NetworkAccess {
+  /** undefined if this machine is in no cluster */
+  attachments(): AttachmentAccess | undefined
+  /** the records of this node's data plane; undefined outside a cluster */
+  records(): DesiredState | undefined
+  /** On the leader: asks a node to test its connections to the other nodes. Rejects with the node's error, or when `signal` aborts. */
+  probe(nodeId: string, request: ProbeRequest, signal: AbortSignal): Promise<ProbeAnswer>
+  /**
+   * Replaces the keys of encrypted networks on all nodes: this node creates a new key, then every other node does the
+   * same.
+   * @throws {CodedError} DATA_PLANE_UNAVAILABLE, DATA_PLANE_DOWN, ENCRYPTION_UNAVAILABLE, ROTATION_UNDER_WAY
+   */
+  rotateNetworkKeys(): Promise<void>
+}

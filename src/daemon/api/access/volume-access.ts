@@ -1,0 +1,11 @@
+// The leader's work on volumes, and this node's own volumes.
+
+import type { VolumeLoops } from '../../../manager/control/volume-upkeep.ts'
+import type { EngineVolumes } from '../../../worker/volumes/engine-volumes.ts'
+
+export interface VolumeAccess {
+  /** @throws {CodedError} NOT_LEADER */
+  volumeLoops(): VolumeLoops
+  /** This node's own volumes. @throws {CodedError} NOT_IN_SWARM */
+  nodeVolumes(): Pick<EngineVolumes, 'backUp' | 'restore'>
+}
