@@ -39,4 +39,11 @@ export const LIMITS = {
   stackPayloadBytes: 128 * MIB,
   /** Ports that ranges in the files of a stack, or on one command line, expand to. More would not fit into a request. */
   expandedPorts: 50_000,
+  users: 1_000,
+  /** Of one user, or of one service with a role. */
+  grantedStacks: 200,
+  stackNameCharacters: 255,
+  contextAddresses: 16,
+  /** Different hosts in the addresses of all contexts. Each one is named in the managers' certificates. */
+  contextHosts: 100,
 } as const

@@ -262,7 +262,8 @@ function makeContext(commandPath: string, globals: Flags, environment: Environme
       client ??= connect(address)
       return client
     },
-    dial: async () => (await import('./docker/dial.ts')).dial(address),
+    dial: async () =>
+      (await import('./docker/dial.ts')).dial(address, streams.clock ?? new SystemClock({ unref: true })),
     engine: () => {
       engine ??= connect(resolveAddress(globals, environment, config, DOCKER_SOCKET))
       return engine

@@ -4,12 +4,14 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { LIMITS } from '../../api/limits.ts'
+import { isApiAddress } from '../../api/people/api-address.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flag.ts'
 import type { Flags } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
-import { contextFile, contextTlsFolder } from './context-store.ts'
+import { contextFile, contextTlsFolder, MANAGERS_KEY } from './context-store.ts'
 import type { DockerConfig } from './docker-config.ts'
 import { parseSshUrl } from './ssh-url.ts'
 
@@ -27,6 +29,8 @@ export interface TlsFiles {
 export interface Address {
   /** `unix:///run/swarmd/swarmd.sock` or `tcp://host:port`. */
   readonly host: string
+  /** The other managers of a context, which are tried after `host`. */
+  readonly others?: readonly string[]
   /** undefined: no TLS. */
   readonly tls: TlsFiles | undefined
   readonly contextName: string
@@ -126,6 +130,7 @@ function fromContext(name: string, config: DockerConfig): Address {
     )
   }
   const meta = JSON.parse(readFileSync(file, 'utf8')) as {
+    Metadata?: Readonly<Record<string, unknown>>
     Endpoints?: { docker?: { Host?: string; SkipTLSVerify?: boolean } }
   }
   const endpoint = meta.Endpoints?.docker
@@ -136,5 +141,13 @@ function fromContext(name: string, config: DockerConfig): Address {
     existsSync(folder) || isUnverified
       ? { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem'), verify: !isUnverified }
       : undefined
-  return address(endpoint?.Host || `unix://${SWARMD_SOCKET}`, tls, name)
+  const first = address(endpoint?.Host || `unix://${SWARMD_SOCKET}`, tls, name)
+  return { ...first, others: otherManagers(first.host, meta.Metadata?.[MANAGERS_KEY]) }
+}
+
+/** A context that `docker context update` has pointed elsewhere has no other managers, because it may mean another cluster now. */
+function otherManagers(host: string, listed: unknown): readonly string[] {
+  if (!Array.isArray(listed) || !listed.includes(host)) return []
+  const isOther = (one: unknown): one is string => typeof one === 'string' && one !== host && isApiAddress(one)
+  return listed.filter(isOther).slice(0, LIMITS.contextAddresses)
 }

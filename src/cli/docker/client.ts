@@ -1,19 +1,15 @@
 // A client of the Docker Engine API.
 
-import { type ClientRequest, type IncomingHttpHeaders, IncomingMessage, request } from 'node:http'
-import { request as requestWithTls } from 'node:https'
-import { type Duplex, Readable } from 'node:stream'
+import { type IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import type { Duplex } from 'node:stream'
 import type { Clock } from '../../lib/clock.ts'
-import { parseExactJson, writeExactJson } from '../../lib/exact-json.ts'
+import { parseExactJson } from '../../lib/exact-json.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { Filters } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import type { Address } from './address.ts'
-import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'
-import { type RequestTarget, requestTarget } from './dial.ts'
+import { type RequestOptions, readAll } from './daemon-link.ts'
 import { changesSwarm, engineSwarmNote, isDockerEngine } from './engine-swarm.ts'
-import { Pulse, SILENCE_MS } from './pulse.ts'
-import { limitText, STANDSTILL_MS } from './standstill.ts'
+import { Failover } from './failover.ts'
 
 /** The highest API version that swarmctl supports. */
 export const API_VERSION = '1.55'
@@ -27,21 +23,6 @@ export class DaemonError extends CliError {
   }
 }
 
-export interface RequestOptions {
-  readonly query?: Readonly<Record<string, string | boolean | undefined>>
-  readonly filters?: Filters | undefined
-  /** Bytes and streams are sent unchanged, any other value as JSON. */
-  readonly body?: unknown
-  readonly headers?: Readonly<Record<string, string>>
-  readonly signal?: AbortSignal
-  /**
-   * By default, the answer must begin within STANDSTILL_MS, and the daemon must show its pulse until the answer ends.
-   * - `long`: the answer may begin at any time
-   * - `endless`: once the answer has begun, only the user or the daemon ends it
-   */
-  readonly lasts?: 'long' | 'endless'
-}
-
 export interface ClientOptions {
   /** value of DOCKER_API_VERSION; if undefined, the client uses its own version or the daemon's, whichever is lower */
   readonly apiVersion: string | undefined
@@ -52,12 +33,9 @@ export interface ClientOptions {
 
 export class ApiClient {
   readonly #host: string
-  readonly #isTls: boolean
-  readonly #target: RequestTarget
+  readonly #daemons: Failover
   readonly #forced: string | undefined
   readonly #note: (text: string) => void
-  readonly #clock: Clock
-  readonly #pulse: Pulse
   #greeting: Promise<IncomingHttpHeaders> | undefined
   #isNoted = false
 
@@ -65,19 +43,7 @@ export class ApiClient {
     this.#host = address.host
     this.#note = note
     this.#forced = apiVersion?.replace(/^v/, '')
-    this.#isTls = address.tls !== undefined
-    this.#target = requestTarget(address)
-    this.#clock = clock
-    // Pings have their own target, so that they never queue behind the requests that they watch.
-    let pinged: RequestTarget | undefined
-    this.#pulse = new Pulse(clock, (signal) => {
-      pinged ??= requestTarget(address)
-      const sent = (this.#isTls ? requestWithTls : request)({ ...pinged, path: '/_ping', signal })
-      return new Promise((resolve, reject) => {
-        sent.on('response', (response) => resolve(response.resume()))
-        sent.on('error', reject).end()
-      })
-    })
+    this.#daemons = new Failover(address, clock)
   }
 
   /** The API version in use, such as "1.41". */
@@ -138,96 +104,8 @@ export class ApiClient {
   #request(method: string, path: string, options: RequestOptions): Promise<IncomingMessage>
   #request(method: string, path: string, options: RequestOptions, upgrade: true): Promise<IncomingMessage | Duplex>
   #request(method: string, path: string, options: RequestOptions, upgrade = false): Promise<IncomingMessage | Duplex> {
-    const query = new URLSearchParams()
-    for (const [key, value] of Object.entries(options.query ?? {}))
-      if (value !== undefined) query.set(key, String(value))
-    if (options.filters) query.set('filters', JSON.stringify(options.filters))
-    const { body: given } = options
-    const isBytes = given instanceof Uint8Array
-    const body =
-      given === undefined || given instanceof Readable
-        ? undefined
-        : Buffer.from(isBytes ? given : writeExactJson(given))
-    const type = isBytes ? 'application/octet-stream' : 'application/json'
-    const headers = {
-      ...(body && { 'Content-Type': type, 'Content-Length': body.length }),
-      ...(upgrade && { Connection: 'Upgrade', Upgrade: 'tcp' }),
-      ...options.headers,
-    }
-    if (this.#pulse.hasStopped) return Promise.reject(this.#frozen())
-    return new Promise((resolve, reject) => {
-      const sent = (this.#isTls ? requestWithTls : request)({
-        ...this.#target,
-        method,
-        path: query.size === 0 ? path : `${path}?${query}`,
-        headers,
-        ...(options.signal && { signal: options.signal }),
-      })
-      this.#watch(sent, options)
-      sent.on('error', (error) => reject(error instanceof SilenceError ? error : connectionError(this.#host, error)))
-      sent.on('response', resolve)
-      if (upgrade) {
-        sent.on('upgrade', (_response, socket, head) => {
-          socket.unshift(head)
-          resolve(socket)
-        })
-      }
-      if (given instanceof Readable) given.pipe(sent)
-      else sent.end(body)
-    })
+    return this.#daemons.send({ ...options, method, path, upgrade })
   }
-
-  /** Ends the request, or the stream of its answer, with a SilenceError when its time is up. */
-  #watch(sent: ClientRequest, { lasts, body }: RequestOptions): void {
-    const { hear } = this.#pulse
-    let open: ClientRequest | IncomingMessage | Duplex = sent
-    const unwatch = this.#pulse.watch(() => open.destroy(this.#frozen(sent.method)))
-    const late =
-      lasts === 'long' ? undefined : this.#clock.setTimer(STANDSTILL_MS, () => sent.destroy(this.#unanswered(sent)))
-    const begin = (answer: IncomingMessage | Duplex): void => {
-      open = answer
-      hear()
-      late?.cancel()
-      if (lasts === 'endless') unwatch()
-    }
-    if (body instanceof Readable) sent.on('drain', hear)
-    sent.once('response', (response) => {
-      begin(response)
-      const { socket } = response
-      socket.on('data', hear)
-      sent.once('close', () => socket.off('data', hear))
-    })
-    sent.once('close', () => {
-      late?.cancel()
-      if (open === sent || open instanceof IncomingMessage) unwatch()
-    })
-    if (sent.hasHeader('Upgrade')) sent.once('upgrade', (_response, socket) => begin(socket.once('close', unwatch)))
-  }
-
-  #frozen(method = 'GET'): SilenceError {
-    const later = method === 'GET' ? '' : '\nIt may still carry out the request when it continues.'
-    return new SilenceError(
-      `the daemon at ${this.#host} has not answered for ${limitText(SILENCE_MS)}: it is frozen, or the link to it is dead${later}`,
-    )
-  }
-
-  #unanswered({ method, path }: ClientRequest): SilenceError {
-    return new SilenceError(
-      `the daemon at ${this.#host} runs, but has not answered ${method} ${path.split('?')[0]} for ${limitText(STANDSTILL_MS)}: its Docker Engine or another node may hang`,
-    )
-  }
-}
-
-async function readAll(response: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = []
-  try {
-    for await (const chunk of response) chunks.push(chunk as Buffer)
-  } catch (error) {
-    throw error instanceof SilenceError
-      ? error
-      : new ConnectionError('the connection to the daemon ended within an answer')
-  }
-  return Buffer.concat(chunks).toString()
 }
 
 /**

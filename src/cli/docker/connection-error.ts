@@ -14,6 +14,10 @@ const ABSENT = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK', 'EHOSTUNREACH', 'E
 
 /** Explains an error of the system, of TLS or of ssh to the user. */
 export function connectionError(host: string, error: unknown): ConnectionError {
+  return Object.assign(explained(host, error), { cause: error })
+}
+
+function explained(host: string, error: unknown): ConnectionError {
   const text = errorMessage(error)
   const code = errorCode(error) ?? ''
   if (code === 'EACCES' || code === 'EPERM') {

@@ -4,6 +4,9 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 
+/** The field of a context's metadata that lists the addresses of all managers. The docker CLI keeps fields that it does not know. */
+export const MANAGERS_KEY = 'io.swarmctl.managers'
+
 /** @param directory ~/.docker or the value of --config */
 export function contextFile(directory: string, name: string): string {
   return join(directory, 'contexts', 'meta', hashed(name), 'meta.json')

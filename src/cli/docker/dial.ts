@@ -6,9 +6,11 @@ import { type RequestOptions, Agent as TlsAgent } from 'node:https'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
+import type { Clock } from '../../lib/clock.ts'
 import { CommandConnection } from '../../lib/command-connection.ts'
 import type { Address, TlsFiles } from './address.ts'
 import { connectionError } from './connection-error.ts'
+import { firstAnswer } from './first-answer.ts'
 import { parseSshUrl, sshArguments } from './ssh-url.ts'
 
 /**
@@ -29,7 +31,13 @@ function isSsh(address: Address): boolean {
  * the stream fails with COMMAND_FAILED.
  * @throws {ConnectionError}
  */
-export async function dial(address: Address): Promise<Duplex> {
+export function dial(address: Address, clock: Clock): Promise<Duplex> {
+  const { others = [] } = address
+  if (others.length === 0) return dialOne(address)
+  return firstAnswer([address, ...others.map((host) => ({ ...address, host }))], dialOne, clock)
+}
+
+async function dialOne(address: Address, signal?: AbortSignal): Promise<Duplex> {
   if (isSsh(address)) return sshConnection(address)
   const target = address.host.startsWith('unix://')
     ? { path: address.host.slice('unix://'.length) }
@@ -37,6 +45,7 @@ export async function dial(address: Address): Promise<Duplex> {
   const socket = address.tls
     ? connectTls({ ...target, ...tlsOptions(address.tls), ...HALF_OPEN })
     : connect({ ...target, ...HALF_OPEN })
+  signal?.addEventListener('abort', () => socket.destroy())
   try {
     await once(socket, address.tls ? 'secureConnect' : 'connect')
     return socket

@@ -1,0 +1,14 @@
+// The addresses at which users reach the API of managers: `tcp://host:port`.
+
+const ADDRESS = /^tcp:\/\/(?:\[([0-9a-fA-F:]{2,39})\]|([a-zA-Z0-9][a-zA-Z0-9.-]{0,252})):(\d{1,5})$/
+
+/** The format is strict, because addresses are written into labels and certificates. */
+export function isApiAddress(text: string): boolean {
+  return ADDRESS.test(text) && URL.canParse(text.replace('tcp:', 'http:'))
+}
+
+/** The host without the brackets of an IPv6 address; undefined if the text is no address. */
+export function hostOf(address: string): string | undefined {
+  const [, bracketed, name] = ADDRESS.exec(address) ?? []
+  return bracketed ?? name
+}

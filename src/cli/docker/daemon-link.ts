@@ -1,0 +1,161 @@
+// Sends HTTP requests to the daemon at one address, and ends those that it leaves unanswered.
+
+import { type ClientRequest, IncomingMessage, request } from 'node:http'
+import { request as requestWithTls } from 'node:https'
+import { type Duplex, Readable } from 'node:stream'
+import type { Clock } from '../../lib/clock.ts'
+import { writeExactJson } from '../../lib/exact-json.ts'
+import type { Filters } from '../line/flags.ts'
+import type { Address } from './address.ts'
+import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'
+import { type RequestTarget, requestTarget } from './dial.ts'
+import { Pulse, SILENCE_MS } from './pulse.ts'
+import { limitText, STANDSTILL_MS } from './standstill.ts'
+
+export interface RequestOptions {
+  readonly query?: Readonly<Record<string, string | boolean | undefined>>
+  readonly filters?: Filters | undefined
+  /** Bytes and streams are sent unchanged, any other value as JSON. */
+  readonly body?: unknown
+  readonly headers?: Readonly<Record<string, string>>
+  readonly signal?: AbortSignal
+  /**
+   * By default, the answer must begin within STANDSTILL_MS, and the daemon must show its pulse until the answer ends.
+   * - `long`: the answer may begin at any time
+   * - `endless`: once the answer has begun, only the user or the daemon ends it
+   */
+  readonly lasts?: 'long' | 'endless'
+}
+
+export interface ApiRequest extends RequestOptions {
+  readonly method: string
+  readonly path: string
+  /** asks for a raw stream in both directions */
+  readonly upgrade?: boolean
+}
+
+export class DaemonLink {
+  readonly host: string
+  readonly #isTls: boolean
+  readonly #target: RequestTarget
+  readonly #clock: Clock
+  readonly #pulse: Pulse
+
+  constructor(address: Address, clock: Clock) {
+    this.host = address.host
+    this.#isTls = address.tls !== undefined
+    this.#target = requestTarget(address)
+    this.#clock = clock
+    // Pings have their own target, so that they never queue behind the requests that they watch.
+    let pinged: RequestTarget | undefined
+    this.#pulse = new Pulse(clock, (signal) => {
+      pinged ??= requestTarget(address)
+      const sent = (this.#isTls ? requestWithTls : request)({ ...pinged, path: '/_ping', signal })
+      return new Promise((resolve, reject) => {
+        sent.on('response', (response) => resolve(response.resume()))
+        sent.on('error', reject).end()
+      })
+    })
+  }
+
+  /**
+   * @param onSending is called before the first byte of the request can leave this machine
+   * @throws {ConnectionError}
+   */
+  send(options: ApiRequest, onSending: () => void = () => {}): Promise<IncomingMessage | Duplex> {
+    const { method, path, upgrade } = options
+    const query = new URLSearchParams()
+    for (const [key, value] of Object.entries(options.query ?? {}))
+      if (value !== undefined) query.set(key, String(value))
+    if (options.filters) query.set('filters', JSON.stringify(options.filters))
+    const { body: given } = options
+    const isBytes = given instanceof Uint8Array
+    const body =
+      given === undefined || given instanceof Readable
+        ? undefined
+        : Buffer.from(isBytes ? given : writeExactJson(given))
+    const type = isBytes ? 'application/octet-stream' : 'application/json'
+    const headers = {
+      ...(body && { 'Content-Type': type, 'Content-Length': body.length }),
+      ...(upgrade && { Connection: 'Upgrade', Upgrade: 'tcp' }),
+      ...options.headers,
+    }
+    if (this.#pulse.hasStopped) return Promise.reject(this.#frozen())
+    return new Promise((resolve, reject) => {
+      const sent = (this.#isTls ? requestWithTls : request)({
+        ...this.#target,
+        method,
+        path: query.size === 0 ? path : `${path}?${query}`,
+        headers,
+        ...(options.signal && { signal: options.signal }),
+      })
+      this.#watch(sent, options)
+      sent.once('socket', (socket) => {
+        if (socket.connecting) socket.once(this.#isTls ? 'secureConnect' : 'connect', onSending)
+        else onSending()
+      })
+      sent.on('error', (error) => reject(error instanceof SilenceError ? error : connectionError(this.host, error)))
+      sent.on('response', resolve)
+      if (upgrade) {
+        sent.on('upgrade', (_response, socket, head) => {
+          socket.unshift(head)
+          resolve(socket)
+        })
+      }
+      if (given instanceof Readable) given.pipe(sent)
+      else sent.end(body)
+    })
+  }
+
+  /** Ends the request, or the stream of its answer, with a SilenceError when its time is up. */
+  #watch(sent: ClientRequest, { lasts, body }: RequestOptions): void {
+    const { hear } = this.#pulse
+    let open: ClientRequest | IncomingMessage | Duplex = sent
+    const unwatch = this.#pulse.watch(() => open.destroy(this.#frozen(sent.method)))
+    const late =
+      lasts === 'long' ? undefined : this.#clock.setTimer(STANDSTILL_MS, () => sent.destroy(this.#unanswered(sent)))
+    const begin = (answer: IncomingMessage | Duplex): void => {
+      open = answer
+      hear()
+      late?.cancel()
+      if (lasts === 'endless') unwatch()
+    }
+    if (body instanceof Readable) sent.on('drain', hear)
+    sent.once('response', (response) => {
+      begin(response)
+      const { socket } = response
+      socket.on('data', hear)
+      sent.once('close', () => socket.off('data', hear))
+    })
+    sent.once('close', () => {
+      late?.cancel()
+      if (open === sent || open instanceof IncomingMessage) unwatch()
+    })
+    if (sent.hasHeader('Upgrade')) sent.once('upgrade', (_response, socket) => begin(socket.once('close', unwatch)))
+  }
+
+  #frozen(method = 'GET'): SilenceError {
+    const later = method === 'GET' ? '' : '\nIt may still carry out the request when it continues.'
+    return new SilenceError(
+      `the daemon at ${this.host} has not answered for ${limitText(SILENCE_MS)}: it is frozen, or the link to it is dead${later}`,
+    )
+  }
+
+  #unanswered({ method, path }: ClientRequest): SilenceError {
+    return new SilenceError(
+      `the daemon at ${this.host} runs, but has not answered ${method} ${path.split('?')[0]} for ${limitText(STANDSTILL_MS)}: its Docker Engine or another node may hang`,
+    )
+  }
+}
+
+export async function readAll(response: IncomingMessage): Promise<string> {
+  const chunks: Buffer[] = []
+  try {
+    for await (const chunk of response) chunks.push(chunk as Buffer)
+  } catch (error) {
+    throw error instanceof SilenceError
+      ? error
+      : new ConnectionError('the connection to the daemon ended within an answer')
+  }
+  return Buffer.concat(chunks).toString()
+}

@@ -1,0 +1,102 @@
+// Sends each request to a manager of the context that answers. A request goes to a second manager only if that cannot do harm: it is
+// a read, or none of it has left this machine.
+
+import { IncomingMessage } from 'node:http'
+import { type Duplex, Readable } from 'node:stream'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import type { Address } from './address.ts'
+import { ConnectionError, SilenceError } from './connection-error.ts'
+import { type ApiRequest, DaemonLink, readAll } from './daemon-link.ts'
+import { firstAnswer } from './first-answer.ts'
+
+/** After this time without an answer, the manager must answer a ping within the same time, or another one takes its place. */
+const DOUBT_MS = 2_000
+
+export class Failover {
+  readonly #links: readonly DaemonLink[]
+  readonly #clock: Clock
+  #chosen: Promise<DaemonLink> | undefined
+
+  constructor(address: Address, clock: Clock) {
+    this.#links = [address.host, ...(address.others ?? [])].map((host) => new DaemonLink({ ...address, host }, clock))
+    this.#clock = clock
+  }
+
+  /** @throws {ConnectionError} */
+  async send(request: ApiRequest): Promise<IncomingMessage | Duplex> {
+    const [first, ...others] = this.#links
+    if (first && others.length === 0) return first.send(request)
+    for (let left = this.#links.length; ; left--) {
+      const answer = await this.#attempt(request, left > 0)
+      if (answer) return answer
+    }
+  }
+
+  /** @returns undefined if the request must be sent again */
+  async #attempt(request: ApiRequest, mayRepeat: boolean): Promise<IncomingMessage | Duplex | undefined> {
+    const choice = this.#chosen ?? this.#choose()
+    const link = await choice
+    let isSent = false
+    // A stream cannot be read a second time.
+    const isRepeatable = (): boolean =>
+      mayRepeat &&
+      !request.signal?.aborted &&
+      !(request.body instanceof Readable) &&
+      (request.method === 'GET' || !isSent)
+    const [abandoned, settled] = [new AbortController(), new AbortController()]
+    void this.#doubt(link, settled.signal, isRepeatable, abandoned)
+    const signal = request.signal ? AbortSignal.any([request.signal, abandoned.signal]) : abandoned.signal
+    try {
+      return await link.send({ ...request, signal }, () => {
+        isSent = true
+      })
+    } catch (error) {
+      if (!(error instanceof ConnectionError) || request.signal?.aborted) throw error
+      if (this.#chosen === choice) this.#chosen = undefined
+      if (isRepeatable()) return undefined
+      if (!isSent || request.method === 'GET' || error instanceof SilenceError) throw error
+      throw new ConnectionError(
+        `${error.message}\nThe request was not repeated on another manager, because ${link.host} may have carried it out.`,
+      )
+    } finally {
+      settled.abort()
+    }
+  }
+
+  /** Abandons a request whose packets seem to vanish, as soon as another manager answers. */
+  async #doubt(
+    link: DaemonLink,
+    settled: AbortSignal,
+    isRepeatable: () => boolean,
+    abandoned: AbortController,
+  ): Promise<void> {
+    for (;;) {
+      await sleep(this.#clock, DOUBT_MS, settled)
+      if (settled.aborted || !isRepeatable()) return
+      const links = [link, ...this.#links.filter((other) => other !== link)]
+      const chosen = await firstAnswer(links, greet, this.#clock, DOUBT_MS).catch(() => link)
+      if (chosen === link) continue
+      this.#chosen = Promise.resolve(chosen)
+      if (!settled.aborted && isRepeatable()) abandoned.abort()
+      return
+    }
+  }
+
+  #choose(): Promise<DaemonLink> {
+    this.#chosen = firstAnswer(this.#links, greet, this.#clock).catch((error: unknown) => {
+      this.#chosen = undefined
+      throw error
+    })
+    return this.#chosen
+  }
+}
+
+/** A refusal counts as an answer: another manager would only accept a revoked certificate because it has not heard of it yet. */
+async function greet(link: DaemonLink, signal: AbortSignal): Promise<DaemonLink> {
+  const answer = await link.send({ method: 'GET', path: '/_ping', signal })
+  if (!(answer instanceof IncomingMessage)) return link
+  await readAll(answer)
+  const { swarm = 'active/manager' } = answer.headers
+  if (swarm !== 'active/manager') throw new ConnectionError(`it is not a manager (${String(swarm)})`)
+  return link
+}

@@ -1,0 +1,152 @@
+// A context with several managers: which one gets a request, and which requests are never sent twice. The managers are servers on
+// loopback that record what they get.
+
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import t, { type Test } from 'tap'
+import { resolveAddress } from '../../src/cli/docker/address.ts'
+import { ApiClient } from '../../src/cli/docker/client.ts'
+import { contextFile, MANAGERS_KEY } from '../../src/cli/docker/context-store.ts'
+import { dial } from '../../src/cli/docker/dial.ts'
+import { readDockerConfig } from '../../src/cli/docker/docker-config.ts'
+import { Flags } from '../../src/cli/line/flags.ts'
+import { type Clock, SystemClock } from '../../src/lib/clock.ts'
+
+type Behaviour = 'answers' | 'silent' | 'worker' | 'refuses' | 'drops all but pings'
+
+async function manager(t: Test, behaviour: Behaviour) {
+  const got: string[] = []
+  const answer = (request: IncomingMessage, response: ServerResponse): void => {
+    const isPing = request.url === '/_ping'
+    if (!isPing) got.push(`${request.method} ${request.url?.replace(/^\/v[\d.]+/, '')}`)
+    if (self.behaviour === 'silent') return
+    if (self.behaviour === 'drops all but pings' && !isPing) {
+      self.stop()
+      return
+    }
+    response.writeHead(self.behaviour === 'refuses' ? 403 : 200, {
+      Swarm: self.behaviour === 'worker' ? 'active/worker' : 'active/manager',
+      ...(!self.keepsAlive && { Connection: 'close' }),
+    })
+    response.end(self.host)
+  }
+  const server = createServer(answer).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const self = {
+    host: `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    behaviour,
+    keepsAlive: true,
+    got,
+    stop: (): void => server.close().closeAllConnections(),
+  }
+  t.teardown(self.stop)
+  return self
+}
+
+/** Lets the waits of a failover pass ten times faster. The limit after which the client gives up stays, so that load fails no test. */
+function hurried(): Clock {
+  const clock: Clock = new SystemClock({ unref: true })
+  return {
+    nowMs: () => clock.nowMs(),
+    wallMs: () => clock.wallMs(),
+    setTimer: (delayMs, callback) => clock.setTimer(delayMs === 2_000 ? 200 : delayMs, callback),
+  }
+}
+
+function addressOf(...managers: readonly { readonly host: string }[]) {
+  const [host = '', ...others] = managers.map((one) => one.host)
+  return { host, others, tls: undefined, contextName: 'prod' }
+}
+
+const clientOf = (...managers: readonly { readonly host: string }[]): ApiClient =>
+  new ApiClient(addressOf(...managers), { apiVersion: undefined, note: () => {}, clock: hurried() })
+
+t.test('a request passes managers that are down, silent or no managers any more', async (t) => {
+  const [down, silent, worker, good] = await Promise.all(
+    (['answers', 'silent', 'worker', 'answers'] as const).map((behaviour) => manager(t, behaviour)),
+  )
+  down!.stop()
+  t.equal(await clientOf(down!, silent!, worker!, good!).text('POST', '/services/create', { body: {} }), good!.host)
+  t.same([silent!.got, worker!.got, good!.got], [[], [], ['POST /services/create']])
+})
+
+t.test('if no manager answers, the error gives the reason for each', async (t) => {
+  const [down, worker] = [await manager(t, 'answers'), await manager(t, 'worker')]
+  down.stop()
+  await t.rejects(clientOf(down, worker).text('GET', '/nodes'), {
+    message: `Cannot connect to any manager of the context:\n  ${down.host}: connect ECONNREFUSED ${down.host.slice(6)}\n  ${worker.host}: it is not a manager (active/worker)`,
+  })
+})
+
+t.test('a refusal is final', async (t) => {
+  const [refusing, other] = [await manager(t, 'refuses'), await manager(t, 'silent')]
+  await t.rejects(clientOf(refusing, other).text('GET', '/nodes'), { message: `Error response from daemon: ${refusing.host}` })
+})
+
+t.test('a write whose connection breaks is not sent again, but a read is', async (t) => {
+  for (const method of ['POST', 'DELETE', 'GET']) {
+    const [first, second] = [await manager(t, 'drops all but pings'), await manager(t, 'silent')]
+    const client = clientOf(first, second)
+    await client.version()
+    second.behaviour = 'answers'
+    const sent = client.text(method, '/services/web')
+    if (method === 'GET') t.equal(await sent, second.host)
+    else await t.rejects(sent, { message: new RegExp(`not repeated on another manager, because ${first.host} may`) })
+    t.same([first.got, second.got], [[`${method} /services/web`], method === 'GET' ? ['GET /services/web'] : []])
+    t.equal(await client.text('POST', '/next'), second.host)
+  }
+})
+
+t.test('a write that could not connect goes to the next manager', async (t) => {
+  const [first, second] = [await manager(t, 'answers'), await manager(t, 'silent')]
+  first.keepsAlive = false
+  const client = clientOf(first, second)
+  await client.version()
+  first.stop()
+  second.behaviour = 'answers'
+  t.equal(await client.text('POST', '/services/create', { body: {} }), second.host)
+  t.same([first.got, second.got], [[], ['POST /services/create']])
+})
+
+t.test('when a manager falls silent during a command, reads move on and a write stays', async (t) => {
+  const [first, second] = [await manager(t, 'answers'), await manager(t, 'silent')]
+  const client = clientOf(first, second)
+  await client.version()
+  first.behaviour = 'silent'
+  second.behaviour = 'answers'
+  const write = t.rejects(client.text('POST', '/services/create', { body: {} }), { message: /was not repeated/ })
+  t.equal(await client.text('GET', '/tasks'), second.host)
+  first.stop()
+  await write
+  t.same(second.got, ['GET /tasks'])
+})
+
+t.test('a raw connection goes to the first manager that accepts it', async (t) => {
+  const [down, good] = [await manager(t, 'answers'), await manager(t, 'answers')]
+  down.stop()
+  const connection = await dial(addressOf(down, good), hurried())
+  connection.write('GET /info HTTP/1.1\r\nHost: x\r\n\r\n')
+  await once(connection, 'data')
+  connection.destroy()
+  t.same(good.got, ['GET /info'])
+})
+
+t.test('a context that was pointed elsewhere forgets its other managers', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'swarmctl-failover-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const othersOf = (Host: string, managers: unknown) => {
+    const file = contextFile(folder, 'prod')
+    mkdirSync(dirname(file), { recursive: true })
+    writeFileSync(file, JSON.stringify({ Metadata: { [MANAGERS_KEY]: managers }, Endpoints: { docker: { Host } } }))
+    const config = readDockerConfig(folder, () => {})
+    return resolveAddress(new Flags(new Map()), { DOCKER_CONTEXT: 'prod' }, config).others
+  }
+  t.same(othersOf('tcp://a:1', ['tcp://a:1', 'tcp://b:1', 7, 'ssh://c', 'tcp://d:99999']), ['tcp://b:1'])
+  t.same(othersOf('tcp://b:1', ['tcp://a:1', 'tcp://b:1']), ['tcp://a:1'])
+  t.same(othersOf('tcp://staging:1', ['tcp://a:1', 'tcp://b:1']), [])
+  t.same(othersOf('tcp://a:1', 'tcp://a:1'), [])
+})
