@@ -6,6 +6,7 @@ import { isAgeRecipient } from '../lib/age-recipient.ts'
 import { overlaps, parseCidr } from '../lib/cidr.ts'
 import { durationMs } from '../lib/go-text/units.ts'
 import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX } from './defaults.ts'
+import { LEVELS } from './feature-levels.ts'
 import { HTTP_SETTINGS } from './http/http-settings.ts'
 import {
   DEFAULT_NODE_RANGES,
@@ -14,19 +15,16 @@ import {
   fitsRange,
   isEntryAddress,
   isNodeSubnet,
-  NODE_RANGES_FEATURE_LEVEL,
   NODE_SUBNET_LABEL,
   NODE_SUBNET_PREFIXES,
   PRIVATE_SPACE,
   RESERVED_RANGES,
-  RESERVED_RANGES_FEATURE_LEVEL,
   subnetWithin,
   UNROUTED_SPACE,
 } from './node-ranges.ts'
 import { ACCESS_LABEL_PREFIX } from './remote-access.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
 import { BINDS_LABEL, PLACE_RULE, VOLUMES_LABEL, WAIT_LABEL, WAIT_RULE } from './volumes/labels.ts'
-import { VOLUME_FEATURE_LEVEL } from './volumes/record.ts'
 
 export const CLUSTER_SETTING_PREFIX = 'io.swarmctl.'
 
@@ -85,11 +83,6 @@ function oneOf(...values: readonly string[]): Pick<ClusterSetting, 'accepted' | 
   return { accepted: values.join(' or '), examples: values, accepts: (value) => values.includes(value) }
 }
 
-const EVERY_LEVEL = 1
-const BACKUP_FEATURE_LEVEL = 5
-/** From this level on, managers read durations such as `.5h` and `+1h`. */
-const LOOSE_DURATION_FEATURE_LEVEL = 5
-
 const MIN_CLEAN_UP_MS = 60_000
 const MIN_BACKUP_MS = 60_000
 const MAX_BACKUPS_KEPT = 10_000
@@ -101,14 +94,14 @@ const REBALANCE_AFTER_MS = 30_000
 export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   {
     label: REBALANCE_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'whether tasks move to a node that joins or returns',
     byDefault: 'off',
     ...oneOf('off', 'on-join'),
   },
   {
     label: REBALANCE_AFTER_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'how long such a node has to be ready before tasks move',
     byDefault: '30s',
     accepted: 'a duration such as 10s or 5m',
@@ -117,7 +110,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: REBALANCE_AT_ONCE_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'how many tasks rebalancing moves at the same time',
     byDefault: '1',
     accepted: `a number from 1 to ${MAX_REBALANCE_AT_ONCE}`,
@@ -126,7 +119,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: VOLUMES_LABEL,
-    featureLevel: VOLUME_FEATURE_LEVEL,
+    featureLevel: LEVELS.volumes,
     summary: 'whether a slot returns to the node that has its volumes',
     byDefault: 'stay; anywhere in a cluster that version 0.1 has created',
     examples: ['stay', 'anywhere'],
@@ -134,7 +127,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BINDS_LABEL,
-    featureLevel: VOLUME_FEATURE_LEVEL,
+    featureLevel: LEVELS.volumes,
     summary: 'whether a slot returns to the node that has its bind mounts',
     byDefault: 'anywhere',
     examples: ['stay', 'anywhere'],
@@ -142,7 +135,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: WAIT_LABEL,
-    featureLevel: VOLUME_FEATURE_LEVEL,
+    featureLevel: LEVELS.volumes,
     summary: 'how long a node is down before copies replace its volumes',
     byDefault: '5m',
     examples: ['1m', '5m', 'never'],
@@ -150,21 +143,21 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: TASK_SOCKET_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'which Docker API a service gets when it binds /var/run/docker.sock',
     byDefault: 'swarmd',
     ...oneOf('swarmd', 'engine'),
   },
   {
     label: HOST_ACCESS_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'whether services may be privileged, use devices of the node, or share its namespaces',
     byDefault: 'refuse',
     ...oneOf('refuse', 'allow'),
   },
   {
     label: CLEAN_UP_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'when nodes remove unused images, and stopped containers that are not the swarm’s',
     byDefault: 'off',
     accepted: 'off, or the time since their last use, at least 1m (for example 24h)',
@@ -173,14 +166,14 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: CLEAN_UP_ON_PRESSURE_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'whether a node with low disk space removes them after 10 minutes',
     byDefault: 'false',
     ...oneOf('true', 'false'),
   },
   {
     label: BACKUP_EVERY_LABEL,
-    featureLevel: BACKUP_FEATURE_LEVEL,
+    featureLevel: LEVELS.scheduledBackups,
     summary: 'how often each manager writes a backup of the cluster',
     byDefault: 'off',
     accepted: 'off, or a duration of at least 1m (as 6h)',
@@ -189,7 +182,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BACKUP_TO_LABEL,
-    featureLevel: BACKUP_FEATURE_LEVEL,
+    featureLevel: LEVELS.scheduledBackups,
     summary: 'the folder on each manager that backups are written to',
     byDefault: 'none',
     accepted: 'an absolute path',
@@ -198,7 +191,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BACKUP_KEEP_LABEL,
-    featureLevel: BACKUP_FEATURE_LEVEL,
+    featureLevel: LEVELS.scheduledBackups,
     summary: 'how many backups each manager keeps',
     byDefault: String(BACKUPS_KEPT),
     accepted: `a number from 1 to ${MAX_BACKUPS_KEPT}`,
@@ -207,7 +200,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: BACKUP_RECIPIENT_LABEL,
-    featureLevel: BACKUP_FEATURE_LEVEL,
+    featureLevel: LEVELS.scheduledBackups,
     summary: 'the age key that backups are sealed for',
     byDefault: 'none',
     accepted: 'the public half of an age key ("age1…", 62 characters)',
@@ -216,7 +209,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: INGRESS_SUBNET_LABEL,
-    featureLevel: EVERY_LEVEL,
+    featureLevel: LEVELS.basics,
     summary: 'the subnet of the ingress network, in which each node has a block',
     byDefault: `${DEFAULT_INGRESS_SUBNET}, or another one that the first node has no route into`,
     accepted: `an IPv4 subnet of /8 to /${INGRESS_PREFIX_MAX} of private or shared addresses (${UNROUTED_SPACE.join(', ')}) outside of ${DEFAULT_NODE_RANGES.subnet}, as ${DEFAULT_INGRESS_SUBNET}`,
@@ -227,7 +220,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: NODE_SUBNET_LABEL,
-    featureLevel: NODE_RANGES_FEATURE_LEVEL,
+    featureLevel: LEVELS.nodeRanges,
     summary: 'the subnet that each node uses for its containers’ way out and for WireGuard',
     byDefault: `${DEFAULT_NODE_RANGES.subnet}, or another one that the first node has no route into`,
     accepted: `an IPv4 subnet of /${NODE_SUBNET_PREFIXES.min} to /${NODE_SUBNET_PREFIXES.max} of private or shared addresses (${UNROUTED_SPACE.join(', ')})`,
@@ -236,7 +229,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: ENTRY_ADDRESS_LABEL,
-    featureLevel: NODE_RANGES_FEATURE_LEVEL,
+    featureLevel: LEVELS.nodeRanges,
     summary: 'the address to which each host redirects published ports',
     byDefault: `${DEFAULT_NODE_RANGES.entryAddress}, or another one that the first node has no route to`,
     accepted: `a private IPv4 address (${PRIVATE_SPACE.join(', ')}) that ends in 1 to ${ENTRY_BYTE_MAX}`,
@@ -245,7 +238,7 @@ export const CLUSTER_SETTINGS: readonly ClusterSetting[] = [
   },
   ...RESERVED_RANGES.map((range) => ({
     label: range.label,
-    featureLevel: RESERVED_RANGES_FEATURE_LEVEL,
+    featureLevel: LEVELS.reservedRanges,
     summary: range.summary,
     byDefault: `${DEFAULT_NODE_RANGES[range.field]}, or another one that the first node has no route into`,
     accepted: `a /${range.prefix} of ${range.space} in its shortest notation, as ${range.others[0]}${range.except.length > 0 ? `, but not ${range.except.join(', ')}` : ''}`,
@@ -292,9 +285,9 @@ export function clusterSettingProblem(labels: Labels | undefined, stored?: Label
 /** The feature level from which every manager accepts this label of the cluster. */
 export function clusterLabelLevel(label: string, value: string): number {
   const setting = CLUSTER_SETTINGS.find((known) => known.label === label)
-  if (!setting) return EVERY_LEVEL
+  if (!setting) return LEVELS.basics
   const isLoose = durationMs(value) !== undefined && !/^(?:0|(?:\d+(?:\.\d+)?[^\d.]+)+)$/.test(value)
-  return Math.max(setting.featureLevel, isLoose ? LOOSE_DURATION_FEATURE_LEVEL : EVERY_LEVEL)
+  return Math.max(setting.featureLevel, isLoose ? LEVELS.looseDurations : LEVELS.basics)
 }
 
 /** The settings and the accesses among the cluster's labels, without the user's own labels. */

@@ -16,12 +16,6 @@ import type { Testimony } from './witness.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
-/**
- * From this feature level on, a worker has a data plane: it accepts data plane records, and sends `data-path` and
- * `programmed`.
- */
-export const DATA_PLANE_FEATURE_LEVEL = 2
-
 /** An object that a manager sends to a worker. The worker keeps the contents of secrets in memory only. */
 export type Assigned =
   | { readonly kind: 'task'; readonly task: Task }
@@ -30,7 +24,7 @@ export type Assigned =
   | { readonly kind: 'network'; readonly network: Network }
   /** credentials for the registry of a service's image, which the worker keeps in memory only */
   | { readonly kind: 'registry-auth'; readonly serviceId: string; readonly auth: string }
-  /** only for workers with at least DATA_PLANE_FEATURE_LEVEL */
+  /** only for workers with at least LEVELS.dataPlane */
   | DataPlaneRecord
 
 export type AssignedKind = Assigned['kind']
@@ -166,7 +160,7 @@ export type ManagerMessage =
       readonly leader: ManagerAddress | undefined
       readonly managers: readonly ManagerAddress[]
     }
-  /** only for workers with at least HTTP_FEATURE_LEVEL that run the HTTP proxy */
+  /** only for workers with at least LEVELS.http that run the HTTP proxy */
   | SitesMessage
   | { readonly kind: 'heartbeat-ack'; readonly sequence: number }
   | { readonly kind: 'status-ack'; readonly sequence: number }

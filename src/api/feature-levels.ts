@@ -1,6 +1,7 @@
 // What each feature level adds. A cluster's level is the highest that all its managers support, so a leader uses a feature only when every
 // possible successor understands it too. A worker tells the leader its own level, and gets only what it understands.
 
+import { CodedError } from '../lib/errors.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
 /** The level from which each feature exists. */
@@ -11,7 +12,7 @@ export const LEVELS = {
   dataPlane: 2,
   /** autolock and rotation of the root CA */
   security: 3,
-  /** An older worker would open such a port on all addresses. */
+  /** Addresses of published ports and static addresses. An older worker would open such a port on all addresses. */
   publishAddresses: 4,
   /** workers get a secret of a driver once for each task */
   driverSecrets: 4,
@@ -54,13 +55,17 @@ export function hasFeature(holder: Leveled | undefined, feature: Feature): boole
 /**
  * Refuses what a manager of the cluster is too old for: as the leader, that manager would ignore it, or refuse other commands because of it.
  * @param what the subject of the message, in the singular: "autolock"
- * @throws {CodedError} FAILED_PRECONDITION
+ * @param code FEATURE_LEVEL (status 501) for a whole route, which clients then treat as missing
+ * @throws {CodedError} `code`
  */
-export function requireLevel(cluster: Leveled | undefined, level: number, what: string): void {
+export function requireLevel(
+  cluster: Leveled | undefined,
+  level: number,
+  what: string,
+  code: 'FAILED_PRECONDITION' | 'FEATURE_LEVEL' = 'FAILED_PRECONDITION',
+): void {
   const current = cluster?.featureLevel ?? 0
   if (current >= level) return
-  throw managerRefusal(
-    'FAILED_PRECONDITION',
-    `${what} needs feature level ${level} and the cluster is at ${current}: upgrade swarmd on every manager first`,
-  )
+  const message = `${what} needs feature level ${level} and the cluster is at ${current}: upgrade swarmd on every manager first`
+  throw code === 'FEATURE_LEVEL' ? new CodedError(code, message) : managerRefusal(code, message)
 }

@@ -3,9 +3,6 @@
 
 import type { NetworkSpec } from './spec.ts'
 
-/** An older leader would give such a network subnets and a VXLAN id. */
-export const NODE_LOCAL_FEATURE_LEVEL = 7
-
 /** The engine's own drivers that can have this scope. */
 export const NODE_LOCAL_DRIVERS: ReadonlySet<string> = new Set(['bridge', 'ipvlan', 'macvlan'])
 

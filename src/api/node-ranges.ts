@@ -8,10 +8,6 @@ export const ENTRY_ADDRESS_LABEL = 'io.swarmctl.entry-address'
 export const LINK_SUBNET_LABEL = 'io.swarmctl.link-subnet'
 export const BACKEND_SUBNET_LABEL = 'io.swarmctl.backend-subnet'
 export const IPV6_PREFIX_LABEL = 'io.swarmctl.ipv6-prefix'
-/** From this level on, managers tell nodes their node subnet and entry address. */
-export const NODE_RANGES_FEATURE_LEVEL = 7
-/** From this level on, they also tell them the RESERVED_RANGES. */
-export const RESERVED_RANGES_FEATURE_LEVEL = 8
 
 export interface NodeRanges {
   /** Its first half is for containers that only need outgoing connections, its second half for WireGuard. */

@@ -11,16 +11,7 @@ import type { Labels, PortConfig, ServiceSpec } from './spec.ts'
  */
 export const PUBLISH_LABEL_PREFIX = 'io.swarmctl.publish.'
 
-/**
- * Managers and workers know these labels, and those of static-addresses.ts, from this feature level on. Older versions
- * would open the port on all addresses.
- */
-export const PUBLISH_ADDRESS_FEATURE_LEVEL = 4
-
 export const TARGET_LABEL_PREFIX = `${PUBLISH_LABEL_PREFIX}target-`
-
-/** Like PUBLISH_ADDRESS_FEATURE_LEVEL, for labels that name a target. */
-export const TARGET_LABEL_FEATURE_LEVEL = 8
 
 export interface PublishedNumber {
   readonly protocol: string

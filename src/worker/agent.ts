@@ -5,12 +5,8 @@ import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { DataPlaneProblem } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
-import {
-  type AttachmentRequest,
-  DATA_PLANE_FEATURE_LEVEL,
-  type ManagerAddress,
-  type ManagerMessage,
-} from '../api/dispatcher.ts'
+import type { AttachmentRequest, ManagerAddress, ManagerMessage } from '../api/dispatcher.ts'
+import { LEVELS } from '../api/feature-levels.ts'
 import { completeRanges } from '../api/node-ranges.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
 import type { NodeDescription } from '../api/spec.ts'
@@ -408,7 +404,7 @@ export class Agent {
   #onWelcome(welcome: Welcome, { session, manager }: ManagerSession, { tasks }: Running): void {
     tasks.sessionBegan(welcome.tellsWithdrawals === true)
     this.#stop.sessionBegan(welcome, session)
-    this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= DATA_PLANE_FEATURE_LEVEL
+    this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= LEVELS.dataPlane
     if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))
     this.#previousSessionId = welcome.sessionId
     this.#picker.connected()

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { NODE_LOCAL_FEATURE_LEVEL } from '../../src/api/node-local-network.ts'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import { ask } from '../support/api-client.ts'
 import { serveApi } from '../support/served-api.ts'
 
@@ -58,7 +58,7 @@ t.test('an invalid one is refused with Docker’s text, and changes nothing', as
   ]
   for (const [body, status, message] of cases) t.match(await create(body), { status, message }, JSON.stringify(body))
   const stored = cluster.store.cluster()!
-  const object = { ...stored, featureLevel: NODE_LOCAL_FEATURE_LEVEL - 1 }
+  const object = { ...stored, featureLevel: LEVELS.nodeLocalNetworks - 1 }
   cluster.apply([{ kind: 'update', object, expectedVersion: stored.meta.version }])
   t.match(await create(MACVLAN), { status: 400, message: /driver macvlan needs feature level 7/ })
   t.equal(cluster.store.count('network'), 0)

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/data-plane.ts'
-import { DATA_PLANE_FEATURE_LEVEL } from '../../src/api/dispatcher.ts'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Network, Node, Service, Task } from '../../src/api/objects.ts'
 import type { PortConfig, TaskState } from '../../src/api/spec.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
@@ -100,7 +100,7 @@ t.test("records for many nodes are gathered, but a node's own task does not wait
   const nodes = Array.from({ length: 110 }, (_, at) => numbered(at + 1))
   const cluster = await Dispatched.start(...nodes)
   const workers: FakeWorker[] = []
-  for (const { id } of nodes) workers.push(await cluster.session(id, DATA_PLANE_FEATURE_LEVEL))
+  for (const { id } of nodes) workers.push(await cluster.session(id, LEVELS.dataPlane))
   const [busy, other] = [workers[0]!, workers[1]!]
   await cluster.clock.advance(1000)
   const before = other.heardOf('assignments').length
@@ -224,9 +224,9 @@ t.test('a node gets all peers, the ingress network, and only the networks of its
     ),
   )
   const [one, two, three] = [
-    await cluster.session('n1', DATA_PLANE_FEATURE_LEVEL),
-    await cluster.session('n2', DATA_PLANE_FEATURE_LEVEL),
-    await cluster.session('n3', DATA_PLANE_FEATURE_LEVEL),
+    await cluster.session('n1', LEVELS.dataPlane),
+    await cluster.session('n2', LEVELS.dataPlane),
+    await cluster.session('n3', LEVELS.dataPlane),
   ] as const
   const everybody = [
     'end-point t1/ingress',
@@ -301,9 +301,9 @@ t.test('a change reaches the nodes that it concerns, at once, and no others', as
     ),
   )
   const workers = [
-    await cluster.session('n1', DATA_PLANE_FEATURE_LEVEL),
-    await cluster.session('n2', DATA_PLANE_FEATURE_LEVEL),
-    await cluster.session('n3', DATA_PLANE_FEATURE_LEVEL),
+    await cluster.session('n1', LEVELS.dataPlane),
+    await cluster.session('n2', LEVELS.dataPlane),
+    await cluster.session('n3', LEVELS.dataPlane),
   ] as const
   const [one, two, three] = workers
   const counts = () => workers.map((worker) => worker.heardOf('assignments').length)
@@ -402,7 +402,7 @@ async function draining() {
     ),
   )
   const session = (number: number, awaitsWithdrawals = true) =>
-    cluster.session(`n${number}`, DATA_PLANE_FEATURE_LEVEL, { awaitsWithdrawals })
+    cluster.session(`n${number}`, LEVELS.dataPlane, { awaitsWithdrawals })
   const programmed = async (worker: FakeWorker, back = 0): Promise<void> => {
     const sequence = (worker.heardOf('assignments').at(-1)?.sequence ?? 0) - back
     worker.say({ kind: 'programmed', sequence })
@@ -538,7 +538,7 @@ t.test('an older worker, which waits for only a second, gets the stop request la
 t.test('a peer record contains the manager’s control port, which may differ', async (t) => {
   const manager = numbered(1, { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: 1 } })
   const cluster = await Dispatched.start(manager, numbered(2))
-  const one = await cluster.session('n2', DATA_PLANE_FEATURE_LEVEL)
+  const one = await cluster.session('n2', LEVELS.dataPlane)
   const { peers } = held(one).state
   t.equal(peers.get('n1')?.controlPort, 3377)
   t.equal(peers.get('n2')?.controlPort, undefined)
@@ -553,8 +553,8 @@ t.test('a task on a node that is down gets no new connections', async (t) => {
       attached('t2', 'n2', { front: ['10.0.1.4/24'] }),
     ),
   )
-  const one = await cluster.session('n1', DATA_PLANE_FEATURE_LEVEL)
-  const two = await cluster.session('n2', DATA_PLANE_FEATURE_LEVEL)
+  const one = await cluster.session('n1', LEVELS.dataPlane)
+  const two = await cluster.session('n2', LEVELS.dataPlane)
   const serving = () => held(one).state.endpoints.get('t2/front')?.serving
   t.equal(serving(), true)
   two.silence()
@@ -577,7 +577,7 @@ t.test('an older worker gets no message that it does not know', async (t) => {
     ),
   )
   const old = await cluster.session('n1')
-  const two = await cluster.session('n2', DATA_PLANE_FEATURE_LEVEL)
+  const two = await cluster.session('n2', LEVELS.dataPlane)
   await desire(cluster, 't1', 'shutdown')
   await cluster.clock.advance(10)
   two.say({ kind: 'programmed', sequence: two.heardOf('assignments').at(-1)?.sequence ?? 0 })
@@ -590,7 +590,7 @@ t.test('an older worker gets no message that it does not know', async (t) => {
 
 t.test('a new ingress network reaches all nodes', async (t) => {
   const cluster = await Dispatched.start(numbered(1))
-  const worker = await cluster.session('n1', DATA_PLANE_FEATURE_LEVEL)
+  const worker = await cluster.session('n1', LEVELS.dataPlane)
   t.same(keys(worker), ['peer n1'])
   await cluster.write(creation(overlay('ingress', '100.64.0.0/11', { Ingress: true })))
   await cluster.clock.advance(10)
@@ -642,8 +642,7 @@ t.test('1,000 services × 10 tasks × 100 nodes: a change costs only the nodes t
   )
   const startedMs = performance.now()
   const workers: FakeWorker[] = []
-  for (let number = 1; number <= 100; number++)
-    workers.push(await cluster.session(`n${number}`, DATA_PLANE_FEATURE_LEVEL))
+  for (let number = 1; number <= 100; number++) workers.push(await cluster.session(`n${number}`, LEVELS.dataPlane))
   t.comment(`100 nodes were told all that concerns them in ${Math.round(performance.now() - startedMs)} ms`)
   t.equal(held(workers[0]!).state.endpoints.size, 1_000)
   t.equal(held(workers[0]!).state.services.size, 100)

@@ -2,10 +2,10 @@
 
 import t from 'tap'
 import { SESSION_CLOSE } from '../../src/api/dispatcher.ts'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { redirect } from '../../src/manager/dispatcher/dispatcher.ts'
-import { DRIVER_SECRET_FEATURE_LEVEL } from '../../src/manager/dispatcher/driver-secrets.ts'
 import type { SecretRequest } from '../../src/manager/dispatcher/secret-request.ts'
 import { Turnstile } from '../../src/manager/dispatcher/turnstile.ts'
 import { aSecret, aService, aTask, statusOf } from '../support/objects.ts'
@@ -440,7 +440,7 @@ t.test(
         }),
       },
     ])
-    const worker = await cluster.session('n1', DRIVER_SECRET_FEATURE_LEVEL)
+    const worker = await cluster.session('n1', LEVELS.driverSecrets)
     t.same(
       worker.heardOf('assignments')[0]?.set.map(({ kind }) => kind),
       ['task'],
@@ -486,7 +486,7 @@ t.test(
     await cluster.stopLeading()
     cluster.lead()
     await cluster.clock.advance(10)
-    const again = await cluster.session('n1', DRIVER_SECRET_FEATURE_LEVEL)
+    const again = await cluster.session('n1', LEVELS.driverSecrets)
     t.equal(asked.length, 3, 'another leader knows nothing, and asks for those that wait')
     t.equal(asked[2]?.TaskID, 't2')
     answer('third')
@@ -511,7 +511,7 @@ t.test(
       { kind: 'create', object: driven('s') },
       { kind: 'create', object: aService('s1') },
     ])
-    const worker = await cluster.session('n1', DRIVER_SECRET_FEATURE_LEVEL)
+    const worker = await cluster.session('n1', LEVELS.driverSecrets)
     const statusAfter = async (id: string, ms: number) => {
       attempts = 0
       await cluster.write([{ kind: 'create', object: assigned(id, 'n1', { spec: needs('s') }) }])
@@ -549,7 +549,7 @@ t.test('a worker without support for secret drivers gets the plain secret and re
     { kind: 'create', object: aService('s1') },
     { kind: 'create', object: assigned('t1', 'n1', { spec: needs('s') }) },
   ])
-  const worker = await cluster.session('n1', DRIVER_SECRET_FEATURE_LEVEL - 1)
+  const worker = await cluster.session('n1', LEVELS.driverSecrets - 1)
   t.match(worker.heardOf('assignments')[0]?.set, [{ secret: { id: 's', spec: { Driver: { Name: 'vault' } } } }, {}])
   t.equal(cluster.store.get('task', 't1')?.status.state, 'assigned', 'nobody has asked')
 })
@@ -590,7 +590,7 @@ t.test('a driver gets at most sixteen requests at once, and other drivers’ tas
   const create = (id: string, secret: string) =>
     ({ kind: 'create', object: assigned(id, 'n1', { spec: needs(secret) }) }) as const
   await cluster.write(ids('t', 40).map((id) => create(id, 's')))
-  const worker = await cluster.session('n1', DRIVER_SECRET_FEATURE_LEVEL)
+  const worker = await cluster.session('n1', LEVELS.driverSecrets)
   t.equal(waiting.length, 16)
   await cluster.write([create('z', 'q'), { kind: 'remove', objectKind: 'task', id: 't039' }])
   await cluster.clock.advance(10)

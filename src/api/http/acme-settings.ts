@@ -1,12 +1,9 @@
 // The cluster's settings for ACME, and how a service's own choice of a server changes them.
 
 import type { ClusterSetting } from '../cluster-settings.ts'
+import { LEVELS } from '../feature-levels.ts'
 import type { SwarmSpec } from '../spec.ts'
-import { HTTP_FEATURE_LEVEL } from './route.ts'
 import { invalid, switchOf } from './route-values.ts'
-
-/** From this level on, managers know external accounts and the servers of single services. */
-export const ACME_CHOICE_FEATURE_LEVEL = 8
 
 const SERVER_LABEL = 'io.swarmctl.http.acme'
 const EMAIL_LABEL = 'io.swarmctl.http.acme.email'
@@ -23,7 +20,7 @@ const SERVERS = 'off, letsencrypt, letsencrypt-staging, or the https URL of a di
 export const ACME_SETTINGS: readonly ClusterSetting[] = [
   {
     label: SERVER_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'the ACME server that issues web certificates; setting it accepts its terms',
     byDefault: 'off',
     accepted: SERVERS,
@@ -32,7 +29,7 @@ export const ACME_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: EMAIL_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'the contact of the ACME account',
     byDefault: 'none',
     accepted: 'an email address',
@@ -41,7 +38,7 @@ export const ACME_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: TRUST_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'the config with the root certificate of a private ACME server',
     byDefault: 'none',
     accepted: 'the name of a config',
@@ -50,7 +47,7 @@ export const ACME_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: EAB_LABEL,
-    featureLevel: ACME_CHOICE_FEATURE_LEVEL,
+    featureLevel: LEVELS.acmeChoice,
     summary: 'the secret with KEY_ID:HMAC_KEY of an external account at the ACME server',
     byDefault: 'none',
     accepted: 'the name of a secret',
@@ -59,7 +56,7 @@ export const ACME_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: DNS_HOOK_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'the program on each manager that sets DNS records for ACME challenges',
     byDefault: 'none',
     accepted: 'an absolute path',

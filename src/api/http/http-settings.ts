@@ -1,12 +1,12 @@
 // The cluster's settings for the HTTP proxy.
 
 import type { ClusterSetting } from '../cluster-settings.ts'
+import { LEVELS } from '../feature-levels.ts'
 import type { SwarmSpec } from '../spec.ts'
 import { parseConstraint } from '../validation/constraint.ts'
 import { isImageReference } from '../validation/image-reference.ts'
 import { ACME_SETTINGS } from './acme-settings.ts'
 import { PROXY_SETTINGS } from './proxy-settings.ts'
-import { HTTP_FEATURE_LEVEL } from './route.ts'
 
 const PROXY_LABEL = 'io.swarmctl.http'
 const IMAGE_LABEL = 'io.swarmctl.http.image'
@@ -19,7 +19,7 @@ export const DEFAULT_IMAGE = 'caddy:2.11.2'
 export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   {
     label: PROXY_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'whether the cluster runs its HTTP proxy while services have routes',
     byDefault: 'auto',
     accepted: 'auto or off',
@@ -28,7 +28,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: IMAGE_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'the image of the HTTP proxy',
     byDefault: DEFAULT_IMAGE,
     accepted: 'an image of Caddy 2.6 or later',
@@ -37,7 +37,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: PLACEMENT_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'which nodes run the HTTP proxy',
     byDefault: 'all',
     accepted: 'constraints, separated by commas',
@@ -46,7 +46,7 @@ export const HTTP_SETTINGS: readonly ClusterSetting[] = [
   },
   {
     label: TRAEFIK_LABEL,
-    featureLevel: HTTP_FEATURE_LEVEL,
+    featureLevel: LEVELS.http,
     summary: 'whether the Traefik labels of services become routes',
     byDefault: 'off',
     accepted: 'on or off',

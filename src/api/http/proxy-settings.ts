@@ -2,10 +2,9 @@
 
 import { formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/cidr.ts'
 import type { ClusterSetting } from '../cluster-settings.ts'
+import { LEVELS } from '../feature-levels.ts'
 import type { SwarmSpec } from '../spec.ts'
 import { invalid, itemsOf, orElse } from './route-values.ts'
-
-const FEATURE_LEVEL = 8
 
 export const TRUSTED_PROXIES_LABEL = 'io.swarmctl.http.trusted-proxies'
 const CLIENT_HEADER_LABEL = 'io.swarmctl.http.trusted-proxies.header'
@@ -15,7 +14,7 @@ export const ACCESS_LOG_LABEL = 'io.swarmctl.http.access-log'
 const FORWARDED_FOR = 'X-Forwarded-For'
 
 const RANGES: Omit<ClusterSetting, 'label' | 'summary'> = {
-  featureLevel: FEATURE_LEVEL,
+  featureLevel: LEVELS.proxySettings,
   byDefault: 'none',
   accepted: 'at most 1,000 addresses or ranges such as 192.0.2.0/24, separated by commas, and none that is /0',
   examples: [],
@@ -26,7 +25,7 @@ export const PROXY_SETTINGS: readonly ClusterSetting[] = [
   { label: TRUSTED_PROXIES_LABEL, summary: 'the proxies in front whose headers name the client', ...RANGES },
   {
     label: CLIENT_HEADER_LABEL,
-    featureLevel: FEATURE_LEVEL,
+    featureLevel: LEVELS.proxySettings,
     summary: 'the header in which a trusted proxy names the client',
     byDefault: FORWARDED_FOR,
     accepted: 'the name of a header that has only addresses, such as CF-Connecting-IP',
@@ -36,7 +35,7 @@ export const PROXY_SETTINGS: readonly ClusterSetting[] = [
   { label: PROXY_PROTOCOL_LABEL, summary: 'the load balancers that may send the PROXY protocol', ...RANGES },
   {
     label: ACCESS_LOG_LABEL,
-    featureLevel: FEATURE_LEVEL,
+    featureLevel: LEVELS.proxySettings,
     summary: 'whether the proxies log requests, for route logs and the metrics of routes',
     byDefault: 'on',
     accepted: 'on or off',

@@ -1,9 +1,5 @@
 // What the labels of a service mean for the HTTP proxy, whether they are our own labels or Traefik's.
 
-/** From this level on, managers store web certificates and workers configure the proxy. */
-export const HTTP_FEATURE_LEVEL = 5
-/** From this level on, proxies know conditions, headers, other servers and tasks that speak HTTPS. */
-export const STEPS_FEATURE_LEVEL = 8
 export const PROXY_SERVICE = 'swarmctl_proxy'
 export const MAX_ROUTES = 1_000
 

@@ -4,9 +4,6 @@
 import { createHash } from 'node:crypto'
 import { parseTime } from '../../lib/clock.ts'
 
-/** From this feature level on, managers decide by lineages. */
-export const LINEAGE_FEATURE_LEVEL = 6
-
 /** Data whose relation lies further back counts as diverged, which is the safe answer. */
 const MAX_PAST = 32
 const MAX_WRITERS = 16

@@ -4,9 +4,6 @@
 import type { Labels } from '../spec.ts'
 import type { Lineage } from './lineage.ts'
 
-/** From this feature level on, the store has volume records. */
-export const VOLUME_FEATURE_LEVEL = 5
-
 export interface VolumeRecord {
   /** `Name` is the volume's name in the engine, or the source path of a bind mount */
   readonly spec: { readonly Name: string; readonly Labels: Labels }

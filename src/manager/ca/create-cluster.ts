@@ -6,9 +6,9 @@ import {
   DEFAULT_SUBNET_SIZE,
   swarmSpecWithDefaults,
 } from '../../api/defaults.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
-import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import { readRequest } from '../../lib/x509.ts'
@@ -47,7 +47,7 @@ export function createCluster(options: CreateClusterOptions): Cluster {
     subnetSize: options.subnetSize || DEFAULT_SUBNET_SIZE,
     dataPathPort: options.dataPathPort || DEFAULT_DATA_PATH_PORT,
     featureLevel: options.featureLevel,
-    ...(options.featureLevel >= VOLUME_FEATURE_LEVEL && { volumesStay: true }),
+    ...(options.featureLevel >= LEVELS.volumes && { volumesStay: true }),
     unlockKey: options.spec?.EncryptionConfig?.AutoLockManagers ? newUnlockKey(random) : '',
   }
 }

@@ -2,6 +2,7 @@
 
 import { settingsAndAccesses } from '../../api/cluster-settings.ts'
 import { swarmSpecWithDefaults } from '../../api/defaults.ts'
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster, RootCa } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { validateSwarmSpec } from '../../api/validation/payload.ts'
@@ -10,12 +11,11 @@ import { requireMovableRanges } from '../allocator/node-range-choice.ts'
 import { changedRootCa } from '../ca/ca-config.ts'
 import type { ExternalSigner } from '../ca/external-ca.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
-import { SECURITY_FEATURE_LEVEL } from '../membership/feature-level.ts'
 import type { StoreView } from '../store/types.ts'
 import { type ControlContext, outOfSequence, proposeCurrent } from './context.ts'
 import { quorumWithout } from './nodes.ts'
 import type { ManagerSight } from './render.ts'
-import { requireClusterLabelLevels, requireLevel } from './required-level.ts'
+import { requireClusterLabelLevels } from './required-level.ts'
 
 export interface Rotations {
   readonly workerToken: boolean
@@ -76,8 +76,7 @@ async function rootCaAfter(
   const cluster = requireCluster(view)
   if (version !== cluster.meta.version) return cluster.rootCa // `updateCluster` then refuses the outdated version
   const rootCa = await changedRootCa({ cluster, wanted, external, wallMs: clock.wallMs(), random })
-  if (rootCa.rotation !== cluster.rootCa.rotation)
-    requireLevel(cluster, SECURITY_FEATURE_LEVEL, 'rotation of the root CA')
+  if (rootCa.rotation !== cluster.rootCa.rotation) requireLevel(cluster, LEVELS.security, 'rotation of the root CA')
   return rootCa
 }
 
@@ -94,7 +93,7 @@ function withoutSigner(spec: SwarmSpec): SwarmSpec {
 function unlockKeyAfter({ random }: ControlContext, current: Cluster, wanted: SwarmSpec, rotate: boolean): string {
   if (!wanted.EncryptionConfig?.AutoLockManagers) return ''
   if (current.unlockKey !== '' && !rotate) return current.unlockKey
-  requireLevel(current, SECURITY_FEATURE_LEVEL, 'autolock')
+  requireLevel(current, LEVELS.security, 'autolock')
   return newUnlockKey(random)
 }
 

@@ -1,6 +1,7 @@
 // Cluster networks: create, remove if unused, list. The allocator chooses subnets and VXLAN ids.
 
-import { isNodeLocal, NODE_LOCAL_FEATURE_LEVEL } from '../../api/node-local-network.ts'
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
+import { isNodeLocal } from '../../api/node-local-network.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Network } from '../../api/objects.ts'
 import { compareTaskStates, isToRun, type NetworkSpec } from '../../api/spec.ts'
@@ -16,7 +17,6 @@ import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/typ
 import { requireCluster } from './cluster.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
 import { equalsOne, type Filters, hasLabels } from './filters.ts'
-import { requireLevel } from './required-level.ts'
 
 export function networkSpecOf(body: NetworkCreateBody): NetworkSpec {
   return {
@@ -85,7 +85,7 @@ function validateNodeLocal(view: StoreView, spec: NetworkSpec): void {
     if (isConfigured) throw forbidden(`user-specified configurations ${reason}`)
     if (Object.keys(options).length > 0) throw forbidden(`network driver options ${reason}`)
   }
-  requireLevel(requireCluster(view), NODE_LOCAL_FEATURE_LEVEL, `a network of scope swarm with the driver ${driver}`)
+  requireLevel(requireCluster(view), LEVELS.nodeLocalNetworks, `a network of scope swarm with the driver ${driver}`)
 }
 
 function hasIpam({ IPAMOptions: { Driver: driver, Configs: configs = [] } = {} }: NetworkSpec): boolean {

@@ -2,32 +2,20 @@
 // because of it. Only new and changed labels count, so that a stored label never blocks a command.
 
 import { clusterLabelLevel } from '../../api/cluster-settings.ts'
-import { STEPS_FEATURE_LEVEL } from '../../api/http/route.ts'
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster } from '../../api/objects.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
-import { managerRefusal } from '../../api/validation/refusal.ts'
-import { LINEAGE_FEATURE_LEVEL } from '../../api/volumes/lineage.ts'
-import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** The labels of services and their mounts that need a feature level. The first match counts. */
 const SERVICE_LABEL_LEVELS: readonly (readonly [RegExp, number])[] = [
-  [/^io\.swarmctl\.(volumes|binds|volumes\.wait|copies|copy-every|copy-hook|copy-max-pause)$/, VOLUME_FEATURE_LEVEL],
-  [/^io\.swarmctl\.(volumes\.|copy-|writers$|fence$)/, LINEAGE_FEATURE_LEVEL],
+  [/^io\.swarmctl\.(volumes|binds|volumes\.wait|copies|copy-every|copy-hook|copy-max-pause)$/, LEVELS.volumes],
+  [/^io\.swarmctl\.(volumes\.|copy-|writers$|fence$)/, LEVELS.lineages],
   [
     /^io\.swarmctl\.http\.(basic-auth\.|forward-auth|hsts|cors|compress|re(quest|sponse)-header\.|tls-)/,
-    STEPS_FEATURE_LEVEL,
+    LEVELS.routeSteps,
   ],
 ]
-
-/** @throws {CodedError} FAILED_PRECONDITION */
-export function requireLevel({ featureLevel }: Cluster, level: number, what: string): void {
-  if (featureLevel >= level) return
-  throw managerRefusal(
-    'FAILED_PRECONDITION',
-    `${what} needs feature level ${level} and the cluster is at ${featureLevel}: upgrade swarmd on every manager first`,
-  )
-}
 
 /** @throws {CodedError} FAILED_PRECONDITION */
 export function requireClusterLabelLevels(cluster: Cluster, wanted: Labels | undefined): void {

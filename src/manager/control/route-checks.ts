@@ -1,10 +1,10 @@
 // Checks the routes of a new or updated service against the store.
 
-import { ACME_CHOICE_FEATURE_LEVEL } from '../../api/http/acme-settings.ts'
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { guardGaps } from '../../api/http/guard-gaps.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../api/http/label-mistakes.ts'
-import { HTTP_FEATURE_LEVEL, routeUrl, STEPS_FEATURE_LEVEL } from '../../api/http/route.ts'
+import { routeUrl } from '../../api/http/route.ts'
 import { HTTP_LABEL } from '../../api/http/route-labels.ts'
 import { orElse } from '../../api/http/route-values.ts'
 import type { Config, Secret, Service } from '../../api/objects.ts'
@@ -20,9 +20,8 @@ import {
   versionsOf,
 } from '../http/route-objects.ts'
 import { RoutePeers } from '../http/route-peers.ts'
-import { middlewareFinder, type RouteReader, routeClaim, routeReader, supportsRoutes } from '../http/service-routes.ts'
+import { middlewareFinder, type RouteReader, routeClaim, routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
-import { requireLevel } from './required-level.ts'
 
 const MAX_GAPS = 8
 
@@ -44,8 +43,7 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
   const read = routeReader(view)
   const { routes, problems } = read(spec)
   if (spec.Labels?.[HTTP_LABEL] !== undefined) {
-    if (!supportsRoutes(view))
-      refuse(`label ${HTTP_LABEL} needs feature level ${HTTP_FEATURE_LEVEL}: upgrade swarmd on all managers`)
+    requireLevel(view.cluster(), LEVELS.http, `label ${HTTP_LABEL}`)
     if (problems[0]) refuse(problems[0])
     if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
   }
@@ -56,10 +54,9 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
     )
   const { acme, acmeEab } = routes[0]?.options ?? {}
   const cluster = view.cluster()
-  if (cluster && typeof acme === 'string')
-    requireLevel(cluster, ACME_CHOICE_FEATURE_LEVEL, `a server in ${HTTP_LABEL}.acme`)
+  if (cluster && typeof acme === 'string') requireLevel(cluster, LEVELS.acmeChoice, `a server in ${HTTP_LABEL}.acme`)
   if (cluster && spec.Labels?.[HTTP_LABEL] && routes[0]?.options.protocol === 'https')
-    requireLevel(cluster, STEPS_FEATURE_LEVEL, `${HTTP_LABEL}.protocol=https`)
+    requireLevel(cluster, LEVELS.routeSteps, `${HTTP_LABEL}.protocol=https`)
   if (acmeEab) orElse(() => externalAccount(view, spec, acmeEab), refuse)
   const clash = routeClash(spec, previousSpec, () => view.list('service').filter(({ id }) => id !== service.id), read)
   if (clash) refuse(clash)

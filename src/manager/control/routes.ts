@@ -1,9 +1,10 @@
 // Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
 import { misplacedLabels, unreadLabels } from '../../api/http/label-mistakes.ts'
 import { olderFate } from '../../api/http/older-site.ts'
-import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl, STEPS_FEATURE_LEVEL } from '../../api/http/route.ts'
+import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl } from '../../api/http/route.ts'
 import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
 import type { Service } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -96,7 +97,7 @@ function lostProxies(view: StoreView): readonly string[] {
 
 /** Where proxies know only the first steps, as the end of a sentence. */
 function olderProxies(view: StoreView): string | undefined {
-  if ((view.cluster()?.featureLevel ?? 0) < STEPS_FEATURE_LEVEL) return 'until swarmd is upgraded on every manager'
+  if (!hasFeature(view.cluster(), 'routeSteps')) return 'until swarmd is upgraded on every manager'
   const names = proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
     report && !report.HasAllSteps ? [Hostname] : [],
   )

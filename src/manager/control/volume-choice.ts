@@ -1,10 +1,10 @@
 // `swarmctl volume use`: a user says which data is the valid one. The node writes that beside the data, so that the choice outlasts a restore.
 // The claims then follow as they do after any survey (volumes/line-step.ts).
 
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { VolumeUseJson } from '../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
-import { LINEAGE_FEATURE_LEVEL } from '../../api/volumes/lineage.ts'
 import { keptName } from '../../api/volumes/orders.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -14,7 +14,6 @@ import { historyOf } from '../volumes/history.ts'
 import { relativesOf } from '../volumes/lines.ts'
 import { nodeName, volumeReference, withoutNodeText } from '../volumes/volume-texts.ts'
 import { groupOf, isKept, lineageOf, tasksMounting } from '../volumes/volume-users.ts'
-import { requireLevel } from './required-level.ts'
 import { surveyAll, type UpkeepContext } from './volume-upkeep.ts'
 import { findVolume, matchingVolumes } from './volumes.ts'
 
@@ -28,7 +27,7 @@ interface Choice {
 /** Makes the volume's data the valid one of its name, together with the other volumes of its slot. Nothing is deleted. */
 export async function useVolume(context: UpkeepContext, input: string): Promise<VolumeUseJson> {
   const { view, orders, surveyor, clock, signal } = context
-  requireLevel(view.cluster()!, LINEAGE_FEATURE_LEVEL, 'volume use')
+  requireLevel(view.cluster()!, LEVELS.lineages, 'volume use')
   const [meant] = matchingVolumes(view, input)
   // A choice replaces the other data only as far as the cluster knows it.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)

@@ -1,14 +1,13 @@
 // An import tells the cluster on which node the data of a slot lies, before the slot has a task and perhaps before the node has joined.
 
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../api/volumes/json.ts'
 import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
-import { LINEAGE_FEATURE_LEVEL } from '../../api/volumes/lineage.ts'
 import { isVolumeName } from '../../api/volumes/mounts.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { newVolume, updated } from '../volumes/binding.ts'
-import { hasLineages } from '../volumes/lines.ts'
 import { type ControlContext, proposeCurrent } from './context.ts'
 
 const MAX_SLOTS = 1_000
@@ -21,12 +20,8 @@ export async function claimVolume(
   context: ControlContext,
   { Name = '', Node = '', Slots = [] }: VolumeClaimJson,
 ): Promise<void> {
-  if (!hasLineages(context.view))
-    throw new CodedError(
-      'FEATURE_LEVEL',
-      `claims need feature level ${LINEAGE_FEATURE_LEVEL}: upgrade swarmd on every manager first`,
-    )
   const cluster = context.view.cluster()
+  requireLevel(cluster, LEVELS.lineages, 'a claim', 'FEATURE_LEVEL')
   // The scheduler would ignore the claim, and the importer would believe that the data is safe.
   if (!cluster?.volumesStay && cluster?.spec.Labels?.[VOLUMES_LABEL] === undefined)
     throw new CodedError('FEATURE_LEVEL', `claims need the label ${VOLUMES_LABEL}=stay on an upgraded cluster`)

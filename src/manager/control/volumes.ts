@@ -1,10 +1,10 @@
 // Requests about volumes that need only the store: finding and showing volumes, and asking for moves and copies.
 
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { TransferJson, VolumeJson } from '../../api/volumes/json.ts'
 import { MAX_COPIES, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
-import { VOLUME_FEATURE_LEVEL } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isDown, isStarting, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
@@ -14,7 +14,6 @@ import { moveObstacle, receiverObstacle, sourceObstacle, targetObstacle, targets
 import { lastUsedAt, nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import {
   groupOf,
-  hasVolumeRecords,
   isKept,
   isLost,
   lineageOf,
@@ -32,11 +31,7 @@ import { find, findOptional } from './lookup.ts'
 
 /** @throws {CodedError} FEATURE_LEVEL */
 export function requireVolumeRecords(view: StoreView): void {
-  if (hasVolumeRecords(view)) return
-  throw new CodedError(
-    'FEATURE_LEVEL',
-    `volumes need feature level ${VOLUME_FEATURE_LEVEL} and the cluster is at ${view.cluster()?.featureLevel}: upgrade swarmd on every manager first`,
-  )
+  requireLevel(view.cluster(), LEVELS.volumes, 'a request about volumes', 'FEATURE_LEVEL')
 }
 
 /** @param input an id, a name, or `node/name` */

@@ -2,17 +2,14 @@
 // node's session.
 
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
-import {
-  addressesOfPort,
-  PUBLISH_ADDRESS_FEATURE_LEVEL,
-  TARGET_LABEL_FEATURE_LEVEL,
-} from '../../api/publish-addresses.ts'
+import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
-import { awaitsSecrets, DRIVER_SECRET_FEATURE_LEVEL, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
+import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
   /** new and changed objects; a task comes after the objects that it needs */
@@ -56,7 +53,7 @@ function dependencies(view: StoreView, task: Task, featureLevel: number): readon
  */
 function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: number): readonly AssignedKey[] {
   const isDrivers = view.get('secret', secretId)?.spec.Driver !== undefined
-  if (!isDrivers || featureLevel < DRIVER_SECRET_FEATURE_LEVEL) return [{ kind: 'secret', id: secretId }]
+  if (!isDrivers || featureLevel < LEVELS.driverSecrets) return [{ kind: 'secret', id: secretId }]
   return awaitsSecrets(task) ? [{ kind: 'secret', id: driverSecretId(secretId, task.id) }] : []
 }
 
@@ -70,7 +67,7 @@ function withoutAddressed(assigned: Assigned, featureLevel: number): Assigned {
   const { endpoint, serviceLabels } = task
   const keep = (port: PortConfig) =>
     port.PublishMode !== 'host' ||
-    featureLevel >= (port.PublishedPort ? PUBLISH_ADDRESS_FEATURE_LEVEL : TARGET_LABEL_FEATURE_LEVEL) ||
+    featureLevel >= (port.PublishedPort ? LEVELS.publishAddresses : LEVELS.targetAddresses) ||
     addressesOfPort(serviceLabels, port).length === 0
   if (!endpoint || endpoint.ports.every(keep)) return assigned
   return { kind: 'task', task: { ...task, endpoint: { ...endpoint, ports: endpoint.ports.filter(keep) } } }
@@ -128,11 +125,7 @@ export class AssignmentSet {
    *   pass its task to `difference` when the value is there.
    * @param featureLevel of the worker
    */
-  constructor(
-    nodeId: string,
-    secrets: Pick<DriverSecrets, 'get'>,
-    featureLevel: number = PUBLISH_ADDRESS_FEATURE_LEVEL,
-  ) {
+  constructor(nodeId: string, secrets: Pick<DriverSecrets, 'get'>, featureLevel: number = LEVELS.publishAddresses) {
     this.#nodeId = nodeId
     this.#secrets = secrets
     this.#featureLevel = featureLevel

@@ -18,11 +18,6 @@ import { Turnstile } from './turnstile.ts'
 const PATIENCE_MS = 20_000
 const PAUSE_MS = { first: 500, max: 4_000 }
 const WRITE_AGAIN_MS = 1_000
-/**
- * Workers below this feature level look for a driver's secret under the secret's id, not under the id of the task's own
- * copy.
- */
-export const DRIVER_SECRET_FEATURE_LEVEL = 4
 /** parallel requests to one driver */
 const MAX_ASKING = 16
 

@@ -3,13 +3,13 @@
 import {
   type Assigned,
   type AssignedKey,
-  DATA_PLANE_FEATURE_LEVEL,
   DISPATCHER_PROTOCOL_VERSION,
   type ManagerAddress,
   type ManagerMessage,
   SESSION_CLOSE,
   type StreamRequest,
 } from '../../api/dispatcher.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
@@ -138,7 +138,7 @@ export class Session {
     this.#clock = options.clock
     this.#assignments = new AssignmentSet(options.nodeId, options.secrets, options.featureLevel)
     this.#onWithdrawn = options.onWithdrawn
-    if (options.featureLevel >= DATA_PLANE_FEATURE_LEVEL)
+    if (options.featureLevel >= LEVELS.dataPlane)
       this.#dataPlane = new NodeDataPlane({ ...options, changed: (followers) => this.#recordChanged(followers) })
     this.dataPlane = this.#dataPlane
     this.isHasty = this.#dataPlane !== undefined && !options.awaitsWithdrawals

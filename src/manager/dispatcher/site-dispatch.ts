@@ -2,11 +2,11 @@
 // then the changed ones.
 
 import { isDeepStrictEqual } from 'node:util'
+import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
 import { clusterDirectory } from '../../api/http/acme-settings.ts'
 import { blindSite } from '../../api/http/blind-site.ts'
 import { olderSite } from '../../api/http/older-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasFront, proxySettings } from '../../api/http/proxy-settings.ts'
-import { HTTP_FEATURE_LEVEL, STEPS_FEATURE_LEVEL } from '../../api/http/route.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { proxyService } from '../http/proxy-service.ts'
@@ -44,7 +44,7 @@ export class SiteDispatch {
   }
 
   begins(session: Session, featureLevel: number): void {
-    if (featureLevel >= HTTP_FEATURE_LEVEL) this.#capable.set(session, featureLevel)
+    if (featureLevel >= LEVELS.http) this.#capable.set(session, featureLevel)
     this.#flushSoon()
   }
 
@@ -93,7 +93,7 @@ export class SiteDispatch {
     for (const [host, routes] of table) {
       const whole = siteOf(view, host, routes)
       // An older manager may lead next, and routes must not come and go with the leader.
-      const site = whole && (view.cluster()?.featureLevel ?? 0) < STEPS_FEATURE_LEVEL ? olderSite(whole) : whole
+      const site = whole && !hasFeature(view.cluster(), 'routeSteps') ? olderSite(whole) : whole
       const json = JSON.stringify(site)
       if (!site || json === this.#sites.get(host)?.json) continue
       this.#sites.set(host, { site, json })
@@ -107,7 +107,7 @@ export class SiteDispatch {
   }
 
   #send(session: Session, { set, removed }: Pick<SitesMessage, 'set' | 'removed'>, complete: boolean): void {
-    const isOlder = (this.#capable.get(session) ?? 0) < STEPS_FEATURE_LEVEL
+    const isOlder = (this.#capable.get(session) ?? 0) < LEVELS.routeSteps
     for (let at = 0; at === 0 || at < set.length; at += SITES_PER_MESSAGE) {
       session.send({
         kind: 'sites',

@@ -1,7 +1,8 @@
 // The routes that the labels of services ask for.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
-import { HTTP_FEATURE_LEVEL, isFallback, type Route, type ServiceRoutes } from '../../api/http/route.ts'
+import { isFallback, type Route, type ServiceRoutes } from '../../api/http/route.ts'
 import { HTTP_LABEL, labelRoutes } from '../../api/http/route-labels.ts'
 import { traefikRoutes } from '../../api/http/traefik-labels.ts'
 import { type Middleware, sharedMiddlewares } from '../../api/http/traefik-middlewares.ts'
@@ -20,7 +21,7 @@ const UNREACHABLE: ServiceRoutes = {
 const parsed = new WeakMap<ServiceSpec, ServiceRoutes>()
 
 export function supportsRoutes(view: StoreView): boolean {
-  return (view.cluster()?.featureLevel ?? 0) >= HTTP_FEATURE_LEVEL
+  return hasFeature(view.cluster(), 'http')
 }
 
 /** The reader is valid until the store changes. It ignores the Traefik labels of a service with our own label. */

@@ -6,9 +6,6 @@ import type { Cluster, Node } from '../../api/objects.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
-/** From this level on, all managers support autolock and root rotation. */
-export const SECURITY_FEATURE_LEVEL = 3
-
 /** Test builds define another level. */
 declare const SWARMCTL_FEATURE_LEVEL: number | undefined
 /** The highest feature level that this build supports. */

@@ -1,8 +1,9 @@
 // Compares volumes of one name by their lineages: which of them is the valid one, and which have diverged. One record follows its data through
 // moves, so two records are related only after a restore, after a machine has joined again, or after a user's choice.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import type { Volume } from '../../api/objects.ts'
-import { contains, isSpareOf, LINEAGE_FEATURE_LEVEL, type Lineage, replaces } from '../../api/volumes/lineage.ts'
+import { contains, isSpareOf, type Lineage, replaces } from '../../api/volumes/lineage.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { historyOf, isUnheard } from './history.ts'
@@ -17,7 +18,7 @@ export interface Relative {
 }
 
 export function hasLineages(view: StoreView): boolean {
-  return (view.cluster()?.featureLevel ?? 0) >= LINEAGE_FEATURE_LEVEL
+  return hasFeature(view.cluster(), 'lineages')
 }
 
 /** The volumes that compete with this one, each with this one's standing beside it. */

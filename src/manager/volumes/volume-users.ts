@@ -1,11 +1,12 @@
 // Relates volumes to services: which mounts the cluster keeps track of, which slots use a volume, and which volumes have to stay together.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
-import { VOLUME_FEATURE_LEVEL, type VolumeCopy, type VolumeSlot } from '../../api/volumes/record.ts'
+import type { VolumeCopy, VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { isGlobal, serviceKind } from '../orchestrator/service-settings.ts'
 import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
@@ -24,7 +25,7 @@ export type VolumeGroup = readonly [Volume, ...Volume[]]
 const derived = new WeakMap<Volume, Lineage>()
 
 export function hasVolumeRecords(view: StoreView): boolean {
-  return (view.cluster()?.featureLevel ?? 0) >= VOLUME_FEATURE_LEVEL
+  return hasFeature(view.cluster(), 'volumes')
 }
 
 /** Named volumes have records whatever the labels say, so that `stay` holds from the moment it is set. */
