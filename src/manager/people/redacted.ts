@@ -1,0 +1,194 @@
+// Takes from a visible object what a restricted caller must not read. What changes is a copy, so the caches of render.ts, which are
+// keyed by object, never give one role the text of another.
+
+import {
+  HOST_ACCESS_LABEL,
+  REBALANCE_AFTER_LABEL,
+  REBALANCE_AT_ONCE_LABEL,
+  REBALANCE_LABEL,
+  TASK_SOCKET_LABEL,
+} from '../../api/cluster-settings.ts'
+import type {
+  Certificate,
+  Cluster,
+  Config,
+  Network,
+  Node,
+  ObjectKind,
+  ObjectsByKind,
+  Secret,
+  Service,
+  StoreObject,
+  Task,
+  Volume,
+} from '../../api/objects.ts'
+import type { Rights } from '../../api/people/rights.ts'
+import type { Annotations } from '../../api/spec.ts'
+import { BINDS_LABEL, VOLUMES_LABEL, WAIT_LABEL } from '../../api/volumes/labels.ts'
+import { assert } from '../../lib/errors.ts'
+import {
+  HIDDEN,
+  hiddenValues,
+  seesEnvironment,
+  shownDriver,
+  shownLabels,
+  shownSpec,
+  shownTaskSpec,
+} from './hidden-values.ts'
+
+/** Of the rights, a rule may depend only on `seesEnvironment`, because the copies are cached by that. */
+const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], rights: Rights) => ObjectsByKind[K] } = {
+  cluster,
+  node,
+  service,
+  task,
+  network,
+  secret,
+  config,
+  certificate,
+  volume,
+  user: unreadable,
+  stack: (stored) => stored,
+  audit: unreadable,
+}
+
+const COPIES = { with: new WeakMap<StoreObject, StoreObject>(), without: new WeakMap<StoreObject, StoreObject>() }
+
+export function redacted<T extends StoreObject>(object: T, rights: Rights): T {
+  const copies = seesEnvironment(rights) ? COPIES.with : COPIES.without
+  const redact = REDACTIONS[object.kind] as (object: StoreObject, rights: Rights) => StoreObject
+  const copy = copies.get(object) ?? redact(object, rights)
+  copies.set(object, copy)
+  return copy as T
+}
+
+/** The settings that decide how a stack is deployed. The others name people, backups, ACME accounts and programs. */
+const SHOWN_SETTINGS: ReadonlySet<string> = new Set([
+  TASK_SOCKET_LABEL,
+  HOST_ACCESS_LABEL,
+  VOLUMES_LABEL,
+  BINDS_LABEL,
+  WAIT_LABEL,
+  REBALANCE_LABEL,
+  REBALANCE_AFTER_LABEL,
+  REBALANCE_AT_ONCE_LABEL,
+])
+
+function cluster(stored: Cluster): Cluster {
+  const { Labels = {}, CAConfig: { NodeCertExpiry } = {}, TaskDefaults: { LogDriver } = {} } = stored.spec
+  const { certPem, digest, rotation } = stored.rootCa
+  return {
+    ...stored,
+    spec: {
+      ...stored.spec,
+      Labels: Object.fromEntries(Object.entries(Labels).filter(([name]) => SHOWN_SETTINGS.has(name))),
+      CAConfig: NodeCertExpiry === undefined ? {} : { NodeCertExpiry },
+      TaskDefaults: LogDriver ? { LogDriver: shownDriver(LogDriver) } : {},
+    },
+    rootCa: {
+      certPem,
+      digest,
+      keyPem: '',
+      joinTokens: { worker: '', manager: '' },
+      rotation: rotation && { ...rotation, keyPem: '' },
+    },
+    unlockKey: '',
+  }
+}
+
+function node(stored: Node): Node {
+  const { BackupProblem: _target, Proxy: _everyonesRoutes, ...description } = stored.description
+  const { Engine } = description
+  return {
+    ...stored,
+    spec: withShownLabels(stored.spec),
+    description: { ...description, ...(Engine && { Engine: withShownLabels(Engine) }) },
+  }
+}
+
+function service(stored: Service, rights: Rights): Service {
+  const { spec, previousSpec } = stored
+  return {
+    ...stored,
+    spec: shownSpec(spec, rights),
+    previousSpec: previousSpec && shownSpec(previousSpec, rights),
+    registryAuth: '',
+    previousRegistryAuth: '',
+  }
+}
+
+function task(stored: Task, rights: Rights): Task {
+  const { spec, serviceLabels, status, origin, logDriver } = stored
+  const shown = (text: string): string =>
+    text && withoutValues(text, hiddenValues({ Labels: serviceLabels, TaskTemplate: spec }, rights), rights)
+  return {
+    ...stored,
+    spec: shownTaskSpec(spec, rights),
+    serviceLabels: shownLabels(serviceLabels),
+    status: { ...status, error: shown(status.error) },
+    ...(origin?.detail && { origin: { ...origin, detail: shown(origin.detail) } }),
+    ...(logDriver && { logDriver: shownDriver(logDriver) }),
+  }
+}
+
+/** A shorter value, such as `1` or `info`, stands in an error for other reasons. */
+const TELLING_LENGTH = 6
+/** These errors go on with a quote from the template. */
+const TEMPLATE_ERROR = { secret: /(failed to expand secret).*/s, any: /(failed to expand|expanding \w+ failed).*/s }
+
+function withoutValues(text: string, values: readonly string[], rights: Rights): string {
+  let shown = text.replace(seesEnvironment(rights) ? TEMPLATE_ERROR.secret : TEMPLATE_ERROR.any, `$1: ${HIDDEN}`)
+  for (const value of values) if (value.length >= TELLING_LENGTH) shown = shown.replaceAll(value, HIDDEN)
+  // The engine repeats mount options in another order, and the text of a predecessor's error may end within a value.
+  return shown.replace(/\b(pass(?:word|wd)?|secret|token)=[^\s,]+/gi, `$1=${HIDDEN}`)
+}
+
+function network(stored: Network): Network {
+  const { DriverConfiguration: driver, IPAMOptions: ipam } = stored.spec
+  return {
+    ...stored,
+    spec: {
+      ...withShownLabels(stored.spec),
+      ...(driver && { DriverConfiguration: shownDriver(driver) }),
+      ...(ipam?.Driver && { IPAMOptions: { ...ipam, Driver: shownDriver(ipam.Driver) } }),
+    },
+  }
+}
+
+function secret(stored: Secret): Secret {
+  const { Data: _value, ...spec } = withShownLabels(stored.spec)
+  return { ...stored, spec: { ...spec, ...(spec.Driver && { Driver: shownDriver(spec.Driver) }) } }
+}
+
+function config(stored: Config, rights: Rights): Config {
+  const spec = withShownLabels(stored.spec)
+  const { Data: _content, ...bare } = spec
+  return { ...stored, spec: seesEnvironment(rights) ? spec : bare }
+}
+
+function certificate(stored: Certificate): Certificate {
+  const { failure } = stored
+  return {
+    ...stored,
+    keyPem: '',
+    order: undefined,
+    failure: failure && { ...failure, message: shownOrderFailure(failure.message), settings: '' },
+  }
+}
+
+/** The output of the DNS hook may contain the login of the DNS provider. */
+export function shownOrderFailure(text: string): string {
+  return text.replace(/(the DNS hook failed).*/s, `$1: ${HIDDEN}`)
+}
+
+function volume(stored: Volume): Volume {
+  return { ...stored, spec: withShownLabels(stored.spec) }
+}
+
+function withShownLabels<T extends Annotations>(spec: T): T {
+  return spec.Labels ? { ...spec, Labels: shownLabels(spec.Labels) } : spec
+}
+
+function unreadable({ kind }: StoreObject): never {
+  assert(false, `no restricted caller sees an object of the kind ${kind}`)
+}

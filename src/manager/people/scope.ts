@@ -1,0 +1,68 @@
+// Decides which objects exist for a restricted caller.
+
+import type { Certificate, Network, ObjectKind, ObjectsByKind, StoreObject, Volume } from '../../api/objects.ts'
+import { type Rights, sees } from '../../api/people/rights.ts'
+import type { Labels } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { routeTable } from '../http/route-table.ts'
+import { HOST_PREFIX, ROOT_ID } from '../http/web-certificates.ts'
+import type { StoreView } from '../store/types.ts'
+
+type Rule<T> = (object: T, rights: Rights, view: StoreView) => boolean
+
+const isLabelled: Rule<{ readonly spec: { readonly Labels?: Labels } }> = ({ spec }, rights) =>
+  sees(rights, spec.Labels?.[STACK_LABEL])
+
+const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
+  cluster: () => true,
+  node: () => true,
+  service: isLabelled,
+  // A task follows its service into another stack, and outlives it.
+  task: ({ serviceId, serviceLabels }, rights, view) =>
+    sees(rights, (view.get('service', serviceId)?.spec.Labels ?? serviceLabels)[STACK_LABEL]),
+  network: seesNetwork,
+  secret: isLabelled,
+  config: isLabelled,
+  certificate: seesCertificate,
+  volume: seesVolume,
+  user: () => false,
+  stack: ({ name }, rights) => sees(rights, name),
+  audit: () => false,
+}
+
+/** @param view of the whole store */
+export function isVisible(view: StoreView, rights: Rights, object: StoreObject): boolean {
+  return rights.role === 'admin' || (VISIBLE[object.kind] as Rule<StoreObject>)(object, rights, view)
+}
+
+/** Tasks are shown with their networks, so a network that an admin has given to a visible service is visible too. */
+function seesNetwork(network: Network, rights: Rights, view: StoreView): boolean {
+  return (
+    isLabelled(network, rights, view) ||
+    network.spec.Ingress === true ||
+    (rights.stacks ?? []).some((stack) =>
+      view.byName('stack', stack)?.exceptions.networks.includes(network.spec.Name ?? ''),
+    ) ||
+    view.servicesUsingNetwork(network.id).some((service) => isLabelled(service, rights, view))
+  )
+}
+
+function seesCertificate({ id }: Certificate, rights: Rights, view: StoreView): boolean {
+  if (!id.startsWith(HOST_PREFIX)) return id === ROOT_ID
+  const entries = routeTable(view).get(id.slice(HOST_PREFIX.length))?.entries ?? []
+  return rights.stacks === undefined || entries.some(({ service }) => isLabelled(service, rights, view))
+}
+
+/** A folder, or a volume that was made by hand, has no stack's label. It belongs to the stacks whose services use it. */
+function seesVolume(volume: Volume, rights: Rights, view: StoreView): boolean {
+  const { spec, slots, guest } = volume
+  if (isLabelled(volume, rights, view)) return true
+  return (
+    spec.Labels[STACK_LABEL] === undefined &&
+    [...slots, ...(guest ? [guest] : [])].some((claim) => seesClaim(view, rights, claim))
+  )
+}
+
+export function seesClaim(view: StoreView, rights: Rights, { service, stack }: NonNullable<Volume['guest']>): boolean {
+  return sees(rights, stack ?? view.byName('service', service)?.spec.Labels?.[STACK_LABEL])
+}

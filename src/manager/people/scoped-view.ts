@@ -1,0 +1,202 @@
+// The store as a restricted caller sees it: objects of other stacks do not exist. Handlers that read such a view filter their lists, and
+// answer for a hidden object as for an absent one, without knowing about roles.
+
+import type {
+  Cluster,
+  Network,
+  Node,
+  ObjectKind,
+  ObjectsByKind,
+  Service,
+  StoreObject,
+  Task,
+  Volume,
+} from '../../api/objects.ts'
+import { type Rights, sees } from '../../api/people/rights.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import type { StoreView } from '../store/types.ts'
+import { redacted } from './redacted.ts'
+import { isVisible, seesClaim } from './scope.ts'
+import { veil } from './veil.ts'
+
+/** For requests that read. Its objects are redacted copies, which must never be stored. An admin gets the store itself. */
+export function scopedView(view: StoreView, rights: Rights): StoreView {
+  const whole = wholeView(view)
+  if (rights.role === 'admin') return whole
+  const copies = new WeakMap<StoreObject, StoreObject>()
+  return new ScopedView(whole, rights, (object) => {
+    const copy = copies.get(object) ?? withoutOthers(whole, rights, redacted(object, rights))
+    copies.set(object, copy)
+    return copy
+  })
+}
+
+/** For requests that write: the same objects as in `scopedView`, but as they are stored. */
+export function visibleView(view: StoreView, rights: Rights): StoreView {
+  const whole = wholeView(view)
+  return rights.role === 'admin' ? whole : new ScopedView(whole, rights, (object) => object)
+}
+
+/** The store behind a view, for what depends on everybody's objects, such as the room on a node. Pass texts from it through `veiled`. */
+export function wholeView(view: StoreView): StoreView {
+  return view instanceof ScopedView ? view.whole : view
+}
+
+/** The stored object behind one that a view has returned. */
+export function storedObject<T extends StoreObject>(view: StoreView, object: T): T {
+  return view instanceof ScopedView ? ((view.whole.get(object.kind, object.id) as T | undefined) ?? object) : object
+}
+
+/** The text without the names and ids of objects that the view hides. */
+export function veiled(view: StoreView, text: string): string {
+  return view instanceof ScopedView ? veil(view.whole, view.rights, text) : text
+}
+
+class ScopedView implements StoreView {
+  readonly whole: StoreView
+  readonly rights: Rights
+  readonly #copy: (object: StoreObject) => StoreObject
+
+  constructor(whole: StoreView, rights: Rights, copy: (object: StoreObject) => StoreObject) {
+    this.whole = whole
+    this.rights = rights
+    this.#copy = copy
+  }
+
+  get index(): number {
+    return this.whole.index
+  }
+
+  get<K extends ObjectKind>(kind: K, id: string): ObjectsByKind[K] | undefined {
+    return this.#one(this.whole.get(kind, id))
+  }
+
+  list<K extends ObjectKind>(kind: K): readonly ObjectsByKind[K][] {
+    return this.#all(this.whole.list(kind))
+  }
+
+  count(kind: ObjectKind): number {
+    return this.whole.list(kind).filter((object) => isVisible(this.whole, this.rights, object)).length
+  }
+
+  specUnchangedSince(node: Node): number {
+    return this.whole.specUnchangedSince(storedObject(this, node))
+  }
+
+  byName<K extends Parameters<StoreView['byName']>[0]>(kind: K, name: string): ObjectsByKind[K] | undefined {
+    return this.#one(this.whole.byName(kind, name))
+  }
+
+  httpBackends(): readonly Service[] {
+    return this.#all(this.whole.httpBackends())
+  }
+
+  cluster(): Cluster | undefined {
+    return this.#one(this.whole.cluster())
+  }
+
+  tasksOfService(serviceId: string): readonly Task[] {
+    return this.#all(this.whole.tasksOfService(serviceId))
+  }
+
+  tasksOfNode(nodeId: string): readonly Task[] {
+    return this.#all(this.whole.tasksOfNode(nodeId))
+  }
+
+  tasksOfSlot(serviceId: string, slot: number): readonly Task[] {
+    return this.#all(this.whole.tasksOfSlot(serviceId, slot))
+  }
+
+  servicesUsingSecret(secretId: string): readonly Service[] {
+    return this.#all(this.whole.servicesUsingSecret(secretId))
+  }
+
+  servicesUsingConfig(configId: string): readonly Service[] {
+    return this.#all(this.whole.servicesUsingConfig(configId))
+  }
+
+  servicesUsingNetwork(networkId: string): readonly Service[] {
+    return this.#all(this.whole.servicesUsingNetwork(networkId))
+  }
+
+  nodesNamed(hostname: string): readonly Node[] {
+    return this.#all(this.whole.nodesNamed(hostname))
+  }
+
+  servicesMounting(source: string): readonly Service[] {
+    return this.#all(this.whole.servicesMounting(source))
+  }
+
+  tasksUsingNetwork(networkId: string): readonly Task[] {
+    return this.#all(this.whole.tasksUsingNetwork(networkId))
+  }
+
+  ingressNetwork(): Network | undefined {
+    return this.#one(this.whole.ingressNetwork())
+  }
+
+  servicePublishing(protocol: string, publishedPort: number): Service | undefined {
+    return this.#one(this.whole.servicePublishing(protocol, publishedPort))
+  }
+
+  volumeAt(nodeId: string, name: string): Volume | undefined {
+    return this.#one(this.whole.volumeAt(nodeId, name))
+  }
+
+  volumesNamed(name: string): readonly Volume[] {
+    return this.#all(this.whole.volumesNamed(name))
+  }
+
+  volumesKeptFrom(name: string): readonly Volume[] {
+    return this.#all(this.whole.volumesKeptFrom(name))
+  }
+
+  volumesOfNode(nodeId: string): readonly Volume[] {
+    return this.#all(this.whole.volumesOfNode(nodeId))
+  }
+
+  volumesCopiedTo(nodeId: string): readonly Volume[] {
+    return this.#all(this.whole.volumesCopiedTo(nodeId))
+  }
+
+  volumesOfService(name: string): readonly Volume[] {
+    return this.#all(this.whole.volumesOfService(name))
+  }
+
+  volumesOfSlot(serviceName: string, slot: number): readonly Volume[] {
+    return this.#all(this.whole.volumesOfSlot(serviceName, slot))
+  }
+
+  #one<T extends StoreObject>(object: T | undefined): T | undefined {
+    return object && isVisible(this.whole, this.rights, object) ? (this.#copy(object) as T) : undefined
+  }
+
+  #all<T extends StoreObject>(objects: readonly T[]): readonly T[] {
+    return objects
+      .filter((object) => isVisible(this.whole, this.rights, object))
+      .map((object) => this.#copy(object) as T)
+  }
+}
+
+/** Removes what a visible object says about hidden ones. Most say nothing and stay the same object, whose JSON is cached. */
+function withoutOthers(view: StoreView, rights: Rights, object: StoreObject): StoreObject {
+  if (rights.stacks === undefined) return object
+  const shown = (text: string): string => veil(view, rights, text)
+  const withShown = <T extends { readonly message: string }>(one: T): T => ({ ...one, message: shown(one.message) })
+  if (object.kind === 'service' && object.problem) return { ...object, problem: withShown(object.problem) }
+  if (object.kind === 'task' && (object.status.error || object.volumeNotice)) {
+    const { status, volumeNotice } = object
+    return {
+      ...object,
+      status: { ...status, error: shown(status.error) },
+      ...(volumeNotice && { volumeNotice: shown(volumeNotice) }),
+    }
+  }
+  if (object.kind === 'node' && object.dataPath?.problems.length)
+    return { ...object, dataPath: { ...object.dataPath, problems: object.dataPath.problems.map(withShown) } }
+  if (object.kind === 'network' && !sees(rights, object.spec.Labels?.[STACK_LABEL]))
+    return { ...object, spec: { ...object.spec, Labels: {} } }
+  if (object.kind !== 'volume') return object
+  const slots = object.slots.filter((claim) => seesClaim(view, rights, claim))
+  return { ...object, slots, problem: object.problem && withShown(object.problem) }
+}
