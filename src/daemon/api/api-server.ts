@@ -16,22 +16,33 @@ import { FORWARD_PREFIX } from './access/state-access.ts'
 import { apiRoutes } from './api-routes.ts'
 import { EventHub } from './cluster/event-hub.ts'
 import type { ClusterAccess } from './cluster-access.ts'
+import { arrivalOf, DOOR_HEADERS, type Origin, type Via } from './door/arrival.ts'
 import { Door } from './door/door.ts'
 import type { RequestName } from './door/request-name.ts'
 import { RequestTable } from './door/request-table.ts'
-import type { Arrival, Via, Visit } from './door/visit.ts'
+import type { Visit } from './door/visit.ts'
 import { Engine, type EngineAddress } from './engine/engine.ts'
 import { NetworkParts } from './engine/network-parts.ts'
-import { passRaw, passThrough, passUpgrade, refuseRaw } from './engine/pass-through.ts'
-import { acceptedMinor, parseTarget, type Target, versionText } from './http/api-version.ts'
+import { passRaw } from './engine/pass-raw.ts'
+import { passThrough } from './engine/pass-through.ts'
+import { acceptedMinor, type Target, versionText } from './http/api-version.ts'
 import { asksForRetry, Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './http/call.ts'
 import { type ListenAddress, Listeners } from './http/connections.ts'
 import { forward } from './http/forward.ts'
 import { gate } from './http/hijack-gate.ts'
+import {
+  headerOf,
+  hijackRequest,
+  type RawRequest,
+  readRawBody,
+  refuseRaw,
+  upgradeRequest,
+  withoutHeaders,
+} from './http/raw-request.ts'
 import { isOwnPath, type Route } from './http/router.ts'
 import { type ManagerState, noLeader, requireManager, unknownOutcome } from './node-state.ts'
 import type { ServerContext } from './server-context.ts'
-import { ClusterView, VIEW_HEADER } from './view/cluster-view.ts'
+import { ClusterView } from './view/cluster-view.ts'
 
 export interface ApiServerOptions {
   readonly cluster: ClusterAccess
@@ -46,14 +57,6 @@ export interface ApiServerOptions {
   /** swarmd's version, for /version */
   readonly version: string
 }
-
-/** Where the requests of a connection come from. */
-interface Origin extends Pick<Arrival, 'caller' | 'via'> {
-  /** The client sees the containers of all nodes, not only those of this machine. */
-  readonly seesCluster: boolean
-}
-
-const ASKS_FOR_CLUSTER = new RegExp(`^${VIEW_HEADER}: *cluster *\r$`, 'im')
 
 /** How long a request waits for a leader before it fails. */
 const LEADER_WAIT_MS = 5_000
@@ -107,7 +110,7 @@ export class ApiServer {
       void this.#serve(request, response, this.#originOf(request))
     })
     this.#http.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-      void this.#upgrade(request, socket, head)
+      void this.#serveRaw(socket, this.#originOf(request), () => upgradeRequest(request, socket, head))
     })
     this.#clusterView = new ClusterView({ ...options, events: this.#events, ownSocket: () => this.#ownSocket })
     this.#listeners = new Listeners((socket, address, identity) => {
@@ -175,60 +178,43 @@ export class ApiServer {
     this.#origins.set(socket, origin)
     gate(socket, {
       serve: (each) => this.#http.emit('connection', each),
-      takeOver: (each, head) => void this.#takeOver(each, head, origin),
+      takeOver: (each, head) => void this.#serveRaw(each, origin, () => hijackRequest(each, head)),
     })
   }
 
   #originOf(request: IncomingMessage): Origin {
     const origin = this.#origins.get(request.socket)
     assert(origin, 'the HTTP server gets its connections from #accept')
-    return request.headers[VIEW_HEADER] === 'cluster' ? { ...origin, seesCluster: true } : origin
+    return origin
   }
 
-  async #takeOver(socket: Duplex, head: Buffer, origin: Origin): Promise<void> {
-    const text = head.toString('latin1')
-    const [, url = '/', rest = ''] = /^POST (\S+)([\s\S]*)$/.exec(text) ?? []
+  async #serveRaw(client: Duplex, origin: Origin, parse: () => RawRequest): Promise<void> {
     try {
-      await this.#door.enter(arrivalOf({ method: 'POST', url }, origin), async (visit) => {
-        await this.#checkVersion(visit.target)
-        if (origin.seesCluster || ASKS_FOR_CLUSTER.test(text)) await this.#clusterView.takeOver(visit, socket, rest)
-        else {
-          const versioned = await this.#engine.versionedUrl(url)
-          await passRaw(this.#engine, socket, Buffer.from(`POST ${versioned}${rest}`, 'latin1'))
-        }
-        return 101
-      })
-    } catch (error) {
-      refuseRaw(socket, error)
-    }
-  }
-
-  async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
-    const origin = this.#originOf(request)
-    try {
-      await this.#door.enter(arrivalOf(request, origin), async (visit) => {
+      const given = parse()
+      const arrival = arrivalOf(origin, given, (name) => headerOf(given, name))
+      const request = withoutHeaders(given, DOOR_HEADERS)
+      await this.#door.enter(arrival, async (visit) => {
         if (isOwnPath(visit.target.path)) throw pageNotFound()
         await this.#checkVersion(visit.target)
-        if (origin.seesCluster && this.#clusterView.concerns(visit)) {
-          await this.#clusterView.upgrade(visit, request, socket, head)
-        } else await passUpgrade(this.#engine, request, socket, head)
-        return 101
+        if (visit.seesCluster && this.#clusterView.concerns(visit)) return this.#clusterView.serveRaw(visit, request)
+        return passRaw(this.#engine, request, await readRawBody(request))
       })
     } catch (error) {
-      refuseRaw(socket, error)
+      refuseRaw(client, error)
     }
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, origin: Origin): Promise<void> {
-    const arrival = arrivalOf(request, origin)
-    const { path, minor } = arrival.target
     try {
+      const arrival = arrivalOf(origin, request, (name) => request.headers[name]?.toString())
+      for (const name of DOOR_HEADERS) delete request.headers[name]
+      const { path, minor } = arrival.target
       // Clients choose their API version from the answer to a ping, so only that one must show an engine that was just replaced.
       const { newestMinor } = await (path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
       this.#setHeaders(response, newestMinor)
       await this.#door.enter(arrival, async (visit) => {
         const version = acceptedMinor(minor, newestMinor)
-        if (origin.seesCluster && this.#clusterView.concerns(visit)) {
+        if (visit.seesCluster && this.#clusterView.concerns(visit)) {
           await this.#clusterView.serve(visit, request, response, version)
         } else if (visit.route) await this.#answer(visit, visit.route, request, response, version)
         else if (visit.via === 'forwarded' || isOwnPath(path)) throw pageNotFound()
@@ -352,13 +338,6 @@ export class ApiServer {
       await sleep(clock, LEADER_RETRY_MS, call.signal)
     }
   }
-}
-
-function arrivalOf(
-  { method = 'GET', url = '/' }: Pick<IncomingMessage, 'method' | 'url'>,
-  { caller, via }: Origin,
-): Arrival {
-  return { caller, via, method, target: parseTarget(url) }
 }
 
 function pageNotFound(): CodedError {

@@ -5,7 +5,6 @@ import type { Random } from '../../lib/random.ts'
 import type { ControlContext } from '../../manager/control/context.ts'
 import type { PluginPlaces } from '../plugins/find-plugin.ts'
 import type { StateAccess } from './access/state-access.ts'
-import type { StreamAccess } from './access/stream-access.ts'
 import type { EventHub } from './cluster/event-hub.ts'
 import type { Engine } from './engine/engine.ts'
 import type { NetworkParts } from './engine/network-parts.ts'
@@ -15,7 +14,7 @@ import type { ManagerState } from './node-state.ts'
 /** `Access`: the parts of the daemon that a group of routes uses */
 export interface ServerContext<Access = unknown> {
   /** The node's state is not here: a handler gets it from its call, cut to the caller's rights. */
-  readonly cluster: Access & Pick<StateAccess, 'readIndex'> & Pick<StreamAccess, 'dialNode'>
+  readonly cluster: Access & Pick<StateAccess, 'readIndex'>
   readonly engine: Engine
   readonly parts: NetworkParts
   readonly pluginPlaces: PluginPlaces

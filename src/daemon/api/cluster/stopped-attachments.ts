@@ -5,6 +5,7 @@ import { isAttachment } from '../../../api/object-facts.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { attachmentKeys } from '../../../worker/docker/attachments-in-use.ts'
 import { TASK_ID_LABEL } from '../../../worker/docker/container-body.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { asList, asObject, asText, parseJson } from '../engine/engine-json.ts'
 import type { ServerContext } from '../server-context.ts'
 import { ClusterEngines, readyNodes } from '../view/cluster-engines.ts'
@@ -17,7 +18,7 @@ const STOPPED_FILTER: string = encodeURIComponent(JSON.stringify({ status: ['exi
  * running.
  */
 export async function stoppedAttachments(
-  server: ServerContext,
+  server: ServerContext<StreamAccess>,
   view: StoreView,
   networkIds: readonly string[],
 ): Promise<ReadonlySet<string>> {

@@ -16,6 +16,7 @@ import { nodeName } from '../../../manager/volumes/volume-texts.ts'
 import { isLost, lineageOf, settingsOf } from '../../../manager/volumes/volume-users.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import type { VolumeAccess } from '../access/volume-access.ts'
+import { callerHeader } from '../door/caller-header.ts'
 import { Engine } from '../engine/engine.ts'
 import { parseJson } from '../engine/engine-json.ts'
 import { passThrough } from '../engine/pass-through.ts'
@@ -138,6 +139,7 @@ async function passOn(server: Server, call: Call, view: StoreView, placeOf: type
     throw new CodedError('CONFLICT', `the swarmd of ${shown} is too old for this`)
   const engine = new Engine({ kind: 'dialed', name: shown, dial: () => server.cluster.dialNode(nodeId) }, server.clock)
   call.request.url = `/swarmd/node-volumes/${checkedName(name)}/archive?options=${encodeURIComponent(JSON.stringify(options))}`
+  Object.assign(call.request.headers, callerHeader(call.caller))
   await passThrough(engine, call.request, call.response, call.method === 'GET' ? call.body : undefined)
 }
 

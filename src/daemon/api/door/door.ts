@@ -5,8 +5,9 @@ import { ADMIN } from '../../../api/people/rights.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { StateAccess } from '../access/state-access.ts'
+import type { Arrival } from './arrival.ts'
 import type { NamedRequest, RequestTable } from './request-table.ts'
-import type { Arrival, Outcome, Visit } from './visit.ts'
+import type { Outcome, Visit } from './visit.ts'
 import { visitState } from './visit-state.ts'
 
 export interface DoorOptions {

@@ -1,20 +1,9 @@
-// A request that has come to the door, and one that the door has let in.
+// A request that the door has let in.
 
-import type { Caller } from '../../../api/people/caller.ts'
 import type { Rights } from '../../../api/people/rights.ts'
-import type { Target } from '../http/api-version.ts'
 import type { ClusterState } from '../node-state.ts'
+import type { Arrival } from './arrival.ts'
 import type { NamedRequest } from './request-table.ts'
-
-/** `forwarded` and `tunnel`: the request has passed the door of a manager before, and comes from there. */
-export type Via = 'client' | 'forwarded' | 'tunnel'
-
-export interface Arrival {
-  readonly caller: Caller
-  readonly via: Via
-  readonly method: string
-  readonly target: Target
-}
 
 export interface Visit extends Arrival, NamedRequest {
   /** the caller's rights when he was let in */

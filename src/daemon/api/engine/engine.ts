@@ -1,7 +1,13 @@
 // Sends requests to the local Docker Engine, in API versions that it supports.
 
 import { once } from 'node:events'
-import { type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http'
+import {
+  type ClientRequest,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  type RequestOptions,
+  request,
+} from 'node:http'
 import { connect } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
 import { type Clock, sleep } from '../../../lib/clock.ts'
@@ -123,9 +129,10 @@ export class Engine {
    * Sends a request with a JSON body and reads the whole response.
    * @throws {CodedError} ENGINE_UNREACHABLE
    */
-  post(path: string, body: unknown): Promise<EngineAnswer> {
+  post(path: string, body: unknown, more: OutgoingHttpHeaders = {}): Promise<EngineAnswer> {
     const text = JSON.stringify(body)
     const headers = {
+      ...more,
       host: 'docker',
       'content-type': 'application/json',
       'content-length': String(Buffer.byteLength(text)),

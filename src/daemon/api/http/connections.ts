@@ -6,7 +6,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, TLSSocket, type TlsOptions } from 'node:tls'
 import type { Identity } from '../../../api/people/caller.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
-import { refuseRaw } from '../engine/pass-through.ts'
+import { refuseRaw } from './raw-request.ts'
 
 /** Provides the TLS options for each new connection and checks its client. The options and the check can change while swarmd listens. */
 export interface ConnectionGuard {

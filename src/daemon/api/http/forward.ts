@@ -7,9 +7,10 @@ import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { findOptional } from '../../../manager/control/lookup.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import { FORWARD_PREFIX } from '../access/state-access.ts'
-import { endToEndHeaders } from '../engine/pass-through.ts'
+import { callerHeader } from '../door/caller-header.ts'
 import { PEER_MINOR, parseTarget, versionPrefix } from './api-version.ts'
 import { type Call, isRepeatable, OBJECT_ID_HEADER, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
+import { endToEndHeaders } from './end-to-end-headers.ts'
 
 /** Time limit for the leader's answer; the same as in dockerd. */
 const ANSWER_MS = 20_000
@@ -47,6 +48,7 @@ export function forward(
       path: `${FORWARD_PREFIX}${version}${path}${search}`,
       headers: {
         ...headers,
+        ...callerHeader(call.caller),
         [OBJECT_ID_HEADER]: call.objectId,
         ...(call.removal.id !== undefined && { [REMOVAL_HEADER]: call.removal.id }),
         ...(call.body.length > 0 || call.method === 'POST' ? { 'content-length': String(call.body.length) } : {}),

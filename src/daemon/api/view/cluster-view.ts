@@ -5,30 +5,29 @@
 // or by connecting to cluster.sock beside swarmd's own socket. All other clients see only this machine's containers, as with Docker.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Duplex } from 'node:stream'
 import { type Task, taskName } from '../../../api/objects.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
+import { RecentMap } from '../../../lib/recent-map.ts'
 import { isDown, isLive, newest, slotsOf } from '../../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import type { EventHub } from '../cluster/event-hub.ts'
+import { callerHeader } from '../door/caller-header.ts'
 import type { Visit } from '../door/visit.ts'
-import type { Engine } from '../engine/engine.ts'
+import type { Engine, EngineAnswer } from '../engine/engine.ts'
 import { asObject, asText, parseJson } from '../engine/engine-json.ts'
-import { passRaw, passThrough, passUpgrade } from '../engine/pass-through.ts'
+import { passRaw } from '../engine/pass-raw.ts'
+import { passThrough } from '../engine/pass-through.ts'
 import { PEER_MINOR, versionPrefix } from '../http/api-version.ts'
-import { readBody } from '../http/call.ts'
+import { readBody, sendText } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'
+import { type RawRequest, readRawBody } from '../http/raw-request.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
 import { ClusterEngines, isNamed, nameOf, readyNodes } from './cluster-engines.ts'
 import { streamClusterEvents } from './cluster-events.ts'
 import { listingPath, sendListing } from './cluster-listings.ts'
-
-export const VIEW_HEADER = 'x-swarmd-view'
-
-const VIEW_LINE = new RegExp(`^${VIEW_HEADER}:.*\\r\\n`, 'im')
 
 const EXECS_KEPT = 4096
 
@@ -65,8 +64,8 @@ export interface ClusterViewOptions {
 export class ClusterView {
   readonly #options: ClusterViewOptions
   readonly #engines: ClusterEngines
-  /** Node id of each exec, by the id of the exec, oldest first. */
-  readonly #execs = new Map<string, string>()
+  /** Node id of each exec, by the id of the exec. */
+  readonly #execs = new RecentMap<string, string>(EXECS_KEPT)
 
   constructor(options: ClusterViewOptions) {
     this.#options = options
@@ -109,26 +108,21 @@ export class ClusterView {
     }
     const { engine, url, place } = await this.#find({ ...visit, target })
     if (request.method === 'POST' && target.path.endsWith('/exec') && place) {
-      return this.#createExec(place.nodeId, engine, url, request, response)
+      const body = parseJson((await readBody(request)).toString('utf8'))
+      const answer = await engine.post(await engine.versionedUrl(url), body, callerHeader(visit.caller))
+      this.#rememberExec(answer, place.nodeId)
+      return sendText({ response }, answer.status, 'application/json', answer.body)
     }
-    asMachine(request, url)
+    request.url = url
+    Object.assign(request.headers, callerHeader(visit.caller))
     await passThrough(engine, request, response)
   }
 
-  async upgrade(visit: Visit, request: IncomingMessage, client: Duplex, head: Buffer): Promise<void> {
+  /** @returns the status of the node's response */
+  async serveRaw(visit: Visit, request: RawRequest): Promise<number> {
     const { engine, url } = await this.#find(visit)
-    asMachine(request, url)
-    await passUpgrade(engine, request, client, head)
-  }
-
-  /**
-   * Passes on a request that takes over its connection (hijack-gate.ts).
-   * @param rest everything that the client has sent after the request's path
-   */
-  async takeOver(visit: Visit, client: Duplex, rest: string): Promise<void> {
-    const { engine, url } = await this.#find(visit)
-    const versioned = await engine.versionedUrl(url)
-    await passRaw(engine, client, Buffer.from(`POST ${versioned}${rest.replace(VIEW_LINE, '')}`, 'latin1'))
+    const headers = [...request.headers, ...Object.entries(callerHeader(visit.caller))]
+    return await passRaw(engine, { ...request, url, headers }, await readRawBody(request))
   }
 
   // ---- finding the node of an object ----
@@ -226,26 +220,10 @@ export class ClusterView {
     throw new CodedError('NO_SUCH_OBJECT', `No such ${what}: ${reference}${doubt}`)
   }
 
-  /** Creates an exec and remembers its node, because later requests contain only the id of the exec. */
-  async #createExec(
-    nodeId: string,
-    engine: Engine,
-    url: string,
-    request: IncomingMessage,
-    response: ServerResponse,
-  ): Promise<void> {
-    const body = parseJson((await readBody(request)).toString('utf8'))
-    const answer = await engine.post(await engine.versionedUrl(url), body)
-    const id = asText(asObject(parseJson(answer.body)).Id)
-    if (answer.status === 201 && id !== '') {
-      this.#execs.set(id, nodeId)
-      for (const oldest of this.#execs.keys()) {
-        if (this.#execs.size <= EXECS_KEPT) break
-        this.#execs.delete(oldest)
-      }
-    }
-    response.writeHead(answer.status, { 'content-type': 'application/json' })
-    response.end(answer.body)
+  /** Later requests contain only the id of the exec. */
+  #rememberExec({ status, body }: EngineAnswer, nodeId: string): void {
+    const id = asText(asObject(parseJson(body)).Id)
+    if (status === 201 && id !== '') this.#execs.set(id, nodeId)
   }
 }
 
@@ -261,18 +239,6 @@ function objectOf(path: string): readonly [Kind, RegExpExecArray] {
     if (match) return [kind, match]
   }
   throw refusal(`no object in ${path}`)
-}
-
-/**
- * Prepares the request for the node that has the object. Removes the header that asks for the cluster's view, so that the node answers only
- * for itself.
- */
-function asMachine(request: IncomingMessage, url: string): void {
-  request.url = url
-  delete request.headers[VIEW_HEADER]
-  for (let at = request.rawHeaders.length - 2; at >= 0; at -= 2) {
-    if (request.rawHeaders[at]?.toLowerCase() === VIEW_HEADER) request.rawHeaders.splice(at, 2)
-  }
 }
 
 function decoded(text: string): string {

@@ -1,0 +1,31 @@
+// Carries a caller from one swarmd to the next. Only managers can forward requests and open tunnels, so the header counts on these ways
+// alone. The API server removes it from every request that arrives.
+
+import type { Caller, Identity } from '../../../api/people/caller.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { asObject, parseJson } from '../engine/engine-json.ts'
+import { decodePart } from '../http/router.ts'
+
+export const CALLER_HEADER = 'x-swarmd-caller'
+
+export function callerHeader(caller: Caller): { readonly [CALLER_HEADER]: string } {
+  return { [CALLER_HEADER]: encodeURIComponent(JSON.stringify(caller)) }
+}
+
+/** @throws {CodedError} FORBIDDEN, also for a kind of identity that only a later version knows */
+export function parseCaller(header: string): Caller {
+  const { identity, from, node, as } = asObject(parseJson(decodePart(header)))
+  const known = identityOf(identity)
+  if (known && typeof from === 'string' && typeof node === 'string' && (as === undefined || typeof as === 'string')) {
+    return { identity: known, from, node, ...(as !== undefined && { as }) }
+  }
+  throw new CodedError('FORBIDDEN', 'the manager that passed this request on named a caller that this node cannot read')
+}
+
+function identityOf(value: unknown): Identity | undefined {
+  const { kind, name, serial, serviceId } = asObject(value)
+  if (typeof name !== 'string') return undefined
+  if (kind === 'machine') return { kind, name }
+  if (kind === 'user' && typeof serial === 'string') return { kind, name, serial }
+  return kind === 'service' && typeof serviceId === 'string' ? { kind, name, serviceId } : undefined
+}

@@ -1,0 +1,101 @@
+// A request that takes over its connection, as attach, exec and build sessions do: with the header `Upgrade`, or without (hijack-gate.ts).
+
+import { type IncomingMessage, STATUS_CODES } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { httpStatus } from '../../../api/error-status.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import { shortMessage } from '../../../lib/short-message.ts'
+import { MAX_BODY_BYTES, readBody } from './call.ts'
+
+export type Header = readonly [name: string, value: string]
+
+export interface RawRequest {
+  readonly method: string
+  readonly url: string
+  /** a list, because a build session repeats headers that must not be joined */
+  readonly headers: readonly Header[]
+  /** Its next bytes are those after the headers. */
+  readonly client: Duplex
+  /** set if Node's HTTP server has parsed the request: some versions of Node deliver the body there */
+  readonly message?: IncomingMessage
+}
+
+/** @param head the bytes that Node's HTTP server has read after the headers */
+export function upgradeRequest(message: IncomingMessage, client: Duplex, head: Buffer): RawRequest {
+  client.unshift(head)
+  const { method = 'GET', url = '/', rawHeaders } = message
+  const headers = rawHeaders.flatMap((name, at): Header[] => (at % 2 === 0 ? [[name, rawHeaders[at + 1] ?? '']] : []))
+  return { method, url, headers, client, message }
+}
+
+/**
+ * @param seen all that the client has sent so far, with at least the request line and the headers
+ * @throws {CodedError} INVALID_PARAMETER for a line that an engine might read as another header than swarmd does
+ */
+export function hijackRequest(client: Duplex, seen: Buffer): RawRequest {
+  const end = seen.indexOf('\r\n\r\n')
+  client.unshift(seen.subarray(end + 4))
+  const [first = '', ...lines] = seen.toString('latin1', 0, end).split('\r\n')
+  const [method = '', url = ''] = first.split(' ')
+  const headers = lines.map((line): Header => {
+    const [, name, value = ''] = /^([\w!#$%&'*+.^`|~-]+):([^\r\n]*)$/.exec(line) ?? []
+    if (name === undefined) throw refusal('malformed header line')
+    return [name, value.trim()]
+  })
+  return { method, url, headers, client }
+}
+
+/** The values of a repeated header are joined, as in Node. @param name in lower case */
+export function headerOf({ headers }: RawRequest, name: string): string | undefined {
+  const values = headers.filter(([each]) => each.toLowerCase() === name).map(([, value]) => value)
+  return values.length === 0 ? undefined : values.join(', ')
+}
+
+/** @param names in lower case */
+export function withoutHeaders(request: RawRequest, names: readonly string[]): RawRequest {
+  return { ...request, headers: request.headers.filter(([name]) => !names.includes(name.toLowerCase())) }
+}
+
+/**
+ * Reads the body and leaves what follows it on the connection.
+ * @returns undefined, and reads nothing, if the body is chunked or longer than MAX_BODY_BYTES
+ * @throws {CodedError} INVALID_PARAMETER, CONNECTION_CLOSED
+ */
+export async function readRawBody(request: RawRequest): Promise<Buffer | undefined> {
+  const length = headerOf(request, 'content-length') ?? '0'
+  if (!/^\d+$/.test(length)) throw refusal(`invalid Content-Length ${JSON.stringify(length)}`)
+  if (headerOf(request, 'transfer-encoding') !== undefined || Number(length) > MAX_BODY_BYTES) return undefined
+  const parsed = request.message ? await readBody(request.message) : Buffer.alloc(0)
+  return Buffer.concat([parsed, await readBytes(request.client, Number(length) - parsed.length)])
+}
+
+function readBytes(client: Duplex, count: number): Promise<Buffer> {
+  if (count === 0) return Promise.resolve(Buffer.alloc(0))
+  return new Promise((resolve, reject) => {
+    const finish = (bytes?: Buffer): void => {
+      client.off('readable', look).off('end', fail).off('close', fail)
+      if (bytes?.length === count) resolve(bytes)
+      else
+        reject(new CodedError('CONNECTION_CLOSED', 'the client closed the connection before its request was complete'))
+    }
+    const fail = (): void => finish()
+    const look = (): void => {
+      const bytes = client.read(count) as Buffer | null
+      if (bytes) finish(bytes)
+    }
+    client.on('readable', look).on('end', fail).on('close', fail)
+    if (!client.readable) fail()
+  })
+}
+
+/** Sends an error as an HTTP response on a connection without a ServerResponse, and closes the connection. */
+export function refuseRaw(client: Duplex, error: unknown): void {
+  const status = httpStatus(error)
+  const message = `${JSON.stringify({ message: shortMessage(errorMessage(error)) })}\n`
+  // The connection closes only when the client's end has been read, which waits behind all that he has sent.
+  client.resume()
+  client.end(
+    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(message)}\r\nConnection: close\r\n\r\n${message}`,
+  )
+}
