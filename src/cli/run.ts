@@ -229,13 +229,14 @@ function makeContext(commandPath: string, globals: Flags, environment: Environme
   const warn = (text: string): void => void streams.stderr.write(`${text}\n`)
   const config: DockerConfig = readDockerConfig(configDirectory(environment, globals.maybe('config')), warn)
   const address = resolveAddress(globals, environment, config)
+  const as = globals.maybe('as')
   let client: ReturnType<Context['client']> | undefined
   let engine: ReturnType<Context['engine']> | undefined
   const connect = async (to: Address) => {
     const { ApiClient } = await import('./docker/client.ts')
     // A time limit alone must not keep the process alive.
     const clock = streams.clock ?? new SystemClock({ unref: true })
-    return new ApiClient(to, { apiVersion: environment.DOCKER_API_VERSION, note: warn, clock })
+    return new ApiClient(to, { apiVersion: environment.DOCKER_API_VERSION, as, note: warn, clock })
   }
   let abort: AbortController | undefined
   return {
@@ -262,8 +263,11 @@ function makeContext(commandPath: string, globals: Flags, environment: Environme
       client ??= connect(address)
       return client
     },
-    dial: async () =>
-      (await import('./docker/dial.ts')).dial(address, streams.clock ?? new SystemClock({ unref: true })),
+    dial: async () => {
+      if (as !== undefined)
+        throw new CliError(`--as does not work with "${commandPath}", which passes requests on unread`)
+      return (await import('./docker/dial.ts')).dial(address, streams.clock ?? new SystemClock({ unref: true }))
+    },
     engine: () => {
       engine ??= connect(resolveAddress(globals, environment, config, DOCKER_SOCKET))
       return engine

@@ -17,3 +17,6 @@ export interface Caller {
   /** the user whose rights an admin tries */
   readonly as?: string | undefined
 }
+
+/** Header of a request: the user whose rights an admin tries, percent-encoded. A server that honours it repeats it in the response. */
+export const AS_HEADER = 'x-swarmd-as'

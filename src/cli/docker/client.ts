@@ -2,6 +2,7 @@
 
 import { type IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { AS_HEADER } from '../../api/people/caller.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { parseExactJson } from '../../lib/exact-json.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -26,6 +27,8 @@ export class DaemonError extends CliError {
 export interface ClientOptions {
   /** value of DOCKER_API_VERSION; if undefined, the client uses its own version or the daemon's, whichever is lower */
   readonly apiVersion: string | undefined
+  /** the user whose rights every request has instead of the caller's */
+  readonly as?: string | undefined
   /** called once before the first change if the daemon is a Docker Engine (see engine-swarm.ts) */
   readonly note: (text: string) => void
   readonly clock: Clock
@@ -35,12 +38,14 @@ export class ApiClient {
   readonly #host: string
   readonly #daemons: Failover
   readonly #forced: string | undefined
+  readonly #as: string | undefined
   readonly #note: (text: string) => void
   #greeting: Promise<IncomingHttpHeaders> | undefined
   #isNoted = false
 
-  constructor(address: Address, { apiVersion, note, clock }: ClientOptions) {
+  constructor(address: Address, { apiVersion, as, note, clock }: ClientOptions) {
     this.#host = address.host
+    this.#as = as === undefined ? undefined : encodeURIComponent(as)
     this.#note = note
     this.#forced = apiVersion?.replace(/^v/, '')
     this.#daemons = new Failover(address, clock)
@@ -48,6 +53,8 @@ export class ApiClient {
 
   /** The API version in use, such as "1.41". */
   async version(): Promise<string> {
+    // Every request asks for the version first, so none is sent before the daemon has confirmed `as`.
+    if (this.#as !== undefined) await this.#greet()
     if (this.#forced) return this.#forced
     const offered = (await this.#greet())['api-version']
     // a daemon without this header is older than API 1.24, and answers API_VERSION with an error that explains the
@@ -58,10 +65,19 @@ export class ApiClient {
   /** The headers of the response to `/_ping`. The request is sent only once. */
   #greet(): Promise<IncomingHttpHeaders> {
     this.#greeting ??= this.#request('GET', '/_ping', {}).then(async (response) => {
-      await readAll(response) // read to the end, so that the next request can reuse the connection
+      const body = await readAll(response) // read to the end, so that the next request can reuse the connection
+      if (this.#as !== undefined && response.headers[AS_HEADER] !== this.#as) throw this.#notHonoured(response, body)
       return response.headers
     })
     return this.#greeting
+  }
+
+  /** An older swarmd, or a Docker Engine, would ignore the header and act with the admin's own rights. */
+  #notHonoured(response: IncomingMessage, body: string): CliError {
+    if (response.statusCode !== 200) return refused(response, body.trim())
+    return new CliError(
+      `the daemon at ${this.#host} does not know --as, so nothing was sent: it is an older swarmd, or a Docker Engine`,
+    )
   }
 
   async #noteOfEngine(): Promise<void> {
@@ -104,7 +120,8 @@ export class ApiClient {
   #request(method: string, path: string, options: RequestOptions): Promise<IncomingMessage>
   #request(method: string, path: string, options: RequestOptions, upgrade: true): Promise<IncomingMessage | Duplex>
   #request(method: string, path: string, options: RequestOptions, upgrade = false): Promise<IncomingMessage | Duplex> {
-    return this.#daemons.send({ ...options, method, path, upgrade })
+    const headers = { ...options.headers, ...(this.#as !== undefined && { [AS_HEADER]: this.#as }) }
+    return this.#daemons.send({ ...options, headers, method, path, upgrade })
   }
 }
 

@@ -1,9 +1,10 @@
-// The flags before the name of the command. They select the daemon and the connection to it.
+// The flags before the name of the command. They select the daemon, the connection to it, and whose rights count.
 
 import type { Flag } from './flag.ts'
 import { listType, switchType, textType } from './flags.ts'
 
 export const globalFlags: readonly Flag[] = [
+  { name: 'as', type: textType, help: 'Act with the rights of this user (admins only)' },
   { name: 'config', type: textType, help: 'Location of client config files', shownDefault: '"~/.docker"' },
   {
     name: 'context',
