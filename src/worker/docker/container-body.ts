@@ -139,16 +139,23 @@ function checkHostname(hostname: string): void {
   )
 }
 
-function labels(task: Task, spec: ContainerSpec, networks: BodyNetworks | undefined): Record<string, string> {
-  const isPartial = networks !== undefined && networks.count > Object.keys(networks.endpoints).length
+/** The labels that Docker's Swarm gives the container of a task. */
+export function taskLabels(task: Task): Labels {
   return {
-    ...spec.Labels,
     'com.docker.swarm.task': '',
     [TASK_ID_LABEL]: task.id,
     'com.docker.swarm.task.name': taskName(task),
     [NODE_ID_LABEL]: task.nodeId,
     'com.docker.swarm.service.id': task.serviceId,
     'com.docker.swarm.service.name': task.serviceName,
+  }
+}
+
+function labels(task: Task, spec: ContainerSpec, networks: BodyNetworks | undefined): Record<string, string> {
+  const isPartial = networks !== undefined && networks.count > Object.keys(networks.endpoints).length
+  return {
+    ...spec.Labels,
+    ...taskLabels(task),
     ...(networks?.ports && networks.ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(networks.ports) }),
     ...(isPartial && { [NETWORK_COUNT_LABEL]: String(networks.count) }),
   }
