@@ -4,7 +4,7 @@
 import type { LogOptions, ManagerAddress, StreamRequest } from '../api/dispatcher.ts'
 import type { AccessQuery } from '../api/http/access-log.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
-import type { Task } from '../api/objects.ts'
+import type { Node, Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { AwakeClock } from '../lib/awake-clock.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
@@ -28,6 +28,7 @@ import type { SecretDrivers } from './dispatcher/secret-request.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { Leadership } from './leadership.ts'
 import type { Problem } from './loop/controller.ts'
+import { admitLevel } from './membership/feature-level.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
 import { newHistory } from './membership/new-history.ts'
 import { SchedulingDelay } from './scheduling-delay.ts'
@@ -385,7 +386,7 @@ export class Manager {
     if (node?.role !== 'manager' || node.spec.Role !== 'manager' || nodeOfRaftId(member.raftId) !== member.nodeId) {
       throw new CodedError('NODE_FORBIDDEN', `node ${member.nodeId} is not a manager`)
     }
-    this.#requireLevel(member.featureLevel)
+    admitLevel(this.store, member.featureLevel)
     const { raftId, address, featureLevel } = member
     // The node may still have an old Raft member: from before it lost its disk or its role, or from an interrupted
     // join.
@@ -399,10 +400,14 @@ export class Manager {
       await this.#caughtUp(raftId)
       await this.raft.changeMembership({ steps: [{ kind: 'add-voter', member: { id: raftId, address } }] })
     }
-    await updateNode(this.store, this.proposer, member.nodeId, (current) => ({
-      ...current,
-      manager: { raftId, address, featureLevel },
-    }))
+    try {
+      const manager = { raftId, address, featureLevel }
+      await this.#recordMember(member, (current) => ({ ...current, manager }))
+    } catch (error) {
+      // The level has risen while the member caught up.
+      if (errorCode(error) === 'FEATURE_LEVEL') await this.#removeMember(raftId)
+      throw error
+    }
   }
 
   /** On the leader: a running manager reports its address and feature level, which go into the node's record. */
@@ -412,14 +417,14 @@ export class Manager {
 
   async #refreshMember(member: MemberRequest): Promise<void> {
     const { raftId, address, featureLevel } = member
-    this.#requireLevel(featureLevel)
+    admitLevel(this.store, featureLevel)
     const known = this.raft.status().conf.members.find((entry) => entry.id === raftId)
     if (!known)
       throw new CodedError('MEMBER_REMOVED', 'this manager was removed from the consensus group while it was offline')
     if (known.address !== address) {
       await this.raft.changeMembership({ steps: [{ kind: 'update', member: { id: raftId, address } }] })
     }
-    await updateNode(this.store, this.proposer, member.nodeId, (node) =>
+    await this.#recordMember(member, (node) =>
       node.manager?.raftId === raftId &&
       (node.manager.address !== address || node.manager.featureLevel !== featureLevel)
         ? { ...node, manager: { raftId, address, featureLevel } }
@@ -428,17 +433,8 @@ export class Manager {
     this.#log.info({ nodeId: member.nodeId, address, featureLevel }, 'a manager has reconnected')
   }
 
-  /**
-   * Refuses a manager with a lower feature level than the cluster's, because the log may contain entries that this
-   * manager does not know.
-   */
-  #requireLevel(featureLevel: number): void {
-    const level = this.store.cluster()?.featureLevel ?? 0
-    if (featureLevel >= level) return
-    throw new CodedError(
-      'FEATURE_LEVEL',
-      `this version of swarmd supports feature level ${featureLevel}, the cluster is at ${level}: upgrade swarmd on this node`,
-    )
+  #recordMember({ nodeId, featureLevel }: MemberRequest, change: (node: Node) => Node | undefined): Promise<void> {
+    return updateNode(this.store, this.proposer, nodeId, change, () => admitLevel(this.store, featureLevel))
   }
 
   /**

@@ -1,5 +1,6 @@
 // Metrics that Docker Swarm does not have. docs/observability.md describes them.
 
+import { OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { VERSION } from '../../lib/version.ts'
 import { REFUSALS } from '../../manager/loop/keyed-loop.ts'
 import type { ManagerMetrics } from '../../manager/manager.ts'
@@ -64,6 +65,19 @@ const CLUSTER: readonly Metric[] = [
     name: 'swarmctl_certificate_expiry_seconds',
     help: 'Seconds until this node’s certificate expires',
     read: ({ membership, wallMs }) => one(seconds(membership && membership.certificateExpiresMs - wallMs)),
+  },
+  {
+    kind: 'gauge',
+    name: 'swarmctl_store_objects',
+    help: 'Objects in the store',
+    labels: ['kind'],
+    read: ({ state }) =>
+      state.kind === 'manager'
+        ? each(
+            'kind',
+            OBJECT_KINDS.map((kind) => [kind, state.view.count(kind)] as const),
+          )
+        : [],
   },
   {
     kind: 'gauge',

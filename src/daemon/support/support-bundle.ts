@@ -2,6 +2,8 @@
 
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
+import { KINDS, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
+import type { ObjectKind, ObjectsByKind, StoreObject } from '../../api/objects.ts'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
@@ -16,7 +18,6 @@ import {
   encodeService,
   encodeTask,
 } from '../../manager/control/render.ts'
-import type { StoreView } from '../../manager/store/types.ts'
 import type { Engine } from '../api/engine/engine.ts'
 import { type ManagerState, sightOf } from '../api/node-state.ts'
 import type { Sample } from '../metrics/node-facts.ts'
@@ -37,6 +38,24 @@ const TASKS_MAX = 5_000
 const WORDS_MAX = 5_000
 const SLICE_MS = 8
 
+/** How the bundle shows each kind. undefined: metrics.txt only counts the objects, because they may hold keys or tell about people. */
+const ENCODERS: {
+  readonly [K in ObjectKind]: ((object: ObjectsByKind[K], state: ManagerState) => string) | undefined
+} = {
+  cluster: encodeClusterInfo,
+  node: (node, state) => encodeNode(node, sightOf(state)),
+  service: (service) => encodeService(service),
+  task: (task, { view }) => encodeTask(view, task),
+  network: (network) => encodeNetwork(network),
+  secret: encodeSecret,
+  config: encodeConfig,
+  certificate: undefined,
+  volume: undefined,
+  user: undefined,
+  stack: undefined,
+  audit: undefined,
+}
+
 /** The compressed archive. bundle.json lists the parts that could not be collected. */
 export async function supportBundle(options: SupportBundleOptions): Promise<Buffer> {
   const sample = await options.sample()
@@ -49,7 +68,7 @@ export async function supportBundle(options: SupportBundleOptions): Promise<Buff
       JSON.parse((await options.engine.get(path)).body),
     )
   }
-  if (state.kind === 'manager') await addObjects(bundle, state)
+  if (state.kind === 'manager') for (const kind of OBJECT_KINDS) await addObjects(bundle, state, kind)
   await bundle.text('metrics.txt', [], async () => {
     const { renderMetrics } = await import('../metrics/exporter.ts')
     return renderMetrics({ ...sample, loopDelay: undefined })
@@ -85,20 +104,16 @@ function nodeOf({ state, membership, engine, dataPlane, diskBytes }: Sample): ob
   }
 }
 
-async function addObjects(bundle: Bundle, state: ManagerState): Promise<void> {
-  const { view } = state
-  const cluster = view.cluster()
-  if (cluster) await bundle.json('cluster.json', () => JSON.parse(encodeClusterInfo(cluster)))
-  await bundle.list('nodes.json', view.list('node'), (node) => encodeNode(node, sightOf(state)))
-  await bundle.list('services.json', view.list('service'), encodeService)
-  await bundle.list('tasks.json', latestTasks(view), (task) => encodeTask(view, task))
-  await bundle.list('networks.json', view.list('network'), encodeNetwork)
-  await bundle.list('secrets.json', view.list('secret'), encodeSecret)
-  await bundle.list('configs.json', view.list('config'), encodeConfig)
+async function addObjects<K extends ObjectKind>(bundle: Bundle, state: ManagerState, kind: K): Promise<void> {
+  const encode = ENCODERS[kind]
+  if (!encode) return
+  const name = KINDS[kind].backup.file.replace('.jsonl', '.json')
+  const objects = state.view.list(kind)
+  if (kind === 'cluster') for (const one of objects) await bundle.json(name, () => JSON.parse(encode(one, state)))
+  else await bundle.list(name, kind === 'task' ? latest(objects) : objects, (one) => encode(one, state))
 }
 
-function latestTasks(view: StoreView) {
-  const tasks = view.list('task')
+function latest<T extends StoreObject>(tasks: readonly T[]): readonly T[] {
   if (tasks.length <= TASKS_MAX) return tasks
   return tasks.toSorted((a, b) => compareText(b.meta.updatedAt, a.meta.updatedAt)).slice(0, TASKS_MAX)
 }

@@ -3,8 +3,9 @@
 
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
+import { CodedError } from '../../lib/errors.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
-import type { StoreEvent, StoreView } from '../store/types.ts'
+import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 
 /** Test builds define another level. */
 declare const SWARMCTL_FEATURE_LEVEL: number | undefined
@@ -17,6 +18,21 @@ export function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): nu
   const levels = nodes.flatMap((node) => (node.manager ? [node.manager.featureLevel] : []))
   const common = levels.length > 0 ? Math.min(...levels) : cluster.featureLevel
   return common > cluster.featureLevel ? common : undefined
+}
+
+/**
+ * Refuses a manager below the cluster's level: it would not understand the log, and would ignore rules such as the roles of users.
+ * @returns the checks for the transaction that records the manager, so that the level does not rise meanwhile
+ * @throws {CodedError} FEATURE_LEVEL
+ */
+export function admitLevel(view: StoreView, featureLevel: number): Transaction {
+  const cluster = view.cluster()
+  if (!cluster) return []
+  if (featureLevel >= cluster.featureLevel) return featureLevel < OWN_FEATURE_LEVEL ? [unchanged(cluster)] : []
+  throw new CodedError(
+    'FEATURE_LEVEL',
+    `this version of swarmd supports feature level ${featureLevel}, the cluster is at ${cluster.featureLevel}: upgrade swarmd on this node`,
+  )
 }
 
 /** Always checks the whole cluster, so the loop has a single key. */
@@ -37,9 +53,15 @@ export class FeatureLevel implements Controller {
     const featureLevel = raisedFeatureLevel(cluster, view.list('node'))
     if (featureLevel === undefined) return NOTHING
     const object = { ...cluster, featureLevel }
+    // An older manager may be joining or returning at this moment.
+    const managers = view.list('node').filter(({ role, manager }) => role === 'manager' || manager)
     return {
-      transactions: [[{ kind: 'update', object, expectedVersion: cluster.meta.version }]],
+      transactions: [[{ kind: 'update', object, expectedVersion: cluster.meta.version }, ...managers.map(unchanged)]],
       done: { message: 'feature level raised', fields: { featureLevel } },
     }
   }
+}
+
+function unchanged({ kind, id, meta }: Cluster | Node): Change {
+  return { kind: 'check', objectKind: kind, id, expectedVersion: meta.version }
 }
