@@ -19,9 +19,10 @@ export interface Dependency {
 }
 
 const DEPENDENCY = /^([a-zA-Z0-9][a-zA-Z0-9_.-]*):(started|healthy|completed)$/
-const MAX_DEPENDENCIES = 100
+export const MAX_DEPENDENCIES = 100
 
-function parse(value: string): readonly Dependency[] | undefined {
+/** undefined if the value is invalid */
+export function parseDependencies(value: string): readonly Dependency[] | undefined {
   const found = value.split(',').map((part): Dependency | undefined => {
     const match = DEPENDENCY.exec(part.trim())
     return match ? { service: match[1]!, condition: match[2] as DependencyCondition } : undefined
@@ -33,7 +34,7 @@ function parse(value: string): readonly Dependency[] | undefined {
 /** The dependencies in a service's labels; empty if the label is absent or invalid. */
 export function dependenciesOf(labels: Labels | undefined): readonly Dependency[] {
   const value = labels?.[DEPENDS_ON_LABEL]
-  return value === undefined ? [] : (parse(value) ?? [])
+  return value === undefined ? [] : (parseDependencies(value) ?? [])
 }
 
 export function dependsOnText(dependencies: readonly Dependency[]): string {
@@ -42,6 +43,6 @@ export function dependsOnText(dependencies: readonly Dependency[]): string {
 
 /** The error in a value of DEPENDS_ON_LABEL; undefined if the value is valid. */
 export function dependsOnProblem(value: string): string | undefined {
-  if (parse(value)) return undefined
+  if (parseDependencies(value)) return undefined
   return `invalid value ${JSON.stringify(value)}: must be NAME:started, NAME:healthy or NAME:completed, separated by commas, ${MAX_DEPENDENCIES} at most`
 }

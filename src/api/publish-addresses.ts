@@ -24,7 +24,7 @@ export interface NodeAddress {
   readonly address: string
 }
 
-const MAX_ADDRESSES = 20
+export const MAX_ADDRESSES = 20
 const INTERFACE = /^[a-zA-Z][a-zA-Z0-9_.-]{0,14}$/
 // Written as numbers instead of parsing `fe80::/10`: before Node.js parses its first IPv6 address, it compiles a large
 // regular expression, which would delay each start of swarmctl.

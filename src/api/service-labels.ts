@@ -3,10 +3,10 @@
 // `serviceLabelProblem`; all other readers treat an invalid value as absent.
 
 import { durationMs } from '../lib/go-text/units.ts'
-import { containerLabelProblem } from './container-labels.ts'
 import { DEPENDS_ON_LABEL, dependsOnProblem } from './depends-on.ts'
 import { labelRoutes } from './http/route-labels.ts'
 import { publishProblem } from './publish-addresses.ts'
+import { settingProblem } from './settings/refusals.ts'
 import type { Labels } from './spec.ts'
 import { staticAddressProblem } from './static-addresses.ts'
 
@@ -134,6 +134,6 @@ function labelProblem(name: string, value: string): string | undefined {
       if (value === 'always' || value === 'missing' || value === 'never') return undefined
       return `invalid value ${quoted}: must be always, missing or never`
     default:
-      return publishProblem(name, value) ?? staticAddressProblem(name, value) ?? containerLabelProblem(name, value)
+      return publishProblem(name, value) ?? staticAddressProblem(name, value) ?? settingProblem('service', name, value)
   }
 }

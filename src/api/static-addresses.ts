@@ -4,12 +4,11 @@
 import { formatAddress, parseAddress } from '../lib/cidr.ts'
 import type { Labels } from './spec.ts'
 
-const PREFIX = 'io.swarmctl.network.'
-const SUFFIX = '.ip'
+export const STATIC_ADDRESS_LABELS = /^io\.swarmctl\.network\.(.+)\.ip$/s
 
 /** @param network name or id */
 export function staticAddressLabel(network: string): string {
-  return `${PREFIX}${network}${SUFFIX}`
+  return `io.swarmctl.network.${network}.ip`
 }
 
 export interface StaticAddress {
@@ -24,28 +23,26 @@ export interface StaticAddress {
 export function staticAddresses(labels: Labels | undefined): readonly StaticAddress[] {
   return Object.entries(labels ?? {}).flatMap(([label, value]): readonly StaticAddress[] => {
     const network = networkOfLabel(label)
-    const addresses = network === undefined ? undefined : parse(value)
+    const addresses = network === undefined ? undefined : parseStaticAddresses(value)
     return network === undefined || !addresses ? [] : [{ label, network, addresses }]
   })
 }
 
 /** Why the label is invalid; undefined if it is valid, or if it is no label for a virtual address. */
 export function staticAddressProblem(label: string, value: string): string | undefined {
-  if (networkOfLabel(label) === undefined || parse(value)) return undefined
+  if (networkOfLabel(label) === undefined || parseStaticAddresses(value)) return undefined
   return `invalid value ${JSON.stringify(value)}: must be an IPv4 address, an IPv6 address, or one of each with a comma between them`
 }
 
-function networkOfLabel(label: string): string | undefined {
-  if (!label.startsWith(PREFIX) || !label.endsWith(SUFFIX)) return undefined
-  const network = label.slice(PREFIX.length, -SUFFIX.length)
-  return network === '' ? undefined : network
+export function networkOfLabel(label: string): string | undefined {
+  return STATIC_ADDRESS_LABELS.exec(label)?.[1]
 }
 
 /**
  * The addresses in a label's value; undefined if the value is invalid. They are in Go's notation, so that equal
  * addresses have equal texts.
  */
-function parse(value: string): readonly string[] | undefined {
+export function parseStaticAddresses(value: string): readonly string[] | undefined {
   const parsed = value.split(',').map((part) => parseAddress(part.trim()))
   const families = new Set(parsed.map((address) => address?.family))
   if (families.size !== parsed.length) return undefined

@@ -1,6 +1,6 @@
 // Generates the tables of docs/compose.md from the table of keys.
 
-import { CONTAINER_OPTIONS, containerLabel } from '../../src/api/container-labels.ts'
+import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
 import { fileShape } from '../../src/cli/compose/compose-keys.ts'
 import type { MapShape, Row, Shape, Use } from '../../src/cli/compose/shape.ts'
 import { groupBy } from '../../src/lib/group-by.ts'
@@ -57,21 +57,12 @@ function keyTable(): string {
 }
 
 function labelTable(): string {
-  const lines = CONTAINER_OPTIONS.map(({ name, summary, accepted, hasPower }) => {
-    const samples = [
-      'true',
-      'host',
-      '/dev/a',
-      'a.slice',
-      'c 1:3 r',
-      '[{"Driver":"cdi"}]',
-      'seccomp=unconfined',
-      'run.oci.x=y',
-    ]
-    const reach = samples.filter(hasPower)
-    const needs = reach.length === samples.length ? 'yes' : reach.length > 0 ? 'for what reaches the host' : ''
-    return [code(containerLabel(name)), summary, accepted, needs]
-  })
+  const lines = CONTAINER_OPTIONS.map(({ label, help, format, needsHostAccess }) => [
+    code(label),
+    help,
+    format.accepted,
+    needsHostAccess === true ? 'yes' : needsHostAccess ? 'for what reaches the host' : '',
+  ])
   return table(['label', 'what', 'value', 'needs host-access'], lines)
 }
 

@@ -6,10 +6,10 @@ import { dirname, join, normalize } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { CLUSTER_SETTINGS } from '../../src/api/cluster-settings.ts'
-import { CONTAINER_OPTIONS, containerLabel } from '../../src/api/container-labels.ts'
 import { OPTION_NAMES } from '../../src/api/http/route-labels.ts'
 import { PUBLISH_LABEL_PREFIX } from '../../src/api/publish-addresses.ts'
 import { ACCESS_LABEL_PREFIX } from '../../src/api/remote-access.ts'
+import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
 import { staticAddressLabel } from '../../src/api/static-addresses.ts'
 import type { Decoder } from '../../src/api/validation/decode.ts'
 import {
@@ -300,7 +300,7 @@ t.test('labels are those in the source', async (t) => {
   const known = [
     ...written,
     ...CLUSTER_SETTINGS.map(({ label }) => label),
-    ...CONTAINER_OPTIONS.map(({ name }) => containerLabel(name)),
+    ...CONTAINER_OPTIONS.map(({ label }) => label),
     `${PUBLISH_LABEL_PREFIX}PORT/PROTOCOL`,
     staticAddressLabel('NETWORK'),
     `${ACCESS_LABEL_PREFIX}NAME`,

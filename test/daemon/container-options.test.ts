@@ -2,7 +2,8 @@
 // engine.
 
 import t from 'tap'
-import { CONTAINER_OPTIONS, containerLabel, engineFields } from '../../src/api/container-labels.ts'
+import { containerLabel, engineFields } from '../../src/api/container-labels.ts'
+import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
 import type { EndpointSpec } from '../../src/api/spec.ts'
 import { serviceWarnings } from '../../src/manager/control/service-warnings.ts'
 import { DirtyTasks } from '../../src/manager/orchestrator/task-dirty.ts'
@@ -106,7 +107,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
 
 t.test('every option has an example with the expected fields for the engine', async (t) => {
   t.same(
-    CONTAINER_OPTIONS.map(({ name }) => name),
+    CONTAINER_OPTIONS.map(({ label }) => label.replace(containerLabel(''), '')),
     Object.keys(EXAMPLES),
   )
   for (const [name, { value, fields, wrong }] of Object.entries(EXAMPLES)) {

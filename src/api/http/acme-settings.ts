@@ -3,7 +3,7 @@
 import type { ClusterSetting } from '../cluster-settings.ts'
 import { LEVELS } from '../feature-levels.ts'
 import type { SwarmSpec } from '../spec.ts'
-import { invalid, switchOf } from './route-values.ts'
+import { ACME_SERVER_NAMES, ACME_SERVERS, directoryOf } from './acme-servers.ts'
 
 const SERVER_LABEL = 'io.swarmctl.http.acme'
 const EMAIL_LABEL = 'io.swarmctl.http.acme.email'
@@ -11,20 +11,14 @@ export const TRUST_LABEL = 'io.swarmctl.http.acme.trust'
 export const DNS_HOOK_LABEL = 'io.swarmctl.http.acme.dns-hook'
 export const EAB_LABEL = 'io.swarmctl.http.acme.eab'
 
-const DIRECTORIES: ReadonlyMap<string, string> = new Map([
-  ['letsencrypt', 'https://acme-v02.api.letsencrypt.org/directory'],
-  ['letsencrypt-staging', 'https://acme-staging-v02.api.letsencrypt.org/directory'],
-])
-const SERVERS = 'off, letsencrypt, letsencrypt-staging, or the https URL of a directory'
-
 export const ACME_SETTINGS: readonly ClusterSetting[] = [
   {
     label: SERVER_LABEL,
     featureLevel: LEVELS.http,
     summary: 'the ACME server that issues web certificates; setting it accepts its terms',
     byDefault: 'off',
-    accepted: SERVERS,
-    examples: ['off', ...DIRECTORIES.keys()],
+    accepted: ACME_SERVERS,
+    examples: ['off', ...ACME_SERVER_NAMES],
     accepts: (value) => value === 'off' || directoryOf(value) !== undefined,
   },
   {
@@ -94,21 +88,9 @@ export function acmeSettings(spec: SwarmSpec | undefined, directory: string, eab
   }
 }
 
-/** The route option `acme`: on, off, or the URL of a directory. @throws {ValueError} */
-export function acmeOptionOf(text: string): boolean | string {
-  if (/^(on|off|true|false)$/i.test(text)) return switchOf(text)
-  const directory = directoryOf(DIRECTORIES.has(text.toLowerCase()) ? text.toLowerCase() : text)
-  if (directory === undefined) throw invalid('server', text, `must be on, ${SERVERS}`)
-  return directory
-}
-
 /** Whether browsers distrust the server's certificates. ACME does not tell, but the URLs of the public CAs do. */
 export function isStaging(directory: string): boolean {
   return /\bstaging\b|\.test-api\./i.test(directory)
-}
-
-function directoryOf(text: string): string | undefined {
-  return DIRECTORIES.get(text) ?? (/^https:\/\/[^\s@]{1,500}$/.test(text) && URL.canParse(text) ? text : undefined)
 }
 
 function isObjectName(text: string): boolean {

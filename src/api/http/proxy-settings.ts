@@ -1,10 +1,9 @@
 // The cluster's settings for the listeners of the proxy: who may speak for a client, and whether requests are logged.
 
-import { formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/cidr.ts'
 import type { ClusterSetting } from '../cluster-settings.ts'
 import { LEVELS } from '../feature-levels.ts'
 import type { SwarmSpec } from '../spec.ts'
-import { invalid, itemsOf, orElse } from './route-values.ts'
+import { sendersIn } from './route-values.ts'
 
 export const TRUSTED_PROXIES_LABEL = 'io.swarmctl.http.trusted-proxies'
 const CLIENT_HEADER_LABEL = 'io.swarmctl.http.trusted-proxies.header'
@@ -68,22 +67,6 @@ export const DEFAULT_PROXY_SETTINGS: ProxySettings = proxySettings(undefined)
 /** Whether the address of a connection may be another one than the client's. */
 export function hasFront({ trustedProxies, proxyProtocolFrom }: ProxySettings): boolean {
   return trustedProxies.length + proxyProtocolFrom.length > 0
-}
-
-/** Empty if any item is invalid. Published lists have a range in each line, which a shell turns into blanks. */
-export function sendersIn(text: string): readonly string[] {
-  const rangeOf = (item: string): string => {
-    const address = parseAddress(item)
-    const cidr = address
-      ? { family: address.family, base: address.value, prefix: widthOf(address.family) }
-      : parseCidr(item)
-    if (!cidr?.prefix) throw invalid('range', item, 'must be like 192.0.2.0/24')
-    return formatCidr(cidr)
-  }
-  return orElse(
-    () => itemsOf(text.replace(/\s+/g, ',')).map(rangeOf),
-    () => [],
-  )
 }
 
 /** The proxy overwrites the client's header, so it must not be one with another meaning. */

@@ -5,22 +5,11 @@ import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
 import type { Labels } from '../spec.ts'
 import { STACK_LABEL } from '../stack-plan.ts'
 import { ACCESS_OPTIONS, accessSteps, type GivenAccess, withoutHsts } from './access-labels.ts'
-import { acmeOptionOf } from './acme-settings.ts'
+import { acmeOptionOf } from './acme-servers.ts'
 import { fewHeaders, headerNameOf, headerValueOf } from './header-values.ts'
 import { type Header, type Route, type RouteOptions, routeUrl, type ServiceRoutes, UNAVAILABLE } from './route.ts'
-import {
-  folderOf,
-  hostOf,
-  invalid,
-  itemsOf,
-  nameOf,
-  numberOf,
-  orElse,
-  portOf,
-  requireName,
-  switchOf,
-  wordOf,
-} from './route-values.ts'
+import { type Address, addressOf, wwwTwin } from './route-address.ts'
+import { folderOf, hostOf, invalid, itemsOf, nameOf, numberOf, orElse, switchOf, wordOf } from './route-values.ts'
 
 export const HTTP_LABEL = 'io.swarmctl.http'
 export const STICKY_COOKIE = 'swarmctl_task'
@@ -53,7 +42,6 @@ const OPTIONS = {
 export const OPTION_NAMES: readonly string[] = [...Object.keys(OPTIONS), 'request-header.NAME', 'response-header.NAME']
 
 type Given = { readonly [Name in keyof typeof OPTIONS]?: ReturnType<(typeof OPTIONS)[Name]> } & GivenAccess
-type Address = Pick<Route, 'scheme' | 'host' | 'path' | 'port'>
 
 /** One invalid label gives no routes at all, because it may be the one that restricts access. */
 export function labelRoutes(labels: Labels = {}): ServiceRoutes {
@@ -125,29 +113,14 @@ function routesOf(text: string, given: Given): readonly Route[] {
   }
   for (const route of given.www ? [...routes.values()] : []) {
     const { scheme, host } = route
-    if (host.startsWith('*.')) continue
-    const twin = host.startsWith('www.') ? host.slice('www.'.length) : hostOf(`www.${host}`)
+    const twin = wwwTwin(host)
+    if (twin === undefined) continue
     const headers = route.steps.filter(({ kind }) => kind === 'headers')
     imply({ ...route, host: twin, steps: [...headers, { kind: 'redirect', scheme, host, permanent: true }] })
   }
   if (given.redirect === false)
     for (const route of [...routes.values()]) imply({ ...route, scheme: 'http', steps: withoutHsts(route.steps) })
   return [...routes.values()]
-}
-
-function addressOf(text: string): Address {
-  const [, scheme = 'https', host, early, path = '/', late] =
-    /^(?:(https?):\/\/)?([^/:]+)(?::(\d+))?(\/[^:]*)?(?::(\d+))?$/i.exec(text) ?? []
-  if (!host || (early && late)) throw invalid('route', text, 'must be [https://|http://]HOST[/path][:port]')
-  const port = early ?? late
-  const address: Address = {
-    scheme: scheme.toLowerCase() === 'http' ? 'http' : 'https',
-    host: hostOf(host),
-    path: folderOf(path),
-    port: port === undefined ? undefined : portOf(port),
-  }
-  if (address.scheme === 'https') requireName(address.host)
-  return address
 }
 
 function routeOf(address: Address, given: Given): Route {

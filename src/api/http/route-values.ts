@@ -2,7 +2,7 @@
 // brace, so none can become a placeholder in Caddy's configuration, such as {file./etc/passwd}.
 
 import { domainToASCII } from 'node:url'
-import { formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { formatAddress, formatCidr, parseAddress, parseCidr, widthOf } from '../../lib/cidr.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import type { User } from './route.ts'
 
@@ -106,4 +106,20 @@ export function usersOf(text: string): readonly User[] {
   })
   if (new Set(users.map(({ name }) => name)).size < users.length) throw new ValueError('a user is listed twice')
   return users
+}
+
+/** The ranges of proxies in front; empty if any item is invalid. Published lists have a range in each line, which a shell turns into blanks. */
+export function sendersIn(text: string): readonly string[] {
+  const rangeOf = (item: string): string => {
+    const address = parseAddress(item)
+    const cidr = address
+      ? { family: address.family, base: address.value, prefix: widthOf(address.family) }
+      : parseCidr(item)
+    if (!cidr?.prefix) throw invalid('range', item, 'must be like 192.0.2.0/24')
+    return formatCidr(cidr)
+  }
+  return orElse(
+    () => itemsOf(text.replace(/\s+/g, ',')).map(rangeOf),
+    () => [],
+  )
 }

@@ -1,7 +1,8 @@
 // Finds the settings that stand for the flags of Traefik's own service about proxies in front of it.
 
 import type { ContainerSpec } from '../spec.ts'
-import { PROXY_PROTOCOL_LABEL, sendersIn, TRUSTED_PROXIES_LABEL } from './proxy-settings.ts'
+import { PROXY_PROTOCOL_LABEL, TRUSTED_PROXIES_LABEL } from './proxy-settings.ts'
+import { sendersIn } from './route-values.ts'
 
 const OPTIONS = { forwardedHeaders: TRUSTED_PROXIES_LABEL, proxyProtocol: PROXY_PROTOCOL_LABEL } as const
 

@@ -1,7 +1,8 @@
 // Warnings about valid service specs that may not do what the user expects.
 
-import { CONTAINER_LABEL_PREFIX, powerfulLabel } from '../../api/container-labels.ts'
+import { powerfulLabel } from '../../api/container-labels.ts'
 import { addressesOfPort, isLoopback6, portName } from '../../api/publish-addresses.ts'
+import { CONTAINER_LABEL_PREFIX } from '../../api/settings/containers.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../api/volumes/labels.ts'

@@ -2,7 +2,8 @@
 // settings. `docker stack deploy` always ignores them.
 
 import { allowsHostAccess, HOST_ACCESS_LABEL } from '../../../api/cluster-settings.ts'
-import { CONTAINER_LABEL_PREFIX, powerfulLabel } from '../../../api/container-labels.ts'
+import { powerfulLabel } from '../../../api/container-labels.ts'
+import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import type { Labels, SwarmSpec } from '../../../api/spec.ts'
 import type { WantedService } from '../../../api/stack-plan.ts'
 import type { ServiceJson } from '../../docker/api-types.ts'

@@ -1,4 +1,4 @@
-// Parsers for the values of the labels in container-labels.ts. Each parser returns undefined for an invalid value.
+// Parsers for the values of the labels in containers.ts. Each parser returns undefined for an invalid value.
 
 /**
  * Fields that a label sets in the body of the engine's POST /containers/create. `config` contains fields of the top
@@ -172,4 +172,10 @@ export function isUnconfined(option: string): boolean {
 export function securityOptions(value: string): EngineFields | undefined {
   const options = texts(value)
   return options?.every((option) => SECURITY_OPTION.test(option)) ? { host: { SecurityOpt: options } } : undefined
+}
+
+/** The engine passes other options to mount(2), among them `dev`, `bind` and those for propagation. */
+export function isPlainTmpfs(options: string): boolean {
+  const plain = /^(?:|r[ow]|(?:no)?exec|nosuid|nodev|noatime|(?:size|mode|uid|gid|nr_inodes)=\w+%?)$/
+  return options.split(',').every((option) => plain.test(option))
 }

@@ -1,0 +1,182 @@
+// The settings of the cluster, except those of its HTTP proxy.
+
+import { isAgeRecipient } from '../../lib/age-recipient.ts'
+import { overlaps, parseCidr } from '../../lib/cidr.ts'
+import { durationMs } from '../../lib/go-text/units.ts'
+import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX } from '../defaults.ts'
+import { LEVELS } from '../feature-levels.ts'
+import {
+  DEFAULT_NODE_RANGES,
+  ENTRY_ADDRESS_LABEL,
+  ENTRY_BYTE_MAX,
+  fitsRange,
+  isEntryAddress,
+  isNodeSubnet,
+  NODE_SUBNET_LABEL,
+  NODE_SUBNET_PREFIXES,
+  PRIVATE_SPACE,
+  RESERVED_RANGES,
+  type ReservedRange,
+  subnetWithin,
+  UNROUTED_SPACE,
+} from '../node-ranges.ts'
+import { flag, formatOf, numberFrom, oneOf, textThat } from './formats.ts'
+import { type Format, rowMaker, type Setting } from './setting.ts'
+
+export const MAX_REBALANCE_AT_ONCE = 100
+const MINUTE_MS = 60_000
+
+const row = rowMaker({ scopes: ['cluster'], level: LEVELS.basics })
+
+const LOOSE_DURATIONS: NonNullable<Setting['newerValues']> = {
+  level: LEVELS.looseDurations,
+  // such as `.5h` and `+1h`
+  has: (_, text) => durationMs(text) !== undefined && !/^(?:0|(?:\d+(?:\.\d+)?[^\d.]+)+)$/.test(text),
+}
+
+export const CLUSTER = {
+  rebalance: row({
+    label: 'io.swarmctl.rebalance',
+    help: 'whether tasks move to a node that joins, or returns from being down, drained or paused; tasks with data on their node never do',
+    format: oneOf('off', 'on-join'),
+    byDefault: 'off',
+  }),
+  rebalanceAfter: row({
+    label: 'io.swarmctl.rebalance.after',
+    help: 'how long such a node must be ready before tasks move',
+    format: formatOf('a duration such as 10s or 5m', ['10s', '30s', '5m'], durationMs),
+    byDefault: '30s',
+    newerValues: LOOSE_DURATIONS,
+  }),
+  rebalanceAtOnce: row({
+    label: 'io.swarmctl.rebalance.at-once',
+    help: 'how many tasks of the cluster rebalancing moves at the same time',
+    format: numberFrom(1, MAX_REBALANCE_AT_ONCE, /^\d{1,3}$/, ['1', '2', '5']),
+    byDefault: '1',
+  }),
+  taskSocket: row({
+    label: 'io.swarmctl.task-docker-socket',
+    help: 'which Docker API a service gets when it binds /var/run/docker.sock',
+    format: oneOf('swarmd', 'engine'),
+    byDefault: 'swarmd',
+  }),
+  hostAccess: row({
+    label: 'io.swarmctl.host-access',
+    help: 'whether services may be privileged, use devices of the node, or share its namespaces',
+    format: oneOf('refuse', 'allow'),
+    byDefault: 'refuse',
+  }),
+  cleanUp: row({
+    label: 'io.swarmctl.clean-up',
+    help: 'when nodes remove unused images, and stopped containers that are not the cluster’s',
+    format: offOrMinutes('off, or the time since their last use, at least 1m (for example 24h)', ['24h', '168h']),
+    byDefault: 'off',
+    newerValues: LOOSE_DURATIONS,
+  }),
+  cleanUpOnPressure: row({
+    label: 'io.swarmctl.clean-up.on-pressure',
+    help: 'whether a node that is short of disk removes them after 10 minutes, also if clean-up is off',
+    format: flag('true', 'false'),
+    byDefault: 'false',
+  }),
+  backupEvery: row({
+    label: 'io.swarmctl.backup.every',
+    help: 'how often each manager writes a backup of the cluster; needs backup.to and backup.recipient',
+    format: offOrMinutes('off, or a duration of at least 1m (as 6h)', ['1h', '6h', '24h']),
+    byDefault: 'off',
+    level: LEVELS.scheduledBackups,
+  }),
+  backupTo: row({
+    label: 'io.swarmctl.backup.to',
+    help: 'the folder on each manager that backups are written to',
+    format: textThat(
+      'an absolute path',
+      ['/var/backups/swarm'],
+      (text) => text.startsWith('/') && !text.includes('\0') && !text.split('/').includes('..'),
+    ),
+    level: LEVELS.scheduledBackups,
+  }),
+  backupKeep: row({
+    label: 'io.swarmctl.backup.keep',
+    help: 'how many backups each manager keeps',
+    format: numberFrom(1, 10_000, /^[1-9]\d{0,4}$/, ['7', '28']),
+    byDefault: '28',
+    level: LEVELS.scheduledBackups,
+  }),
+  backupRecipient: row({
+    label: 'io.swarmctl.backup.recipient',
+    help: 'the age key that backups are sealed for',
+    format: textThat('the public half of an age key ("age1…", 62 characters)', [], isAgeRecipient),
+    level: LEVELS.scheduledBackups,
+  }),
+}
+
+export const ADDRESS_RANGES = {
+  ingressSubnet: row({
+    label: 'io.swarmctl.ingress-subnet',
+    help: 'the subnet of the ingress network, in which each node has a block',
+    format: textThat(
+      `an IPv4 subnet of /8 to /${INGRESS_PREFIX_MAX} of private or shared addresses (${UNROUTED_SPACE.join(', ')}) outside of ${DEFAULT_NODE_RANGES.subnet}, as ${DEFAULT_INGRESS_SUBNET}`,
+      [DEFAULT_INGRESS_SUBNET, '172.31.0.0/16'],
+      isIngressSubnet,
+    ),
+    unset: firstFree(DEFAULT_INGRESS_SUBNET),
+    later:
+      'remove the network with `swarmctl network rm ingress`, and create it again with `swarmctl network create -d overlay --ingress --subnet SUBNET ingress`',
+  }),
+  nodeSubnet: row({
+    label: NODE_SUBNET_LABEL,
+    help: 'the subnet that each node uses for its containers’ way out and for WireGuard',
+    format: textThat(
+      `an IPv4 subnet of /${NODE_SUBNET_PREFIXES.min} to /${NODE_SUBNET_PREFIXES.max} of private or shared addresses (${UNROUTED_SPACE.join(', ')})`,
+      [DEFAULT_NODE_RANGES.subnet, '10.238.0.0/15'],
+      isNodeSubnet,
+    ),
+    unset: firstFree(DEFAULT_NODE_RANGES.subnet),
+    level: LEVELS.nodeRanges,
+  }),
+  entryAddress: row({
+    label: ENTRY_ADDRESS_LABEL,
+    help: 'the address to which each host redirects published ports',
+    format: textThat(
+      `a private IPv4 address (${PRIVATE_SPACE.join(', ')}) that ends in 1 to ${ENTRY_BYTE_MAX}`,
+      [DEFAULT_NODE_RANGES.entryAddress, '10.237.254.77'],
+      isEntryAddress,
+    ),
+    unset: firstFree(DEFAULT_NODE_RANGES.entryAddress),
+    level: LEVELS.nodeRanges,
+  }),
+  ...Object.fromEntries(RESERVED_RANGES.map((range) => [range.field, reservedRange(range)])),
+}
+
+function reservedRange(range: ReservedRange): Setting<string> {
+  const { label, summary, field, prefix, space, others, except } = range
+  return row({
+    label,
+    help: summary,
+    format: textThat(
+      `a /${prefix} of ${space} in its shortest notation, as ${others[0]}${except.length > 0 ? `, but not ${except.join(', ')}` : ''}`,
+      [DEFAULT_NODE_RANGES[field], ...others],
+      (text) => fitsRange(range, text),
+    ),
+    unset: firstFree(DEFAULT_NODE_RANGES[field]),
+    level: LEVELS.reservedRanges,
+  })
+}
+
+function firstFree(range: string): string {
+  return `${range}, or another one if the first node has a route there`
+}
+
+function offOrMinutes(accepted: string, examples: readonly string[]): Format<number | 'off'> {
+  return formatOf(accepted, ['off', ...examples], (text) => {
+    const givenMs = durationMs(text) ?? 0
+    return text === 'off' ? text : givenMs >= MINUTE_MS ? givenMs : undefined
+  })
+}
+
+function isIngressSubnet(text: string): boolean {
+  const cidr = subnetWithin(text, UNROUTED_SPACE)
+  const own = parseCidr(DEFAULT_NODE_RANGES.subnet)
+  return cidr !== undefined && own !== undefined && cidr.prefix <= INGRESS_PREFIX_MAX && !overlaps(own, cidr)
+}

@@ -1,0 +1,59 @@
+// What it takes to set a label: a role, the right to what it names, and a feature level.
+
+import type { Role } from '../people/rights.ts'
+import type { Labels, ServiceSpec } from '../spec.ts'
+import { type Reference, type Scope, validValue } from './setting.ts'
+import { settingOf } from './table.ts'
+
+export interface ScopedLabels {
+  readonly scope: Scope
+  readonly labels: Labels
+}
+
+/** All places in which a service's spec has labels. */
+export function labelsOfService({ Labels = {}, TaskTemplate }: ServiceSpec): readonly ScopedLabels[] {
+  const { Labels: ofContainers = {}, Mounts = [] } = TaskTemplate?.ContainerSpec ?? {}
+  return [
+    { scope: 'service', labels: Labels },
+    { scope: 'container', labels: ofContainers },
+    ...Mounts.map(({ VolumeOptions }): ScopedLabels => ({ scope: 'volume', labels: VolumeOptions?.Labels ?? {} })),
+  ]
+}
+
+/**
+ * The least role that may set the label to this text; undefined for a label that is not ours. An unknown name or an invalid value is for
+ * admins, because another version may give it a meaning.
+ */
+export function roleFor(scope: Scope, label: string, text: string): Role | undefined {
+  if (!/^io\.swarmctl[.-]/i.test(label)) return undefined
+  const setting = settingOf(scope, label)
+  if (!setting || scope === 'cluster') return 'admin'
+  const value = validValue(setting, label, text)
+  return value === undefined || setting.adminValues?.has(value, text) ? 'admin' : setting.role
+}
+
+/** Everything that the valid labels name. Routes from Traefik's labels are not included. */
+export function referencesIn(scope: Scope, labels: Labels = {}): readonly (Reference & { readonly label: string })[] {
+  return Object.entries(labels).flatMap(([label, text]) => {
+    const setting = settingOf(scope, label)
+    const value = setting?.references && validValue(setting, label, text)
+    const found = value === undefined ? [] : (setting?.references?.(value, label, labels) ?? [])
+    return found.map((reference) => ({ ...reference, label }))
+  })
+}
+
+/** The feature level that the label needs, and how a refusal names it; undefined for an unknown label. */
+export function levelFor(
+  scope: Scope,
+  label: string,
+  text: string,
+): { readonly level: number; readonly what: string } | undefined {
+  const setting = settingOf(scope, label)
+  if (!setting) return undefined
+  const { level, newerValues } = setting
+  const value = newerValues && validValue(setting, label, text)
+  const what = `label ${label}`
+  return value !== undefined && newerValues?.has(value, text)
+    ? { level: newerValues.level, what: newerValues.name ?? what }
+    : { level, what }
+}

@@ -1,0 +1,148 @@
+// The settings of a service, except its routes, its container options and its volumes.
+
+import { ValueError } from '../../lib/go-text/strconv.ts'
+import { durationMs } from '../../lib/go-text/units.ts'
+import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
+import { LEVELS } from '../feature-levels.ts'
+import { MAX_ADDRESSES, PUBLISH_LABEL_PREFIX, publishProblem, TARGET_LABEL_PREFIX } from '../publish-addresses.ts'
+import { networkOfLabel, parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
+import { formatOf, oneOf } from './formats.ts'
+import { type Format, rowMaker } from './setting.ts'
+
+export const MAX_DRAIN_MS = 3_600_000
+
+interface LocalPort {
+  readonly published: number
+  /** undefined: all protocols */
+  readonly protocol: string | undefined
+}
+
+const row = rowMaker({ scopes: ['service'], level: LEVELS.basics })
+
+const LONG_DURATION: Format<number> = {
+  accepted: 'a duration',
+  examples: ['0s', '90s', '5m'],
+  parse: (text) => durationOf(text, '90s, 5m or 1m30s'),
+}
+
+const NODE_ADDRESSES: Format<string> = {
+  accepted: `at most ${MAX_ADDRESSES} addresses, subnets or interfaces of nodes, separated by commas`,
+  examples: ['127.0.0.1'],
+  parse(text, label) {
+    const problem = publishProblem(label, text)
+    if (problem !== undefined) throw new ValueError(problem)
+    return text
+  },
+}
+
+export const SERVICE = {
+  drain: row({
+    label: 'io.swarmctl.drain',
+    help: 'how long a stopping task may finish its open connections',
+    format: { accepted: 'a duration of at most 1h', examples: ['0s', '2s', '30s'], parse: drainOf },
+    byDefault: '2s',
+    role: 'deployer',
+  }),
+  affinity: row({
+    label: 'io.swarmctl.affinity',
+    help: 'whether all connections from one client address go to the same task',
+    format: oneOf('client', 'none'),
+    byDefault: 'none',
+    role: 'deployer',
+  }),
+  preferLocal: row({
+    label: 'io.swarmctl.prefer-local',
+    help: 'the published ports whose connections stay on the node where they enter, if it has a task',
+    format: formatOf('true, false or published ports such as 8080,5353/udp', ['true', 'false'], localPortsOf),
+    byDefault: 'false',
+    role: 'deployer',
+  }),
+  progressDeadline: row({
+    label: 'io.swarmctl.update.progress-deadline',
+    help: 'an update fails if a new task does not run within this time; 0s: no limit',
+    format: LONG_DURATION,
+    byDefault: '0s',
+    role: 'deployer',
+  }),
+  restartMaxDelay: row({
+    label: 'io.swarmctl.restart.max-delay',
+    help: 'the longest delay between restarts of a failing task; 0s: the delay does not grow, as in Docker',
+    format: LONG_DURATION,
+    byDefault: '5m',
+    role: 'deployer',
+  }),
+  pullPolicy: row({
+    label: 'io.swarmctl.pull-policy',
+    help: 'when a node asks the registry for the image',
+    format: oneOf('always', 'missing', 'never'),
+    byDefault: 'always',
+    role: 'deployer',
+    // Without the registry's check, a task could run a private image that the node has pulled for another stack.
+    adminValues: { name: 'missing and never', has: (policy) => policy !== 'always' },
+  }),
+  dependsOn: row({
+    label: DEPENDS_ON_LABEL,
+    help: 'the services that the first tasks wait for',
+    format: formatOf(
+      `NAME:started, NAME:healthy or NAME:completed, separated by commas, ${MAX_DEPENDENCIES} at most`,
+      [],
+      parseDependencies,
+    ),
+    role: 'deployer',
+    references: (all) => all.map(({ service }) => ({ kind: 'service', name: service })),
+  }),
+  publishTarget: row({
+    label: `${TARGET_LABEL_PREFIX}PORT/PROTOCOL`,
+    pattern: /^io\.swarmctl\.publish\.target-/,
+    help: 'where a port is published whose number the cluster chooses; PORT is the container’s',
+    format: NODE_ADDRESSES,
+    unset: 'all addresses',
+    level: LEVELS.targetAddresses,
+    role: 'deployer',
+  }),
+  publish: row({
+    label: `${PUBLISH_LABEL_PREFIX}PORT/PROTOCOL`,
+    pattern: /^io\.swarmctl\.publish\.(?!target-)/,
+    help: 'where the port with this number is published',
+    format: NODE_ADDRESSES,
+    unset: 'all addresses',
+    level: LEVELS.publishAddresses,
+    role: 'deployer',
+  }),
+  staticAddress: row({
+    label: staticAddressLabel('NETWORK'),
+    pattern: STATIC_ADDRESS_LABELS,
+    help: 'the service’s virtual addresses on this network',
+    format: formatOf(
+      'an IPv4 address, an IPv6 address, or one of each with a comma between them',
+      [],
+      parseStaticAddresses,
+    ),
+    unset: 'free addresses',
+    level: LEVELS.publishAddresses,
+    role: 'deployer',
+    references: (_, label) => [{ kind: 'network', name: networkOfLabel(label) ?? '' }],
+  }),
+}
+
+function durationOf(text: string, samples: string): number {
+  const givenMs = durationMs(text)
+  if (givenMs === undefined) throw new ValueError(`invalid duration ${JSON.stringify(text)}: write it like ${samples}`)
+  return givenMs
+}
+
+function drainOf(text: string): number {
+  const drainMs = durationOf(text, '500ms, 2s or 1m30s')
+  if (drainMs > MAX_DRAIN_MS) throw new ValueError(`${JSON.stringify(text)} is longer than 1h`)
+  return drainMs
+}
+
+function localPortsOf(text: string): boolean | readonly LocalPort[] | undefined {
+  if (text === 'true' || text === 'false') return text === 'true'
+  const ports = text.split(',').map((part): LocalPort | undefined => {
+    const match = /^\s*(\d{1,5})(?:\/(tcp|udp|sctp))?\s*$/.exec(part)
+    const published = Number(match?.[1] ?? 0)
+    return match && published >= 1 && published <= 65_535 ? { published, protocol: match[2] } : undefined
+  })
+  return ports.every((port) => port !== undefined) ? ports : undefined
+}

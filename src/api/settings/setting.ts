@@ -1,0 +1,128 @@
+// A setting is a label that swarmctl gives a meaning. Docker's specs have no fields for our features, and Docker's clients keep all
+// labels when they change a spec.
+
+import { ValueError } from '../../lib/go-text/strconv.ts'
+import type { Role } from '../people/rights.ts'
+import type { Labels } from '../spec.ts'
+
+export const SETTING_PREFIX = 'io.swarmctl.'
+
+/** What carries a label. `volume` includes the volume options of a mount; `endpoint` is a container's attachment to a network. */
+export type Scope =
+  | 'cluster'
+  | 'service'
+  | 'container'
+  | 'volume'
+  | 'network'
+  | 'endpoint'
+  | 'node'
+  | 'secret'
+  | 'config'
+
+export interface Format<T> {
+  /** the valid values, in words */
+  readonly accepted: string
+  /** valid values, for shell completion */
+  readonly examples: readonly string[]
+  /** @throws {ValueError} */
+  parse(text: string, label: string): T
+}
+
+/** Something that a label names, and that may belong to another stack. */
+export interface Reference {
+  /** `host`: a host name that the service would serve. `server`: the host in a URL that the proxy would ask, which may be a service. */
+  readonly kind: 'secret' | 'config' | 'service' | 'network' | 'host' | 'server'
+  /** as written: not yet resolved within the stack */
+  readonly name: string
+}
+
+export interface Setting<T = unknown> {
+  /** In a family of labels, a word in capitals stands for the part that varies. */
+  readonly label: string
+  /** the labels of a family, or further spellings of one label */
+  readonly pattern?: RegExp
+  readonly scopes: readonly Scope[]
+  /** one line */
+  readonly help: string
+  readonly format: Format<T>
+  /** the value that applies without the label */
+  readonly byDefault?: string
+  /** what applies without the label, in words, where `byDefault` cannot say it or is not the whole truth */
+  readonly unset?: string
+  /** the feature level from which all managers know the label */
+  readonly level: number
+  /** values that need a higher level; `name` is how a refusal names them */
+  readonly newerValues?: {
+    readonly level: number
+    readonly name?: string
+    has(value: NoInfer<T>, text: string): boolean
+  }
+  /** the least role that may set it; labels of the cluster are always for admins */
+  readonly role: Role
+  /** values that are for admins, although `role` is lower */
+  readonly adminValues?: { readonly name: string; has(value: NoInfer<T>, text: string): boolean }
+  /** the values that give a container access to its node, which only a cluster with host-access=allow accepts */
+  readonly needsHostAccess?: true | ((text: string) => boolean)
+  /** @param labels all labels of the same object */
+  references?(value: T, label: string, labels: Labels): readonly Reference[]
+  /** It keeps clients out of a route, so the route is open if the name is mistyped. */
+  readonly guards?: true
+  /** Only `swarm init` accepts it. The text says how to make the change later. */
+  readonly later?: string
+  /** A program of ours writes it, so completion does not offer it. */
+  readonly writer?: 'swarmd' | 'swarmctl'
+}
+
+export interface DefaultedSetting<T> extends Setting<T> {
+  readonly byDefault: string
+}
+
+export type ValueOf<S> = S extends Setting<infer T> ? T : never
+
+type Common = Pick<Setting, 'scopes' | 'level'>
+type Row<T> = Omit<Setting<T>, keyof Common | 'role'> & Partial<Pick<Setting, keyof Common | 'role'>>
+
+export interface RowMaker {
+  <T>(row: Row<T> & { readonly byDefault: string }): DefaultedSetting<T>
+  <T>(row: Row<T>): Setting<T>
+}
+
+/** Makes the rows of one topic. A row that names no role is for admins. */
+export function rowMaker(common: Common): RowMaker {
+  return (<T>(row: Row<T>): Setting<T> => ({ role: 'admin', ...common, ...row })) as RowMaker
+}
+
+const defaults = new WeakMap<Setting, unknown>()
+
+/** The API refuses invalid values, but another version may have stored one. Such a label counts as absent. */
+export function settingValue<T>(setting: DefaultedSetting<T>, labels: Labels | undefined): T
+export function settingValue<T>(setting: Setting<T>, labels: Labels | undefined): T | undefined
+export function settingValue<T>(setting: Setting<T>, labels: Labels | undefined): T | undefined {
+  const { label, byDefault, format } = setting
+  const text = labels?.[label]
+  const given = text === undefined ? undefined : validValue(setting, label, text)
+  if (given !== undefined || byDefault === undefined) return given
+  if (!defaults.has(setting)) defaults.set(setting, format.parse(byDefault, label))
+  return defaults.get(setting) as T
+}
+
+/** undefined if the text is invalid */
+export function validValue<T>({ format }: Setting<T>, label: string, text: string): T | undefined {
+  try {
+    return format.parse(text, label)
+  } catch (error) {
+    if (error instanceof ValueError) return undefined
+    throw error
+  }
+}
+
+/** Why the text is invalid; undefined if it is valid. */
+export function valueProblem({ format }: Setting, label: string, text: string): string | undefined {
+  try {
+    format.parse(text, label)
+    return undefined
+  } catch (error) {
+    if (error instanceof ValueError) return error.message
+    throw error
+  }
+}

@@ -1,0 +1,48 @@
+// The table of all settings. Validation, feature levels, roles, warnings, shell completion and docs/settings.md come from it.
+
+import { groupBy } from '../../lib/group-by.ts'
+import { ADDRESS_RANGES, CLUSTER } from './cluster.ts'
+import { CONTAINER_OPTIONS } from './containers.ts'
+import { PROXY } from './proxy.ts'
+import { HTTP_LABEL, ROUTE_HEADERS, ROUTE_OPTIONS, ROUTES } from './routes.ts'
+import { SERVICE } from './services.ts'
+import type { Scope, Setting } from './setting.ts'
+import { VOLUME } from './volumes.ts'
+import { WRITTEN } from './written.ts'
+
+export const TOPICS = {
+  cluster: Object.values(CLUSTER),
+  ranges: Object.values(ADDRESS_RANGES),
+  proxy: Object.values(PROXY),
+  services: Object.values(SERVICE),
+  routes: [ROUTES, ...Object.values(ROUTE_OPTIONS), ...Object.values(ROUTE_HEADERS)],
+  containers: CONTAINER_OPTIONS,
+  volumes: Object.values(VOLUME),
+  written: WRITTEN,
+} satisfies Record<string, readonly Setting[]>
+
+export const SETTINGS: readonly Setting[] = Object.values<readonly Setting[]>(TOPICS).flat()
+
+const BY_LABEL = groupBy(SETTINGS, ({ label }) => label)
+const FAMILIES = SETTINGS.filter(({ pattern }) => pattern)
+
+/** The settings that users write in this scope. */
+export function settingsIn(scope: Scope): readonly Setting[] {
+  return SETTINGS.filter(({ scopes, writer }) => scopes.includes(scope) && !writer)
+}
+
+/** The rows with this label, in any scope. */
+export function settingsNamed(label: string): readonly Setting[] {
+  return BY_LABEL.get(label) ?? FAMILIES.filter(({ pattern }) => pattern?.test(label))
+}
+
+/** The row that gives the label its meaning in this scope; undefined if it has none there. */
+export function settingOf(scope: Scope, label: string): Setting | undefined {
+  const name = scope === 'service' && isRouteOption(label) ? HTTP_LABEL + label.slice(HTTP_LABEL.length) : label
+  return settingsNamed(name).find(({ scopes }) => scopes.includes(scope))
+}
+
+/** The proxy reads this prefix in any letter case, so that a slip there cannot turn a guard off. */
+export function isRouteOption(label: string): boolean {
+  return label.slice(0, HTTP_LABEL.length + 1).toLowerCase() === `${HTTP_LABEL}.`
+}

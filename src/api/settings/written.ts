@@ -1,0 +1,60 @@
+// The labels and driver options that swarmd and swarmctl write themselves.
+
+import { LEVELS } from '../feature-levels.ts'
+import { ACCESS_LABEL_PREFIX } from '../remote-access.ts'
+import { VERSION_OF_LABEL } from '../stack-plan.ts'
+import { ANY_TEXT } from './formats.ts'
+import { rowMaker, type Scope, type Setting } from './setting.ts'
+
+const row = rowMaker({ scopes: [], level: LEVELS.basics })
+
+export const WRITTEN: readonly Setting[] = [
+  row({
+    label: `${ACCESS_LABEL_PREFIX}NAME`,
+    pattern: /^io\.swarmctl-access\./,
+    scopes: ['cluster'],
+    help: 'a certificate that has remote access',
+    format: ANY_TEXT,
+    writer: 'swarmctl',
+  }),
+  ...(['secret', 'config'] as const).map((kind) =>
+    row({
+      label: VERSION_OF_LABEL,
+      scopes: [kind],
+      help: `the ${kind}’s name in the stack file, after a change of its contents has given it another name`,
+      format: ANY_TEXT,
+      role: 'deployer',
+      // Routes that name the original use this object instead.
+      references: (name) => [{ kind, name }],
+      writer: 'swarmctl',
+    }),
+  ),
+  row({
+    label: 'io.swarmctl.data.SERVICE',
+    pattern: /^io\.swarmctl\.data\../s,
+    scopes: ['node'],
+    help: 'the node has data of this service, whose constraint names the label after an import or export',
+    format: ANY_TEXT,
+    writer: 'swarmctl',
+  }),
+  own('io.swarmctl.kept-from', ['volume'], 'the original name of a volume that holds replaced data'),
+  own(
+    'io.swarmctl.node',
+    ['container', 'volume', 'network'],
+    'the object’s node, in listings of the whole cluster; images have it too',
+  ),
+  own('io.swarmctl.networks', ['container'], 'how many networks the container needs before it may start'),
+  own('io.swarmctl.name-server', ['container'], 'the name server that swarmd has added to a plain container'),
+  own('io.swarmctl.ports', ['container', 'endpoint'], 'the container’s host-mode ports'),
+  own('io.swarmctl.network.id', ['network'], 'the cluster network that a network of the engine belongs to'),
+  own('io.swarmctl.network.vni', ['network'], 'the network’s VXLAN id'),
+  own('io.swarmctl.network.gateway', ['network'], 'whether containers have their default route on the network'),
+  own('io.swarmctl.dns', ['endpoint'], 'the container’s own name servers'),
+  own('io.swarmctl.others', ['endpoint'], 'which other kind of network the container is on'),
+  own('io.swarmctl.replies', ['endpoint'], 'that swarmd routes the replies to the ingress network'),
+  own('io.swarmctl.siblings', ['endpoint'], 'how many cluster networks the container joins when it starts'),
+]
+
+function own(label: string, scopes: readonly Scope[], help: string): Setting {
+  return row({ label, scopes, help, format: ANY_TEXT, writer: 'swarmd' })
+}
