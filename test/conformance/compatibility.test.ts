@@ -5,11 +5,11 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { CLUSTER_SETTINGS } from '../../src/api/cluster-settings.ts'
 import { OPTION_NAMES } from '../../src/api/http/route-labels.ts'
 import { PUBLISH_LABEL_PREFIX } from '../../src/api/publish-addresses.ts'
 import { ACCESS_LABEL_PREFIX } from '../../src/api/remote-access.ts'
 import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
+import { settingsIn } from '../../src/api/settings/table.ts'
 import { staticAddressLabel } from '../../src/api/static-addresses.ts'
 import type { Decoder } from '../../src/api/validation/decode.ts'
 import {
@@ -299,7 +299,7 @@ t.test('labels are those in the source', async (t) => {
   )
   const known = [
     ...written,
-    ...CLUSTER_SETTINGS.map(({ label }) => label),
+    ...settingsIn('cluster').map(({ label }) => label),
     ...CONTAINER_OPTIONS.map(({ label }) => label),
     `${PUBLISH_LABEL_PREFIX}PORT/PROTOCOL`,
     staticAddressLabel('NETWORK'),

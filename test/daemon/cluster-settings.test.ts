@@ -2,7 +2,7 @@
 // stored one never blocks an unrelated command.
 
 import t from 'tap'
-import { CLUSTER_SETTINGS } from '../../src/api/cluster-settings.ts'
+import { settingsIn } from '../../src/api/settings/table.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { newAgeKey } from '../../src/lib/age-file.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
@@ -51,7 +51,8 @@ t.test('a setting is refused until every manager knows it', async (t) => {
 
 t.test('each level has only the settings that its released managers know', (t) => {
   const upTo = (level: number): string =>
-    CLUSTER_SETTINGS.filter(({ featureLevel }) => featureLevel <= level)
+    settingsIn('cluster')
+      .filter((setting) => setting.level <= level)
       .map(({ label }) => label.replace('io.swarmctl.', ''))
       .join(' ')
   t.equal(

@@ -1,8 +1,9 @@
 // Networks, virtual addresses and the addresses of tasks in the store.
 
 import t from 'tap'
-import { clusterSettingProblem, INGRESS_SUBNET_LABEL } from '../../src/api/cluster-settings.ts'
+import { clusterSettingProblem } from '../../src/api/cluster-settings.ts'
 import { type Network, type Task, taskName } from '../../src/api/objects.ts'
+import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
 import { blockOf } from '../../src/lib/address-block.ts'
 import {
   addressCount,
@@ -105,7 +106,7 @@ t.test('subnets come from the pools and avoid the requested ones', async (t) => 
 
 t.test('the ingress network avoids the first host’s routes, or has the requested subnet', async (t) => {
   const made = (routes: string[], told?: string) => {
-    const spec = { Name: 'default', Labels: told === undefined ? {} : { [INGRESS_SUBNET_LABEL]: told } }
+    const spec = { Name: 'default', Labels: told === undefined ? {} : { [ADDRESS_RANGES.ingressSubnet.label]: told } }
     const network = ingressNetwork({ cluster: aCluster({ spec }), id: 'ingress0', wallMs: 0, routes })
     return network.allocated?.subnets.map(({ subnet }) => subnet).join()
   }
@@ -122,15 +123,15 @@ t.test('the ingress network avoids the first host’s routes, or has the request
       'label io.swarmctl.ingress-subnet: 172.31.0.0/16 overlaps with the route 172.31.9.0/24 of this host: containers could not reach the addresses behind it',
   })
   for (const good of ['100.64.0.0/11', '10.9.8.0/24', '10.0.0.0/8', '198.18.0.0/16', '192.168.0.0/16'])
-    t.equal(clusterSettingProblem({ [INGRESS_SUBNET_LABEL]: good }), undefined, good)
+    t.equal(clusterSettingProblem({ [ADDRESS_RANGES.ingressSubnet.label]: good }), undefined, good)
   const bad = ['', 'x', '8.8.0.0/16', '10.0.0.1/16', '10.0.0.0/25', '100.64.0.0/10', '100.97.0.0/16', 'fd00::/64']
   for (const one of bad)
-    t.match(clusterSettingProblem({ [INGRESS_SUBNET_LABEL]: one }), /must be an IPv4 subnet of/, one)
+    t.match(clusterSettingProblem({ [ADDRESS_RANGES.ingressSubnet.label]: one }), /must be an IPv4 subnet of/, one)
 })
 
 t.test('a new ingress network gets the configured subnet, and no other network does', async (t) => {
   const bench = new AllocatorBench()
-  const spec = { Name: 'default', Labels: { [INGRESS_SUBNET_LABEL]: '10.0.0.0/16' } }
+  const spec = { Name: 'default', Labels: { [ADDRESS_RANGES.ingressSubnet.label]: '10.0.0.0/16' } }
   bench.apply([
     {
       kind: 'update',

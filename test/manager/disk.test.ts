@@ -1,15 +1,11 @@
 // Managers and nodes with little disk space: which requests are refused, who leads, where tasks go, and what a clean-up may remove.
 
 import t from 'tap'
-import {
-  CLEAN_UP_LABEL,
-  CLEAN_UP_ON_PRESSURE_LABEL,
-  cleanUpOf,
-  clusterSettingProblem,
-} from '../../src/api/cluster-settings.ts'
+import { cleanUpOf, clusterSettingProblem } from '../../src/api/cluster-settings.ts'
 import type { DiskPressure } from '../../src/api/disk-pressure.ts'
 import { httpStatus } from '../../src/api/error-status.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
+import { CLUSTER } from '../../src/api/settings/cluster.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -207,14 +203,14 @@ t.test('the scheduler avoids a node with disk pressure and reports the reason', 
 
 t.test('the clean-up has defaults and limits', (t) => {
   t.same(cleanUpOf(undefined), { afterMs: undefined, onPressure: false })
-  const labels = { [CLEAN_UP_LABEL]: '24h', [CLEAN_UP_ON_PRESSURE_LABEL]: 'true' }
+  const labels = { [CLUSTER.cleanUp.label]: '24h', [CLUSTER.cleanUpOnPressure.label]: 'true' }
   t.equal(clusterSettingProblem(labels), undefined)
   t.same(cleanUpOf({ Labels: labels }), { afterMs: 86_400_000, onPressure: true })
-  t.same(cleanUpOf({ Labels: { [CLEAN_UP_LABEL]: 'off' } }), { afterMs: undefined, onPressure: false })
+  t.same(cleanUpOf({ Labels: { [CLUSTER.cleanUp.label]: 'off' } }), { afterMs: undefined, onPressure: false })
   for (const wrong of ['', 'on', '5', '30s', '-1h']) {
-    t.match(clusterSettingProblem({ [CLEAN_UP_LABEL]: wrong }), /must be off, or the time since/, wrong)
+    t.match(clusterSettingProblem({ [CLUSTER.cleanUp.label]: wrong }), /must be off, or the time since/, wrong)
   }
-  t.match(clusterSettingProblem({ [CLEAN_UP_ON_PRESSURE_LABEL]: 'yes' }), /must be true or false/)
+  t.match(clusterSettingProblem({ [CLUSTER.cleanUpOnPressure.label]: 'yes' }), /must be true or false/)
   t.end()
 })
 

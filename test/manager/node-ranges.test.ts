@@ -1,7 +1,7 @@
 // The addresses that nodes use for themselves: their choice at `swarm init`, and a later move.
 
 import t from 'tap'
-import { clusterLabelLevel, clusterSettingProblem, INGRESS_SUBNET_LABEL } from '../../src/api/cluster-settings.ts'
+import { clusterSettingProblem } from '../../src/api/cluster-settings.ts'
 import type { DataPlaneReport } from '../../src/api/data-plane.ts'
 import {
   BACKEND_SUBNET_LABEL,
@@ -12,6 +12,8 @@ import {
   NODE_SUBNET_LABEL,
   nodeRangesOf,
 } from '../../src/api/node-ranges.ts'
+import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
+import { levelFor } from '../../src/api/settings/needs.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { formatCidr } from '../../src/lib/cidr.ts'
 import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
@@ -58,13 +60,13 @@ t.test('a new cluster avoids the routes of its first host in all tables, and all
     subnet: '172.16.224.0/19',
     entryAddress: '192.168.254.77',
   })
-  t.equal(chosen(tailnet, { [INGRESS_SUBNET_LABEL]: '10.224.0.0/12' }).subnet, '172.16.224.0/19')
+  t.equal(chosen(tailnet, { [ADDRESS_RANGES.ingressSubnet.label]: '10.224.0.0/12' }).subnet, '172.16.224.0/19')
   t.same(chosen([...tailnet, '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16']), DEFAULT_NODE_RANGES, 'better than none')
   t.equal(chosen(tailnet, subnet('198.19.0.0/16')).subnet, '198.19.0.0/16')
   t.throws(() => chosen(tailnet, subnet('100.98.0.0/15')), {
     message: /overlaps with the route 100\.64\.0\.0\/10 of this host$/,
   })
-  t.throws(() => chosen([], { ...subnet('10.2.0.0/16'), [INGRESS_SUBNET_LABEL]: '10.2.0.0/16' }), {
+  t.throws(() => chosen([], { ...subnet('10.2.0.0/16'), [ADDRESS_RANGES.ingressSubnet.label]: '10.2.0.0/16' }), {
     message: /the ingress subnet/,
   })
 })
@@ -157,7 +159,7 @@ t.test('a reserved range has one size and one space, and needs level 8', async (
   }
   for (const [label, values] of Object.entries(refused)) {
     for (const value of values) t.match(clusterSettingProblem({ [label]: value }), /must be a \/\d+ of /, value)
-    t.equal(clusterLabelLevel(label, ''), 8)
+    t.equal(levelFor('cluster', label, '')?.level, 8)
   }
   const good = {
     [LINK_SUBNET_LABEL]: '169.254.9.0/24',

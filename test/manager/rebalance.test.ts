@@ -2,15 +2,10 @@
 // automatic rebalancing when a node joins or returns.
 
 import t, { type Test } from 'tap'
-import {
-  clusterSettingProblem,
-  REBALANCE_AFTER_LABEL,
-  REBALANCE_AT_ONCE_LABEL,
-  REBALANCE_LABEL,
-  rebalanceSettings,
-} from '../../src/api/cluster-settings.ts'
+import { clusterSettingProblem, rebalanceSettings } from '../../src/api/cluster-settings.ts'
 import type { Rebalance, Task } from '../../src/api/objects.ts'
 import type { RebalancePlanJson, RebalanceRequestJson } from '../../src/api/rebalance.ts'
+import { CLUSTER } from '../../src/api/settings/cluster.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { ControlContext } from '../../src/manager/control/context.ts'
@@ -475,7 +470,10 @@ t.test('a move whose task never runs is given up', async (t) => {
 
 // ---- when a node joins ----
 
-async function onJoin(nodes: number, labels: Readonly<Record<string, string>> = { [REBALANCE_LABEL]: 'on-join' }) {
+async function onJoin(
+  nodes: number,
+  labels: Readonly<Record<string, string>> = { [CLUSTER.rebalance.label]: 'on-join' },
+) {
   return SmallCluster.start({ nodes, cluster: { spec: { Name: 'default', Labels: labels } } })
 }
 
@@ -503,7 +501,7 @@ t.test(
   'a node that was down or drained gets its share too, also after elections, but only with the setting',
   async (t) => {
     for (const [labels, share] of [
-      [{ [REBALANCE_LABEL]: 'on-join', [REBALANCE_AT_ONCE_LABEL]: '3' }, 3],
+      [{ [CLUSTER.rebalance.label]: 'on-join', [CLUSTER.rebalanceAtOnce.label]: '3' }, 3],
       [{}, 0],
     ] as const) {
       for (const how of ['down', 'drain'] as const) {
@@ -573,15 +571,18 @@ t.test('a second node that joins in the meantime gets its share too', async (t) 
 
 t.test('the API refuses invalid settings, and readers ignore them', (t: Test) => {
   t.same(rebalanceSettings(undefined), { onJoin: false, afterMs: 30_000, atOnce: 1 })
-  t.same(rebalanceSettings({ Labels: { [REBALANCE_LABEL]: 'on-join', [REBALANCE_AT_ONCE_LABEL]: '7' } }), {
-    onJoin: true,
-    afterMs: 30_000,
-    atOnce: 7,
-  })
-  t.equal(rebalanceSettings({ Labels: { [REBALANCE_AT_ONCE_LABEL]: '0' } }).atOnce, 1)
-  t.match(clusterSettingProblem({ [REBALANCE_LABEL]: 'on' }), /invalid value "on": must be off or on-join/)
-  t.equal(rebalanceSettings({ Labels: { [REBALANCE_AFTER_LABEL]: '2s' } }).afterMs, 2_000)
-  t.match(clusterSettingProblem({ [REBALANCE_AFTER_LABEL]: 'soon' }), /invalid value "soon": must be a duration/)
-  t.match(clusterSettingProblem({ [REBALANCE_AT_ONCE_LABEL]: '101' }), /must be a number from 1 to 100/)
+  t.same(
+    rebalanceSettings({ Labels: { [CLUSTER.rebalance.label]: 'on-join', [CLUSTER.rebalanceAtOnce.label]: '7' } }),
+    {
+      onJoin: true,
+      afterMs: 30_000,
+      atOnce: 7,
+    },
+  )
+  t.equal(rebalanceSettings({ Labels: { [CLUSTER.rebalanceAtOnce.label]: '0' } }).atOnce, 1)
+  t.match(clusterSettingProblem({ [CLUSTER.rebalance.label]: 'on' }), /invalid value "on": must be off or on-join/)
+  t.equal(rebalanceSettings({ Labels: { [CLUSTER.rebalanceAfter.label]: '2s' } }).afterMs, 2_000)
+  t.match(clusterSettingProblem({ [CLUSTER.rebalanceAfter.label]: 'soon' }), /invalid value "soon": must be a duration/)
+  t.match(clusterSettingProblem({ [CLUSTER.rebalanceAtOnce.label]: '101' }), /must be a number from 1 to 100/)
   t.end()
 })

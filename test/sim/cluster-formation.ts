@@ -1,7 +1,7 @@
 // Creates a simulated cluster, and lets machines join it.
 
-import { REBALANCE_AT_ONCE_LABEL, REBALANCE_LABEL } from '../../src/api/cluster-settings.ts'
 import type { Node } from '../../src/api/objects.ts'
+import { CLUSTER } from '../../src/api/settings/cluster.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import { nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
@@ -27,8 +27,8 @@ export async function formCluster(formation: Formation): Promise<void> {
   const { rebalanceOnJoin, rebalanceAtOnce, taskHistory, lateWorkers } = cluster.profile
   const { featureLevel, address } = first
   const Labels = {
-    [REBALANCE_AT_ONCE_LABEL]: `${rebalanceAtOnce}`,
-    ...(rebalanceOnJoin && { [REBALANCE_LABEL]: 'on-join' }),
+    [CLUSTER.rebalanceAtOnce.label]: `${rebalanceAtOnce}`,
+    ...(rebalanceOnJoin && { [CLUSTER.rebalance.label]: 'on-join' }),
   }
   const record = aCluster({
     id: random.id(),

@@ -1,10 +1,10 @@
 // Finds the settings that stand for the flags of Traefik's own service about proxies in front of it.
 
+import { PROXY } from '../settings/proxy.ts'
 import type { ContainerSpec } from '../spec.ts'
-import { PROXY_PROTOCOL_LABEL, TRUSTED_PROXIES_LABEL } from './proxy-settings.ts'
 import { sendersIn } from './route-values.ts'
 
-const OPTIONS = { forwardedHeaders: TRUSTED_PROXIES_LABEL, proxyProtocol: PROXY_PROTOCOL_LABEL } as const
+const OPTIONS = { forwardedHeaders: PROXY.trustedProxies.label, proxyProtocol: PROXY.proxyProtocolFrom.label } as const
 
 /** Returns sentences for users. The settings apply to both ports, so they get the ranges of all entry points. */
 export function traefikFrontAdvice({ Command = [], Args = [], Env = [] }: ContainerSpec): readonly string[] {

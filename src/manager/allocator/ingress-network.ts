@@ -1,8 +1,9 @@
 // The ingress network, which `swarm init` creates: published ports are reached through it, and every node has a block
 // of its subnet. A cluster has at most one ingress network. Users may replace it with one that has their own settings.
 
-import { INGRESS_SUBNET_LABEL, ingressSubnetOf } from '../../api/cluster-settings.ts'
+import { ingressSubnetOf } from '../../api/cluster-settings.ts'
 import type { Cluster, Network } from '../../api/objects.ts'
+import { ADDRESS_RANGES } from '../../api/settings/cluster.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -29,7 +30,7 @@ export function ingressNetwork({ cluster, id, wallMs, routes = [] }: IngressNetw
   const clash = subnet && avoid.find((route) => overlaps(route, subnet))
   if (clash) {
     throw invalidArgument(
-      `label ${INGRESS_SUBNET_LABEL}: ${told} overlaps with the route ${formatCidr(clash)} of this host: containers could not reach the addresses behind it`,
+      `label ${ADDRESS_RANGES.ingressSubnet.label}: ${told} overlaps with the route ${formatCidr(clash)} of this host: containers could not reach the addresses behind it`,
     )
   }
   const now = formatTime(wallMs)

@@ -2,9 +2,8 @@
 // clients remove a port or a network, they leave its label behind. Such a label has no effect and must not block an
 // update, so only changed labels are checked.
 
-import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Service } from '../../api/objects.ts'
-import { labelOfPort, namesPort, PUBLISH_LABEL_PREFIX, TARGET_LABEL_PREFIX } from '../../api/publish-addresses.ts'
+import { labelOfPort, namesPort, PUBLISH_LABEL_PREFIX } from '../../api/publish-addresses.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
@@ -14,16 +13,9 @@ import { findOptional } from './lookup.ts'
 
 /**
  * @param current the service before the update
- * @throws {CodedError} INVALID_ARGUMENT; FAILED_PRECONDITION while a manager is too old for these labels
+ * @throws {CodedError} INVALID_ARGUMENT
  */
 export function checkAddressLabels(view: StoreView, spec: ServiceSpec, current?: Service): void {
-  const given = newLabels(spec, current)
-  const isOurs = (label: string) => label.startsWith(PUBLISH_LABEL_PREFIX)
-  const some = Object.keys(given).find(isOurs) ?? staticAddresses(given)[0]?.label
-  const cluster = view.cluster()
-  if (cluster && some !== undefined) requireLevel(cluster, LEVELS.publishAddresses, `label ${some}`)
-  const ofTarget = Object.keys(given).find((label) => label.startsWith(TARGET_LABEL_PREFIX))
-  if (cluster && ofTarget !== undefined) requireLevel(cluster, LEVELS.targetAddresses, `label ${ofTarget}`)
   const problem = addressLabelsProblem(view, spec, current)
   if (problem !== undefined) throw invalidArgument(problem)
 }

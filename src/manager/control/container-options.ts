@@ -1,7 +1,8 @@
 // Checks a service's container options (labels) against the cluster's settings.
 
-import { allowsHostAccess, HOST_ACCESS_LABEL } from '../../api/cluster-settings.ts'
+import { allowsHostAccess } from '../../api/cluster-settings.ts'
 import { containerLabel, powerfulLabel } from '../../api/container-labels.ts'
+import { CLUSTER } from '../../api/settings/cluster.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import type { StoreView } from '../store/types.ts'
@@ -22,7 +23,7 @@ export function checkContainerOptions(view: StoreView, spec: ServiceSpec): void 
 export function containerOptionsProblem(view: StoreView, spec: ServiceSpec): string | undefined {
   const powerful = powerfulLabel(spec.Labels)
   if (powerful && !allowsHostAccess(view.cluster()?.spec)) {
-    return `label ${powerful.label}: this cluster forbids services access to the nodes (${powerful.summary}); to allow it for everyone who can create services: swarmctl swarm update --label-add ${HOST_ACCESS_LABEL}=allow`
+    return `label ${powerful.label}: this cluster forbids services access to the nodes (${powerful.summary}); to allow it for everyone who can create services: swarmctl swarm update --label-add ${CLUSTER.hostAccess.label}=allow`
   }
   const networks = spec.TaskTemplate?.Networks ?? []
   if (spec.Labels?.[MAC_ADDRESS] !== undefined && networks.some(({ Target }) => Target !== 'bridge')) {

@@ -1,6 +1,6 @@
 // Rebalancing through the API: plans, starts, shows and stops it.
 
-import { MAX_REBALANCE_AT_ONCE, rebalanceSettings } from '../../api/cluster-settings.ts'
+import { rebalanceSettings } from '../../api/cluster-settings.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import type {
   RebalanceNodeJson,
@@ -8,6 +8,7 @@ import type {
   RebalanceRequestJson,
   RebalanceStatusJson,
 } from '../../api/rebalance.ts'
+import { MAX_REBALANCE_AT_ONCE } from '../../api/settings/cluster.ts'
 import { managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'

@@ -1,6 +1,5 @@
 // Checks the routes of a new or updated service against the store.
 
-import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { guardGaps } from '../../api/http/guard-gaps.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../api/http/label-mistakes.ts'
@@ -43,7 +42,6 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
   const read = routeReader(view)
   const { routes, problems } = read(spec)
   if (spec.Labels?.[HTTP_LABEL] !== undefined) {
-    requireLevel(view.cluster(), LEVELS.http, `label ${HTTP_LABEL}`)
     if (problems[0]) refuse(problems[0])
     if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
   }
@@ -52,11 +50,7 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
       () => [resolvedSteps(view, spec, route), taskTrust(view, spec, route), givenCertificate(view, spec, route)],
       refuse,
     )
-  const { acme, acmeEab } = routes[0]?.options ?? {}
-  const cluster = view.cluster()
-  if (cluster && typeof acme === 'string') requireLevel(cluster, LEVELS.acmeChoice, `a server in ${HTTP_LABEL}.acme`)
-  if (cluster && spec.Labels?.[HTTP_LABEL] && routes[0]?.options.protocol === 'https')
-    requireLevel(cluster, LEVELS.routeSteps, `${HTTP_LABEL}.protocol=https`)
+  const acmeEab = routes[0]?.options.acmeEab
   if (acmeEab) orElse(() => externalAccount(view, spec, acmeEab), refuse)
   const clash = routeClash(spec, previousSpec, () => view.list('service').filter(({ id }) => id !== service.id), read)
   if (clash) refuse(clash)

@@ -36,8 +36,8 @@ function accepted(view: StoreView, spec: ServiceSpec, name: string, current?: Se
   validateServiceSpec(stored, { before: current?.spec })
   checkStart(view, stored, current?.spec)
   checkContainerOptions(view, stored)
-  checkAddressLabels(view, stored, current)
   requireServiceLabelLevels(view, stored, current?.spec)
+  checkAddressLabels(view, stored, current)
   return stored
 }
 

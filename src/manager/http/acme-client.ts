@@ -2,9 +2,10 @@
 // protocol.
 
 import { rootCertificates } from 'node:tls'
-import { type AcmeSettings, clusterDirectory, EAB_LABEL, TRUST_LABEL } from '../../api/http/acme-settings.ts'
+import { type AcmeSettings, clusterDirectory } from '../../api/http/acme-settings.ts'
 import { orElse } from '../../api/http/route-values.ts'
 import type { Config, Secret } from '../../api/objects.ts'
+import { PROXY } from '../../api/settings/proxy.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import type { RenewalWindow } from './order-plan.ts'
@@ -60,24 +61,28 @@ export function trustOf(view: StoreView, { directory, trust }: AcmeSettings): st
 
 export function externalAccountOf(view: StoreView, { eab }: AcmeSettings): ExternalAccount {
   if (eab) return externalAccount(view, {}, eab)
-  throw new CodedError('ACME_SETTINGS', `the ACME server needs an external account: name its secret in ${EAB_LABEL}`)
+  throw new CodedError(
+    'ACME_SETTINGS',
+    `the ACME server needs an external account: name its secret in ${PROXY.acmeEab.label}`,
+  )
 }
 
 /** What the next order would lack, as text for users. */
 export function acmeObjectProblems(view: StoreView, { trust, eab }: AcmeSettings): readonly string[] {
-  const problems = trust && !view.byName('config', trust) ? [`label ${TRUST_LABEL}: config not found: ${trust}`] : []
+  const problems =
+    trust && !view.byName('config', trust) ? [`label ${PROXY.acmeTrust.label}: config not found: ${trust}`] : []
   if (eab)
     orElse(
       () => externalAccount(view, {}, eab),
-      (message) => void problems.push(`label ${EAB_LABEL}: ${message}`),
+      (message) => void problems.push(`label ${PROXY.acmeEab.label}: ${message}`),
     )
   return problems
 }
 
 /** The label of the cluster that needs this secret or config, if any. */
 export function acmeLabelUsing(view: StoreView, { kind, id, spec }: Secret | Config): string | undefined {
-  const { [TRUST_LABEL]: trust, [EAB_LABEL]: eab } = view.cluster()?.spec.Labels ?? {}
-  if (kind === 'config') return trust && trust === spec.Name ? TRUST_LABEL : undefined
+  const { [PROXY.acmeTrust.label]: trust, [PROXY.acmeEab.label]: eab } = view.cluster()?.spec.Labels ?? {}
+  if (kind === 'config') return trust && trust === spec.Name ? PROXY.acmeTrust.label : undefined
   const versions = eab ? versionsOf(view, {}, kind, eab) : []
-  return versions.length === 1 && versions[0]!.id === id ? EAB_LABEL : undefined
+  return versions.length === 1 && versions[0]!.id === id ? PROXY.acmeEab.label : undefined
 }

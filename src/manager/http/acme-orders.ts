@@ -2,8 +2,9 @@
 // store, so the next leader continues the order, or waits as long as this one would have.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { type AcmeSettings, DNS_HOOK_LABEL } from '../../api/http/acme-settings.ts'
+import type { AcmeSettings } from '../../api/http/acme-settings.ts'
 import type { Certificate } from '../../api/objects.ts'
+import { PROXY } from '../../api/settings/proxy.ts'
 import { sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { Scope } from '../../lib/scope.ts'
@@ -105,7 +106,7 @@ export class AcmeOrders {
     const { view, clock, random, acme } = this.#options
     const { directory, dnsHook } = settings
     if (host.startsWith('*.') && !dnsHook)
-      throw new CodedError('ACME_SETTINGS', `a wildcard needs the cluster label ${DNS_HOOK_LABEL}`)
+      throw new CodedError('ACME_SETTINGS', `a wildcard needs the cluster label ${PROXY.acmeDnsHook.label}`)
     const begun = stored.order?.directory === directory ? stored.order : undefined
     const keyPem = begun?.keyPem ?? createKey()
     const request: OrderRequest = {

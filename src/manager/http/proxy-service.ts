@@ -1,11 +1,12 @@
 // The service that runs Caddy, and the reasons why it cannot run.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
-import { DEFAULT_IMAGE, type HttpSettings, httpSettings } from '../../api/http/http-settings.ts'
+import { type HttpSettings, httpSettings } from '../../api/http/http-settings.ts'
 import { PROXY_SERVICE } from '../../api/http/route.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import { PREFER_LOCAL_LABEL } from '../../api/service-labels.ts'
+import { PROXY } from '../../api/settings/proxy.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { checkIngress, checkPorts } from '../control/service-checks.ts'
@@ -65,7 +66,7 @@ export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constrai
  * leader would change it back at each election.
  */
 function wantedImage(named: string | undefined, current: string | undefined): string {
-  return named ?? (current === FORMER_DEFAULT_IMAGE ? current : DEFAULT_IMAGE)
+  return named ?? (current === FORMER_DEFAULT_IMAGE ? current : PROXY.image.byDefault)
 }
 
 export function proxyService(view: StoreView): Service | undefined {

@@ -1,13 +1,6 @@
 // Takes from a visible object what a restricted caller must not read. What changes is a copy, so the caches of render.ts, which are
 // keyed by object, never give one role the text of another.
 
-import {
-  HOST_ACCESS_LABEL,
-  REBALANCE_AFTER_LABEL,
-  REBALANCE_AT_ONCE_LABEL,
-  REBALANCE_LABEL,
-  TASK_SOCKET_LABEL,
-} from '../../api/cluster-settings.ts'
 import type {
   Certificate,
   Cluster,
@@ -23,6 +16,7 @@ import type {
   Volume,
 } from '../../api/objects.ts'
 import type { Rights } from '../../api/people/rights.ts'
+import { CLUSTER } from '../../api/settings/cluster.ts'
 import type { Annotations } from '../../api/spec.ts'
 import { BINDS_LABEL, VOLUMES_LABEL, WAIT_LABEL } from '../../api/volumes/labels.ts'
 import { assert } from '../../lib/errors.ts'
@@ -64,14 +58,14 @@ export function redacted<T extends StoreObject>(object: T, rights: Rights): T {
 
 /** The settings that decide how a stack is deployed. The others name people, backups, ACME accounts and programs. */
 const SHOWN_SETTINGS: ReadonlySet<string> = new Set([
-  TASK_SOCKET_LABEL,
-  HOST_ACCESS_LABEL,
+  CLUSTER.taskSocket.label,
+  CLUSTER.hostAccess.label,
   VOLUMES_LABEL,
   BINDS_LABEL,
   WAIT_LABEL,
-  REBALANCE_LABEL,
-  REBALANCE_AFTER_LABEL,
-  REBALANCE_AT_ONCE_LABEL,
+  CLUSTER.rebalance.label,
+  CLUSTER.rebalanceAfter.label,
+  CLUSTER.rebalanceAtOnce.label,
 ])
 
 function cluster(stored: Cluster): Cluster {

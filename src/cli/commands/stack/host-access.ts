@@ -1,8 +1,9 @@
 // Removes settings that give containers access to their node, such as host devices, if the cluster does not allow these
 // settings. `docker stack deploy` always ignores them.
 
-import { allowsHostAccess, HOST_ACCESS_LABEL } from '../../../api/cluster-settings.ts'
+import { allowsHostAccess } from '../../../api/cluster-settings.ts'
 import { powerfulLabel } from '../../../api/container-labels.ts'
+import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import type { Labels, SwarmSpec } from '../../../api/spec.ts'
 import type { WantedService } from '../../../api/stack-plan.ts'
@@ -10,7 +11,7 @@ import type { ServiceJson } from '../../docker/api-types.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 
-const ADVICE = `to allow it to all who may create services: ${PROGRAM} swarm update --label-add ${HOST_ACCESS_LABEL}=allow`
+const ADVICE = `to allow it to all who may create services: ${PROGRAM} swarm update --label-add ${CLUSTER.hostAccess.label}=allow`
 
 export interface AllowedServices {
   readonly services: readonly WantedService[]

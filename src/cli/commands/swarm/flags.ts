@@ -1,13 +1,8 @@
 // The flags of `swarm init`, `update` and `ca`, and the functions that apply them to the cluster's spec.
 
 import { isIP } from 'node:net'
-import {
-  BACKUP_EVERY_LABEL,
-  BACKUP_KEEP_LABEL,
-  BACKUP_RECIPIENT_LABEL,
-  BACKUP_TO_LABEL,
-  CLUSTER_SETTINGS,
-} from '../../../api/cluster-settings.ts'
+import { CLUSTER } from '../../../api/settings/cluster.ts'
+import { settingsIn } from '../../../api/settings/table.ts'
 import type { ExternalCa, SwarmSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
@@ -118,26 +113,26 @@ export const caFlags: readonly Flag[] = [
 const backupFlags: readonly (Flag & { readonly label: string })[] = [
   {
     name: 'backup-every',
-    label: BACKUP_EVERY_LABEL,
+    label: CLUSTER.backupEvery.label,
     type: textType,
     help: 'Have each manager write a backup after this time ("6h", "off")',
   },
   {
     name: 'backup-keep',
-    label: BACKUP_KEEP_LABEL,
+    label: CLUSTER.backupKeep.label,
     type: uintType,
     help: 'Backups that each manager keeps',
     shownDefault: '28',
   },
   {
     name: 'backup-recipient',
-    label: BACKUP_RECIPIENT_LABEL,
+    label: CLUSTER.backupRecipient.label,
     type: textType,
     help: 'Age key that these backups are sealed for (age1…)',
   },
   {
     name: 'backup-to',
-    label: BACKUP_TO_LABEL,
+    label: CLUSTER.backupTo.label,
     type: textType,
     help: 'Folder on each manager that they are written to',
   },
@@ -166,7 +161,7 @@ export const specFlags: readonly Flag[] = [
     name: 'label-add',
     type: labelType,
     help: 'Add or update a label of the swarm, such as a setting ("key=value")',
-    complete: CLUSTER_SETTINGS.flatMap(({ label, examples }) => examples.map((value) => `${label}=${value}`)),
+    complete: settingsIn('cluster').flatMap(({ label, format }) => format.examples.map((value) => `${label}=${value}`)),
   },
   { name: 'task-history-limit', type: intType, help: 'Task history retention limit', shownDefault: '5' },
 ]

@@ -9,9 +9,10 @@ import {
   MAX_TAIL,
   statusRangesOf,
 } from '../../../api/http/access-log.ts'
-import { ACCESS_LOG_LABEL, proxySettings } from '../../../api/http/proxy-settings.ts'
+import { proxySettings } from '../../../api/http/proxy-settings.ts'
 import { hostOf, numberOf, orElse } from '../../../api/http/route-values.ts'
 import type { Task } from '../../../api/objects.ts'
+import { PROXY } from '../../../api/settings/proxy.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { parseTime } from '../../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
@@ -47,7 +48,7 @@ export async function streamAccessLog(
   if (!proxy)
     throw new CodedError('NO_SUCH_OBJECT', 'no proxy runs, so there is no access log: see "swarmctl route ls"')
   if (!proxySettings(view.cluster()?.spec).logsAccess)
-    throw refusal(`the proxies keep no access log: the cluster has the label ${ACCESS_LOG_LABEL}=off`)
+    throw refusal(`the proxies keep no access log: the cluster has the label ${PROXY.logsAccess.label}=off`)
   call.response.writeHead(200, { 'Content-Type': 'application/x-ndjson' }).flushHeaders()
 
   const logs = new Map<string, ProxyLog>()

@@ -1,7 +1,8 @@
 // /_ping, /version, /info and /events: the engine's answers, with information about the cluster added.
 
-import { TASK_SOCKET_LABEL, taskSocketOf } from '../../../api/cluster-settings.ts'
+import { taskSocketOf } from '../../../api/cluster-settings.ts'
 import { type DiskPressure, pressureText } from '../../../api/disk-pressure.ts'
+import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { encodeClusterInfo } from '../../../manager/control/render.ts'
 import type { DiskAccess } from '../access/disk-access.ts'
 import { enginesSwarmProblem } from '../cluster/swarm-routes.ts'
@@ -196,7 +197,7 @@ function swarmInfo(state: ClusterState): {
       return {
         swarm: cluster === undefined ? fields : `${fields.slice(0, -1)},"Cluster":${encodeClusterInfo(cluster)}}`,
         warnings,
-        labels: cluster === undefined ? [] : [`${TASK_SOCKET_LABEL}=${taskSocketOf(cluster.spec)}`],
+        labels: cluster === undefined ? [] : [`${CLUSTER.taskSocket.label}=${taskSocketOf(cluster.spec)}`],
       }
     }
   }
