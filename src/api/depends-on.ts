@@ -40,9 +40,3 @@ export function dependenciesOf(labels: Labels | undefined): readonly Dependency[
 export function dependsOnText(dependencies: readonly Dependency[]): string {
   return dependencies.map(({ service, condition }) => `${service}:${condition}`).join(',')
 }
-
-/** The error in a value of DEPENDS_ON_LABEL; undefined if the value is valid. */
-export function dependsOnProblem(value: string): string | undefined {
-  if (parseDependencies(value)) return undefined
-  return `invalid value ${JSON.stringify(value)}: must be NAME:started, NAME:healthy or NAME:completed, separated by commas, ${MAX_DEPENDENCIES} at most`
-}

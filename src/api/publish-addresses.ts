@@ -68,9 +68,8 @@ export function namesPort(label: string): boolean {
   return Number(number) <= 65_535
 }
 
-/** Why the label is invalid; undefined if it is valid, or if it does not begin with PUBLISH_LABEL_PREFIX. */
+/** Why a label that begins with PUBLISH_LABEL_PREFIX is invalid; undefined if it is valid. */
 export function publishProblem(label: string, value: string): string | undefined {
-  if (!label.startsWith(PUBLISH_LABEL_PREFIX)) return undefined
   if (!namesPort(label)) {
     return `it must end with a published port and its protocol, as ${PUBLISH_LABEL_PREFIX}8080/tcp, or name a target, as ${TARGET_LABEL_PREFIX}80/tcp`
   }

@@ -28,12 +28,6 @@ export function staticAddresses(labels: Labels | undefined): readonly StaticAddr
   })
 }
 
-/** Why the label is invalid; undefined if it is valid, or if it is no label for a virtual address. */
-export function staticAddressProblem(label: string, value: string): string | undefined {
-  if (networkOfLabel(label) === undefined || parseStaticAddresses(value)) return undefined
-  return `invalid value ${JSON.stringify(value)}: must be an IPv4 address, an IPv6 address, or one of each with a comma between them`
-}
-
 export function networkOfLabel(label: string): string | undefined {
   return STATIC_ADDRESS_LABELS.exec(label)?.[1]
 }

@@ -3,7 +3,8 @@
 
 import t, { type Test } from 'tap'
 import type { Task } from '../../src/api/objects.ts'
-import { RESTART_MAX_DELAY_LABEL, restartMaxDelayMs, serviceLabelProblem } from '../../src/api/service-labels.ts'
+import { restartMaxDelayMs, serviceLabelProblem } from '../../src/api/service-labels.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime, parseTime } from '../../src/lib/clock.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
@@ -209,13 +210,13 @@ t.test('draining a node moves a failing task at once and keeps its count', async
 
 t.test('the label limits the delay, also for tasks that already wait; 0s means the fixed delay', async (t) => {
   const cluster = await SmallCluster.start(keepAll)
-  await cluster.create('fixed', failing('broken', {}, { [RESTART_MAX_DELAY_LABEL]: '0s' }))
+  await cluster.create('fixed', failing('broken', {}, { [SERVICE.restartMaxDelay.label]: '0s' }))
   await cluster.create('web', failing('broken'))
   await cluster.until(() => last(cluster, 'web').failures === 7, 'seven failures', 600_000)
   t.same(new Set(waits(cluster, 'fixed')), new Set([5]))
   t.ok(waits(cluster, 'fixed').length > 20)
   const waiting = last(cluster, 'web')
-  await cluster.update('web', (spec) => ({ ...spec, Labels: { [RESTART_MAX_DELAY_LABEL]: '20s' } }))
+  await cluster.update('web', (spec) => ({ ...spec, Labels: { [SERVICE.restartMaxDelay.label]: '20s' } }))
   await cluster.until(() => cluster.store.get('task', waiting.id)!.desiredState === 'running', 'its start')
   isBetween(t, cluster.clock.wallMs() - parseTime(waiting.meta.createdAt), 20_000, 20_100)
   await cluster.until(() => last(cluster, 'web').failures === 9, 'two more')
@@ -225,7 +226,7 @@ t.test('the label limits the delay, also for tasks that already wait; 0s means t
 
 t.test('the delay lies between the requested one and the limit, and grows even from zero', (t) => {
   const delay = (Delay: number, failures: number, label?: string) => {
-    const spec = { Labels: label === undefined ? {} : { [RESTART_MAX_DELAY_LABEL]: label } }
+    const spec = { Labels: label === undefined ? {} : { [SERVICE.restartMaxDelay.label]: label } }
     const task = aTask('t', 's', { spec: { RestartPolicy: { Delay: nanos(Delay) } } })
     return [0, 0.999].map((fraction) => restartDelayMs(aService('s', { spec }), task, failures, fraction))
   }
@@ -246,9 +247,9 @@ t.test('the delay lies between the requested one and the limit, and grows even f
     '102nd',
     '111th',
   ])
-  t.equal(restartMaxDelayMs({ [RESTART_MAX_DELAY_LABEL]: 'soon' }), 300_000)
-  t.match(serviceLabelProblem({ [RESTART_MAX_DELAY_LABEL]: 'soon' }), /invalid duration "soon"/)
-  t.equal(serviceLabelProblem({ [RESTART_MAX_DELAY_LABEL]: '90s' }), undefined)
+  t.equal(restartMaxDelayMs({ [SERVICE.restartMaxDelay.label]: 'soon' }), 300_000)
+  t.match(serviceLabelProblem({ [SERVICE.restartMaxDelay.label]: 'soon' }), /invalid duration "soon"/)
+  t.equal(serviceLabelProblem({ [SERVICE.restartMaxDelay.label]: '90s' }), undefined)
   t.end()
 })
 

@@ -4,7 +4,7 @@
 import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import type { Network, Node, Service } from '../../src/api/objects.ts'
 import { publishLabel } from '../../src/api/publish-addresses.ts'
-import { DRAIN_LABEL, RESTART_MAX_DELAY_LABEL } from '../../src/api/service-labels.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
 import type { Labels, PortConfig, ServiceSpec, SwarmSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { staticAddresses, staticAddressLabel } from '../../src/api/static-addresses.ts'
 import { formatAddress, parseCidr } from '../../src/lib/cidr.ts'
@@ -204,8 +204,8 @@ export class Operator {
       Labels: {
         ...addresses,
         ...(dependsOn !== '' && { [DEPENDS_ON_LABEL]: dependsOn }),
-        ...(drain < 0.3 && { [DRAIN_LABEL]: drain < 0.1 ? '0s' : '5s' }),
-        ...(restart < 0.3 && { [RESTART_MAX_DELAY_LABEL]: restart < 0.1 ? '0s' : '30s' }),
+        ...(drain < 0.3 && { [SERVICE.drain.label]: drain < 0.1 ? '0s' : '5s' }),
+        ...(restart < 0.3 && { [SERVICE.restartMaxDelay.label]: restart < 0.1 ? '0s' : '30s' }),
       },
       TaskTemplate: {
         ContainerSpec: {

@@ -9,7 +9,7 @@ import { networkOfLabel, parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddr
 import { formatOf, oneOf } from './formats.ts'
 import { type Format, rowMaker } from './setting.ts'
 
-export const MAX_DRAIN_MS = 3_600_000
+const MAX_DRAIN_MS = 3_600_000
 
 interface LocalPort {
   readonly published: number

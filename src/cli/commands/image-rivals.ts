@@ -1,7 +1,8 @@
 // Explains why services would not run an image that was pushed to the nodes: a registry has another one with its tag, or a service is
 // pinned to another digest.
 
-import { PULL_POLICY_LABEL, pullPolicy } from '../../api/service-labels.ts'
+import { pullPolicy } from '../../api/service-labels.ts'
+import { SERVICE } from '../../api/settings/services.ts'
 import { sleep } from '../../lib/clock.ts'
 import type { ServiceJson } from '../docker/api-types.ts'
 import type { ApiClient } from '../docker/client.ts'
@@ -18,7 +19,7 @@ interface LocalImage {
 
 /** A cluster that needs `image push` often reaches no registry, and its firewall may drop the question. */
 const REGISTRY_WAIT_MS = 5_000
-const ADVICE = `${PULL_POLICY_LABEL}=missing`
+const ADVICE = `${SERVICE.pullPolicy.label}=missing`
 
 /** Returns one warning for each reason. `name` is an image on the manager's machine. */
 export async function rivalWarnings(context: Context, client: ApiClient, name: string): Promise<readonly string[]> {

@@ -1,10 +1,11 @@
 // Converts the published addresses, the fixed addresses and the pull policy of a service to labels, because Swarm's API
 // has no fields for them.
 
-import { labelOfPort, publishProblem } from '../../api/publish-addresses.ts'
-import { PULL_POLICY_LABEL } from '../../api/service-labels.ts'
+import { labelOfPort } from '../../api/publish-addresses.ts'
+import { settingProblem } from '../../api/settings/refusals.ts'
+import { SERVICE } from '../../api/settings/services.ts'
 import type { Labels, PortConfig } from '../../api/spec.ts'
-import { staticAddressLabel, staticAddressProblem } from '../../api/static-addresses.ts'
+import { staticAddressLabel } from '../../api/static-addresses.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { hostAddresses, type Publication, portsOf, publishLabels } from '../commands/service/ports.ts'
@@ -18,7 +19,7 @@ import { ComposeError } from './node.ts'
 export function addressLabels(stack: string, service: ServiceModel, compose: ComposeModel): Labels {
   const published = publishLabels(publications(service))
   for (const [label, value] of Object.entries(published)) {
-    const problem = publishProblem(label, value)
+    const problem = settingProblem('service', label, value)
     if (problem) throw new ComposeError(service.keyAt.get('ports') ?? service.at, `ports: host_ip: ${problem}`)
   }
   return {
@@ -72,7 +73,7 @@ function staticAddressLabels(stack: string, service: ServiceModel, compose: Comp
     if (!attachment || value === '') continue
     const label = staticAddressLabel(compose.networks.get(key)?.name || scopedName(stack, key))
     const isSwapped = v4.includes(':') || (v6 !== '' && !v6.includes(':'))
-    const problem = isSwapped ? `${quote(v4 || v6)} is of the other family` : staticAddressProblem(label, value)
+    const problem = isSwapped ? `${quote(v4 || v6)} is of the other family` : settingProblem('service', label, value)
     if (problem)
       throw new ComposeError(attachment.at, `networks.${key}: ${v4 === '' ? 'ipv6' : 'ipv4'}_address: ${problem}`)
     if (service.deploy?.endpoint_mode?.toLowerCase() === 'dnsrr') {
@@ -96,7 +97,7 @@ const PULL_POLICIES: Readonly<Record<string, string>> = {
 function pullPolicyLabel({ pull_policy: policy = '', keyAt, at }: ServiceModel): Labels {
   if (policy === '') return {}
   const value = Object.hasOwn(PULL_POLICIES, policy) ? PULL_POLICIES[policy] : undefined
-  if (value !== undefined) return { [PULL_POLICY_LABEL]: value }
+  if (value !== undefined) return { [SERVICE.pullPolicy.label]: value }
   const why =
     policy === 'build'
       ? 'a cluster builds no images: build it, and push it to a registry or bring it to the nodes with `image push`'

@@ -5,8 +5,8 @@ import { type HttpSettings, httpSettings } from '../../api/http/http-settings.ts
 import { PROXY_SERVICE } from '../../api/http/route.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
 import type { Node, Service } from '../../api/objects.ts'
-import { PREFER_LOCAL_LABEL } from '../../api/service-labels.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
+import { SERVICE } from '../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { checkIngress, checkPorts } from '../control/service-checks.ts'
@@ -23,7 +23,7 @@ const port = (Protocol: 'tcp' | 'udp', number: number): PortConfig => ({
 })
 
 const FIRST_SPEC: ServiceSpec = {
-  Labels: { [PREFER_LOCAL_LABEL]: 'true' },
+  Labels: { [SERVICE.preferLocal.label]: 'true' },
   Mode: { Global: {} },
   TaskTemplate: {
     ContainerSpec: {
