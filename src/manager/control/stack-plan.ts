@@ -2,7 +2,6 @@
 
 import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../api/container-labels.ts'
-import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { Config, Network, Secret, Service } from '../../api/objects.ts'
 import { serviceLabelProblem } from '../../api/service-labels.ts'
 import type { Annotations, ServiceSpec } from '../../api/spec.ts'
@@ -99,17 +98,16 @@ function requireNames({ Networks, Secrets, Configs, Services }: WantedStack): vo
 }
 
 /**
- * Refuses a service with labels that the cluster does not accept, before any object of the stack is created. Labels
- * that the service already has are not checked again.
+ * Refuses a service with labels that the cluster does not accept, before any object of the stack is created. Container
+ * options that the service already has need no permission again.
  */
 function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   const current = view.byName('service', spec.Name ?? '')
   const isKnown = current && sameContainerOptions(current.spec.Labels, spec.Labels)
-  const found = isKnown ? undefined : (serviceLabelProblem(spec.Labels) ?? containerOptionsProblem(view, spec))
   const problem =
-    found ??
+    serviceLabelProblem(spec.Labels) ??
+    (isKnown ? undefined : containerOptionsProblem(view, spec)) ??
     volumeLabelProblem(spec) ??
-    labelRoutes(spec.Labels).problems[0] ??
     addressLabelsProblem(view, spec, current)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
 }

@@ -2,8 +2,9 @@
 
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Volume } from '../../api/objects.ts'
+import { MAX_COPIES } from '../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../api/volumes/json.ts'
-import { MAX_COPIES, VOLUMES_LABEL } from '../../api/volumes/labels.ts'
+import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isDown, isStarting, mayRun } from '../orchestrator/slots.ts'
