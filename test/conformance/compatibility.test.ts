@@ -5,11 +5,11 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { OPTION_NAMES } from '../../src/api/http/route-labels.ts'
 import { PUBLISH_LABEL_PREFIX } from '../../src/api/publish-addresses.ts'
 import { ACCESS_LABEL_PREFIX } from '../../src/api/remote-access.ts'
 import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
-import { settingsIn } from '../../src/api/settings/table.ts'
+import { HTTP_LABEL } from '../../src/api/settings/routes.ts'
+import { isRouteOption, settingOf, settingsIn, TOPICS } from '../../src/api/settings/table.ts'
 import { staticAddressLabel } from '../../src/api/static-addresses.ts'
 import type { Decoder } from '../../src/api/validation/decode.ts'
 import {
@@ -298,7 +298,7 @@ t.test('labels are those in the source', async (t) => {
     [...text.matchAll(/'(io\.swarmctl\.[a-z][a-z.-]*[a-z])'/g)].map(([, label]) => label!),
   )
   const known = [
-    ...written,
+    ...written.filter((label) => !label.includes('.data.') && !(settingOf('service', label) && isRouteOption(label))),
     ...settingsIn('cluster').map(({ label }) => label),
     ...CONTAINER_OPTIONS.map(({ label }) => label),
     `${PUBLISH_LABEL_PREFIX}PORT/PROTOCOL`,
@@ -324,7 +324,10 @@ t.test('labels are those in the source', async (t) => {
 })
 
 t.test('the options of routes are those in the source', async (t) => {
-  t.same(sorted(namesOf('Options of routes')), sorted(OPTION_NAMES))
+  t.same(
+    sorted(namesOf('Options of routes')),
+    sorted(TOPICS.routes.slice(1).map(({ label }) => label.slice(HTTP_LABEL.length + 1))),
+  )
 })
 
 t.test('every kind of object has events', async (t) => {

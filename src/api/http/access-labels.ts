@@ -1,9 +1,9 @@
 // Our own labels about who gets in and about headers, and the steps that they become.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { headerNameOf, headerNamesOf, originOf, peerUrlOf, realmOf, tokensOf, urlTemplateOf } from './header-values.ts'
+import { ROUTE_OPTIONS } from '../settings/routes.ts'
+import { settingValue, type ValueOf } from '../settings/setting.ts'
 import type { Header, Route, RouteStep } from './route.ts'
-import { itemsOf, nameOf, rangesOf, switchOf, wordOf } from './route-values.ts'
 
 const HSTS_HEADER = 'Strict-Transport-Security'
 const HSTS: Readonly<Record<string, string>> = {
@@ -11,30 +11,11 @@ const HSTS: Readonly<Record<string, string>> = {
   subdomains: 'max-age=31536000; includeSubDomains',
   preload: 'max-age=63072000; includeSubDomains; preload',
 }
-const CORS_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE']
-const CORS_HEADERS: readonly string[] = ['Authorization', 'Content-Type']
 const CORS_MAX_AGE_SECONDS = 600
 
-/** An option `A.B` needs the option `A`. */
-export const ACCESS_OPTIONS = {
-  allow: rangesOf,
-  'basic-auth': nameOf,
-  'basic-auth.user-header': headerNameOf,
-  'basic-auth.remove-header': switchOf,
-  'basic-auth.realm': realmOf,
-  'forward-auth': (text: string) => peerUrlOf(text, undefined),
-  'forward-auth.headers': headerNamesOf,
-  'forward-auth.sign-in': (text: string) => urlTemplateOf(text),
-  hsts: (text: string) => wordOf(text.replace(/^true$/i, 'on').replace(/^false$/i, 'off'), ...Object.keys(HSTS), 'off'),
-  cors: (text: string) => itemsOf(text).map(originOf),
-  'cors.methods': (text: string) => tokensOf(text.toUpperCase()),
-  'cors.headers': tokensOf,
-  'cors.expose': tokensOf,
-  'cors.credentials': switchOf,
-} as const
-
-export type GivenAccess = {
-  readonly [Name in keyof typeof ACCESS_OPTIONS]?: ReturnType<(typeof ACCESS_OPTIONS)[Name]>
+/** The options that a service's labels set, without defaults. */
+export type GivenOptions = {
+  readonly [Name in keyof typeof ROUTE_OPTIONS]?: ValueOf<(typeof ROUTE_OPTIONS)[Name]>
 } & {
   readonly request: readonly Header[]
   readonly response: readonly Header[]
@@ -45,7 +26,7 @@ export type GivenAccess = {
  * Headers and CORS come before the login: a refusal needs them too, and a browser sends no password with a preflight.
  * @throws {ValueError}
  */
-export function accessSteps(given: GivenAccess, scheme: Route['scheme']): readonly RouteStep[] {
+export function accessSteps(given: GivenOptions, scheme: Route['scheme']): readonly RouteStep[] {
   const { allow, cors, request, stack, 'basic-auth': secret, 'forward-auth': server } = given
   const steps: RouteStep[] = []
   const hsts = scheme === 'https' && HSTS[given.hsts ?? '']
@@ -59,8 +40,8 @@ export function accessSteps(given: GivenAccess, scheme: Route['scheme']): readon
       kind: 'cors',
       origins: cors,
       originRegexes: [],
-      methods: given['cors.methods'] ?? CORS_METHODS,
-      headers: given['cors.headers'] ?? CORS_HEADERS,
+      methods: given['cors.methods'] ?? settingValue(ROUTE_OPTIONS['cors.methods'], {}),
+      headers: given['cors.headers'] ?? settingValue(ROUTE_OPTIONS['cors.headers'], {}),
       exposed: given['cors.expose'] ?? [],
       credentials: given['cors.credentials'] ?? false,
       varies: !cors.includes('*'),

@@ -1,9 +1,10 @@
 // Labels that are valid, but probably do not mean what their author thinks.
 
 import { editDistance } from '../../lib/edit-distance.ts'
+import { HTTP_LABEL } from '../settings/routes.ts'
+import { TOPICS } from '../settings/table.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { type Route, routeUrl } from './route.ts'
-import { HTTP_LABEL, OPTION_NAMES } from './route-labels.ts'
 import { guardingLabel } from './traefik-labels.ts'
 import type { Middleware } from './traefik-middlewares.ts'
 
@@ -15,6 +16,7 @@ const PREFIXES: readonly (readonly [string, number])[] = [
   ['io.swarmctl', 1],
   ['swarmctl', 0],
 ]
+const OPTION_NAMES = TOPICS.routes.slice(1).map(({ label }) => label.slice(HTTP_LABEL.length + 1))
 const SPELLINGS = OPTION_NAMES.flatMap((option) =>
   PREFIXES.map(([prefix, slips]) => ({ option, slips, letters: lettersOf(prefix + option.replace('.NAME', '')) })),
 )

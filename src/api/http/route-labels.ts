@@ -1,47 +1,22 @@
 // Reads the routes in the service label io.swarmctl.http, and their options in the labels below it.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
+import { nameProblem } from '../settings/refusals.ts'
+import { HTTP_LABEL, ROUTE_HEADERS, ROUTES } from '../settings/routes.ts'
+import { isRouteOption, settingOf } from '../settings/table.ts'
 import type { Labels } from '../spec.ts'
 import { STACK_LABEL } from '../stack-plan.ts'
-import { ACCESS_OPTIONS, accessSteps, type GivenAccess, withoutHsts } from './access-labels.ts'
-import { acmeOptionOf } from './acme-servers.ts'
-import { fewHeaders, headerNameOf, headerValueOf } from './header-values.ts'
+import { accessSteps, type GivenOptions, withoutHsts } from './access-labels.ts'
+import { fewHeaders } from './header-values.ts'
 import { type Header, type Route, type RouteOptions, routeUrl, type ServiceRoutes, UNAVAILABLE } from './route.ts'
-import { type Address, addressOf, wwwTwin } from './route-address.ts'
-import { folderOf, hostOf, invalid, itemsOf, nameOf, numberOf, orElse, switchOf, wordOf } from './route-values.ts'
+import { type Address, wwwTwin } from './route-address.ts'
+import { orElse } from './route-values.ts'
 
-export const HTTP_LABEL = 'io.swarmctl.http'
 export const STICKY_COOKIE = 'swarmctl_task'
 
-const MAX_TIMEOUT_MS = 24 * 3_600_000
-
-const OPTIONS = {
-  redirect: switchOf,
-  www: switchOf,
-  'strip-prefix': switchOf,
-  'add-prefix': folderOf,
-  ...ACCESS_OPTIONS,
-  sticky: switchOf,
-  compress: switchOf,
-  timeout: timeoutOf,
-  'max-body': sizeOf,
-  weight: (text: string) => numberOf('percentage', text.replace(/%$/, ''), 0, 100),
-  maintenance: switchOf,
-  'maintenance-page': nameOf,
-  protocol: (text: string) => wordOf(text, 'http', 'h2c', 'https'),
-  'tls-ca': nameOf,
-  'tls-name': hostOf,
-  'tls-verify': switchOf,
-  'proxy-protocol': (text: string) => wordOf(text, 'v1', 'v2'),
-  certificate: nameOf,
-  acme: acmeOptionOf,
-  'acme.eab': nameOf,
-} as const
-
-export const OPTION_NAMES: readonly string[] = [...Object.keys(OPTIONS), 'request-header.NAME', 'response-header.NAME']
-
-type Given = { readonly [Name in keyof typeof OPTIONS]?: ReturnType<(typeof OPTIONS)[Name]> } & GivenAccess
+/** An option `A.B` needs the option `A`, if that is one of these. */
+const MAIN_OPTIONS: readonly string[] = ['basic-auth', 'forward-auth', 'cors']
+const SIDES = ['request', 'response'] as const
 
 /** One invalid label gives no routes at all, because it may be the one that restricts access. */
 export function labelRoutes(labels: Labels = {}): ServiceRoutes {
@@ -60,7 +35,7 @@ export function tlsOptions(labels: Labels = {}): RouteOptions {
   return tlsOf(optionsOf(labels))
 }
 
-function tlsOf(given: Given): RouteOptions {
+function tlsOf(given: GivenOptions): RouteOptions {
   return { tlsCa: given['tls-ca'], tlsName: given['tls-name'], tlsVerify: given['tls-verify'] }
 }
 
@@ -70,27 +45,22 @@ function inLabel<T>(label: string, parse: () => T): T {
   })
 }
 
-function optionsOf(labels: Labels): Given {
+function optionsOf(labels: Labels): GivenOptions {
   const given: Record<string, unknown> = {}
-  const headers = { request: [] as Header[], response: [] as Header[] }
+  const headers = { request: [] as readonly Header[], response: [] as readonly Header[] }
   for (const [label, text] of Object.entries(labels)) {
-    if (!label.toLowerCase().startsWith(`${HTTP_LABEL}.`)) continue
-    const name = label.slice(HTTP_LABEL.length + 1)
-    const [, side, header = ''] = /^(request|response)-header\.(.*)$/s.exec(name) ?? []
-    if (side === 'request' || side === 'response') {
-      inLabel(label, () => {
-        headers[side].push({ name: headerNameOf(header), value: headerValueOf(text.trim()) })
-        fewHeaders(headers[side])
-      })
-      continue
-    }
-    if (!Object.hasOwn(OPTIONS, name))
-      throw new ValueError(`label ${label}: there is no such option; the options are ${OPTION_NAMES.join(', ')}`)
-    given[name] = inLabel(label, () => OPTIONS[name as keyof typeof OPTIONS](text.trim()))
+    if (!isRouteOption(label)) continue
+    const setting = settingOf('service', label)
+    if (!setting) throw new ValueError(`label ${label}: ${nameProblem('service', label)}`)
+    const side = SIDES.find((one) => ROUTE_HEADERS[one] === setting)
+    inLabel(label, () => {
+      if (side) headers[side] = fewHeaders([...headers[side], ROUTE_HEADERS[side].format.parse(text, label)])
+      else given[label.slice(HTTP_LABEL.length + 1)] = setting.format.parse(text, label)
+    })
   }
   for (const name of Object.keys(given)) {
     const [main = ''] = name.split('.')
-    if (main in ACCESS_OPTIONS && !(main in given))
+    if (MAIN_OPTIONS.includes(main) && !(main in given))
       throw new ValueError(`label ${HTTP_LABEL}.${name} needs ${HTTP_LABEL}.${main}`)
   }
   if (given['acme.eab'] && typeof given.acme !== 'string')
@@ -98,11 +68,11 @@ function optionsOf(labels: Labels): Given {
   return { ...given, ...headers, stack: labels[STACK_LABEL] }
 }
 
-function routesOf(text: string, given: Given): readonly Route[] {
+function routesOf(text: string, given: GivenOptions): readonly Route[] {
   if (given.protocol !== 'https' && Object.values(tlsOf(given)).some((value) => value !== undefined))
     throw new ValueError('the options tls-ca, tls-name and tls-verify need the option protocol=https')
   const routes = new Map<string, Route>()
-  for (const address of itemsOf(text).map(addressOf)) {
+  for (const address of ROUTES.format.parse(text, HTTP_LABEL)) {
     const key = routeUrl(address).toLowerCase()
     if (routes.has(key)) throw new ValueError(`${routeUrl(address)} is listed twice`)
     routes.set(key, routeOf(address, given))
@@ -123,7 +93,7 @@ function routesOf(text: string, given: Given): readonly Route[] {
   return [...routes.values()]
 }
 
-function routeOf(address: Address, given: Given): Route {
+function routeOf(address: Address, given: GivenOptions): Route {
   const { host, path } = address
   const steps = [...accessSteps(given, address.scheme)]
   const page = given['maintenance-page']
@@ -146,19 +116,4 @@ function routeOf(address: Address, given: Given): Route {
   // Traefik ranks a router by the length of its rule. The same measure lets both kinds of labels share a host.
   const priority = `Host('${host}')${path && ` && PathPrefix('${path}')`}`.length
   return { ...address, match: 'folder', priority, steps, options }
-}
-
-function timeoutOf(text: string): number {
-  const timeoutMs = durationMs(text) ?? 0
-  if (timeoutMs >= 1 && timeoutMs <= MAX_TIMEOUT_MS) return Math.round(timeoutMs)
-  throw invalid('duration', text, 'must be from 1ms to 24h, such as 30s')
-}
-
-function sizeOf(text: string): number {
-  const sizeBytes = orElse(
-    () => parseBytes(text),
-    () => 0,
-  )
-  if (Number.isSafeInteger(sizeBytes) && sizeBytes > 0) return sizeBytes
-  throw invalid('size', text, 'must be like 512k, 10m or 2g')
 }

@@ -3,6 +3,8 @@
 
 import { parseAddress } from '../../lib/cidr.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { HTTP_LABEL } from '../settings/routes.ts'
+import { settingOf } from '../settings/table.ts'
 import type { Labels } from '../spec.ts'
 import { withoutForeignIdentities } from './identity-headers.ts'
 import {
@@ -14,7 +16,7 @@ import {
   type ServiceRoutes,
   UNAVAILABLE,
 } from './route.ts'
-import { HTTP_LABEL, tlsOptions } from './route-labels.ts'
+import { tlsOptions } from './route-labels.ts'
 import { itemsOf, numberOf, orElse, switchOf } from './route-values.ts'
 import {
   type Fields,
@@ -40,7 +42,6 @@ const KNOWN: readonly RegExp[] = [
 /** An unknown label that ends like this may be meant to guard a router. */
 const GUARDING =
   /^traefik\.(?!tcp|udp|frontend)[^.]+\..*\.(middlewares?|parentrefs|tls\.(options?|clientauth.*))(\[\d+\])?$/
-const OWN_GUARD = /^io\.swarmctl\.http\.(allow|basic-auth|forward-auth)$/i
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^traefik\.http\.services\..*healthcheck/i, "the service's own health check decides which tasks get requests"],
   [/\.serverstransport$/i, `use ${HTTP_LABEL}.tls-ca, tls-name or tls-verify`],
@@ -97,7 +98,8 @@ export function traefikRoutes(
   }
   const all = [...routes, ...guardsOfWiderHosts(routes)]
   if (all.length > MAX_ROUTES) return tooMany
-  const ownGuard = all.length > 0 && Object.keys(labels ?? {}).find((label) => OWN_GUARD.test(label))
+  const ownGuard =
+    all.length > 0 && Object.keys(labels ?? {}).find((label) => settingOf('service', label.toLowerCase())?.guards)
   if (ownGuard) {
     const isOpen = !all.some(({ steps }) => steps.some(isGuard))
     isClosed ||= isOpen

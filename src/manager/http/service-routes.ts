@@ -3,9 +3,10 @@
 import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/http-settings.ts'
 import { isFallback, type Route, type ServiceRoutes } from '../../api/http/route.ts'
-import { HTTP_LABEL, labelRoutes } from '../../api/http/route-labels.ts'
+import { labelRoutes } from '../../api/http/route-labels.ts'
 import { traefikRoutes } from '../../api/http/traefik-labels.ts'
 import { type Middleware, sharedMiddlewares } from '../../api/http/traefik-middlewares.ts'
+import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
