@@ -367,3 +367,19 @@ t.test('network create refuses a gateway that lies in no subnet', async (t) => {
   t.match(await create('10.0.0.0/8', '::1'), 'no matching subnet for gateway ::1')
   t.match(await create('10.0.0.0', '10.0.0.1'), 'invalid subnet: invalid CIDR address: 10.0.0.0')
 })
+
+t.test('--as sends nothing to a daemon that would ignore it', async (t) => {
+  for (const environment of [{}, { DOCKER_API_VERSION: '1.41' }]) {
+    for (const name of ['ci', '']) {
+      recorder.requests.length = 0
+      const { code, stderr } = await swarmctl(['--as', name, 'service', 'rm', 'web'], environment)
+      t.equal(code, 1)
+      t.match(stderr, /does not know --as, so nothing was sent/)
+      t.same(
+        recorder.requests.filter(({ path }) => path !== '/_ping'),
+        [],
+      )
+    }
+  }
+  t.match(await swarmctl(['--as', 'ci', 'system', 'dial-stdio']), { code: 1, stderr: /^--as does not work with/ })
+})
