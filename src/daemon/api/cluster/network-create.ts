@@ -18,6 +18,10 @@ const BUILT_IN: ReadonlySet<string> = new Set(['', 'overlay', 'host', 'null', ..
 export async function createNetworkRoute(server: ServerContext, call: Call): Promise<void> {
   const body = decodeJson(call, networkCreateDecoder)
   const ofCluster = !body.ConfigOnly && (body.Driver === 'overlay' || body.Ingress || body.Scope === 'swarm')
+  if (call.rights.role !== 'admin' && !(ofCluster && BUILT_IN.has(body.Driver))) {
+    const message = 'only admins may create a network of one machine, or with a plugin: use --driver overlay'
+    throw new CodedError('FORBIDDEN', message, { details: { rule: 'network' } })
+  }
   if (ofCluster) requireManager(call.state())
   if (!call.forwarded && !body.ConfigOnly) await checkDriver(server, call, body.Driver, ofCluster)
   if (!ofCluster) return createOnEngine(server, call, body.Name)

@@ -24,9 +24,10 @@ export async function managerState(server: ServerContext, call: Call): Promise<M
 
 /**
  * Sends a request to the engine with `ask`. On a manager whose engine does not run, returns undefined, because a manager can still answer
- * with the cluster's networks.
+ * with the cluster's networks. The same holds for a restricted caller, for whom the engine has no networks.
  */
 export async function managersAnswer<T>(call: Call, ask: () => Promise<T>): Promise<T | undefined> {
+  if (call.rights.role !== 'admin') return undefined
   const state = call.state()
   return state.kind === 'manager' ? unlessAbsent(state, ask) : ask()
 }

@@ -67,8 +67,9 @@ async function list(server: Server, call: Call, state: ManagerState): Promise<vo
  * Explains why a network was not found: if this machine's engine has it, the error is Docker's text that services cannot use local
  * networks.
  */
-async function explainNetwork(server: Server, error: unknown): Promise<never> {
-  if (error instanceof CodedError && error.code === 'NO_SUCH_OBJECT' && error.details.kind === 'network') {
+async function explainNetwork(server: Server, call: Call, error: unknown): Promise<never> {
+  const isMissing = error instanceof CodedError && error.code === 'NO_SUCH_OBJECT' && error.details.kind === 'network'
+  if (isMissing && call.rights.role === 'admin') {
     const name = String(error.details.input)
     const path = await server.engine.versionedPath(41, `/networks/${encodeURIComponent(name)}`)
     if ((await server.engine.get(path)).status === 200) {
@@ -100,7 +101,7 @@ export function serviceRoutes(server: Server): readonly Route[] {
       handle: async (call, state) => {
         const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
         const { id, warnings } = await createService(controlOf(server, state, call), spec, registryAuth(call)).catch(
-          (error: unknown) => explainNetwork(server, error),
+          (error: unknown) => explainNetwork(server, call, error),
         )
         sendJson(call, 201, { ID: id, ...(warnings.length > 0 ? { Warnings: warnings } : {}) })
       },
@@ -133,7 +134,7 @@ export function serviceRoutes(server: Server): readonly Route[] {
           registryAuth: registryAuth(call),
           registryAuthFrom: parameter(call, 'registryAuthFrom'),
           rollback: parameter(call, 'rollback'),
-        }).catch((error: unknown) => explainNetwork(server, error))
+        }).catch((error: unknown) => explainNetwork(server, call, error))
         sendJson(call, 200, { Warnings: warnings.length > 0 ? warnings : null })
       },
     },
