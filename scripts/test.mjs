@@ -4,7 +4,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, relative } from 'node:path'
+import { basename, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -34,20 +34,17 @@ const steps = {
     for (const [program, ...args] of checks) if ((await run(program, args)) !== 0) sum.failed++
     return true
   },
-  unit: () =>
-    tap(
-      testFiles((file) => !/^(e2e|soak)\//.test(file)),
-      [],
-      // Node.js reads these certificates at each start, which takes longer than many tests. Unit tests download nothing.
-      [...ownProcesses(), 'env', '-u', 'NODE_EXTRA_CA_CERTS'],
-    ),
-  // The runner starts the lab that the end-to-end tests share, and runs tap itself.
-  e2e: (names) => counted(process.execPath, ['build/test/e2e/support/run.js', ...names]),
-  soak: () =>
-    tap(
-      testFiles((file) => file.startsWith('soak/')),
-      ['--jobs=1', '--timeout=3600'],
-    ),
+  unit: () => unit(testFiles(isUnit)),
+  e2e,
+  soak: async () => {
+    const long = testFiles((file) => file.startsWith('soak/'))
+    await tap(long, ['--jobs=1', '--timeout=3600'])
+    if (interrupted) return false
+    process.env.SOAK = '1'
+    await unit(testFiles(isUnit).filter(hasSoakPart))
+    const files = testFiles((file) => file.startsWith('e2e/')).filter(hasSoakPart)
+    return !interrupted && e2e(files.map((file) => basename(file)))
+  },
 }
 
 const argv = process.argv.slice(2)
@@ -64,6 +61,24 @@ if (interrupted) sum.failed ||= 1
 rmSync(scratch, { recursive: true, force: true })
 console.log(`${sum.skipped} skipped\n${sum.passed} passed, ${sum.failed} failed`)
 process.exitCode = sum.failed === 0 ? 0 : 1
+
+function isUnit(file) {
+  return !/^(e2e|soak)\//.test(file)
+}
+
+function hasSoakPart(file) {
+  return readFileSync(join(root, file), 'utf8').includes('/support/soak.js')
+}
+
+function unit(files) {
+  // Node.js reads these certificates at each start, which takes longer than many tests. Unit tests download nothing.
+  return tap(files, [], [...ownProcesses(), 'env', '-u', 'NODE_EXTRA_CA_CERTS'])
+}
+
+/** The runner starts the labs that the end-to-end tests share, and runs tap itself. */
+function e2e(names) {
+  return counted(process.execPath, ['build/test/e2e/support/run.js', ...names])
+}
 
 /** Compiled test files below build/test. */
 function testFiles(wanted) {

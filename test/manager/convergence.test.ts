@@ -6,9 +6,10 @@ import type { Task } from '../../src/api/objects.ts'
 import { compareTaskStates } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { leftBehind } from '../sim/cluster-checkers.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
-const SEEDS = 20
+const SEEDS = quickOrFull(6, 20)
 const STEPS = 25
 
 class History {

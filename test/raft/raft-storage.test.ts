@@ -9,6 +9,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { LevelRecordStore } from '../../src/raft/level-record-store.ts'
 import { SimulatedDisk } from '../sim/disk.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { MemoryRecordStore } from './memory-record-store.ts'
 import { startProposer } from './proposer.ts'
 import { chunks, entry, meta, readable, storageConformance, storageOn } from './storage-conformance.ts'
@@ -101,7 +102,7 @@ t.test('after a failed write, no write is acknowledged any more', async (t) => {
 })
 
 t.test('a crash between a snapshot and the deletion of its log leaves a log that recovers', async (t) => {
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= quickOrFull(8, 30); seed++) {
     const clock = new VirtualClock()
     const random = new SeededRandom(seed)
     const disk = new SimulatedDisk({ clock, random })

@@ -4,6 +4,7 @@ import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { ClusterCheckers } from './cluster-checkers.ts'
 import { type ClusterProfile, drawDataProfile } from './cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
@@ -13,8 +14,8 @@ import { ClusterViolation } from './cluster-violation.ts'
 const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000, stormMs: 20_000, maxServices: 4 }
 
 const FIXED_SEEDS = [4, 119, 134]
-const NEW_SEEDS = 2
-const DATA_SEEDS = [2, 3, 4, 27, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404]
+const NEW_SEEDS = quickOrFull(1, 2)
+const DATA_SEEDS = [2, 3, 4, 27, ...quickOrFull([], [1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
 
 function report(result: ClusterSimulationResult): string {
   const { failure, lastEvents } = result
