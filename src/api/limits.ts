@@ -29,6 +29,8 @@ export const LIMITS = {
   networkSubnets: 256,
   /** Of each kind: services, networks, secrets and configs. */
   stackObjects: 10_000,
+  /** Of each kind, for one stack: networks, hosts, ports and folders. */
+  stackExceptions: 200,
   textFileBytes: 4 * MIB,
   planFileBytes: 256 * MIB,
   fileValues: 200_000,

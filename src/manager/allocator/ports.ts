@@ -6,8 +6,8 @@ import type { EndpointSpec, PortConfig } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** First port for services that do not ask for a specific one. */
-const DYNAMIC_FIRST = 30_000
-const DYNAMIC_LAST = 32_767
+export const DYNAMIC_FIRST = 30_000
+export const DYNAMIC_LAST = 32_767
 
 export type PortAllocation =
   | { readonly kind: 'allocated'; readonly ports: readonly PortConfig[] }

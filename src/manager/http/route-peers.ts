@@ -84,7 +84,7 @@ export class RoutePeers {
 
   #service(name: PeerName, user: ServiceSpec): Service | undefined {
     const key = JSON.stringify([name, networksOf(user)])
-    const found = this.#services.get(key) ?? candidates(this.#view, name, user)
+    const found = this.#services.get(key) ?? peerCandidates(this.#view.list('service'), name, user)
     this.#services.set(key, found)
     const [service, second] = found
     if (second) {
@@ -101,15 +101,19 @@ export class RoutePeers {
  * A short name counts in its own stack first. One of another stack counts only on a shared network: any
  * application that answers 200 would let everybody in.
  */
-function candidates(view: StoreView, name: PeerName, user: ServiceSpec): readonly Service[] {
-  const all = view.list('service').filter(({ httpRole }) => httpRole !== 'proxy')
+export function peerCandidates<S extends Pick<Service, 'spec' | 'httpRole'>>(
+  services: readonly S[],
+  name: PeerName,
+  user: ServiceSpec,
+): readonly S[] {
+  const all = services.filter(({ httpRole }) => httpRole !== 'proxy')
   if (name.kind === 'traefik-service')
     return all.filter(({ spec }) => sectionsOf(spec.Labels, 'services').has(name.name))
   const wanted = shortName(name.host)
   const stack = name.stack ? all.filter(({ spec }) => spec.Labels?.[STACK_LABEL] === name.stack) : []
   const near = new Set([user, ...stack.map(({ spec }) => spec)].flatMap(networksOf))
   const named = (text: string) => all.filter(({ spec }) => spec.Name?.toLowerCase() === text.toLowerCase())
-  const hasAlias = ({ spec }: Service): boolean =>
+  const hasAlias = ({ spec }: S): boolean =>
     (spec.TaskTemplate?.Networks ?? []).some(
       ({ Target = '', Aliases = [] }) => near.has(Target) && Aliases.some((alias) => alias.toLowerCase() === wanted),
     )
@@ -117,7 +121,7 @@ function candidates(view: StoreView, name: PeerName, user: ServiceSpec): readonl
   return [...inStack, named(wanted), all.filter(hasAlias)].find(({ length }) => length > 0) ?? []
 }
 
-function shortName(host: string): string {
+export function shortName(host: string): string {
   return host.replace(/^tasks\.(?=[^.]+$)/, '')
 }
 

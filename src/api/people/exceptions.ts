@@ -1,0 +1,122 @@
+// The exceptions of a stack: how each kind is written, and what it allows.
+
+import { CodedError } from '../../lib/errors.ts'
+import { hostOf, orElse } from '../http/route-values.ts'
+import { LIMITS } from '../limits.ts'
+import type { Exceptions } from './records.ts'
+
+export const NO_EXCEPTIONS: Exceptions = { networks: [], hosts: [], ports: [], folders: [] }
+export const READ_ONLY_SUFFIX = ':ro'
+
+/** Whoever reads one of these, or a folder above it, has the node or the data of other stacks. */
+const SYSTEM_FOLDERS: readonly string[] = [
+  '/dev',
+  '/proc',
+  '/root',
+  '/run',
+  '/sys',
+  '/var/lib/containerd',
+  '/var/lib/docker',
+  '/var/lib/swarmd',
+  '/var/run',
+]
+/** Whoever writes to one of these runs programs on the node. */
+const PROGRAM_FOLDERS: readonly string[] = ['/bin', '/boot', '/etc', '/lib', '/lib64', '/sbin', '/usr', '/var/spool']
+const FOLDER = /^(\/[\w.@+=,~-]+)+$/
+const MAX_FOLDER_LENGTH = 1_024
+
+export interface PortRange {
+  readonly protocol: string
+  readonly first: number
+  readonly last: number
+}
+
+/** Each returns the one spelling in which an exception is stored. */
+const SPELLINGS: { readonly [Kind in keyof Exceptions]: (text: string) => string } = {
+  networks: (name) => {
+    if (['host', 'bridge', 'none'].includes(name)) refuse('network', name, "it is the node's own")
+    return /^[a-zA-Z0-9][\w-]{0,62}$/.test(name) ? name : refuse('network', name, 'must be the name of a network')
+  },
+  hosts: (text) =>
+    orElse(
+      () => hostOf(text),
+      () => refuse('host', text, 'must be a name such as shop.example.com or *.example.com'),
+    ),
+  ports: (text) => {
+    const { protocol, first, last } = rangeOf(text) ?? refuse('port', text, 'must be like 8080, 53/udp or 8000-8099')
+    return `${first}${last > first ? `-${last}` : ''}/${protocol}`
+  },
+  folders: (text) => {
+    const folder = text.replace(/\/(:ro)?$/, '$1') || text
+    const problem = folderProblem(folder)
+    return problem === undefined ? folder : refuse('folder', text, problem)
+  },
+}
+
+export const EXCEPTION_KINDS = Object.keys(NO_EXCEPTIONS) as readonly (keyof Exceptions)[]
+
+export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[]): Exceptions {
+  return { networks: make('networks'), hosts: make('hosts'), ports: make('ports'), folders: make('folders') }
+}
+
+/** @throws {CodedError} INVALID_PARAMETER */
+export function spelledExceptions(given: Partial<Exceptions>): Exceptions {
+  return mapExceptions((kind) => {
+    const texts = given[kind] ?? []
+    if (texts.length <= LIMITS.stackExceptions) return [...new Set(texts.map(SPELLINGS[kind]))].sort()
+    throw new CodedError('INVALID_PARAMETER', `too many ${kind} for a stack: ${LIMITS.stackExceptions} at most`)
+  })
+}
+
+export function allowsHost({ hosts }: Exceptions, host: string): boolean {
+  return hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, '*'))
+}
+
+export function allowsPorts({ ports }: Exceptions, wanted: PortRange): boolean {
+  return ports
+    .flatMap((text) => rangeOf(text) ?? [])
+    .some(({ protocol, first, last }) => protocol === wanted.protocol && first <= wanted.first && wanted.last <= last)
+}
+
+/** The engine follows links, so no other spelling than a slash at the end counts as the same folder. */
+export function allowsFolder({ folders }: Exceptions, source: string, isReadOnly: boolean): boolean {
+  const path = source.replace(/\/$/, '')
+  return FOLDER.test(path) && (folders.includes(path) || (isReadOnly && folders.includes(`${path}${READ_ONLY_SUFFIX}`)))
+}
+
+/** Why no stack can be allowed this folder; undefined if one can. */
+export function folderProblem(folder: string): string | undefined {
+  const path = pathOf(folder)
+  if (path.length > MAX_FOLDER_LENGTH || !(FOLDER.test(path) || path === '/') || /\/\.\.?(\/|$)/.test(path))
+    return `must be an absolute path without . and .., of at most ${MAX_FOLDER_LENGTH} letters, digits and _.@+=,~-`
+  const touches = (other: string): boolean =>
+    path === '/' || path === other || isBelow(path, other) || isBelow(other, path)
+  if (SYSTEM_FOLDERS.some(touches) || path === '/etc' || path.endsWith('.sock'))
+    return 'it would give the stack the whole node'
+  if (path === folder && PROGRAM_FOLDERS.some(touches))
+    return `it can only be allowed read-only: add ${READ_ONLY_SUFFIX}`
+  return undefined
+}
+
+/** Whether those who may use `outer` could replace `inner` by a link. */
+export function undermines(outer: string, inner: string): boolean {
+  return !outer.endsWith(READ_ONLY_SUFFIX) && isBelow(pathOf(inner), outer)
+}
+
+function pathOf(folder: string): string {
+  return folder.endsWith(READ_ONLY_SUFFIX) ? folder.slice(0, -READ_ONLY_SUFFIX.length) : folder
+}
+
+function isBelow(inner: string, outer: string): boolean {
+  return inner.startsWith(`${outer}/`)
+}
+
+function rangeOf(text: string): PortRange | undefined {
+  const [, from, to = from, protocol = 'tcp'] = /^(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp))?$/i.exec(text) ?? []
+  const [first, last] = [Number(from), Number(to)]
+  return first >= 1 && first <= last && last <= 65_535 ? { protocol: protocol.toLowerCase(), first, last } : undefined
+}
+
+function refuse(what: string, text: string, why: string): never {
+  throw new CodedError('INVALID_PARAMETER', `invalid ${what} ${JSON.stringify(text.slice(0, 100))}: ${why}`)
+}
