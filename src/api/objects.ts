@@ -3,7 +3,8 @@
 
 import type { DataPlaneReport } from './data-plane.ts'
 import type { HttpRole } from './http/backend-address.ts'
-import type { AuditRecord, StackRecord, UserRecord } from './people/records.ts'
+import type { StoredRecord } from './people/audit.ts'
+import type { StackRecord, UserRecord } from './people/records.ts'
 import type {
   ConfigSpec,
   Driver,
@@ -443,7 +444,7 @@ export interface Stack extends Base, StackRecord {
   readonly kind: 'stack'
 }
 
-export interface Audit extends Base, AuditRecord {
+export interface Audit extends Base, StoredRecord {
   readonly kind: 'audit'
 }
 

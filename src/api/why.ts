@@ -54,7 +54,7 @@ export interface WhyCandidateJson {
 export interface WhyEventJson {
   /** RFC 3339 */
   readonly Time: string
-  /** "scheduler", "updater", "restart supervisor", "orchestrator", "node NAME" … */
+  /** "scheduler", "updater", "restart supervisor", "orchestrator", "node NAME", "user NAME" … */
   readonly By: string
   /** the task that the event concerns, as `service.slot`; empty if the event concerns no single task */
   readonly Task: string

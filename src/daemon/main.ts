@@ -181,6 +181,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   const server: ApiServer = new ApiServer({
     cluster,
     engine: engineAddress,
+    auditFile: join(options.dataRoot, 'audit', 'audit.log'),
     supportBundle: () =>
       supportBundle({ sample: () => sampler.take(true), engine: new Engine(engineAddress, clock), logs, clock }),
     clock,

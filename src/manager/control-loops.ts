@@ -5,6 +5,7 @@ import type { Clock } from '../lib/clock.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Allocator } from './allocator/allocator.ts'
+import { AuditTrimmer } from './audit/audit-trimmer.ts'
 import { RootRotation } from './ca/root-rotation.ts'
 import { CertificateController } from './http/certificate-controller.ts'
 import { ProxyController } from './http/proxy-controller.ts'
@@ -58,6 +59,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ProxyController(),
     new CertificateController(),
     new FeatureLevel(),
+    new AuditTrimmer(),
     ...(options.volumeKeeper ? [options.volumeKeeper] : []),
   ]
   return controllers.map((controller) => new KeyedLoop({ ...options, controller, budget }))

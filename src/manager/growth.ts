@@ -7,7 +7,8 @@ import type { StoreView, Transaction } from './store/types.ts'
 
 export function makesStoreGrow(view: Pick<StoreView, 'get'>, transaction: Transaction): boolean {
   return transaction.some((change) => {
-    if (change.kind === 'create') return true
+    // The audit log is bounded, and its record must not stop a removal.
+    if (change.kind === 'create') return change.object.kind !== 'audit'
     if (change.kind !== 'update' || change.object.kind !== 'service') return false
     const before = view.get('service', change.object.id)
     return before !== undefined && makesTasks(before, change.object)

@@ -139,7 +139,7 @@ t.test('a backup is sent to a machine that is in no swarm, with what the flags s
   cluster.current = current
   t.match(await restored, { code: 0, text: /swarm rejoin 127\.0\.0\.1:2377/ })
   t.match(cluster.restored, { awaitNodesMs: 90_000, advertiseAddress: '10.0.0.9', availability: 'active' })
-  t.equal(cluster.restored?.backup.objects.length, 3)
+  t.equal(cluster.restored?.backup.objects.filter(({ kind }) => kind !== 'audit').length, 3)
   t.same(cluster.store.cluster()?.spec.Labels, { site: 'a', 'io.swarmctl.backup.to': '/new' }, 'merged by key')
   t.match(await swarmctl('swarm', 'rejoin', 'manager-2'), { code: 0, text: 'This node has found its swarm again.\n' })
   t.same(cluster.rejoined, ['manager-2:2377'])

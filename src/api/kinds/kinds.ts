@@ -134,7 +134,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     groups: none,
     claims: none,
     events: 'none',
-    backup: { file: 'audit.jsonl', place: 12, field: 'caller' },
+    backup: { file: 'audit.jsonl', place: 12, field: 'json' },
   },
 }
 

@@ -1,7 +1,6 @@
-// What the store keeps about people: users, the exceptions of stacks, and the audit log.
+// What the store keeps about people: users, and the exceptions of stacks.
 
-import type { Caller } from './caller.ts'
-import type { Action, Rights } from './rights.ts'
+import type { Rights } from './rights.ts'
 
 export interface UserCertificate {
   /** in the format of node:crypto */
@@ -36,25 +35,4 @@ export interface Exceptions {
 export interface StackRecord {
   readonly name: string
   readonly exceptions: Exceptions
-}
-
-export interface AuditRecord {
-  readonly caller: Caller
-  readonly action: Action
-  /** method and path, without version and query */
-  readonly request: string
-  readonly objects: readonly AuditedObject[]
-  readonly outcome: 'done' | 'refused' | 'failed'
-  /** why the request was refused or failed */
-  readonly reason?: string | undefined
-}
-
-export interface AuditedObject {
-  readonly kind: string
-  readonly id?: string | undefined
-  readonly name?: string | undefined
-  readonly stack?: string | undefined
-  readonly change?: 'create' | 'update' | 'remove' | undefined
-  /** paths of the changed fields, never their values */
-  readonly fields?: readonly string[] | undefined
 }

@@ -109,6 +109,13 @@ export const CLUSTER = {
     format: textThat('the public half of an age key ("age1…", 62 characters)', [], isAgeRecipient),
     level: LEVELS.scheduledBackups,
   }),
+  auditRecords: row({
+    label: 'io.swarmctl.audit.records',
+    help: 'how many records the audit log keeps; a record counts once for each 512 bytes',
+    format: numberFrom(100, 100_000, /^[1-9]\d{2,5}$/, ['5000', '20000', '100000']),
+    byDefault: '20000',
+    level: LEVELS.people,
+  }),
 }
 
 export const ADDRESS_RANGES = {

@@ -5,13 +5,11 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { type AccessEntry, type AccessLogLine, statusRangesOf } from '../../api/http/access-log.ts'
 import { wordOf } from '../../api/http/route-values.ts'
+import { escapeUnits, printable } from '../../lib/escape-units.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { type Flags, parsed, switchType, textType } from '../line/flags.ts'
 import { checkTail, sinceSeconds } from './service/logs.ts'
-
-/** controls, marks that turn the direction of text, and line separators */
-const UNPRINTABLE = /[\p{C}\p{Zl}\p{Zp}]/gu
 
 async function run(context: Context, flags: Flags, [of = '']: readonly string[]): Promise<void> {
   const follow = flags.on('follow')
@@ -57,16 +55,7 @@ function textLine(entry: AccessEntry & { readonly Node: string }): string {
     `${Bytes}B`,
     `${DurationMs.toFixed(1)}ms`,
   ]
-  return `${words.map((word) => word.replace(/[\s"\\]/g, escaped) || '-').join(' ')} ${JSON.stringify(UserAgent)}`
-}
-
-/** The escapes are JSON's, so a line of JSON keeps its meaning. */
-function printable(text: string): string {
-  return text.replace(UNPRINTABLE, escaped)
-}
-
-function escaped(character: string): string {
-  return character.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  return `${words.map((word) => word.replace(/[\s"\\]/g, escapeUnits) || '-').join(' ')} ${JSON.stringify(UserAgent)}`
 }
 
 export const routeLogsCommand: Command = {

@@ -94,6 +94,11 @@ export const groups: readonly GroupEntry[] = [
 
 export const topCommands: readonly TopEntry[] = [
   {
+    name: 'audit',
+    summary: 'Show who has changed what in the cluster',
+    load: async () => (await import('../commands/audit.ts')).auditCommand,
+  },
+  {
     name: 'completion',
     summary: 'Generate the autocompletion script for the specified shell',
     load: async () => (await import('../commands/completion.ts')).completionCommand,

@@ -1,6 +1,7 @@
 // Every route that swarmd answers itself.
 
 import { accessRoutes } from './cluster/access-routes.ts'
+import { auditRoutes } from './cluster/audit-routes.ts'
 import { backupRoutes } from './cluster/backup-routes.ts'
 import { httpRoutes } from './cluster/http-routes.ts'
 import { imagePushRoutes } from './cluster/image-push.ts'
@@ -50,6 +51,7 @@ export function apiRoutes(
     ...volumeArchiveRoutes(server),
     ...rebalanceRoutes(server),
     ...whyRoutes(server),
+    ...auditRoutes(server, () => server.cluster.state()),
     ...httpRoutes(server),
     ...snapshotRoutes(server),
     ...backupRoutes(server),

@@ -11,6 +11,8 @@ import { assert, CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
+import { AuditFile } from '../audit/audit-file.ts'
+import { Recorder } from '../audit/recorder.ts'
 import { DOCKER_PLACES, type PluginPlaces } from '../plugins/find-plugin.ts'
 import { FORWARD_PREFIX } from './access/state-access.ts'
 import { apiRoutes } from './api-routes.ts'
@@ -18,6 +20,7 @@ import { EventHub } from './cluster/event-hub.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { arrivalOf, DOOR_HEADERS, type Origin, type Via } from './door/arrival.ts'
 import { Door } from './door/door.ts'
+import { readExecBody } from './door/exec-body.ts'
 import type { RequestName } from './door/request-name.ts'
 import { RequestTable } from './door/request-table.ts'
 import type { Visit } from './door/visit.ts'
@@ -52,6 +55,8 @@ export interface ApiServerOptions {
   readonly log: Log
   /** creates a support bundle (.tar.gz) of this node; undefined: the route does not exist */
   readonly supportBundle?: () => Promise<Buffer>
+  /** the file for this node's audit log; undefined: none is written */
+  readonly auditFile?: string
   /** default: where the engine looks for plugins */
   readonly pluginPlaces?: PluginPlaces
   /** swarmd's version, for /version */
@@ -73,6 +78,7 @@ export class ApiServer {
   readonly #events: EventHub
   readonly #table: RequestTable
   readonly #door: Door
+  readonly #recorder: Recorder
   readonly #hostname = hostname()
   readonly #http: Server
   readonly #listeners: Listeners
@@ -103,7 +109,9 @@ export class ApiServer {
       onLeader: (call, handle, url) => this.#onLeader(call, handle, url),
     }
     this.#table = new RequestTable(apiRoutes(context, options.supportBundle))
-    this.#door = new Door({ ...options, table: this.#table })
+    const file = options.auditFile === undefined ? undefined : new AuditFile({ ...options, path: options.auditFile })
+    this.#recorder = new Recorder({ ...options, file })
+    this.#door = new Door({ ...options, table: this.#table, recorder: this.#recorder })
     // Requests have no time limit, because uploads (build, load) can take long.
     this.#http = createServer({ requestTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS })
     this.#http.on('request', (request: IncomingMessage, response: ServerResponse) => {
@@ -118,7 +126,7 @@ export class ApiServer {
       const caller = { identity, from, node: this.#hostname }
       this.#accept(socket, { caller, via: 'client', seesCluster: address.clusterView === true })
     })
-    this.#events.refresh()
+    this.clusterChanged()
   }
 
   /** Every request that has a name. All others are for admins. */
@@ -154,6 +162,7 @@ export class ApiServer {
 
   /** Call this when this node's state (inactive, worker, manager …) or the known leader has changed. */
   clusterChanged(): void {
+    this.#recorder.refresh()
     this.#events.refresh()
   }
 
@@ -167,6 +176,7 @@ export class ApiServer {
     this.#events.close()
     await this.#listeners.close()
     this.#http.close()
+    await this.#recorder.close()
   }
 
   #managerOrigin(via: Via, from: string): Origin {
@@ -218,7 +228,7 @@ export class ApiServer {
           await this.#clusterView.serve(visit, request, response, version)
         } else if (visit.route) await this.#answer(visit, visit.route, request, response, version)
         else if (visit.via === 'forwarded' || isOwnPath(path)) throw pageNotFound()
-        else await passThrough(this.#engine, request, response)
+        else await passThrough(this.#engine, request, response, await readExecBody(visit, request))
         return response.statusCode
       })
     } catch (error) {
@@ -250,6 +260,7 @@ export class ApiServer {
       : await readBody(request, route.place === 'node' ? route.maxBodyBytes : undefined)
     const { random } = this.#options
     const call = new Call({ visit, request, response, version, body, random })
+    visit.trail.identify(call.objectId)
     switch (route.place) {
       case 'node':
         return route.handle(call)
@@ -288,7 +299,10 @@ export class ApiServer {
         await handle(requireManager(call.state()))
         return 'answered'
       }
-      return manager.leader === undefined ? 'retry' : forward(cluster, clock, manager.leader, call, url)
+      if (manager.leader === undefined) return 'retry'
+      const result = await forward(cluster, clock, manager.leader, call, url)
+      if (result === 'answered') call.visit.trail.leftToLeader()
+      return result
     })
   }
 

@@ -32,9 +32,14 @@ export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number):
     type: object.kind,
     action: event.kind,
     id: event.id,
-    attributes: { ...changes(event.old, event.new), name: nameOf(object) },
+    attributes: { ...changes(event.old, event.new), name: nameOf(object), ...userOf(event) },
     wallMs: Number.isNaN(stored) ? nowMs : stored,
   }
+}
+
+/** A change through a machine's own socket has no user, so its event stays as in Docker. */
+function userOf({ user }: StoreEvent): ClusterEvent['attributes'] {
+  return user === undefined || user.startsWith('machine:') ? {} : { user }
 }
 
 /** Engines report the creation and removal of volumes themselves, so only a change of node and new trouble are events of the cluster. */

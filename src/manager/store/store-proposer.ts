@@ -1,14 +1,23 @@
 // The leader's write path. Many small writes need only one disk sync, because transactions share an entry if they are
 // proposed at the same moment, or if they have to wait because too many entries are being committed.
 
+import { MAX_RECORD_BYTES } from '../../api/people/audit.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { Histogram } from '../../lib/histogram.ts'
 import { type Checkpoint, encodeEntry, encodeTransaction, formatOf } from './entry.ts'
-import { MAX_CHANGES_PER_ENTRY, type Proposer, type Transaction, type TransactionResult } from './types.ts'
+import {
+  auditRecordOf,
+  MAX_CHANGES_PER_ENTRY,
+  type Proposer,
+  type Transaction,
+  type TransactionResult,
+} from './types.ts'
 
-/** Maximum size of an entry's transactions. An entry may have 1 MiB, of which 4 KiB are left for its other fields. */
+/** Maximum size of an entry's transactions. An entry may have 1 MiB, of which 4 KiB are left for its other fields and one audit record. */
 const MAX_TRANSACTIONS_BYTES = 1024 * 1024 - 4096
+/** the largest record with the other fields of its object */
+const AUDIT_BYTES = MAX_RECORD_BYTES + 700
 /** Maximum number of entries that are being committed at the same time. It is high enough to keep the disk and the network busy. */
 const MAX_IN_FLIGHT = 8
 /**
@@ -77,11 +86,13 @@ export class StoreProposer implements Proposer {
   }
 
   propose(transaction: Transaction): Promise<number> {
-    if (transaction.length > MAX_CHANGES_PER_ENTRY) {
-      return Promise.reject(tooLarge(`${transaction.length} changes, ${MAX_CHANGES_PER_ENTRY} at most`))
+    // A transaction that fits without its audit record also fits with it.
+    const records = auditRecordOf(transaction) ? 1 : 0
+    if (transaction.length - records > MAX_CHANGES_PER_ENTRY) {
+      return Promise.reject(tooLarge(`${transaction.length - records} changes, ${MAX_CHANGES_PER_ENTRY} at most`))
     }
     const bytes = encodeTransaction(transaction)
-    if (bytes.byteLength > MAX_TRANSACTIONS_BYTES) {
+    if (bytes.byteLength > MAX_TRANSACTIONS_BYTES + records * AUDIT_BYTES) {
       return Promise.reject(tooLarge(`${bytes.byteLength} bytes, ${MAX_TRANSACTIONS_BYTES} at most`))
     }
     if (this.#queue.length >= MAX_QUEUED) {

@@ -12,6 +12,7 @@ import { atOnce, type Steps } from '../../lib/slices.ts'
 import { reservationOf } from './reservations.ts'
 import { StoreState } from './store-state.ts'
 import {
+  auditRecordOf,
   type Change,
   MAX_CHANGES_PER_ENTRY,
   type RefusalCode,
@@ -190,6 +191,8 @@ export class Store implements StoreView {
           return { kind: 'refused', ...refusal }
         }
       }
+      const user = auditRecordOf(transaction)?.user
+      if (user !== undefined) for (let at = start; at < events.length - 1; at++) events[at] = { ...events[at]!, user }
       return { kind: 'applied', index }
     })
     this.#state.hash.work(MAX_HASHES_PER_ENTRY)

@@ -1,7 +1,7 @@
 // The store's vocabulary: changes, refusals, views and events.
 
 import type { ClaimCode, NamedKind } from '../../api/kinds/claims.ts'
-import type { ObjectKind, ObjectsByKind, StoreObject, TaskStatus } from '../../api/objects.ts'
+import type { Audit, ObjectKind, ObjectsByKind, StoreObject, TaskStatus } from '../../api/objects.ts'
 
 /**
  * One change of one object. `expectedVersion` is the `meta.version` that the proposer has read; the transaction is refused if the object
@@ -27,10 +27,15 @@ export type Change =
    */
   | { readonly kind: 'check'; readonly objectKind: ObjectKind; readonly id: string; readonly expectedVersion: number }
 
-/** Changes that are applied together or not at all. At most 200. */
+/** Changes that are applied together or not at all. At most 200, and then possibly the creation of their audit record. */
 export type Transaction = readonly Change[]
 
 export const MAX_CHANGES_PER_ENTRY = 200
+
+export function auditRecordOf(transaction: Transaction): Audit | undefined {
+  const last = transaction.at(-1)
+  return last?.kind === 'create' && last.object.kind === 'audit' ? last.object : undefined
+}
 
 export type RefusalCode =
   | 'OUT_OF_SEQUENCE'
@@ -63,6 +68,8 @@ export interface StoreEvent {
   readonly old: StoreObject | undefined
   /** the object after the change; undefined for `remove` */
   readonly new: StoreObject | undefined
+  /** from the audit record of the same transaction; undefined for the managers' own changes and for snapshots */
+  readonly user?: string
 }
 
 /**

@@ -96,7 +96,7 @@ export function latestOfSlot(tasks: readonly TaskJson[], slot: number, id = ''):
 }
 
 /** Converts a time or an age ("42m") to Unix time: "1700000000.123". Unix time stays unchanged. @throws {CliError} */
-export function sinceSeconds(text: string, nowMs: number): string | undefined {
+export function sinceSeconds(text: string, nowMs: number, flag = 'since'): string | undefined {
   if (text === '') return undefined
   if (/^\d+(\.\d+)?$/.test(text)) return text
   try {
@@ -107,7 +107,7 @@ export function sinceSeconds(text: string, nowMs: number): string | undefined {
   const local = /^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00:00` : text
   const ms = parseTime(local)
   if (Number.isNaN(ms))
-    throw new CliError(`invalid value for "since": failed to parse value as time or duration: "${text}"`)
+    throw new CliError(`invalid value for "${flag}": failed to parse value as time or duration: "${text}"`)
   return (ms / 1000).toFixed(9)
 }
 

@@ -27,6 +27,7 @@ export function nodeStreamRoutes(server: ServerContext<StreamAccess>): readonly 
       path: '/swarmd/nodes/{id}/stream',
       action: 'administer',
       object: 'node',
+      recorded: false,
       handle: async (call) => {
         if (!call.forwarded) throw new CodedError('FORBIDDEN', 'only managers may ask for streams of nodes')
         const { StreamId, NodeId, Address } = decodeJson(call, decoder)

@@ -16,6 +16,7 @@ export function stackRoutes(): readonly Route[] {
       path: '/swarmd/stacks/{id}/plan',
       action: 'deploy',
       object: 'stack',
+      recorded: false,
       handle: async (call, state) => {
         if (call.id === '') throw refusal('invalid stack name: ""')
         sendJson(call, 200, planStackDeployment(state.view, call.id, decodeJson(call, wantedStackDecoder)))
@@ -27,6 +28,7 @@ export function stackRoutes(): readonly Route[] {
       path: '/swarmd/plan',
       action: 'deploy',
       object: 'stack',
+      recorded: false,
       handle: async (call, state) =>
         sendJson(call, 200, planStackDeployment(state.view, ANY_STACK, decodeJson(call, wantedStackDecoder))),
     },

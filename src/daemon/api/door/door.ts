@@ -6,15 +6,18 @@ import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { Arrival } from './arrival.ts'
-import type { NamedRequest, RequestTable } from './request-table.ts'
-import type { Outcome, Visit } from './visit.ts'
+import type { RequestTable } from './request-table.ts'
+import { type Outcome, Trail, type TrailOptions } from './trail.ts'
+import type { Visit } from './visit.ts'
 import { visitState } from './visit-state.ts'
 
-export interface DoorOptions {
+export interface DoorOptions extends TrailOptions {
   readonly table: RequestTable
   readonly cluster: StateAccess
   readonly log: Log
 }
+
+type Entered = Omit<Visit, 'rights' | 'state'>
 
 export class Door {
   readonly #options: DoorOptions
@@ -29,7 +32,8 @@ export class Door {
    * @throws the errors of `serve`
    */
   async enter(arrival: Arrival, serve: (visit: Visit) => Promise<number>): Promise<void> {
-    const request = { ...arrival, ...this.#options.table.find(arrival.method, arrival.target.path) }
+    const named = { ...arrival, ...this.#options.table.find(arrival.method, arrival.target.path) }
+    const request: Entered = { ...named, trail: new Trail(named, this.#options) }
     try {
       const status = await serve(this.#admit(request))
       this.#ended(request, { kind: 'answered', status })
@@ -39,7 +43,7 @@ export class Door {
     }
   }
 
-  #admit(request: Arrival & NamedRequest): Visit {
+  #admit(request: Entered): Visit {
     const { cluster } = this.#options
     const visit: Visit = {
       ...request,
@@ -53,7 +57,8 @@ export class Door {
   }
 
   /** Every request ends here, once. */
-  #ended({ method, target, caller }: Arrival & NamedRequest, outcome: Outcome): void {
+  #ended({ method, target, caller, trail }: Entered, outcome: Outcome): void {
+    trail.end(outcome)
     if (outcome.kind === 'answered') return
     const { log } = this.#options
     const { error } = outcome

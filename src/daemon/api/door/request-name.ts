@@ -31,6 +31,9 @@ export interface RequestName {
   /** The door refuses a caller who may not do this. Rules for single objects come on top. */
   readonly action: Action
   readonly object: RequestObject
-  /** The audit log records the request even if it changes nothing in the store: it hands out keys or data, or runs a command. */
-  readonly recorded?: true
+  /**
+   * Whether the audit log records the request even if it changes nothing in the store. The default is true unless the request only reads.
+   * Set it for a GET that hands out keys or data, and clear it for a POST that only asks.
+   */
+  readonly recorded?: boolean
 }

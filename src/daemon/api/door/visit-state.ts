@@ -7,6 +7,6 @@ import type { Visit } from './visit.ts'
 export function visitState(state: ManagerState, visit: Visit): ManagerState {
   const view = (['read', 'logs'].includes(visit.name.action) ? scopedView : visibleView)(state.view, visit.rights)
   const subscribe = state.subscribe
-  const proposer = state.proposer
+  const proposer = visit.trail.proposer(state)
   return { ...state, view, subscribe, proposer }
 }

@@ -4,15 +4,12 @@ import type { Rights } from '../../../api/people/rights.ts'
 import type { ClusterState } from '../node-state.ts'
 import type { Arrival } from './arrival.ts'
 import type { NamedRequest } from './request-table.ts'
+import type { Trail } from './trail.ts'
 
 export interface Visit extends Arrival, NamedRequest {
   /** the caller's rights when he was let in */
   readonly rights: Rights
   /** This node's state as the caller may see and change it. It may change at any time, so read it again after each `await`. */
   readonly state: () => ClusterState
+  readonly trail: Trail
 }
-
-/** How a request has ended. */
-export type Outcome =
-  /** `status` may be an engine's or the leader's error */
-  { readonly kind: 'answered'; readonly status: number } | { readonly kind: 'thrown'; readonly error: unknown }

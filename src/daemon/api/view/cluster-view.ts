@@ -109,6 +109,7 @@ export class ClusterView {
     const { engine, url, place } = await this.#find({ ...visit, target })
     if (request.method === 'POST' && target.path.endsWith('/exec') && place) {
       const body = parseJson((await readBody(request)).toString('utf8'))
+      visit.trail.runs(body)
       const answer = await engine.post(await engine.versionedUrl(url), body, callerHeader(visit.caller))
       this.#rememberExec(answer, place.nodeId)
       return sendText({ response }, answer.status, 'application/json', answer.body)
@@ -160,6 +161,7 @@ export class ClusterView {
     const [kind, match] = objectOf(target.path)
     const [, given = '', action] = match
     const { engine, nodeId, reference } = await this.#place(state, kind, decoded(given), method === 'GET')
+    if (kind === 'container' && /^[0-9a-f]{64}$/.test(reference)) visit.trail.concerns(kind, reference)
     const suffix = action === undefined ? '' : `/${action}`
     const url = `${version}/${kind}s/${encodeURIComponent(reference)}${suffix}${target.search}`
     return { engine, url, place: { nodeId } }

@@ -1,0 +1,130 @@
+// A record of the audit log: who asked for what, and how it ended. It names objects and fields, and never holds their values.
+
+import { escapeUnits } from '../../lib/escape-units.ts'
+import type { Identity } from './caller.ts'
+import type { Action } from './rights.ts'
+
+export const OUTCOMES = ['done', 'refused', 'failed'] as const
+
+export interface AuditRecord {
+  /** RFC 3339, from the clock of the node that made the record */
+  readonly Time: string
+  /** see `userName` */
+  readonly User: string
+  /** the user whose rights an admin tried */
+  readonly As?: string | undefined
+  /** the client's address, or the path of the socket */
+  readonly From: string
+  /** host name of the node that accepted the connection */
+  readonly Node: string
+  readonly Action: Action
+  /** method and path, with those parameters that cannot hold a secret */
+  readonly Request: string
+  /** the program of an exec, without its arguments */
+  readonly Program?: string | undefined
+  readonly Objects: readonly AuditedObject[]
+  /** number of objects that did not fit into the record */
+  readonly MoreObjects?: number | undefined
+  readonly Outcome: (typeof OUTCOMES)[number]
+  /** The rule that refused the request, or the code of its error. The error's text may quote a secret, so it is never kept. */
+  readonly Reason?: string | undefined
+  /** The record stands for this many repetitions of an earlier one, the last of them at `Time`. */
+  readonly Count?: number | undefined
+}
+
+export interface AuditedObject {
+  readonly Kind: string
+  readonly ID?: string | undefined
+  readonly Name?: string | undefined
+  readonly Stack?: string | undefined
+  readonly Change?: 'create' | 'update' | 'remove' | undefined
+  /** paths of the changed fields */
+  readonly Fields?: readonly string[] | undefined
+  /** number of fields that did not fit into the record */
+  readonly MoreFields?: number | undefined
+}
+
+/** A record in a file or in the answer of `GET /swarmd/audit`. */
+export interface AuditLine extends AuditRecord {
+  /** the same on every node */
+  readonly ID: string
+  /** Raft index of the entry that has committed the record; undefined in a record that only this node's file has */
+  readonly Index?: number | undefined
+}
+
+/** A record as the store keeps it. One text is cheaper to decode, hash and keep in memory than a tree, and every write has one. */
+export interface StoredRecord {
+  readonly user: string
+  /** The records of one user and topic are one share of the log; see manager/audit/surplus.ts. */
+  readonly topic: string
+  /** an AuditRecord, in printable ASCII */
+  readonly json: string
+}
+
+export interface IdentifiedRecord extends StoredRecord {
+  readonly id: string
+}
+
+/** A record of this size fits beside the largest transaction into one Raft entry. */
+export const MAX_RECORD_BYTES = 3_000
+/** stands for a client whose certificate proves nothing */
+export const UNKNOWN_USER = 'unknown:client'
+
+/** `ci`, `service:traefik` or `machine:local`. The names of users have no colon. */
+export function userName({ kind, name }: Identity): string {
+  return kind === 'user' ? name : `${kind}:${name}`
+}
+
+export function isRead({ Request }: Pick<AuditRecord, 'Request'>): boolean {
+  return Request.startsWith('GET ') || Request.startsWith('HEAD ')
+}
+
+/** `Image` for `TaskTemplate.ContainerSpec.Image` */
+export function shortPath(path: string): string {
+  return path.replace(/^TaskTemplate\.(?:ContainerSpec\.)?|^Mode\.Replicated\./, '')
+}
+
+/** Shortens the record until it has at most MAX_RECORD_BYTES. */
+export function storedRecord(record: AuditRecord): StoredRecord {
+  let json = asciiJson(record)
+  for (let most = 128; json.length > MAX_RECORD_BYTES; most >>= 1) json = asciiJson(shortened(record, most))
+  const topic = record.Outcome !== 'done' ? 'refusal' : isRead(record) ? 'read' : record.Action
+  return { user: record.User.slice(0, 128), topic, json }
+}
+
+/** @param members JSON members that go before those of the record, each followed by a comma */
+export function lineOf({ id, json }: IdentifiedRecord, members = ''): string {
+  return `{${members}"ID":"${id}",${json.slice(1)}\n`
+}
+
+/** What users write must not act on a terminal, nor end a line for any reader. */
+function asciiJson(record: AuditRecord): string {
+  return JSON.stringify(record).replace(/[^ -~]+/g, escapeUnits)
+}
+
+/** Texts get shorter more slowly than lists, so that many fields do not cost the record its names. */
+function shortened(record: AuditRecord, most: number): AuditRecord {
+  const longest = 16 + 24 * Math.min(most, 8)
+  const cut = (text: string): string => (text.length > longest ? `${text.slice(0, longest)}...` : text)
+  const maybe = (text: string | undefined): string | undefined => text && cut(text)
+  const left = (list: readonly unknown[] = []): number | undefined => Math.max(0, list.length - most) || undefined
+  return {
+    ...record,
+    User: cut(record.User),
+    As: maybe(record.As),
+    From: cut(record.From),
+    Node: cut(record.Node),
+    Request: cut(record.Request),
+    Program: maybe(record.Program),
+    Reason: maybe(record.Reason),
+    Objects: record.Objects.slice(0, most).map((object) => ({
+      ...object,
+      ID: maybe(object.ID),
+      Name: maybe(object.Name),
+      Stack: maybe(object.Stack),
+      Fields: object.Fields?.slice(0, most).map(cut),
+      MoreFields: left(object.Fields),
+    })),
+    MoreObjects: left(record.Objects),
+  }
+}

@@ -1,0 +1,14 @@
+// The audit log names the program of an exec, which only the body of its request tells.
+
+import type { IncomingMessage } from 'node:http'
+import { parseJson } from '../engine/engine-json.ts'
+import { readBody } from '../http/call.ts'
+import type { Visit } from './visit.ts'
+
+/** @returns undefined for any other request, whose body is left unread */
+export async function readExecBody({ name, trail }: Visit, request: IncomingMessage): Promise<Buffer | undefined> {
+  if (name.path !== '/containers/{id}/exec') return undefined
+  const body = await readBody(request)
+  trail.runs(parseJson(body.toString('utf8')))
+  return body
+}

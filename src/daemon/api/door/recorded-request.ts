@@ -1,0 +1,55 @@
+// Decides which requests the audit log records, and which of their words it may keep.
+
+import type { AuditedObject } from '../../../api/people/audit.ts'
+import { isRecord } from '../../../api/spec-equality.ts'
+import type { Arrival } from './arrival.ts'
+import type { NamedRequest } from './request-table.ts'
+
+/** Other parameters may hold secrets: `buildargs`, or a URL with a password. */
+const KEPT_PARAMETERS: ReadonlySet<string> = new Set([
+  'container',
+  'force',
+  'fromImage',
+  'name',
+  'names',
+  'node',
+  'path',
+  'repo',
+  'rollback',
+  'signal',
+  't',
+  'tag',
+])
+/** POSTs that change nothing worth a record */
+const IDLE = /^\/(?:containers|exec)\/.+\/(?:wait|resize)$/
+const ENGINE_OBJECT = /^\/(container|volume)s\/(?!(?:create|prune|json)$)([^/]+)/
+
+/** Refused requests are recorded too, whatever this returns. */
+export function isRecorded({ caller, method, target, name }: Arrival & NamedRequest): boolean {
+  if (caller.as !== undefined) return name.object !== 'api'
+  if (name.recorded !== undefined) return name.recorded
+  return method !== 'GET' && method !== 'HEAD' && name.action !== 'read' && !IDLE.test(target.path)
+}
+
+export function requestText({ method, target: { path, search, query } }: Arrival): string {
+  const kept = search === '' ? [] : [...query].filter(([name, value]) => value !== '' && KEPT_PARAMETERS.has(name))
+  const parameters = kept.map(([name, value]) => `${name}=${value.replace(/[%&]/g, encodeURIComponent)}`)
+  return `${method} ${path}${kept.length > 0 ? `?${parameters.join('&')}` : ''}`
+}
+
+/** The object as the client has named it. */
+export function namedObjects({ name, id, target }: Arrival & NamedRequest): readonly AuditedObject[] {
+  if (name.object !== 'machine') return [{ Kind: name.object, Name: id || undefined }]
+  const [, Kind, Name] = ENGINE_OBJECT.exec(target.path) ?? []
+  return Kind === undefined ? [] : [{ Kind, Name }]
+}
+
+/** A client may put a whole command line, or `NAME=value`, where the program belongs. */
+export function programOf(body: unknown): string | undefined {
+  // The engine ignores the case of a field's name, and takes the last of several.
+  const command = isRecord(body)
+    ? Object.entries(body).findLast(([name]) => name.toLowerCase() === 'cmd')?.[1]
+    : undefined
+  const first: unknown = Array.isArray(command) ? command[0] : command
+  return typeof first === 'string' ? /[^\s=]+/.exec(first)?.[0] : undefined
+}

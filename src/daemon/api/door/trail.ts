@@ -1,0 +1,148 @@
+// The audit records of one request. Each transaction carries its own record. A request without one is recorded when it ends, if it was
+// refused, may have changed something, has handed out keys or data, or has used another's rights.
+
+import { httpStatus } from '../../../api/error-status.ts'
+import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/people/audit.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import { CodedError, errorCode } from '../../../lib/errors.ts'
+import type { Random } from '../../../lib/random.ts'
+import { changedObjects } from '../../../manager/audit/audited-objects.ts'
+import { type AuditedRequest, auditedProposer, doneRecord } from '../../../manager/audit/audited-proposer.ts'
+import type { Proposer } from '../../../manager/store/types.ts'
+import type { Recorder } from '../../audit/recorder.ts'
+import { asksForRetry } from '../http/call.ts'
+import type { ManagerState } from '../node-state.ts'
+import type { Arrival } from './arrival.ts'
+import { isRecorded, namedObjects, programOf, requestText } from './recorded-request.ts'
+import type { NamedRequest } from './request-table.ts'
+
+/** How a request has ended. */
+export type Outcome =
+  /** `status` may be an engine's or the leader's error */
+  { readonly kind: 'answered'; readonly status: number } | { readonly kind: 'thrown'; readonly error: unknown }
+
+export interface TrailOptions {
+  readonly recorder: Recorder
+  readonly clock: Clock
+  readonly random: Random
+}
+
+export class Trail {
+  readonly #request: Arrival & NamedRequest
+  readonly #options: TrailOptions
+  readonly #startMs: number
+  #id: string | undefined
+  #objects: readonly AuditedObject[] | undefined
+  #program: string | undefined
+  #audited: { readonly of: Proposer; readonly proposer: Proposer } | undefined
+  #hasRecord = false
+  #isLeaders = false
+
+  constructor(request: Arrival & NamedRequest, options: TrailOptions) {
+    this.#request = request
+    this.#options = options
+    this.#startMs = options.clock.wallMs()
+  }
+
+  /** @param id the same in each attempt on each manager, so that a repetition that finds its work done adds no record */
+  identify(id: string): void {
+    this.#id = id
+  }
+
+  /**
+   * Returns the proposer for the request's handler.
+   * @param guard wraps the proposer in the checks of the caller's rights, which do not see the record
+   */
+  proposer({ view, proposer }: ManagerState, guard = (audited: Proposer): Proposer => audited): Proposer {
+    return {
+      propose: async (transaction) => {
+        if (this.#audited?.of !== proposer) this.#audited = { of: proposer, proposer: this.#audit({ view, proposer }) }
+        try {
+          return await guard(this.#audited.proposer).propose(transaction)
+        } catch (error) {
+          this.#objects = changedObjects(view, transaction)
+          throw error
+        }
+      },
+    }
+  }
+
+  /** Names the object more exactly than the path does. */
+  concerns(Kind: string, ID: string): void {
+    this.#objects = [{ Kind, ID }]
+  }
+
+  /** @param body of a request that creates an exec, parsed */
+  runs(body: unknown): void {
+    this.#program = programOf(body)
+  }
+
+  /**
+   * Records the request before it is carried out.
+   * @throws {CodedError} UNAVAILABLE without a quorum; the request must then not be carried out
+   */
+  async commit(): Promise<void> {
+    await this.#options.recorder.commit(this.#record(), this.#ownId())
+    this.#hasRecord = true
+  }
+
+  /** The leader has answered the request, and has recorded it. */
+  leftToLeader(): void {
+    this.#isLeaders = true
+  }
+
+  end(outcome: Outcome): void {
+    const status = outcome.kind === 'answered' ? outcome.status : httpStatus(outcome.error)
+    if (this.#isLeaders || (status < 400 && this.#hasRecord) || this.#isRepeated(outcome)) return
+    const isRefused = status === 401 || status === 403
+    if (!isRefused && !this.#hasRecord && !isRecorded(this.#request)) return
+    const Reason = outcome.kind === 'answered' ? `status ${status}` : reasonOf(outcome.error)
+    const record: AuditRecord =
+      status < 400 ? this.#record() : { ...this.#record(), Outcome: isRefused ? 'refused' : 'failed', Reason }
+    const id = status < 400 ? this.#ownId() : `${this.#ownId()}.end`
+    const { recorder } = this.#options
+    // The manager at the other end of a tunnel commits the record.
+    if (this.#request.via === 'tunnel') recorder.addToFile({ id, ...storedRecord(record) })
+    else recorder.add(record, id)
+  }
+
+  /** Whether the manager that has forwarded the request sends it again. */
+  #isRepeated(outcome: Outcome): boolean {
+    if (this.#request.via !== 'forwarded' || outcome.kind !== 'thrown') return false
+    return asksForRetry(outcome.error) || errorCode(outcome.error) === 'PROPOSAL_UNKNOWN'
+  }
+
+  #audit({ view, proposer }: Pick<ManagerState, 'view' | 'proposer'>): Proposer {
+    const { clock, recorder } = this.#options
+    return auditedProposer(proposer, {
+      request: this.#named(),
+      view,
+      clock,
+      applied: (record, isStored) => {
+        this.#hasRecord = true
+        this.#objects = undefined
+        if (!isStored) recorder.addToFile(record)
+      },
+    })
+  }
+
+  #record(): AuditRecord {
+    const objects = this.#objects ?? namedObjects(this.#request)
+    return { ...doneRecord(this.#named(), objects, this.#startMs), Program: this.#program }
+  }
+
+  #named(): AuditedRequest {
+    const { caller, name } = this.#request
+    return { id: this.#ownId(), caller, action: name.action, request: requestText(this.#request) }
+  }
+
+  #ownId(): string {
+    this.#id ??= this.#options.random.id()
+    return this.#id
+  }
+}
+
+function reasonOf(error: unknown): string {
+  const rule = error instanceof CodedError ? error.details.rule : undefined
+  return typeof rule === 'string' ? rule : (errorCode(error) ?? 'INTERNAL')
+}

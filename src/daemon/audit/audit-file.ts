@@ -1,0 +1,164 @@
+// Writes this node's audit log as JSON lines: on a manager every committed record, and on any node the records that the cluster does not
+// have. The last committed line in the file tells where to continue, so a crash can neither repeat nor skip a record.
+
+import type { Audit, Cluster } from '../../api/objects.ts'
+import { type AuditLine, type IdentifiedRecord, lineOf } from '../../api/people/audit.ts'
+import { type Clock, parseTime, type Timer } from '../../lib/clock.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { Turns } from '../../lib/turns.ts'
+import { compareRecords } from '../../manager/audit/surplus.ts'
+import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
+import { RotatedFile } from './rotated-file.ts'
+
+export interface AuditSource {
+  readonly view: StoreView
+  readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
+}
+
+export interface AuditFileOptions {
+  readonly path: string
+  /** default: 10 MiB */
+  readonly fullBytes?: number
+  readonly clock: Clock
+  readonly log: Log
+}
+
+/** The members of a committed line that say where its record stands. */
+interface Place extends Pick<AuditLine, 'ID' | 'Time'> {
+  readonly Cluster: string
+  /** see `Cluster.history` */
+  readonly History?: string | undefined
+  readonly Index: number
+}
+
+const FULL_BYTES = 10 * 1024 * 1024
+const FILES = 5
+/** Records wait this long for others, so that the rate of writes does not decide the rate of system calls. */
+const GATHER_MS = 200
+const RETRY_MS = 5_000
+/** of each sort, while the disk is slow or full. Committed records beyond it are read from the store again; others are lost. */
+const MAX_WAITING = 20_000
+const LINES_PER_WRITE = 2_000
+const COMMITTED_LINE = '{"Cluster":"'
+
+export class AuditFile {
+  readonly #file: RotatedFile
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #turns = new Turns()
+  #source: { readonly view: StoreView; readonly stop: () => void } | undefined
+  /** undefined: the store may have any number of records that the file lacks */
+  #committed: Audit[] | undefined
+  #last: Place | undefined
+  readonly #own: string[] = []
+  #timer: Timer | undefined
+  #isFailing = false
+  #isClosed = false
+
+  constructor(options: AuditFileOptions) {
+    this.#file = new RotatedFile({ path: options.path, fullBytes: options.fullBytes ?? FULL_BYTES, files: FILES })
+    this.#clock = options.clock
+    this.#log = options.log
+  }
+
+  /** @param source undefined while this node is not a manager */
+  follow(source: AuditSource | undefined): void {
+    if (source?.view === this.#source?.view) return
+    this.#source?.stop()
+    this.#source = source && { view: source.view, stop: source.subscribe((events) => this.#hear(events)) }
+    this.#committed = undefined
+    if (source) this.#flushIn(GATHER_MS)
+  }
+
+  /** For a record that the cluster does not have. */
+  add(record: IdentifiedRecord): void {
+    if (this.#own.length < MAX_WAITING) this.#own.push(lineOf(record))
+    this.#flushIn(GATHER_MS)
+  }
+
+  /** Writes all that waits. Never rejects: after an error, it tries again later. */
+  flush(): Promise<void> {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    return this.#turns.take(async () => {
+      try {
+        await this.#writeCommitted()
+        const count = this.#own.length
+        if (count > 0) await this.#file.append(this.#own.join(''))
+        this.#own.splice(0, count)
+        if (this.#isFailing) this.#log.info({}, 'the audit file is written again')
+        this.#isFailing = false
+      } catch (error) {
+        if (!this.#isFailing) this.#log.error({ reason: errorMessage(error) }, 'could not write the audit file')
+        this.#isFailing = true
+        this.#committed = undefined
+        this.#flushIn(RETRY_MS)
+      }
+    })
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.flush()
+    this.follow(undefined)
+  }
+
+  #hear(events: readonly StoreEvent[]): void {
+    for (const event of events) {
+      if (event.new?.kind !== 'audit') continue
+      if (this.#committed && this.#committed.push(event.new) > MAX_WAITING) this.#committed = undefined
+      this.#flushIn(GATHER_MS)
+    }
+  }
+
+  #flushIn(delayMs: number): void {
+    if (!this.#isClosed) this.#timer ??= this.#clock.setTimer(delayMs, () => void this.flush())
+  }
+
+  async #writeCommitted(): Promise<void> {
+    const view = this.#source?.view
+    const cluster = view?.cluster()
+    if (!view || !cluster || view.count('audit') === 0) return
+    const waiting = this.#committed
+    this.#committed = []
+    const records = waiting ?? view.list('audit')
+    if (!waiting) this.#last = placeOf(await this.#file.lastLine(COMMITTED_LINE)) ?? this.#last
+    const fresh = unwritten(records, view, cluster, this.#last)
+    const members = JSON.stringify({ Cluster: cluster.id, History: cluster.history?.id }).slice(1, -1)
+    for (let at = 0; at < fresh.length; at += LINES_PER_WRITE) {
+      const some = fresh.slice(at, at + LINES_PER_WRITE)
+      const lines = some.map((record) => lineOf(record, `${members},"Index":${record.meta.version},`))
+      await this.#file.append(lines.join(''))
+      this.#last = placeOf(lines.at(-1))
+    }
+  }
+}
+
+function follows({ id, meta }: Audit, last: Place): boolean {
+  return (meta.version - last.Index || compareText(id, last.ID)) > 0
+}
+
+/** Returns the records that the file lacks, in the order of their commits. */
+function unwritten(
+  records: readonly Audit[],
+  view: StoreView,
+  cluster: Cluster,
+  last: Place | undefined,
+): readonly Audit[] {
+  if (last?.Cluster !== cluster.id) return records.toSorted(compareRecords)
+  // A restore may have gone back before the last line. Then indexes that the file has are used again.
+  const isRewound = cluster.history?.id !== last.History && !view.get('audit', last.ID)
+  const isLater = ({ meta }: Audit): boolean => parseTime(meta.createdAt) > parseTime(last.Time)
+  return records.filter((record) => follows(record, last) || (isRewound && isLater(record))).sort(compareRecords)
+}
+
+/** undefined for a line that somebody else has damaged */
+function placeOf(line: string | undefined): Place | undefined {
+  try {
+    return line === undefined ? undefined : (JSON.parse(line) as Place)
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,53 @@
+// Commits audit records that no change carries: on the leader through its proposer, on a follower through the leader's control port.
+
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import type { IdentifiedRecord } from '../../api/people/audit.ts'
+import type { Caller } from '../../api/people/caller.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
+import { creationOf } from '../../manager/audit/audited-proposer.ts'
+import { FORWARD_PREFIX, type StateAccess } from '../api/access/state-access.ts'
+import { callerHeader } from '../api/door/caller-header.ts'
+import { type ManagerState, noLeader, requireManager } from '../api/node-state.ts'
+
+export const AUDIT_PATH = '/swarmd/audit'
+export const MAX_RECORDS_PER_COMMIT = 100
+
+/** A repetition does no harm, because the store refuses an id that it has. */
+export async function commitRecords(
+  cluster: StateAccess,
+  records: readonly IdentifiedRecord[],
+  signal: AbortSignal,
+): Promise<void> {
+  const state = requireManager(cluster.state())
+  if (state.isLeader) return await proposeRecords(state, records)
+  if (!state.leader) throw noLeader()
+  const self: Caller = { identity: { kind: 'machine', name: 'manager' }, from: state.nodeAddress, node: state.nodeId }
+  const outgoing = cluster.requestLeader(state.leader, {
+    method: 'POST',
+    path: `${FORWARD_PREFIX}${AUDIT_PATH}`,
+    headers: { 'content-type': 'application/json', ...callerHeader(self) },
+    signal,
+  })
+  // An error after the response would have no listener.
+  outgoing.on('error', () => {})
+  outgoing.end(JSON.stringify(records))
+  const [incoming] = (await once(outgoing, 'response')) as [IncomingMessage]
+  await once(incoming.resume(), 'end')
+  if (incoming.statusCode !== 204) throw new CodedError('UNAVAILABLE', `the leader answered ${incoming.statusCode}`)
+}
+
+/** Each record is a transaction, so that a known id refuses only itself. They share one entry. */
+export async function proposeRecords(
+  { view, proposer }: Pick<ManagerState, 'view' | 'proposer'>,
+  records: readonly IdentifiedRecord[],
+): Promise<void> {
+  const fresh = records.filter(({ id }) => !view.get('audit', id))
+  await Promise.all(
+    fresh.map((record) =>
+      proposer.propose([creationOf(record)]).catch((error: unknown) => {
+        if (errorCode(error) !== 'EXISTS') throw error
+      }),
+    ),
+  )
+}

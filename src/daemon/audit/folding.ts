@@ -1,0 +1,59 @@
+// Bounds the records of requests that cost their sender nothing: refusals, failures and reads. The first of its kind is recorded at once.
+// Its repetitions are counted, and become one record when the period ends.
+
+import { type AuditRecord, isRead, UNKNOWN_USER } from '../../api/people/audit.ts'
+
+export const FOLD_MS = 60_000
+/** Different refusals and failures in one period. All further ones of that user are counted together. */
+const MAX_REFUSALS = { user: 100, unknown: 5 } as const
+/** Bounds the memory. Beyond it, reads are recorded one by one, and refusals are counted together for each user. */
+const MAX_FOLDS = 2_000
+
+interface Fold {
+  last: AuditRecord
+  count: number
+}
+
+export class Folding {
+  readonly #folds = new Map<string, Fold>()
+  readonly #refusals = new Map<string, number>()
+
+  get isEmpty(): boolean {
+    return this.#folds.size === 0
+  }
+
+  /** Whether the record was counted. If not, the caller must keep it. */
+  absorbs(record: AuditRecord): boolean {
+    const isDone = record.Outcome === 'done'
+    if (isDone && !isRead(record)) return false
+    const key = JSON.stringify({ ...record, Time: undefined })
+    if (this.#folds.has(key)) return this.#count(key, record)
+    const hasRoom = this.#folds.size < MAX_FOLDS
+    if (!isDone) {
+      const who = record.User.startsWith('service:') ? 'service:' : record.User
+      const refusals = this.#refusals.get(who) ?? 0
+      const most = who === UNKNOWN_USER ? MAX_REFUSALS.unknown : MAX_REFUSALS.user
+      if (refusals >= most || !hasRoom) return this.#count(`${record.Outcome} ${who}`, various(record))
+      this.#refusals.set(who, refusals + 1)
+    }
+    if (hasRoom) this.#folds.set(key, { last: record, count: 0 })
+    return false
+  }
+
+  /** Ends the period. @returns one record for each kind of request that was repeated */
+  end(): readonly AuditRecord[] {
+    const repeated = [...this.#folds.values()].filter(({ count }) => count > 0)
+    this.#folds.clear()
+    this.#refusals.clear()
+    return repeated.map(({ last, count }) => ({ ...last, Count: count }))
+  }
+
+  #count(key: string, last: AuditRecord): true {
+    this.#folds.set(key, { last, count: (this.#folds.get(key)?.count ?? 0) + 1 })
+    return true
+  }
+}
+
+function various({ Time, User, From, Node, Action, Outcome }: AuditRecord): AuditRecord {
+  return { Time, User, From, Node, Action, Request: 'various', Objects: [], Outcome, Reason: 'too many to list' }
+}

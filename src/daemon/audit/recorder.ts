@@ -1,0 +1,164 @@
+// Takes the records that no transaction carries: refusals, failures, reads of keys, and requests for an engine. A manager commits them a
+// moment later, through the leader. A record that cannot be committed goes to this node's file, so that no request has to wait for a quorum.
+
+import { hasFeature } from '../../api/feature-levels.ts'
+import { type AuditRecord, type IdentifiedRecord, storedRecord } from '../../api/people/audit.ts'
+import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { Random } from '../../lib/random.ts'
+import { identified } from '../../manager/audit/audited-objects.ts'
+import type { StateAccess } from '../api/access/state-access.ts'
+import type { AuditFile } from './audit-file.ts'
+import { commitRecords, MAX_RECORDS_PER_COMMIT } from './commit-records.ts'
+import { FOLD_MS, Folding } from './folding.ts'
+
+export interface RecorderOptions {
+  readonly cluster: StateAccess
+  readonly file: Pick<AuditFile, 'add' | 'follow' | 'close'> | undefined
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
+interface Waiting {
+  readonly record: IdentifiedRecord
+  readonly clusterId: string
+  isInFile: boolean
+}
+
+/** Refusals may fill only half of the queue, so that they leave room for what an admin does to repair the cluster. */
+const MAX_WAITING = 1_000
+/** between two commits; it bounds the Raft entries that this node causes */
+const PAUSE_MS = 100
+const RETRY_MS = 1_000
+const COMMIT_MS = 5_000
+
+export class Recorder {
+  readonly #options: RecorderOptions
+  readonly #folding = new Folding()
+  readonly #closing = new AbortController()
+  #waiting: Waiting[] = []
+  #isDraining = false
+  #foldTimer: Timer | undefined
+
+  constructor(options: RecorderOptions) {
+    this.#options = options
+  }
+
+  /** Call this when this node's role or the leader may have changed. */
+  refresh(): void {
+    const state = this.#options.cluster.state()
+    this.#options.file?.follow(state.kind === 'manager' ? state : undefined)
+    void this.#drain()
+  }
+
+  /** @param id The cluster keeps only the first record with this id. */
+  add(record: AuditRecord, id: string = this.#options.random.id()): void {
+    if (!this.#folding.absorbs(record)) this.#keep(this.#stored(record, id))
+    if (this.#folding.isEmpty || this.#closing.signal.aborted) return
+    this.#foldTimer ??= this.#options.clock.setTimer(FOLD_MS, () => this.#endFolds())
+  }
+
+  /** Writes the record only to this node's file. */
+  addToFile(record: IdentifiedRecord): void {
+    this.#options.file?.add(record)
+  }
+
+  /**
+   * Resolves when a quorum has the record.
+   * @throws {CodedError} UNAVAILABLE
+   */
+  async commit(record: AuditRecord, id: string): Promise<void> {
+    try {
+      await this.#commit([this.#stored(record, id)])
+    } catch (error) {
+      const message = `the request was not carried out, because the cluster cannot record it: ${errorMessage(error)}`
+      throw new CodedError('UNAVAILABLE', message, { cause: error, retryable: true })
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort()
+    this.#endFolds()
+    this.#spill()
+    await this.#options.file?.close()
+  }
+
+  #endFolds(): void {
+    this.#foldTimer?.cancel()
+    this.#foldTimer = undefined
+    for (const record of this.#folding.end()) this.#keep(this.#stored(record, this.#options.random.id()))
+  }
+
+  #stored(record: AuditRecord, id: string): IdentifiedRecord {
+    const state = this.#options.cluster.state()
+    if (state.kind !== 'manager') return { id, ...storedRecord(record) }
+    return {
+      id,
+      ...storedRecord({ ...record, Objects: record.Objects.flatMap((each) => identified(state.view, each)) }),
+    }
+  }
+
+  #keep(record: IdentifiedRecord): void {
+    const clusterId = this.#clusterId()
+    const most = record.topic === 'refusal' ? MAX_WAITING / 2 : MAX_WAITING
+    if (clusterId === undefined || this.#waiting.length >= most) this.addToFile(record)
+    else {
+      this.#waiting.push({ record, clusterId, isInFile: false })
+      void this.#drain()
+    }
+  }
+
+  /** undefined unless this node is a manager of a cluster that stores records */
+  #clusterId(): string | undefined {
+    const state = this.#options.cluster.state()
+    const cluster = state.kind === 'manager' ? state.view.cluster() : undefined
+    return hasFeature(cluster, 'people') ? cluster?.id : undefined
+  }
+
+  /** Never rejects. Records stay while this node is no manager, because `swarm init --force-new-cluster` makes it one again. */
+  async #drain(): Promise<void> {
+    if (this.#isDraining) return
+    this.#isDraining = true
+    const { clock, log, cluster } = this.#options
+    const { signal } = this.#closing
+    while (this.#waiting.length > 0 && !signal.aborted && cluster.state().kind === 'manager') {
+      const clusterId = this.#clusterId()
+      const batch = this.#waiting.slice(0, MAX_RECORDS_PER_COMMIT)
+      try {
+        if (clusterId === undefined) throw new CodedError('NO_CLUSTER', 'this manager has not loaded the cluster yet')
+        if (batch.some((each) => each.clusterId !== clusterId)) this.#spill()
+        await this.#commit(batch.filter((each) => each.clusterId === clusterId).map(({ record }) => record))
+        this.#waiting = this.#waiting.slice(batch.length)
+        await sleep(clock, PAUSE_MS, signal)
+      } catch (error) {
+        log.debug({ reason: errorMessage(error), waiting: this.#waiting.length }, 'could not commit audit records')
+        this.#spill()
+        await sleep(clock, RETRY_MS, signal)
+      }
+    }
+    this.#spill()
+    this.#isDraining = false
+  }
+
+  async #commit(records: readonly IdentifiedRecord[]): Promise<void> {
+    const { cluster, clock } = this.#options
+    const ended = new AbortController()
+    const late = sleep(clock, COMMIT_MS, ended.signal, this.#closing.signal).then(() => {
+      throw new CodedError('NO_LEADER', 'no quorum of managers has answered')
+    })
+    try {
+      await Promise.race([commitRecords(cluster, records, ended.signal), late])
+    } finally {
+      ended.abort()
+    }
+  }
+
+  #spill(): void {
+    for (const each of this.#waiting) {
+      if (!each.isInFile) this.addToFile(each.record)
+      each.isInFile = true
+    }
+  }
+}

@@ -1,0 +1,73 @@
+// Describes stored objects and their changes for the audit log.
+
+import type { StoreObject, Task } from '../../api/objects.ts'
+import type { AuditedObject } from '../../api/people/audit.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { findOptional, nameOf } from '../control/lookup.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
+import { changedFields } from './changed-fields.ts'
+
+const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'volume', 'user'] as const
+
+/** Tasks come last, because they only follow from the other changes, and a record that is too long loses its end. */
+export function changedObjects(view: StoreView, transaction: Transaction): readonly AuditedObject[] {
+  const objects: AuditedObject[] = []
+  for (const change of transaction) {
+    if (change.kind === 'create') objects.push(auditedObject(view, change.object, 'create'))
+    else if (change.kind === 'update') {
+      const old = view.get(change.object.kind, change.object.id)
+      const Fields = old && changedFields(old, change.object)
+      const [was, is] = [
+        auditedObject(view, old ?? change.object, 'update'),
+        auditedObject(view, change.object, 'update'),
+      ]
+      objects.push({ ...is, Fields })
+      // An object that changes its stack must show in the records of both.
+      if (was.Stack !== undefined && was.Stack !== is.Stack) objects.push(was)
+    } else if (change.kind === 'remove') {
+      const old = view.get(change.objectKind, change.id)
+      objects.push(
+        old ? auditedObject(view, old, 'remove') : { Kind: change.objectKind, ID: change.id, Change: 'remove' },
+      )
+    }
+  }
+  return objects.sort((a, b) => Number(a.Kind === 'task') - Number(b.Kind === 'task'))
+}
+
+/** Adds what the store knows about an object that a client has named: its id, name and stack, and for a container its task. */
+export function identified(view: StoreView, named: AuditedObject): readonly AuditedObject[] {
+  const { Kind, Change } = named
+  const reference = named.ID ?? named.Name
+  if (Change !== undefined || reference === undefined) return [named]
+  if (Kind === 'stack') return [{ ...named, Stack: reference }]
+  if (Kind === 'container') {
+    const task = taskOf(view, reference)
+    return task ? [{ ...named, ID: task.status.container?.ContainerID }, auditedObject(view, task)] : [named]
+  }
+  const kind = FINDABLE.find((each) => each === Kind)
+  const object = kind && findOptional(view, kind, reference)
+  return [object ? auditedObject(view, object) : named]
+}
+
+function taskOf(view: StoreView, container: string): Task | undefined {
+  const named = view.get('task', container.slice(container.lastIndexOf('.') + 1))
+  if (named) return named
+  const found = view.list('task').filter(({ status }) => status.container?.ContainerID?.startsWith(container))
+  return found.length === 1 ? found[0] : undefined
+}
+
+function auditedObject(view: StoreView, object: StoreObject, Change?: AuditedObject['Change']): AuditedObject {
+  return {
+    Kind: object.kind,
+    ID: object.id,
+    Name: object.kind === 'cluster' ? object.spec.Name : nameOf(object),
+    Stack: stackOf(view, object),
+    Change,
+  }
+}
+
+function stackOf(view: StoreView, object: StoreObject): string | undefined {
+  if (object.kind === 'stack') return object.name
+  if (object.kind === 'task') return view.get('service', object.serviceId)?.spec.Labels?.[STACK_LABEL]
+  return 'spec' in object ? object.spec.Labels?.[STACK_LABEL] : undefined
+}

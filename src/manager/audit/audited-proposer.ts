@@ -1,0 +1,80 @@
+// Adds a record to each transaction of a request. The store applies both or neither, so a change has exactly one record, however often the
+// request is repeated and whichever leader commits it.
+
+import { hasFeature } from '../../api/feature-levels.ts'
+import type { Audit } from '../../api/objects.ts'
+import {
+  type AuditedObject,
+  type AuditRecord,
+  type IdentifiedRecord,
+  storedRecord,
+  userName,
+} from '../../api/people/audit.ts'
+import type { Caller } from '../../api/people/caller.ts'
+import type { Action } from '../../api/people/rights.ts'
+import { type Clock, formatTime } from '../../lib/clock.ts'
+import type { Change, Proposer, StoreView } from '../store/types.ts'
+import { changedObjects } from './audited-objects.ts'
+
+export interface AuditedRequest {
+  /** the same in every attempt; letters and digits */
+  readonly id: string
+  readonly caller: Caller
+  readonly action: Action
+  /** see `AuditRecord.Request` */
+  readonly request: string
+}
+
+export interface AuditedProposerOptions {
+  readonly request: AuditedRequest
+  /** the whole store, whatever the caller may see */
+  readonly view: StoreView
+  readonly clock: Pick<Clock, 'wallMs'>
+  /** Called after each applied transaction. `isStored` is false while a manager is too old to read records. */
+  readonly applied?: (record: IdentifiedRecord, isStored: boolean) => void
+}
+
+const UNSTAMPED: Audit['meta'] = { version: 0, createdAt: '', updatedAt: '' }
+
+export function auditedProposer(
+  proposer: Proposer,
+  { request, view, clock, applied }: AuditedProposerOptions,
+): Proposer {
+  let proposals = 0
+  const nextId = (): string => {
+    const id = ++proposals === 1 ? request.id : `${request.id}.${proposals}`
+    return view.get('audit', id) ? nextId() : id
+  }
+  return {
+    propose: async (transaction) => {
+      const done = doneRecord(request, changedObjects(view, transaction), clock.wallMs())
+      const record = { id: nextId(), ...storedRecord(done) }
+      const isStored = hasFeature(view.cluster(), 'people')
+      const index = await proposer.propose(isStored ? [...transaction, creationOf(record)] : transaction)
+      applied?.(record, isStored)
+      return index
+    },
+  }
+}
+
+export function doneRecord(
+  { caller, action, request }: Omit<AuditedRequest, 'id'>,
+  Objects: readonly AuditedObject[],
+  wallMs: number,
+): AuditRecord {
+  return {
+    Time: formatTime(wallMs),
+    User: userName(caller.identity),
+    As: caller.as,
+    From: caller.from,
+    Node: caller.node,
+    Action: action,
+    Request: request,
+    Objects,
+    Outcome: 'done',
+  }
+}
+
+export function creationOf({ id, user, topic, json }: IdentifiedRecord): Change {
+  return { kind: 'create', object: { kind: 'audit', id, meta: UNSTAMPED, user, topic, json } }
+}
