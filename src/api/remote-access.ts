@@ -1,10 +1,12 @@
-// Access to the API from other machines, with client certificates from the cluster's CA. Each access is a label of the
-// cluster, and its certificate is valid only while the label exists. So removing the label revokes the access, and no
-// revocation list is needed.
+// Access to the API from other machines, with client certificates from the cluster's CA. A certificate is valid only while the store has
+// its serial number, so no revocation list is needed. Below feature level 9, the store has it in a label of the cluster.
 
 import { parseTime } from '../lib/clock.ts'
+import type { UserCertificate, UserRecord } from './people/records.ts'
+import { ADMIN } from './people/rights.ts'
+import type { AccessState, RightsJson } from './people/user-json.ts'
 import type { Labels } from './spec.ts'
-import { count, type Decoder, flag, object, text } from './validation/decode.ts'
+import { count, type Decoder, flag, object, text, texts } from './validation/decode.ts'
 
 /**
  * This prefix must not begin with `io.swarmctl.`: older managers would not know the label, and would refuse every
@@ -17,47 +19,48 @@ export const ACCESS_LABEL_PREFIX = 'io.swarmctl-access.'
  */
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]{1,63}$/
 
-export interface RemoteAccess {
-  readonly name: string
-  /** serial number of the certificate, in the format of node:crypto */
-  readonly serial: string
-  /** digest of the root certificate that signed the client certificate, in the format of `RootCa.digest` */
-  readonly root: string
-  /** when the client certificate expires, in RFC 3339 */
-  readonly until: string
-  /**
-   * `tcp://host:port` at which clients reach the managers. The managers' own certificates are valid for this host too.
-   */
-  readonly address: string
-}
-
-/** @returns why the name is invalid, or undefined if it is valid */
-export function accessNameProblem(name: string): string | undefined {
+export function nameProblem(of: 'context' | 'user', name: string): string | undefined {
   if (NAME.test(name)) return undefined
-  return `context name ${JSON.stringify(name)} is invalid, names are validated against regexp "${NAME.source}"`
+  return `${of} name ${JSON.stringify(name)} is invalid, names are validated against regexp "${NAME.source}"`
 }
 
-/**
- * All accesses in the cluster's labels, sorted by name. Labels in another format are ignored, so they give no access.
- */
-export function accessesOf(labels: Labels | undefined): readonly RemoteAccess[] {
+/** The accesses in the cluster's labels, sorted by name. A label in another format gives no access. */
+export function labelledUsers(labels: Labels | undefined): readonly UserRecord[] {
   return Object.keys(labels ?? {})
-    .filter((label) => label.startsWith(ACCESS_LABEL_PREFIX))
+    .filter(isAccessLabel)
     .sort()
     .flatMap((label) => {
       const fields = new Map((labels?.[label] ?? '').split(',').map((field) => splitField(field)))
       const [serial, root, until, address] = ['serial', 'root', 'until', 'address'].map((name) => fields.get(name))
       if (!serial || !root || !until || !address || Number.isNaN(parseTime(until))) return []
-      return [{ name: label.slice(ACCESS_LABEL_PREFIX.length), serial, root, until, address }]
+      const certificate = { serial, root, until, addresses: [address, ...(fields.get('others')?.split(' ') ?? [])] }
+      return [{ name: label.slice(ACCESS_LABEL_PREFIX.length), rights: ADMIN, certificate }]
     })
 }
 
-export function withAccess(labels: Labels | undefined, access: RemoteAccess): Labels {
-  const { name, serial, root, until, address } = access
-  return {
-    ...labels,
-    [`${ACCESS_LABEL_PREFIX}${name}`]: `serial=${serial},root=${root},until=${until},address=${address}`,
-  }
+/** Older managers ignore the field `others`. */
+export function withAccess(labels: Labels | undefined, name: string, certificate: UserCertificate): Labels {
+  const { serial, root, until, addresses } = certificate
+  const others = addresses.length > 1 ? `,others=${addresses.slice(1).join(' ')}` : ''
+  const value = `serial=${serial},root=${root},until=${until},address=${addresses[0]}${others}`
+  return { ...labels, [`${ACCESS_LABEL_PREFIX}${name}`]: value }
+}
+
+/**
+ * The labels that a client wants for the cluster, without any access that it adds or changes. So a spec that a program has kept and
+ * writes back revives nobody, and nobody extends his own access.
+ */
+export function withoutNewAccesses(wanted: Labels | undefined, stored: Labels | undefined): Labels {
+  return Object.fromEntries(
+    Object.entries(wanted ?? {}).flatMap(([label, value]) => {
+      const kept = isAccessLabel(label) ? stored?.[label] : value
+      return kept === undefined ? [] : [[label, kept]]
+    }),
+  )
+}
+
+function isAccessLabel(label: string): boolean {
+  return label.startsWith(ACCESS_LABEL_PREFIX)
 }
 
 /** @returns the remaining labels, or undefined if the access does not exist */
@@ -76,8 +79,10 @@ export interface AccessRequestJson {
   readonly Name?: string
   /** certificate signing request (PKCS#10) in PEM */
   readonly Request?: string
-  /** tcp://host:port; default: the address of the manager that receives the request */
+  /** tcp://host:port; default: the address of the manager that receives the request, followed by those of the others */
   readonly Address?: string
+  /** further addresses, which need `Address` */
+  readonly OtherAddresses?: readonly string[]
   /** in nanoseconds, like all durations of the API */
   readonly Expiry?: number
   /** allows a new certificate for an access that exists, although its present certificate is still valid */
@@ -88,16 +93,21 @@ export const accessRequestDecoder: Decoder<AccessRequestJson> = object<AccessReq
   Name: text,
   Request: text,
   Address: text,
+  OtherAddresses: texts,
   Expiry: count,
   Renew: flag,
 })
 
+/** Older managers send none of the optional fields. */
 export interface AccessJson {
   readonly Name: string
+  /** the first of `Addresses` */
   readonly Address: string
+  readonly Addresses?: readonly string[]
+  readonly Rights?: RightsJson
   /** RFC 3339 */
   readonly Until: string
-  readonly State: 'valid' | 'expired' | 'root rotated'
+  readonly State: AccessState
 }
 
 /** The response of `POST /swarmd/access`. */
@@ -106,4 +116,8 @@ export interface GrantedAccessJson extends AccessJson {
   readonly Certificate: string
   /** the root certificates with which clients verify managers, in PEM */
   readonly RootCertificates: string
+  /** The name was unknown, and is an admin now. */
+  readonly NewUser?: boolean
+  /** The certificate ends before the default time, because the caller's own does. */
+  readonly Shortened?: boolean
 }

@@ -310,6 +310,8 @@ export interface NodeDescription {
   readonly DiskPressure?: readonly DiskPressure[]
   /** missing in reports of older versions of swarmd */
   readonly SwarmdVersion?: string
+  /** `tcp://host:port` on which the node accepts the certificates of users while it is a manager; the host may be a wildcard */
+  readonly ApiAddress?: string
   /** Why this manager could not write its last scheduled backup; undefined if there is no problem. */
   readonly BackupProblem?: string
   /** undefined if the node runs no HTTP proxy */

@@ -84,7 +84,9 @@ t.test('if no manager answers, the error gives the reason for each', async (t) =
 
 t.test('a refusal is final', async (t) => {
   const [refusing, other] = [await manager(t, 'refuses'), await manager(t, 'silent')]
-  await t.rejects(clientOf(refusing, other).text('GET', '/nodes'), { message: `Error response from daemon: ${refusing.host}` })
+  await t.rejects(clientOf(refusing, other).text('GET', '/nodes'), {
+    message: `Error response from daemon: ${refusing.host}`,
+  })
 })
 
 t.test('a write whose connection breaks is not sent again, but a read is', async (t) => {

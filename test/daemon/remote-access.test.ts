@@ -10,7 +10,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import t from 'tap'
-import { accessesOf } from '../../src/api/remote-access.ts'
 import { contextTlsFolder } from '../../src/cli/docker/context-store.ts'
 import { run } from '../../src/cli/run.ts'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
@@ -96,7 +95,10 @@ t.test('an exported context works until it is revoked, and open connections end 
   const alice = await imported('alice', file)
   t.throws(() => nodeIdentity(new X509Certificate(alice.cert as Buffer)), 'it is no certificate of a node')
   t.match((await swarmctl('--context', 'alice', 'node', 'ls', '-q')).stdout, /^node0/)
-  t.match((await swarmctl('context', 'ls')).stdout, /^NAME +ACCESS +DOCKER ENDPOINT\nalice +until 20\d\d-\d\d-\d\d \(/)
+  t.match(
+    (await swarmctl('context', 'ls')).stdout,
+    /^NAME +ACCESS +DOCKER ENDPOINT +ROLE +STACKS\nalice +until 20\d\d-\d\d-\d\d \(/,
+  )
 
   const events = await ask('/events', alice)
   const ended = endOf(events)
@@ -114,7 +116,7 @@ t.test('the name of an existing context is refused, with the docker command that
   const { code, stderr } = await swarmctl('context', 'export', 'alice', join(folder, 'other'))
   t.equal(code, 1)
   t.match(stderr, /docker context export alice\n/)
-  t.same(accessesOf(cluster.store.cluster()?.spec.Labels), [])
+  t.equal((await swarmctl('context', 'ls', '--quiet')).stdout, '')
   t.match((await swarmctl('context', 'use', 'x')).stderr, /\tdocker context use x\n/)
 })
 

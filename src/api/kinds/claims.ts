@@ -24,9 +24,9 @@ export interface Claim {
 /** The kinds in which no two objects have the same name. */
 export type NamedKind = 'service' | 'network' | 'secret' | 'config' | 'user' | 'stack'
 
-/** Case does not matter in a name, as in Swarm. A stack is the exception: its name is the value of a label, so `Shop` is not `shop`. */
+/** Case does not matter in a name, as in Swarm. It does for stacks and users, whose names stand in labels and certificates. */
 export function nameKey(kind: NamedKind, name: string): string {
-  return `${kind}/${kind === 'stack' ? name : name.toLowerCase()}`
+  return `${kind}/${kind === 'stack' || kind === 'user' ? name : name.toLowerCase()}`
 }
 
 /** Unlike other names, those of volumes are unique only on their node, and case matters. */

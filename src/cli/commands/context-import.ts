@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
-import { accessNameProblem } from '../../api/remote-access.ts'
+import { nameProblem } from '../../api/remote-access.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin, readStdinWithin } from '../../lib/read-file.ts'
 import { readTar } from '../../lib/read-tar.ts'
@@ -16,7 +16,7 @@ const TLS_FILES = /^tls\/docker\/(ca|cert|key)\.pem$/
 
 async function importContext(context: Context, _flags: Flags, operands: readonly string[]): Promise<void> {
   const [name = '', source = ''] = operands
-  const problem = accessNameProblem(name)
+  const problem = nameProblem('context', name)
   if (problem !== undefined) throw new CliError(problem)
   const { directory } = context.config
   const metaFile = contextFile(directory, name)

@@ -1,24 +1,25 @@
-// `swarmctl context` manages remote access to the cluster. `context export` creates a docker context with a new
-// certificate, and `context revoke` makes this certificate invalid. `docker context export`, however, copies an
-// existing context with its key. To avoid confusion, `swarmctl context export` refuses the names of existing contexts.
+// `swarmctl context` manages the certificates of users. `docker context export` copies an existing context with its key, while
+// `swarmctl context export` makes a new key. To avoid confusion, it refuses the names of this machine's contexts.
 
 import { closeSync, existsSync, openSync, rmSync, writeSync } from 'node:fs'
+import { ADMIN } from '../../api/people/rights.ts'
+import { rightsJson, type UserJson } from '../../api/people/user-json.ts'
 import type { AccessJson, AccessRequestJson, GrantedAccessJson } from '../../api/remote-access.ts'
-import { formatTime, parseTime } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { humanDuration } from '../../lib/go-text/units.ts'
 import { tarOf } from '../../lib/tar.ts'
 import { createKey, createRequest } from '../../lib/x509.ts'
-import type { NodeJson } from '../docker/api-types.ts'
 import type { ApiClient } from '../docker/client.ts'
-import { contextFile } from '../docker/context-store.ts'
+import { contextFile, MANAGERS_KEY } from '../docker/context-store.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
-import { durationType, type Flags, formatFlag, quietFlag, switchType, textType } from '../line/flags.ts'
+import { durationType, type Flags, formatFlag, listType, quietFlag, switchType } from '../line/flags.ts'
+import { closest } from '../line/suggest.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { contextImportCommand } from './context-import.ts'
+import { accessText, ofNewManagers, rightsText, stacksText, warnOfUnreachableManagers } from './people-shared.ts'
 
 const PATH = '/swarmd/access'
+const LACK = 'gives no access from afar'
 
 async function exportContext(context: Context, flags: Flags, [name = '', file]: readonly string[]): Promise<void> {
   if (existsSync(contextFile(context.config.directory, name))) {
@@ -36,21 +37,21 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
   try {
     const keyPem = createKey()
     const expiry = flags.duration('expiry')
+    const [Address, ...OtherAddresses] = flags.list('address')
+    if (Address === '') throw new CliError('invalid address "": expected tcp://HOST:PORT')
     const body: AccessRequestJson = {
       Name: name,
       Request: createRequest({ keyPem, subject: { commonName: name } }),
-      ...(flags.changed('address') && { Address: flags.text('address') }),
+      ...(Address !== undefined && { Address, OtherAddresses }),
       ...(expiry !== undefined && { Expiry: expiry }),
       ...(flags.on('renew') && { Renew: true }),
     }
-    const granted = await ofNewManagers(client.json<GrantedAccessJson>('POST', PATH, { body }))
+    const granted = await ofNewManagers(LACK, client.json<GrantedAccessJson>('POST', PATH, { body }))
     const archive = contextArchive(name, granted, keyPem, context.clock.wallMs())
     if (output === undefined) context.stdout.write(archive)
     else writeSync(output, archive)
     if (path !== '-') context.stderr.write(`Written file ${JSON.stringify(path)}\n`)
-    context.stderr.write(
-      `Whoever has it is root on every node through ${granted.Address}, until ${granted.Until.slice(0, 10)} or "swarmctl context revoke ${name}".\n`,
-    )
+    context.stderr.write((await notes(client, granted, OtherAddresses)).map((note) => `${note}\n`).join(''))
   } catch (error) {
     if (output !== undefined) rmSync(path, { force: true })
     throw error
@@ -59,16 +60,38 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
   }
 }
 
-/** Explains the error "page not found", which a manager with an old version returns for requests to `PATH`. */
-async function ofNewManagers<T>(answer: Promise<T>): Promise<T> {
-  try {
-    return await answer
-  } catch (error) {
-    if (!errorMessage(error).endsWith('page not found')) throw error
-    throw new CliError(
-      'the leading manager is of a version that gives no access from afar: upgrade swarmd on every manager',
-    )
-  }
+async function notes(
+  client: ApiClient,
+  { Name, Address, Addresses, Until, Rights, NewUser, Shortened }: GrantedAccessJson,
+  otherAddresses: readonly string[],
+): Promise<readonly string[]> {
+  const who = Rights === undefined || Rights.Role === 'admin' ? 'root on every node' : rightsText(Rights)
+  const through = (Addresses ?? [Address]).join(', ')
+  return [
+    `Whoever has it is ${who} through ${through}, until ${Until.slice(0, 10)} or "swarmctl context revoke ${Name}".`,
+    ...(Shortened ? [`It ends at ${Until.slice(0, 19)}Z, together with your own certificate.`] : []),
+    ...(!Addresses && otherAddresses.length > 0
+      ? ['WARNING: the context has only the first address, because the leading manager is of an older version.']
+      : []),
+    ...(NewUser ? await newAdminNotes(client, Name) : []),
+  ]
+}
+
+async function newAdminNotes(client: ApiClient, name: string): Promise<readonly string[]> {
+  // The context is written already, so a failure here must not fail the command.
+  const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch(() => [])
+  const others = users.map(({ Spec }) => Spec).filter(({ Name }) => Name !== name)
+  const [nearest] = closest(
+    name.toLowerCase(),
+    others.map(({ Name }) => Name.toLowerCase()),
+  )
+  const meant = others.find(({ Name }) => Name.toLowerCase() === nearest)
+  return [
+    `There was no user "${name}", so it is a new ADMIN. For fewer rights: swarmctl user update --role ROLE --stack STACK ${name}`,
+    ...(meant
+      ? [`WARNING: did you mean "${meant.Name}", ${rightsText(meant)}? Then run: swarmctl user rm ${name}`]
+      : []),
+  ]
 }
 
 function create(path: string): number {
@@ -83,7 +106,7 @@ function create(path: string): number {
 function contextArchive(name: string, granted: GrantedAccessJson, keyPem: string, wallMs: number): Buffer {
   const meta = {
     Name: name,
-    Metadata: { Description: `swarmctl: until ${granted.Until.slice(0, 10)}` },
+    Metadata: { Description: `swarmctl: until ${granted.Until.slice(0, 10)}`, [MANAGERS_KEY]: granted.Addresses },
     Endpoints: { docker: { Host: granted.Address, SkipTLSVerify: false } },
   }
   const files = [
@@ -100,20 +123,33 @@ function contextArchive(name: string, granted: GrantedAccessJson, keyPem: string
 
 async function list(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
-  const accesses = await ofNewManagers(client.json<readonly AccessJson[]>('GET', PATH))
+  const accesses = await ofNewManagers(LACK, client.json<readonly AccessJson[]>('GET', PATH))
   const nowMs = context.clock.wallMs()
   context.stdout.write(
     renderListing({
       format: flags.text('format'),
       quiet: flags.on('quiet'),
-      table: '{{.Name}}\t{{.Access}}\t{{.DockerEndpoint}}',
-      headers: { Name: 'NAME', Access: 'ACCESS', DockerEndpoint: 'DOCKER ENDPOINT', Until: 'UNTIL', State: 'STATE' },
-      rows: accesses.map(({ Name, Address, Until, State }) =>
+      // New columns go to the end, because programs cut the table by position.
+      table: '{{.Name}}\t{{.Access}}\t{{.DockerEndpoint}}\t{{.Role}}\t{{.Stacks}}',
+      headers: {
+        Name: 'NAME',
+        Access: 'ACCESS',
+        DockerEndpoint: 'DOCKER ENDPOINT',
+        Role: 'ROLE',
+        Stacks: 'STACKS',
+        Addresses: 'ADDRESSES',
+        Until: 'UNTIL',
+        State: 'STATE',
+      },
+      rows: accesses.map(({ Name, Address, Addresses = [Address], Rights = rightsJson(ADMIN), Until, State }) =>
         row('*swarm.Access', {
           ID: Name,
           Name,
-          Access: accessText(State, parseTime(Until), nowMs),
+          Access: accessText(State, Until, nowMs),
           DockerEndpoint: Address,
+          Role: Rights.Role,
+          Stacks: stacksText(Rights),
+          Addresses: Addresses.join(','),
           Until,
           State,
         }),
@@ -122,37 +158,20 @@ async function list(context: Context, flags: Flags): Promise<void> {
   )
 }
 
-function accessText(state: AccessJson['State'], untilMs: number, nowMs: number): string {
-  const day = formatTime(untilMs).slice(0, 10)
-  if (state === 'valid') return `until ${day} (${humanDuration(untilMs - nowMs)})`
-  return state === 'expired' ? `expired ${day}` : 'ended: the root certificate was replaced'
-}
-
 async function revoke(context: Context, _flags: Flags, names: readonly string[]): Promise<void> {
   const client = await context.client()
   for (const name of names) {
-    await ofNewManagers(client.text('DELETE', `${PATH}/${encodeURIComponent(name)}`))
+    await ofNewManagers(LACK, client.text('DELETE', `${PATH}/${encodeURIComponent(name)}`))
     context.stdout.write(`${name}\n`)
   }
-  const deaf = await unreachableManagers(client)
-  if (deaf.length === 0) return
-  context.stderr.write(
-    `WARNING: ${deaf.join(', ')} cannot be reached: there the access ends when the manager is back with the others.\n`,
-  )
-}
-
-async function unreachableManagers(client: ApiClient): Promise<readonly string[]> {
-  const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes')
-  return nodes
-    .filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'unreachable')
-    .map(({ ID, Description }) => Description?.Hostname ?? ID)
+  await warnOfUnreachableManagers(context)
 }
 
 export const contextCommands: readonly Command[] = [
   {
     name: 'export',
     usage: '[OPTIONS] NAME [FILE|-]',
-    summary: 'Give somebody access to the cluster: write a docker context with a certificate of its own',
+    summary: 'Write a docker context with a certificate for a user; an unknown name becomes an admin',
     examples: `  swarmctl context export alice       # writes alice.dockercontext
   docker context import prod alice.dockercontext       # on the other machine
   docker --context prod node ls
@@ -160,9 +179,9 @@ export const contextCommands: readonly Command[] = [
     flags: [
       {
         name: 'address',
-        type: textType,
+        type: listType,
         help: 'Where the API is reached, as tcp://HOST:PORT',
-        shownDefault: 'this manager',
+        shownDefault: 'all managers that serve it',
       },
       {
         name: 'expiry',

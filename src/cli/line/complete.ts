@@ -136,7 +136,8 @@ async function objectNames(kind: ObjectKind, context: Context): Promise<readonly
       const networks = await client.json<NetworkJson[]>('GET', '/networks')
       return networks.map(({ Name }) => ({ value: Name }))
     }
-    const objects = await client.json<(ServiceJson | SecretJson)[]>('GET', `/${kind}s`)
+    const path = kind === 'user' ? '/swarmd/users' : `/${kind}s`
+    const objects = await client.json<(ServiceJson | SecretJson)[]>('GET', path)
     return objects.map(({ Spec }) => ({ value: Spec.Name ?? '' }))
   } catch (error) {
     if (error instanceof CliError) return []

@@ -29,4 +29,4 @@ export interface Flag {
   readonly complete?: readonly string[] | ObjectKind
 }
 
-export type ObjectKind = 'node' | 'service' | 'secret' | 'config' | 'network' | 'context'
+export type ObjectKind = 'node' | 'service' | 'secret' | 'config' | 'network' | 'context' | 'user'

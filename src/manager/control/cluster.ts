@@ -4,6 +4,7 @@ import { settingsAndAccesses } from '../../api/cluster-settings.ts'
 import { swarmSpecWithDefaults } from '../../api/defaults.ts'
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster, RootCa } from '../../api/objects.ts'
+import { withoutNewAccesses } from '../../api/remote-access.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { validateSwarmSpec } from '../../api/validation/payload.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -39,7 +40,8 @@ export async function updateCluster(
 ): Promise<void> {
   const cluster = requireCluster(context.view)
   // Docker's SDKs send a spec without labels unless the caller names some, for example to rotate a token.
-  const wanted = swarmSpecWithDefaults({ ...spec, Labels: spec.Labels ?? settingsAndAccesses(cluster.spec.Labels) })
+  const labels = spec.Labels ?? settingsAndAccesses(cluster.spec.Labels)
+  const wanted = swarmSpecWithDefaults({ ...spec, Labels: withoutNewAccesses(labels, cluster.spec.Labels) })
   validateSwarmSpec(wanted, cluster.spec)
   const rootCa = await rootCaAfter(context, external, version, wanted)
   await proposeCurrent(context, (view) => {

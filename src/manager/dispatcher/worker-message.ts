@@ -37,7 +37,7 @@ function withText(value: Fields, name: string): Fields {
 }
 
 function description(value: unknown): Fields {
-  return ['Hostname', 'SwarmdVersion', 'VolumeProblem'].reduce(withText, fields(value, 'description'))
+  return ['Hostname', 'SwarmdVersion', 'ApiAddress', 'VolumeProblem'].reduce(withText, fields(value, 'description'))
 }
 
 function number(value: unknown, what: string): number {

@@ -2,6 +2,7 @@
 
 import { swarmSpecWithDefaults } from '../../api/defaults.ts'
 import type { Node } from '../../api/objects.ts'
+import { withoutNewAccesses } from '../../api/remote-access.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
 import { requireMovableRanges } from '../allocator/node-range-choice.ts'
@@ -53,7 +54,7 @@ function mergedSpec(current: SwarmSpec, given: SwarmSpec): SwarmSpec {
   const { SigningCACert: _cert, SigningCAKey: _key, ForceRotate: _rotate, ...ca } = CAConfig ?? {}
   return swarmSpecWithDefaults({
     ...current,
-    Labels: { ...current.Labels, ...Labels },
+    Labels: withoutNewAccesses({ ...current.Labels, ...Labels }, current.Labels),
     Orchestration: { ...current.Orchestration, ...notEmpty(Orchestration) },
     Raft: { ...current.Raft, ...notEmpty(Raft) },
     Dispatcher: { ...current.Dispatcher, ...notEmpty(Dispatcher) },

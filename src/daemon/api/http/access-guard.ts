@@ -1,16 +1,13 @@
-// Checks clients that use the API over TCP, if swarmd serves TLS without certificate files. The cluster's CA then
-// creates all certificates: `swarmctl context export` makes one for each client. The cluster's settings list the valid
-// ones; when one is revoked, its clients are disconnected.
+// Checks clients that use the API over TCP, if swarmd serves TLS without certificate files. The cluster's CA then creates all certificates,
+// and the store lists the valid ones. When one is revoked or expires, its clients are disconnected.
 
 import { constants, type X509Certificate } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { TLSSocket, TlsOptions } from 'node:tls'
-import type { Cluster } from '../../../api/objects.ts'
 import type { Identity } from '../../../api/people/caller.ts'
-import { accessesOf } from '../../../api/remote-access.ts'
 import { realClock } from '../../../lib/awake-clock.ts'
 import { type Clock, sleep, type Timer } from '../../../lib/clock.ts'
-import { CodedError } from '../../../lib/errors.ts'
+import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { Random } from '../../../lib/random.ts'
 import { createKey, publicKeyOf } from '../../../lib/x509.ts'
@@ -18,7 +15,10 @@ import { validityOf } from '../../../lib/x509-node.ts'
 import { accessName, createApiCertificate } from '../../../manager/ca/access-certificates.ts'
 import { certLifeMs } from '../../../manager/ca/create-cluster.ts'
 import { trustOf } from '../../../manager/ca/root-rotation.ts'
-import { accessState } from '../../../manager/control/remote-access.ts'
+import { contextHosts } from '../../../manager/control/remote-access.ts'
+import { rightsOf } from '../../../manager/people/rights-of.ts'
+import { allUsers } from '../../../manager/people/users.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
 import { machineAddresses } from '../../addresses.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import { ANONYMOUS, type ConnectionGuard } from './connections.ts'
@@ -74,15 +74,16 @@ export class AccessGuard implements ConnectionGuard {
    *   the root's private key
    */
   credentials(): TlsOptions | undefined {
-    const cluster = this.#cluster()
-    if (!cluster || !(cluster.rootCa.rotation ?? cluster.rootCa).keyPem) {
+    const view = this.#view()
+    const cluster = view?.cluster()
+    if (!view || !cluster || !(cluster.rootCa.rotation ?? cluster.rootCa).keyPem) {
       const why = cluster ? "the root's key is not in the cluster" : 'this machine is not a manager'
       this.#options.log.info({ reason: why }, 'closed an API connection, because no server certificate can be created')
       return undefined
     }
     const { clock, random } = this.#options
     const wallMs = clock.wallMs()
-    const hosts = hostsOf(cluster)
+    const hosts = hostsOf(view)
     const { rootsPem } = trustOf(cluster)
     const madeOf = JSON.stringify([hosts, rootsPem])
     if (this.#credentials?.madeOf !== madeOf || this.#credentials.renewMs <= wallMs) {
@@ -128,12 +129,12 @@ export class AccessGuard implements ConnectionGuard {
       this.#live.get(socket)?.timer.cancel()
       this.#live.delete(socket)
     })
-    const name = accessName(certificate, this.#cluster()?.id ?? '') ?? ''
+    const name = accessName(certificate, this.#view()?.cluster()?.id ?? '') ?? ''
     return { kind: 'user', name, serial: certificate.serialNumber }
   }
 
   /**
-   * Checks all open connections now, and again whenever the cluster's settings change. Call this when this node's role
+   * Checks all open connections now, and again whenever a user or the cluster changes. Call this when this node's role
    * may have changed.
    */
   refresh(): void {
@@ -143,7 +144,7 @@ export class AccessGuard implements ConnectionGuard {
       this.close()
       if (state.kind === 'manager') {
         const stop = state.subscribe((events) => {
-          if (events.some(({ objectKind }) => objectKind === 'cluster')) this.#recheck()
+          if (events.some(({ objectKind }) => objectKind === 'cluster' || objectKind === 'user')) this.#recheck()
         })
         this.#source = { view, stop }
       }
@@ -156,9 +157,9 @@ export class AccessGuard implements ConnectionGuard {
     this.#source = undefined
   }
 
-  #cluster(): Cluster | undefined {
+  #view(): StoreView | undefined {
     const state = this.#options.cluster.state()
-    return state.kind === 'manager' ? state.view.cluster() : undefined
+    return state.kind === 'manager' ? state.view : undefined
   }
 
   #recheck(): void {
@@ -186,31 +187,30 @@ export class AccessGuard implements ConnectionGuard {
 
   /** @returns why the client is refused, or undefined if it is accepted */
   #problem(socket: TLSSocket, certificate: X509Certificate | undefined): string | undefined {
-    const cluster = this.#cluster()
-    if (!cluster) return 'this machine is not a manager of the cluster any more'
+    const view = this.#view()
+    const cluster = view?.cluster()
+    if (!view || !cluster) return 'this machine is not a manager of the cluster any more'
     if (!certificate) return 'a certificate is necessary: "swarmctl context export NAME" on a manager makes one'
     const name = accessName(certificate, cluster.id)
-    const again = `"swarmctl context export ${name ?? 'NAME'}" on a manager makes a new one`
-    if (name === undefined) return `the certificate is not one for this API: ${again}`
-    const access = accessesOf(cluster.spec.Labels).find((one) => one.name === name)
-    if (!access) return `the access of "${name}" was revoked: ${again}`
-    if (access.serial !== certificate.serialNumber) return `the certificate of "${name}" was replaced by a newer one`
-    const state = accessState(cluster, access, this.#options.clock.wallMs())
-    if (state === 'expired') return `the certificate of "${name}" expired at ${access.until}: ${again}`
-    if (state === 'root rotated') return `the cluster has another root certificate now: ${again}`
+    if (name === undefined) {
+      return 'the certificate is not one for this API: "swarmctl context export NAME" on a manager makes a new one'
+    }
+    try {
+      rightsOf(
+        view,
+        { identity: { kind: 'user', name, serial: certificate.serialNumber } },
+        this.#options.clock.wallMs(),
+      )
+    } catch (error) {
+      return errorMessage(error)
+    }
     return socket.authorized ? undefined : `the certificate of "${name}" is not signed by the cluster's root`
   }
 }
 
-/**
- * The host names and addresses in this manager's server certificate: its own, and those that clients of `swarmctl
- * context export` connect to.
- */
-function hostsOf(cluster: Cluster): readonly string[] {
-  const given = accessesOf(cluster.spec.Labels).map(
-    ({ address }) => new URL(address.replace(/^tcp:/, 'http:')).hostname,
-  )
+/** The host names and addresses in this manager's server certificate: its own, and those in the contexts of users. */
+function hostsOf(view: StoreView): readonly string[] {
   const own = machineAddresses().map(({ address }) => address)
-  const all = ['localhost', hostname(), ...own, ...given.map((host) => host.replace(/^\[|\]$/g, ''))]
+  const all = ['localhost', hostname(), ...own, ...contextHosts(allUsers(view))]
   return [...new Set(all)].filter((host) => /^[\w.:-]+$/.test(host)).sort()
 }

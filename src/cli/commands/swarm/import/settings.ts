@@ -1,5 +1,6 @@
 // Applies the settings of an import file to the swarm and its nodes, such as labels, roles and availability.
 
+import { withoutNewAccesses } from '../../../../api/remote-access.ts'
 import type { NodeSpec, SwarmSpec } from '../../../../api/spec.ts'
 import { diffSpecs } from '../../../../api/spec-diff.ts'
 import { compareText } from '../../../../lib/compare-text.ts'
@@ -41,12 +42,12 @@ function swarmChange(wanted: SwarmSpec | undefined, swarm: SwarmJson): readonly 
   ]
 }
 
-/** Applies the settings of `wanted`, except the cluster's name, keys, certificates and timing of elections. */
+/** Applies the settings of `wanted`, except the cluster's name, accesses, keys, certificates and timing of elections. */
 function withSettings(spec: SwarmSpec, wanted: SwarmSpec): SwarmSpec {
   const { Raft, CAConfig } = wanted
   return {
     ...spec,
-    Labels: { ...spec.Labels, ...wanted.Labels },
+    Labels: withoutNewAccesses({ ...spec.Labels, ...wanted.Labels }, spec.Labels),
     Orchestration: { ...spec.Orchestration, ...wanted.Orchestration },
     Dispatcher: { ...spec.Dispatcher, ...wanted.Dispatcher },
     Raft: {

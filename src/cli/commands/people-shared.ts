@@ -1,0 +1,56 @@
+// What `swarmctl user` and `swarmctl context` have in common.
+
+import type { AccessState, RightsJson } from '../../api/people/user-json.ts'
+import { formatTime, parseTime } from '../../lib/clock.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import { humanDuration } from '../../lib/go-text/units.ts'
+import type { NodeJson } from '../docker/api-types.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Context } from '../line/command.ts'
+
+/** For a column. The two words are no valid names of stacks. */
+export function stacksText({ AllStacks, Stacks }: RightsJson): string {
+  return AllStacks ? '(all)' : Stacks.join(',') || '(none)'
+}
+
+/** For a sentence: "a deployer of the stack shop". */
+export function rightsText({ Role, AllStacks, Stacks, Logs }: RightsJson): string {
+  if (Role === 'admin') return 'an admin'
+  const listed = `the ${Stacks.length === 1 ? 'stack' : 'stacks'} ${Stacks.join(', ')}`
+  const stacks = AllStacks ? 'all stacks' : Stacks.length === 0 ? 'no stack' : listed
+  return `${Role === 'operator' ? 'an' : 'a'} ${Role} of ${stacks}${Logs ? ', with logs' : ''}`
+}
+
+export function accessText(state: AccessState, until: string, nowMs: number): string {
+  const untilMs = parseTime(until)
+  const day = formatTime(untilMs).slice(0, 10)
+  if (state === 'valid') return `until ${day} (${humanDuration(untilMs - nowMs)})`
+  return state === 'expired' ? `expired ${day}` : 'ended: the root certificate was replaced'
+}
+
+/** Explains the error "page not found", with which an older manager answers. @param lack what that version cannot do */
+export async function ofNewManagers<T>(lack: string, answer: Promise<T>): Promise<T> {
+  try {
+    return await answer
+  } catch (error) {
+    if (!errorMessage(error).endsWith('page not found')) throw error
+    throw new CliError(`a manager is of a version that ${lack}: upgrade swarmd on every manager`)
+  }
+}
+
+/** Names the managers that have not heard of a lost right. */
+export async function warnOfUnreachableManagers(context: Context): Promise<void> {
+  const client = await context.client()
+  const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes').catch((error: unknown) => {
+    // The caller may have ended his own access.
+    if (error instanceof CliError) return []
+    throw error
+  })
+  const names = nodes
+    .filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'unreachable')
+    .map(({ ID, Description }) => Description?.Hostname ?? ID)
+  if (names.length === 0) return
+  context.stderr.write(
+    `WARNING: ${names.join(', ')} cannot be reached: there the access ends when the manager is back with the others.\n`,
+  )
+}

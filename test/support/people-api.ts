@@ -1,0 +1,117 @@
+// The API of one manager in this process, with clients for its users. Users and certificates are made as an admin makes them.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
+import type { Test } from 'tap'
+import type { Identity } from '../../src/api/people/caller.ts'
+import type { Rights } from '../../src/api/people/rights.ts'
+import { rightsJson } from '../../src/api/people/user-json.ts'
+import { run } from '../../src/cli/run.ts'
+import { ApiServer } from '../../src/daemon/api/api-server.ts'
+import { AccessGuard } from '../../src/daemon/api/http/access-guard.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { userNamed } from '../../src/manager/people/users.ts'
+import { type Answer, type Asked, ask, type StandInEngine, standInEngine } from './api-client.ts'
+import { ApiCluster } from './api-cluster.ts'
+
+export interface Ran {
+  readonly code: number
+  readonly stdout: string
+  readonly stderr: string
+}
+
+export interface Client {
+  /** a unix socket whose connections have the client's identity, for `ask`, `open` and `speak` */
+  readonly socket: string
+  ask(method: string, path: string, asked?: Asked): Promise<Answer>
+  /** A user's commands go over TLS, with his certificate. */
+  swarmctl(...words: readonly string[]): Promise<Ran>
+}
+
+export interface UserClient extends Client {
+  /** the exported context, for `docker context import` */
+  readonly contextFile: string
+}
+
+export interface PeopleApi {
+  readonly cluster: ApiCluster
+  readonly server: ApiServer
+  readonly engine: StandInEngine
+  readonly folder: string
+  /** on 127.0.0.1, with TLS */
+  readonly port: number
+  /** the local socket */
+  readonly admin: Client
+  /** Creates a user and exports his context. @param flags of `context export` */
+  user(name: string, rights: Rights, ...flags: readonly string[]): Promise<UserClient>
+  /** Exports the context of any name. */
+  exported(name: string, ...flags: readonly string[]): Promise<UserClient>
+  clientFor(identity: Identity): Promise<Client>
+}
+
+export async function peopleApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): Promise<PeopleApi> {
+  const folder = mkdtempSync(join(tmpdir(), 'swarmd-people-'))
+  const engine = await standInEngine(join(folder, 'engine.sock'))
+  const cluster = given ?? (await ApiCluster.inSwarm())
+  const shared = { cluster, clock: new SystemClock(), random: cluster.random, log: silentLog }
+  const guard = new AccessGuard({ ...shared, verify: true })
+  const server = new ApiServer({ ...shared, engine: { kind: 'unix', path: engine.path }, version: '1.2.3' })
+  const port = (await server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0, tls: guard })) ?? 0
+  guard.refresh()
+  t.teardown(async () => {
+    guard.close()
+    await server.close()
+    await engine.close()
+    rmSync(folder, { recursive: true })
+  })
+  let made = 0
+  const clientFor = async (identity?: Identity): Promise<Client> => {
+    const socket = join(folder, `${made++}.sock`)
+    await server.listen({ kind: 'unix', path: socket, ...(identity && { identity }) })
+    return {
+      socket,
+      ask: (method, path, asked) => ask(socket, method, path, asked),
+      swarmctl: (...words) => swarmctl({ HOME: folder, DOCKER_HOST: `unix://${socket}` }, words),
+    }
+  }
+  const admin = await clientFor()
+  const exported = async (name: string, ...flags: readonly string[]): Promise<UserClient> => {
+    const context = `context-${made++}`
+    const contextFile = join(folder, context)
+    succeeded(await admin.swarmctl('context', 'export', ...flags, name, contextFile))
+    succeeded(await admin.swarmctl('context', 'import', context, contextFile))
+    const serial = userNamed(cluster.store, name)?.certificate?.serial ?? ''
+    return {
+      ...(await clientFor({ kind: 'user', name, serial })),
+      swarmctl: (...words) => swarmctl({ HOME: folder, DOCKER_CONTEXT: context }, words),
+      contextFile,
+    }
+  }
+  const user = async (name: string, rights: Rights, ...flags: readonly string[]): Promise<UserClient> => {
+    const created = await admin.ask('POST', '/swarmd/users/create', { body: { Name: name, ...rightsJson(rights) } })
+    if (created.status !== 201) throw new Error(created.text)
+    return exported(name, ...flags)
+  }
+  return { cluster, server, engine, folder, port, admin, user, exported, clientFor }
+}
+
+async function swarmctl(environment: Readonly<Record<string, string>>, words: readonly string[]): Promise<Ran> {
+  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()]
+  const ran = { code: 0, stdout: '', stderr: '' }
+  stdin.end()
+  stdout.on('data', (chunk: Buffer) => {
+    ran.stdout += String(chunk)
+  })
+  stderr.on('data', (chunk: Buffer) => {
+    ran.stderr += String(chunk)
+  })
+  ran.code = await run(words, environment, { stdin, stdout, stderr })
+  return ran
+}
+
+function succeeded({ code, stderr }: Ran): void {
+  if (code !== 0) throw new Error(stderr)
+}
