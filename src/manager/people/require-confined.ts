@@ -1,0 +1,20 @@
+// A command in a task has all rights of that task.
+
+import type { Task } from '../../api/objects.ts'
+import type { StoreView } from '../store/types.ts'
+import { forbidden, isLocking, scopeOf } from './rules/breach.ts'
+import { serviceBreaches } from './rules/service-rules.ts'
+import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
+
+/**
+ * Call this before a caller who is no admin runs a command in the task. It judges the task's own spec, which may be older than its service's.
+ * @param view the whole store
+ * @throws {CodedError} FORBIDDEN if the task reaches its node or another stack
+ */
+export function requireConfined(view: StoreView, task: Task): void {
+  const spec = { Name: task.serviceName, Labels: task.serviceLabels, TaskTemplate: task.spec }
+  const stack = stackIn(spec)
+  const breach = stack === undefined ? OUTSIDE_STACKS : serviceBreaches(spec, scopeOf(view, stack)).find(isLocking)
+  if (breach)
+    throw forbidden(`a task of ${task.serviceName}`, stack, breach, ', so a deployer may not run commands in it')
+}

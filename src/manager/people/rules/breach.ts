@@ -1,0 +1,81 @@
+// The rules that keep a deployer in his stack, and the refusal that names one. docs/roles.md lists them.
+
+import { NO_EXCEPTIONS } from '../../../api/people/exceptions.ts'
+import type { Exceptions } from '../../../api/people/records.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import type { StoreView } from '../../store/types.ts'
+
+/**
+ * What follows if an admin has put a breach of the rule into a service. `locks`: the service's programs reach beyond the stack, so a
+ * deployer may neither change them nor run commands in them. `stays`: he may change the rest of the service.
+ */
+export const RULES = {
+  stack: 'locks',
+  name: 'stays',
+  privileges: 'locks',
+  'bind-mount': 'locks',
+  'volume-driver': 'locks',
+  'remote-volume': 'stays',
+  'foreign-volume': 'locks',
+  'foreign-secret': 'locks',
+  'secret-driver': 'locks',
+  network: 'locks',
+  'network-option': 'stays',
+  alias: 'stays',
+  port: 'stays',
+  host: 'stays',
+  route: 'stays',
+  label: 'stays',
+  'log-driver': 'stays',
+  device: 'stays',
+  image: 'stays',
+  'unknown-field': 'locks',
+} as const satisfies Record<string, 'locks' | 'stays'>
+export type Rule = keyof typeof RULES
+
+export interface Breach {
+  readonly rule: Rule
+  /** What the object does, as in "binds /srv". It never names an object of another stack that the spec does not name. */
+  readonly does: string
+  /** What `does` leaves out, if a deployer must not change it either. */
+  readonly detail?: unknown
+  /** the flag of `swarmctl stack allow` that would permit it */
+  readonly flag?: string | undefined
+}
+
+/** What the rules judge an object against. */
+export interface Scope {
+  /** the whole store, with the objects of other stacks */
+  readonly view: StoreView
+  readonly stack: string
+  readonly exceptions: Exceptions
+}
+
+export function scopeOf(view: StoreView, stack: string): Scope {
+  return { view, stack, exceptions: view.byName('stack', stack)?.exceptions ?? NO_EXCEPTIONS }
+}
+
+export function isLocking({ rule }: Breach): boolean {
+  return RULES[rule] === 'locks'
+}
+
+/** Equal for breaches that do the same. */
+export function breachKey({ rule, does, detail }: Breach): string {
+  return JSON.stringify([rule, does, detail], (_, value: unknown) =>
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+      : value,
+  )
+}
+
+/**
+ * @param subject such as "service shop_web"
+ * @param consequence what the caller therefore may not do, if that is not the breach itself
+ */
+export function forbidden(subject: string, stack: string | undefined, breach: Breach, consequence = ''): CodedError {
+  const { rule, does, flag } = breach
+  const remedy = flag ? `An admin can allow it: swarmctl stack allow ${stack} ${flag}` : 'Only an admin may do that'
+  return new CodedError('FORBIDDEN', `${subject} ${does} (rule ${rule})${consequence}. ${remedy}`, {
+    details: { rule },
+  })
+}

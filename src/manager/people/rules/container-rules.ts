@@ -1,0 +1,108 @@
+// What a deployer's container may be: one with Docker's default confinement, and with the secrets and configs of its own stack.
+
+import type { ContainerSpec, Labels, Privileges } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import type { Breach, Scope } from './breach.ts'
+import { ANY, type Fields, only } from './judge-fields.ts'
+import { mountBreaches } from './mount-rules.ts'
+import { stackIn } from './stack-names.ts'
+
+/** Every container has these, so adding one after `cap_drop: ALL` gains nothing. */
+const DEFAULT_CAPABILITY =
+  /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|NET_RAW|SETFCAP|SETGID|SETPCAP|SETUID|SYS_CHROOT)$/i
+
+/** Kubernetes' safe sysctls, and the usual settings of web servers. All concern only the container's own namespaces. */
+const SAFE_SYSCTLS: ReadonlySet<string> = new Set([
+  'kernel.shm_rmid_forced',
+  'net.core.somaxconn',
+  'net.ipv4.ip_local_port_range',
+  'net.ipv4.ip_local_reserved_ports',
+  'net.ipv4.ip_unprivileged_port_start',
+  'net.ipv4.ping_group_range',
+  'net.ipv4.tcp_fin_timeout',
+  'net.ipv4.tcp_keepalive_intvl',
+  'net.ipv4.tcp_keepalive_probes',
+  'net.ipv4.tcp_keepalive_time',
+  'net.ipv4.tcp_max_syn_backlog',
+  'net.ipv4.tcp_syncookies',
+  'net.ipv4.tcp_tw_reuse',
+  'net.ipv6.conf.all.disable_ipv6',
+])
+
+/** The others, such as `rtprio` and `nice`, put a process ahead of the node's own. */
+const SAFE_ULIMIT = /^(as|core|cpu|data|fsize|locks|memlock|msgqueue|nofile|nproc|rss|sigpending|stack)$/
+
+/** swarmd, the engine and Compose trust these labels of a container. */
+const RESERVED_LABEL = /^(io\.swarmctl|com\.docker\.(swarm|compose))(\.|$)/i
+
+/** The engine takes these for the id of an image, or for its beginning. */
+const IMAGE_ID = /^(sha256:)?[0-9a-f]+$/
+
+const FILE = { Name: ANY, UID: ANY, GID: ANY, Mode: ANY } as const
+
+const PRIVILEGES: Fields<Privileges> = {
+  CredentialSpec: only('privileges', 'has a credential spec'),
+  SELinuxContext: only('privileges', 'sets its SELinux context'),
+  Seccomp: {
+    Mode: only('privileges', 'replaces the seccomp profile', 'default'),
+    Profile: only('privileges', 'has a seccomp profile'),
+  },
+  AppArmor: { Mode: only('privileges', 'disables AppArmor', 'default') },
+  NoNewPrivileges: ANY,
+}
+
+export const CONTAINER: Fields<ContainerSpec> = {
+  Image: (image) => (IMAGE_ID.test(image) ? [{ rule: 'image', does: `names its image by the id ${image}` }] : []),
+  Labels: labelBreaches,
+  Command: ANY,
+  Args: ANY,
+  Hostname: ANY,
+  Env: ANY,
+  Dir: ANY,
+  User: ANY,
+  Groups: ANY,
+  Privileges: PRIVILEGES,
+  TTY: ANY,
+  OpenStdin: ANY,
+  ReadOnly: ANY,
+  Mounts: (mounts, scope) => mounts.flatMap((mount) => mountBreaches(mount, scope)),
+  StopSignal: ANY,
+  StopGracePeriod: ANY,
+  Healthcheck: { Test: ANY, Interval: ANY, Timeout: ANY, Retries: ANY, StartPeriod: ANY, StartInterval: ANY },
+  Hosts: ANY,
+  DNSConfig: { Nameservers: ANY, Search: ANY, Options: ANY },
+  Secrets: { File: FILE, SecretID: ofOwnStack('secret'), SecretName: ANY },
+  Configs: { File: FILE, Runtime: ANY, ConfigID: ofOwnStack('config'), ConfigName: ANY },
+  Isolation: only('privileges', 'chooses its isolation', 'default'),
+  Init: ANY,
+  Sysctls: (sysctls) =>
+    Object.entries(sysctls)
+      .filter(([name]) => !SAFE_SYSCTLS.has(name))
+      .map(([name, detail]) => ({ rule: 'privileges', does: `sets the sysctl ${name}`, detail })),
+  CapabilityAdd: (names) =>
+    names
+      .filter((name) => !DEFAULT_CAPABILITY.test(name))
+      .map((name) => ({ rule: 'privileges', does: `adds the capability ${name}` })),
+  CapabilityDrop: ANY,
+  Ulimits: {
+    Name: (name) => (SAFE_ULIMIT.test(name) ? [] : [{ rule: 'privileges', does: `sets the ulimit ${name}` }]),
+    Soft: ANY,
+    Hard: ANY,
+  },
+  OomScoreAdj: (score) => (score < 0 ? [{ rule: 'privileges', does: `lowers its OOM score to ${score}` }] : []),
+}
+
+function labelBreaches(labels: Labels, { stack }: Scope): readonly Breach[] {
+  return Object.entries(labels)
+    .filter(([name, value]) => (name === STACK_LABEL ? value !== stack : RESERVED_LABEL.test(name)))
+    .map(([name, detail]) => ({ rule: 'label', does: `gives its containers the label ${name}`, detail }))
+}
+
+/** The API itself refuses an id that names nothing. */
+function ofOwnStack(kind: 'secret' | 'config'): (id: string, scope: Scope) => readonly Breach[] {
+  return (id, { view, stack }) => {
+    const spec = view.get(kind, id)?.spec
+    if (!spec || stackIn(spec) === stack) return []
+    return [{ rule: 'foreign-secret', does: `uses the ${kind} ${spec.Name}, which is not of its stack` }]
+  }
+}

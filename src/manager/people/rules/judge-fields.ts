@@ -1,0 +1,45 @@
+// Walks a spec along a table that has a verdict for each of its fields, so that a new field does not compile until someone has judged it.
+
+import { isBlank } from '../../../api/spec-equality.ts'
+import type { Breach, Rule, Scope } from './breach.ts'
+
+/** The verdict for a field whose every value stays inside the stack, or which the judge of the enclosing object reads. */
+export const ANY = 'any'
+
+type Judge<Value> = (value: Value, scope: Scope) => readonly Breach[]
+
+/** Only a field without named fields of its own can be ANY. */
+type Verdict<Value> = Value extends readonly (infer Item)[]
+  ? Verdict<Item>
+  : Value extends object
+    ? string extends keyof Value
+      ? typeof ANY
+      : Fields<Value>
+    : typeof ANY
+
+export type Fields<Spec> = {
+  readonly [Name in keyof Spec]-?: Judge<NonNullable<Spec[Name]>> | Verdict<NonNullable<Spec[Name]>>
+}
+
+type AnyVerdict = typeof ANY | Judge<unknown> | { readonly [name: string]: AnyVerdict }
+
+/** Empty fields are not judged. */
+export function judgeFields<Spec>(fields: Fields<Spec>, spec: Spec, scope: Scope): readonly Breach[] {
+  return judge(fields as AnyVerdict, spec, scope)
+}
+
+function judge(verdict: AnyVerdict, value: unknown, scope: Scope): readonly Breach[] {
+  if (verdict === ANY) return []
+  if (typeof verdict === 'function') return verdict(value, scope)
+  if (Array.isArray(value)) return value.flatMap((item) => judge(verdict, item, scope))
+  return Object.entries(value ?? {}).flatMap(([name, field]): readonly Breach[] => {
+    if (isBlank(field, name)) return []
+    if (Object.hasOwn(verdict, name)) return judge(verdict[name]!, field, scope)
+    return [{ rule: 'unknown-field', does: `has the field ${name}`, detail: field }]
+  })
+}
+
+/** The verdict for a field that is for admins, unless it has one of the `harmless` values. */
+export function only(rule: Rule, does: string, ...harmless: readonly unknown[]): Judge<unknown> {
+  return (value) => (harmless.includes(value) ? [] : [{ rule, does, detail: value }])
+}

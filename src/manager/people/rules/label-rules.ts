@@ -1,0 +1,19 @@
+// The labels that swarmd gives a meaning. The table of settings says which role may set each.
+
+import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
+import { roleFor } from '../../../api/settings/needs.ts'
+import type { Scope as SettingScope } from '../../../api/settings/setting.ts'
+import { settingOf } from '../../../api/settings/table.ts'
+import type { Labels } from '../../../api/spec.ts'
+import type { Breach } from './breach.ts'
+
+/** An unknown label is for admins, because a later version may give it a meaning. */
+export function settingBreaches(scope: SettingScope, labels: Labels): readonly Breach[] {
+  return Object.entries(labels)
+    .filter(([label, text]) => roleFor(scope, label, text) === 'admin')
+    .map(([label, detail]) => ({
+      rule: label.startsWith(CONTAINER_LABEL_PREFIX) ? 'privileges' : 'label',
+      does: `has ${settingOf(scope, label) ? 'this value in the' : 'the unknown'} label ${label}`,
+      detail,
+    }))
+}

@@ -1,0 +1,90 @@
+// What a deployer may mount: memory, plain volumes of his stack, and the folders that an admin has allowed.
+
+import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../../../api/people/exceptions.ts'
+import type { Driver, Labels, MountSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import type { Breach, Scope } from './breach.ts'
+import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
+import { settingBreaches } from './label-rules.ts'
+
+const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
+
+/** volume-rules.ts judges the names of volumes. */
+const MOUNT: Fields<MountSpec> = {
+  Type: (type) =>
+    ['bind', 'volume', 'tmpfs'].includes(type) ? [] : [{ rule: 'bind-mount', does: `has a mount of type ${type}` }],
+  Source: ANY,
+  Target: ANY,
+  ReadOnly: ANY,
+  Consistency: ANY,
+  BindOptions: {
+    Propagation: only('bind-mount', 'shares mounts with its node', 'private', 'rprivate'),
+    NonRecursive: ANY,
+    CreateMountpoint: ANY,
+    ReadOnlyNonRecursive: only('bind-mount', 'writes to the mounts below a read-only folder'),
+    ReadOnlyForceRecursive: ANY,
+  },
+  // The engine keeps a subpath inside its volume, whatever links it finds there.
+  VolumeOptions: { NoCopy: ANY, Labels: volumeLabelBreaches, DriverConfig: { Name: ANY, Options: ANY }, Subpath: ANY },
+  ImageOptions: { Subpath: ANY },
+  TmpfsOptions: {
+    SizeBytes: ANY,
+    Mode: ANY,
+    Options: (options) =>
+      options
+        .map((option) => option.join('='))
+        .filter((option) => option !== 'exec' && option !== 'noexec')
+        .map((option) => ({ rule: 'privileges', does: `gives a tmpfs the option ${option}` })),
+  },
+  ClusterOptions: ANY,
+}
+
+export function mountBreaches(mount: MountSpec, scope: Scope): readonly Breach[] {
+  return [
+    ...(mount.Type === 'bind' ? bindBreaches(mount, scope) : []),
+    ...driverBreaches(mount),
+    ...judgeFields(MOUNT, mount, scope),
+  ]
+}
+
+/** Only the allowed folder itself: whoever writes to it can turn any path below it into a link to `/`. */
+function bindBreaches({ Source = '', ReadOnly = false }: MountSpec, { exceptions }: Scope): readonly Breach[] {
+  if (allowsFolder(exceptions, Source, ReadOnly)) return []
+  const folder = `${Source.replace(/(.)\/$/, '$1')}${ReadOnly ? READ_ONLY_SUFFIX : ''}`
+  const flag = folderProblem(folder) === undefined ? `--folder ${folder}` : undefined
+  return [{ rule: 'bind-mount', does: `binds ${folder} of its node`, flag }]
+}
+
+function driverBreaches({ Source, ReadOnly = false, VolumeOptions = {} }: MountSpec): readonly Breach[] {
+  const { DriverConfig: driver = {}, Subpath = '' } = VolumeOptions
+  if (isPlain(driver)) return []
+  const rule = isRemote(driver) ? 'remote-volume' : 'volume-driver'
+  const detail = [driver.Options, ReadOnly, Subpath]
+  return [{ rule, does: `gives the volume ${Source || 'without a name'} a driver or options`, detail }]
+}
+
+export function isPlain({ Name, Options = {} }: Driver = {}): boolean {
+  return (Name || 'local') === 'local' && Object.keys(Options).length === 0
+}
+
+/** With the option `bind`, the kernel ignores the type. */
+export function isRemote({ Name, Options: { type = '', o = '' } = {} }: Driver = {}): boolean {
+  return (Name || 'local') === 'local' && NETWORK_FILE_SYSTEM.test(type) && !/bind|\{\{/.test(o)
+}
+
+/** A template could expand to a value that was never judged. */
+function volumeLabelBreaches(labels: Labels, scope: Scope): readonly Breach[] {
+  const { [STACK_LABEL]: stack = scope.stack } = labels
+  const templated = Object.entries(labels).filter(
+    ([name, value]) => /^io\.swarmctl\./.test(name) && value.includes('{{'),
+  )
+  return [
+    ...(stack === scope.stack
+      ? []
+      : [{ rule: 'foreign-volume', does: `gives a volume to the stack ${stack}` } as const]),
+    ...templated.map(
+      ([name, detail]): Breach => ({ rule: 'label', does: `has a template in the label ${name}`, detail }),
+    ),
+    ...settingBreaches('volume', labels),
+  ]
+}

@@ -1,0 +1,39 @@
+// The names that a template can expand to. Only plain fields can be judged: Go's functions and the service's labels can give any text.
+
+import type { ServiceSpec } from '../../../api/spec.ts'
+
+export interface NamePattern {
+  /** what every expansion begins with */
+  readonly prefix: string
+  /** what every expansion ends with */
+  readonly suffix: string
+  /** true: `prefix` is the only expansion */
+  readonly isFixed: boolean
+  /** Both methods may say yes in doubt. */
+  matches(name: string): boolean
+  overlaps(other: NamePattern): boolean
+}
+
+const SERVICE_NAME = /\{\{ *\.Service\.Name *\}\}/g
+const TASK_NAME = /\{\{ *\.Task\.Name *\}\}/g
+const VARYING = /\{\{ *\.(?:Task\.(?:Slot|ID)|Node\.(?:ID|Hostname)|Service\.ID) *\}\}/
+
+/** undefined if the text could expand to any name. */
+export function namePattern(text: string, { Name = '' }: ServiceSpec): NamePattern | undefined {
+  const parts = text
+    .replace(SERVICE_NAME, () => Name)
+    .replace(TASK_NAME, () => `${Name}.{{.Task.ID}}`)
+    .split(VARYING)
+  if (parts.some((part) => part.includes('{{'))) return undefined
+  const [prefix = '', suffix = '', isFixed] = [parts[0], parts.at(-1), parts.length === 1]
+  const matches = (name: string): boolean =>
+    isFixed ? name === prefix : name.length > prefix.length && name.startsWith(prefix) && name.endsWith(suffix)
+  const overlaps = (other: NamePattern): boolean => {
+    if (other.isFixed) return matches(other.prefix)
+    if (isFixed) return other.matches(prefix)
+    const beginsAlike = prefix.startsWith(other.prefix) || other.prefix.startsWith(prefix)
+    // Without a beginning, every name would count as a match.
+    return other.prefix !== '' && beginsAlike && (suffix.endsWith(other.suffix) || other.suffix.endsWith(suffix))
+  }
+  return { prefix, suffix, isFixed, matches, overlaps }
+}

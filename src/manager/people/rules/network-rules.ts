@@ -1,0 +1,111 @@
+// Which networks a deployer's service may join, and which names it may have where services of other stacks ask for names.
+
+import { isNodeLocal } from '../../../api/node-local-network.ts'
+import type { Network, Service, Task } from '../../../api/objects.ts'
+import type { NetworkAttachmentConfig, ServiceSpec } from '../../../api/spec.ts'
+import { staticAddresses } from '../../../api/static-addresses.ts'
+import { findOptional } from '../../control/lookup.ts'
+import type { Breach, Scope } from './breach.ts'
+import { ANY, type Fields, only } from './judge-fields.ts'
+import { namePattern } from './name-pattern.ts'
+import { ownsName, stackIn } from './stack-names.ts'
+
+export const ATTACHMENT: Fields<NetworkAttachmentConfig> = {
+  Target: targetBreaches,
+  Aliases: ANY,
+  Addresses: only('network-option', 'chooses the addresses of its tasks'),
+  DriverOpts: only('network-option', 'gives options to a network driver'),
+}
+
+/** The API itself refuses a network that does not exist. */
+function targetBreaches(target: string, scope: Scope): readonly Breach[] {
+  const network = scope.view.get('network', target)
+  if (!network)
+    return ['host', 'bridge'].includes(target) ? [{ rule: 'network', does: `is on its node's network ${target}` }] : []
+  const { Name = '', Ingress } = network.spec
+  if (Ingress) return [{ rule: 'network', does: 'is on the ingress network' }]
+  if (isOwn(network, scope) || scope.exceptions.networks.includes(Name)) return []
+  return [
+    { rule: 'network', does: `is on the network ${Name}, which reaches beyond its stack`, flag: `--network ${Name}` },
+  ]
+}
+
+function isOwn(network: Network, { stack }: Scope): boolean {
+  return stackIn(network.spec) === stack && !isNodeLocal(network)
+}
+
+/** Whether the stack's services can reach the service anyway. */
+export function isNeighbour({ spec }: Pick<Service, 'spec'>, { view, stack, exceptions }: Scope): boolean {
+  const isShared = ({ Target = '' }: NetworkAttachmentConfig): boolean =>
+    exceptions.networks.includes(view.get('network', Target)?.spec.Name ?? '')
+  return stackIn(spec) === stack || attachmentsOf(spec).some(isShared)
+}
+
+export function sharedNetworkBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
+  const { view } = scope
+  return attachmentsOf(spec).flatMap((attachment) => {
+    const network = view.get('network', attachment.Target ?? '')
+    if (!network) return []
+    const others = view.servicesUsingNetwork(network.id).filter((service) => stackIn(service.spec) !== scope.stack)
+    if (others.length === 0 && isOwn(network, scope)) return []
+    const where = `on the shared network ${network.spec.Name}`
+    const taken = namesKnownTo(others, network, scope)
+    const names = namesOn(spec, attachment).flatMap((name): readonly Breach[] => {
+      const problem = nameProblem(name, spec, taken, scope)
+      return problem ? [{ rule: 'alias', does: `has the name ${name} ${where}, ${problem}` }] : []
+    })
+    const addresses = staticAddresses(spec.Labels)
+      .filter((one) => findOptional(view, 'network', one.network)?.id === network.id)
+      .map((one): Breach => ({ rule: 'alias', does: `takes the address ${one.addresses.join(', ')} ${where}` }))
+    return [...names, ...addresses]
+  })
+}
+
+/** Any other name could be one of the Internet, or one that another stack will need. */
+function nameProblem(name: string, spec: ServiceSpec, taken: ReadonlySet<string>, scope: Scope): string | undefined {
+  const pattern = namePattern(name, spec)
+  const isOwnName =
+    pattern && !name.replace(/\{\{.*?\}\}/g, '').includes('.') && ownsName(scope, pattern.prefix, !pattern.isFixed)
+  if (!isOwnName && !isShortName(name, spec))
+    return `where only its name in the stack file and names that begin with ${scope.stack}_ are its own`
+  return taken.has(name.toLowerCase()) ? 'where it means a service of another stack' : undefined
+}
+
+/** Stack files give this alias on every network. */
+function isShortName(name: string, spec: ServiceSpec): boolean {
+  return spec.Name === `${stackIn(spec)}_${name}`
+}
+
+/** A client asks all its networks, so a name on the shared one also hides a name on the others. */
+function namesKnownTo(clients: readonly Service[], shared: Network, { view, stack }: Scope): ReadonlySet<string> {
+  const stacksOn = new Map<string, Set<string | undefined>>()
+  for (const { spec } of clients)
+    for (const { Target = '' } of attachmentsOf(spec))
+      stacksOn.set(Target, (stacksOn.get(Target) ?? new Set()).add(stackIn(spec)))
+  const names = new Set(view.tasksUsingNetwork(shared.id).flatMap(containerNames))
+  for (const [id, stacks] of stacksOn) {
+    for (const { spec } of view.servicesUsingNetwork(id)) {
+      if (stackIn(spec) === stack) continue
+      // The name server answers with the client's own service first.
+      const isSafe = (name: string): boolean =>
+        id !== shared.id && stacks.size === 1 && stacks.has(stackIn(spec)) && isShortName(name, spec)
+      const attachment = attachmentsOf(spec).find(({ Target }) => Target === id) ?? {}
+      for (const name of namesOn(spec, attachment)) if (!isSafe(name)) names.add(name)
+    }
+  }
+  return new Set([...names].map((name) => name.toLowerCase()))
+}
+
+/** The names of a container of `docker run --network`. */
+function containerNames({ spec, attachments }: Task): readonly string[] {
+  const name = spec.NetworkAttachmentSpec?.ContainerID
+  return name === undefined ? [] : [name, ...attachments.flatMap(({ aliases }) => aliases)]
+}
+
+function namesOn({ Name, TaskTemplate }: ServiceSpec, { Aliases = [] }: NetworkAttachmentConfig): readonly string[] {
+  return [...new Set([Name, TaskTemplate?.ContainerSpec?.Hostname, ...Aliases])].flatMap((name) => name || [])
+}
+
+function attachmentsOf({ TaskTemplate }: ServiceSpec): readonly NetworkAttachmentConfig[] {
+  return TaskTemplate?.Networks ?? []
+}

@@ -1,0 +1,49 @@
+// Tells the updates that only scale, restart or roll back a service from those that deploy something else.
+
+import { serviceSpecWithDefaults } from '../../api/defaults.ts'
+import type { Service } from '../../api/objects.ts'
+import { decodeLogin } from '../../api/registry-login.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { diffSpecs } from '../../api/spec-diff.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { compareText } from '../../lib/compare-text.ts'
+
+/** What an update can change. Without `registryAuth`, the login stays. */
+export type Deployed = Pick<Service, 'spec'> & Partial<Pick<Service, 'registryAuth'>>
+
+export interface Update {
+  readonly kind: 'scale or restart' | 'roll back' | 'deploy'
+  /** the paths of the changed fields that make it a deployment */
+  readonly fields: readonly string[]
+}
+
+export const DEPLOYMENT: Update = { kind: 'deploy', fields: [] }
+
+export function updateOf(current: Service, { spec, registryAuth }: Deployed): Update {
+  const isKnownLogin =
+    registryAuth === undefined ||
+    [current.registryAuth, current.previousRegistryAuth].some((one) =>
+      specsEqual(decodeLogin(one), decodeLogin(registryAuth)),
+    )
+  if (!isKnownLogin) return { kind: 'deploy', fields: ['the registry login'] }
+  const [before, after] = [comparable(current.spec), comparable(spec)]
+  if (specsEqual(before, after)) return { kind: 'scale or restart', fields: [] }
+  if (current.previousSpec && specsEqual(current.previousSpec, spec)) return { kind: 'roll back', fields: [] }
+  return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
+}
+
+/** Clients post the whole spec back: some with its defaults, and the docker CLI with sorted ulimits. */
+function comparable(spec: ServiceSpec): ServiceSpec {
+  const { TaskTemplate = {}, Mode = {}, ...rest } = serviceSpecWithDefaults(spec)
+  const { Ulimits = [], ...container } = TaskTemplate.ContainerSpec ?? {}
+  const sorted = Ulimits.toSorted((a, b) => compareText(a.Name ?? '', b.Name ?? ''))
+  return {
+    ...rest,
+    TaskTemplate: { ...TaskTemplate, ForceUpdate: 0, ContainerSpec: { ...container, Ulimits: sorted } },
+    Mode: {
+      ...Mode,
+      ...(Mode.Replicated && { Replicated: {} }),
+      ...(Mode.ReplicatedJob && { ReplicatedJob: { ...Mode.ReplicatedJob, TotalCompletions: 0 } }),
+    },
+  }
+}
