@@ -37,5 +37,6 @@ export interface ServerContext<Access = unknown> {
 
 export function controlOf(server: ServerContext, state: ManagerState, call: Call): ControlContext {
   const { clock, random } = server
-  return { view: state.view, proposer: state.proposer, clock, random, objectId: call.objectId, removal: call.removal }
+  const { objectId, removal, rights } = call
+  return { view: state.view, proposer: state.proposer, clock, random, objectId, removal, rights }
 }

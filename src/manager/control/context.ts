@@ -1,5 +1,6 @@
 // The context of all control API handlers, and the functions through which they write.
 
+import type { Rights } from '../../api/people/rights.ts'
 import { managerRefusal } from '../../api/validation/refusal.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
@@ -18,6 +19,8 @@ export interface ControlContext {
   readonly objectId: string
   /** shared by all attempts of a removal; undefined if there is only one attempt */
   readonly removal?: Removal
+  /** the caller's; undefined: an admin's. The proposer enforces them. */
+  readonly rights?: Rights
 }
 
 export interface Removal {

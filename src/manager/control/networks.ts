@@ -13,6 +13,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { reportedRoutes } from '../allocator/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../allocator/subnets.ts'
+import { veiled, wholeView } from '../people/scoped-view.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
 import { requireCluster } from './cluster.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
@@ -65,8 +66,10 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
     if (ingress !== undefined) {
       throw managerRefusal('ALREADY_EXISTS', `ingress network (${ingress.id}) is already present`)
     }
-    const allocation = allocateNetwork(view, network.id, spec, { avoid: reportedRoutes(view).map(({ cidr }) => cidr) })
-    if (allocation.kind === 'refused') throw notAllocated(allocation)
+    const allocation = allocateNetwork(wholeView(view), network.id, spec, {
+      avoid: reportedRoutes(view).map(({ cidr }) => cidr),
+    })
+    if (allocation.kind === 'refused') throw notAllocated({ ...allocation, message: veiled(view, allocation.message) })
     return [{ kind: 'create', object: { ...network, allocated: allocation.allocated } }]
   })
   return network.id

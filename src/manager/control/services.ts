@@ -2,15 +2,21 @@
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Service } from '../../api/objects.ts'
+import { ADMIN } from '../../api/people/rights.ts'
 import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import type { ServiceMode, ServiceSpec } from '../../api/spec.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
 import { validateServiceSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
+import { compareText } from '../../lib/compare-text.ts'
 import { certificateWarnings } from '../http/overruled-certificates.ts'
 import { loginAfterRollback, nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
+import { withHiddenValues } from '../people/hidden-values.ts'
+import { veiled, wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
@@ -50,12 +56,12 @@ export async function createService(
   spec: ServiceSpec,
   registryAuth: string,
 ): Promise<{ readonly id: string; readonly warnings: readonly string[] }> {
-  const { random, clock, objectId: id } = context
+  const { random, clock, objectId: id, rights = ADMIN } = context
   await proposeCurrent(context, (view) => {
     if (view.get('service', id) !== undefined) return undefined
     const isTaken = (name: string) => view.byName('service', name) !== undefined
     const name = spec.Name ?? randomName(random, isTaken)
-    const stored = accepted(view, spec, name)
+    const stored = accepted(view, withHiddenValues(spec, undefined, rights), name)
     const checks = referenceChecks(view, stored)
     checkPorts(view, stored)
     checkIngress(view, stored)
@@ -81,7 +87,10 @@ export async function createService(
     return [...checks, { kind: 'create', object: withRoutesChecked(view, service) }]
   })
   const { view } = context
-  return { id, warnings: [...serviceWarnings(spec), ...routeWarnings(view, spec), ...certificateWarnings(view, id)] }
+  return {
+    id,
+    warnings: [...serviceWarnings(spec), ...shownRouteWarnings(view, spec), ...certificateWarnings(view, id)],
+  }
 }
 
 export interface ServiceUpdate {
@@ -107,7 +116,12 @@ export async function updateService(context: ControlContext, request: ServiceUpd
   await proposeCurrent(context, (view) => {
     const current = find(view, 'service', request.service)
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
-    const spec = accepted(view, request.spec, request.spec.Name, current)
+    const spec = accepted(
+      view,
+      withHiddenValues(request.spec, current.spec, context.rights ?? ADMIN),
+      request.spec.Name,
+      current,
+    )
     if (modeName(spec.Mode) !== modeName(current.spec.Mode)) {
       throw managerRefusal('UNIMPLEMENTED', 'service mode change is not allowed')
     }
@@ -125,22 +139,61 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     id = current.id
     warnings = [
       ...serviceWarnings(next.spec, current.spec),
-      ...routeWarnings(view, next.spec),
-      ...loginWarnings(request, next),
+      ...shownRouteWarnings(view, next.spec),
+      ...loginWarnings(context, request, current, next),
     ]
+    // What an admin has given the service may be hidden from the caller, who can still keep it.
+    const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
+      specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
     return [
-      ...referenceChecks(view, next.spec),
-      { kind: 'update', object: withRoutesChecked(view, next), expectedVersion: current.meta.version },
+      ...referenceChecks(viewOf(mountedFiles), next.spec),
+      { kind: 'update', object: withRoutesChecked(viewOf(routeLabels), next), expectedVersion: current.meta.version },
     ]
   })
   return [...warnings, ...certificateWarnings(context.view, id)]
 }
 
-function loginWarnings({ registryAuth }: ServiceUpdate, next: Service): readonly string[] {
+function mountedFiles({ TaskTemplate }: ServiceSpec): unknown {
+  const { Secrets = [], Configs = [] } = TaskTemplate?.ContainerSpec ?? {}
+  return [...Secrets.map(({ SecretID = '' }) => SecretID), ...Configs.map(({ ConfigID = '' }) => ConfigID)].sort()
+}
+
+function routeLabels({ Labels = {} }: ServiceSpec): unknown {
+  return Object.entries(Labels)
+    .filter(([label]) => /^\s*(io\.swarmctl\.http|traefik)\b/i.test(label))
+    .sort(([a], [b]) => compareText(a, b))
+}
+
+/** A route may use the middleware of a hidden service. */
+function shownRouteWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
+  return routeWarnings(wholeView(view), spec).map((text) => veiled(view, text))
+}
+
+function loginWarnings(
+  context: ControlContext,
+  request: ServiceUpdate,
+  current: Service,
+  next: Service,
+): readonly string[] {
+  const { registryAuth } = request
+  if (
+    !mayKeepLogin(context, current.spec, next.spec) &&
+    hasCredentials(current.registryAuth) &&
+    !hasCredentials(next.registryAuth)
+  )
+    return [
+      `service ${next.spec.Name} loses its registry login, which was for another image: --with-registry-auth sends yours`,
+    ]
   const isKept = registryAuth !== '' && !hasCredentials(registryAuth) && hasCredentials(next.registryAuth)
   return isKept
     ? [`no login for the image's registry was sent: service ${next.spec.Name} keeps the one that it has`]
     : []
+}
+
+/** A stored login may be somebody else's. With another image, a deployer could send it to his own registry, or pull what it opens. */
+function mayKeepLogin({ rights = ADMIN }: ControlContext, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
+  const [was, is] = [before, next].map((spec) => repositoryOfImage(spec?.TaskTemplate?.ContainerSpec?.Image ?? ''))
+  return rights.role === 'admin' || was === is
 }
 
 function modeName(mode: ServiceMode | undefined): string {
@@ -156,7 +209,11 @@ function updated(context: ControlContext, current: Service, spec: ServiceSpec, r
   if (request.registryAuthFrom === 'previous-spec' && current.previousSpec === undefined) {
     throw refusal('service does not have a previous spec')
   }
-  const kept = request.registryAuthFrom === 'previous-spec' ? current.previousRegistryAuth : current.registryAuth
+  const [kept, keptFor] =
+    request.registryAuthFrom === 'previous-spec'
+      ? [current.previousRegistryAuth, current.previousSpec]
+      : [current.registryAuth, current.spec]
+  const mayKeep = [current.spec, keptFor].every((one) => mayKeepLogin(context, one, spec))
   return {
     ...current,
     spec,
@@ -166,7 +223,7 @@ function updated(context: ControlContext, current: Service, spec: ServiceSpec, r
     updateStatus: undefined,
     updateProgress: undefined,
     jobStatus: nextJob(context, current),
-    registryAuth: nextLogin(current, spec, request.registryAuth || kept),
+    registryAuth: mayKeep ? nextLogin(current, spec, request.registryAuth || kept) : paddedLogin(request.registryAuth),
     previousRegistryAuth: current.registryAuth,
   }
 }
