@@ -14,6 +14,7 @@ import { NetClient } from '../overlay/control/net-client.ts'
 import { buildOf } from '../overlay/process/build-of.ts'
 import { hostRoutes } from '../overlay/report/host-facts.ts'
 import { TaskSocket } from '../worker/docker/task-socket.ts'
+import { joinHostPort } from './addresses.ts'
 import { ApiServer } from './api/api-server.ts'
 import { refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
 import { Engine } from './api/engine/engine.ts'
@@ -64,8 +65,10 @@ async function groupId(name: string): Promise<number | undefined> {
 
 /** Adds the labels and generic resources from swarmd's flags to the engine's description of this machine. */
 function describer(options: DaemonOptions): (engine: NodeDescription) => NodeDescription {
+  const guarded = options.tls.kind === 'cluster' ? options.hosts.findLast(({ kind }) => kind === 'tcp') : undefined
   return (engine) => ({
     ...engine,
+    ...(guarded?.kind === 'tcp' && { ApiAddress: `tcp://${joinHostPort(guarded.host, guarded.port)}` }),
     Engine: { ...engine.Engine, Labels: { ...engine.Engine?.Labels, ...options.engineLabels } },
     ...(options.genericResources.length > 0 && {
       Resources: { ...engine.Resources, GenericResources: options.genericResources },

@@ -21,6 +21,7 @@ import { Rebalancer } from './orchestrator/rebalancer.ts'
 import { ServiceController } from './orchestrator/service-controller.ts'
 import { StartFirstWatch } from './orchestrator/start-first-watch.ts'
 import { TaskReaper } from './orchestrator/task-reaper.ts'
+import { AccessConversion } from './people/access-conversion.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import type { Proposer, StoreView } from './store/types.ts'
 
@@ -59,6 +60,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ProxyController(),
     new CertificateController(),
     new FeatureLevel(),
+    new AccessConversion(),
     new AuditTrimmer(),
     ...(options.volumeKeeper ? [options.volumeKeeper] : []),
   ]

@@ -85,6 +85,12 @@ export const groups: readonly GroupEntry[] = [
     load: async () => [(await import('../commands/dial-stdio.ts')).dialStdioCommand],
   },
   {
+    name: 'user',
+    summary: 'Manage users and their roles',
+    section: 'Management Commands',
+    load: async () => (await import('../commands/user.ts')).userCommands,
+  },
+  {
     name: 'volume',
     summary: 'Manage the volumes of all nodes',
     section: 'Management Commands',

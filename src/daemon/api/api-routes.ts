@@ -18,6 +18,7 @@ import { stackRoutes } from './cluster/stack-routes.ts'
 import { stackVolumeRoutes } from './cluster/stack-volumes.ts'
 import { supportRoutes } from './cluster/support-routes.ts'
 import { swarmRoutes } from './cluster/swarm-routes.ts'
+import { userRoutes } from './cluster/user-routes.ts'
 import { volumeArchiveRoutes } from './cluster/volume-archive-routes.ts'
 import { volumeRoutes } from './cluster/volume-routes.ts'
 import { whyRoutes } from './cluster/why-routes.ts'
@@ -56,6 +57,7 @@ export function apiRoutes(
     ...snapshotRoutes(server),
     ...backupRoutes(server),
     ...accessRoutes(server),
+    ...userRoutes(server),
     ...restoreRoutes(server),
     ...supportRoutes(supportBundle),
     ...containerRoutes(server),

@@ -10,13 +10,11 @@ import { type Call, decodeJson, parameter, sendEmpty, sendJson } from '../http/c
 import type { Route } from '../http/router.ts'
 import { requireManager } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
-import { userRoutes } from './user-routes.ts'
 
 const PATH = '/swarmd/access'
 
 export function accessRoutes(server: ServerContext): readonly Route[] {
   return [
-    ...userRoutes(server),
     {
       place: 'manager',
       method: 'GET',
