@@ -11,8 +11,8 @@ import { lostSeconds } from '../volumes/volume-texts.ts'
 import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
-  readonly type: ObjectKind
-  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover' | 'diverge' | 'problem'
+  readonly type: ObjectKind | 'container'
+  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover' | 'diverge' | 'problem' | 'start' | 'die'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
   readonly wallMs: number
@@ -133,7 +133,11 @@ function nodeChanges(old: Node, next: Node): Readonly<Record<string, string>> {
 export function encodeEvent(event: ClusterEvent): string {
   const actor = JSON.stringify({ ID: event.id, Attributes: event.attributes })
   const timeNano = `${Math.floor(event.wallMs)}000000`
-  return `{"Type":"${event.type}","Action":"${event.action}","Actor":${actor},"scope":"swarm","time":${Math.floor(event.wallMs / 1000)},"timeNano":${timeNano}}\n`
+  return `{"Type":"${event.type}","Action":"${event.action}","Actor":${actor},"scope":"${scopeOf(event)}","time":${Math.floor(event.wallMs / 1000)},"timeNano":${timeNano}}\n`
+}
+
+function scopeOf({ type }: ClusterEvent): string {
+  return type === 'container' ? 'local' : 'swarm'
 }
 
 const NAMED = ['daemon', 'container', 'plugin', 'volume', 'network', 'node', 'service', 'secret', 'config'] as const
@@ -148,8 +152,8 @@ export function matchesEvent(filters: Filters, event: ClusterEvent): boolean {
   return (
     exact('event', event.action) &&
     exact('type', event.type) &&
-    exact('scope', 'swarm') &&
-    exact('image', event.id) &&
+    exact('scope', scopeOf(event)) &&
+    exact('image', event.type === 'container' ? (event.attributes.image ?? '') : event.id) &&
     NAMED.every(
       (field) => filters.get(field)?.some((value) => event.id.startsWith(value) || name.startsWith(value)) ?? true,
     ) &&

@@ -16,6 +16,7 @@ import { newRebalance, planMoves, type ServiceMoves } from '../orchestrator/reba
 import { moveOrder, obstacleOf } from '../orchestrator/rebalance-rules.ts'
 import { accountOf, isRebalancing } from '../orchestrator/rebalance-run.ts'
 import { movingVolume } from '../orchestrator/rebalance-volumes.ts'
+import { storedObject, veiled, wholeView } from '../people/scoped-view.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { type ControlContext, proposeCurrent } from './context.ts'
@@ -147,8 +148,12 @@ export function rebalanceStatus(
   return services.flatMap((service) => {
     const { rebalance: run } = service
     if (!run) return []
-    const { underWay } = accountOf(view, service, run, { nowMs })
-    const volume = run.state === 'running' ? movingVolume(view, service) : undefined
+    const [whole, stored] = [wholeView(view), storedObject(view, service)]
+    const { underWay } = accountOf(whole, stored, run, { nowMs })
+    const volume = run.state === 'running' ? movingVolume(whole, stored) : undefined
+    const moving = underWay.map(({ task }) => task.slot)
+    const message =
+      run.message || (volume && `the volume ${volume.spec.Name} is moving`) || waitingFor(whole, stored, moving)
     const shown = run.state === 'running' ? underWay : []
     return [
       {
@@ -167,14 +172,7 @@ export function rebalanceStatus(
           To: nodeJson(view, task.nodeId),
           Stage: stage,
         })),
-        Message:
-          run.message ||
-          (volume && `the volume ${volume.spec.Name} is moving`) ||
-          waitingFor(
-            view,
-            service,
-            underWay.map(({ task }) => task.slot),
-          ),
+        Message: veiled(view, message, service),
       },
     ]
   })

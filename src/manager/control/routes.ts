@@ -16,20 +16,36 @@ import { lostProxyNodes, proxyNodes, proxyObstacle } from '../http/proxy-service
 import { type HostRoutes, routeTable } from '../http/route-table.ts'
 import { middlewareFinder, routeReader } from '../http/service-routes.ts'
 import { HOST_PREFIX } from '../http/web-certificates.ts'
+import { isScoped, storedObject, veiledAnswer, wholeView } from '../people/scoped-view.ts'
+import { shownOrderText } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 
 const EXPIRY_WARNING_MS = 21 * 24 * 3_600_000
 const MAX_LINES = 8
 
+/** The routes of the services in the view. Their state depends on all services, because those may share a host. */
 export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[] {
+  if (!isScoped(view)) return allRoutes(view, nowMs, 'in full')
+  return allRoutes(wholeView(view), nowMs, 'briefly').flatMap((route) => {
+    const service = view.get('service', route.ServiceID)
+    if (!service) return []
+    const { Options, Certificate, Problems } = route
+    return { ...route, ...veiledAnswer(view, { Options, ...(Certificate && { Certificate }), Problems }, service) }
+  })
+}
+
+/** `briefly`: without the words of proxies and of the DNS hook, which may quote anybody's routes or a login. */
+type Telling = 'in full' | 'briefly'
+
+function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly RouteJson[] {
   const read = routeReader(view)
-  const general = proxyProblems(view)
+  const general = proxyProblems(view, telling)
   const older = olderProxies(view)
   const lost = lostProxies(view)
   const shared = middlewareFinder(view)
   const unread = new Map(view.httpBackends().map(({ id, spec }) => [id, unreadLabels(spec.Labels, shared)]))
   return [...routeTable(view)].flatMap(([host, routes]) => {
-    const state = certificateState(view, host, routes, nowMs)
+    const state = told(certificateState(view, host, routes, nowMs), telling)
     const overruled = new Map(overruledCertificates(view, routes).map(({ loser, text }) => [loser, [text]]))
     return routes.entries.map((entry): RouteJson => {
       const { service, route, steps, port, tls, problems } = entry
@@ -64,8 +80,13 @@ export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[]
 
 /** The sentences of `swarmctl why` about a service's routes, problems first. */
 export function whyRoutes(view: StoreView, service: Service, nowMs: number): readonly string[] {
+  const whole = wholeView(view)
   if (service.httpRole === 'proxy')
-    return [...loadProblems(view), ...lostProxies(view), 'the cluster runs this proxy while services have routes']
+    return [
+      ...loadProblems(whole, isScoped(view) ? 'briefly' : 'in full'),
+      ...lostProxies(whole),
+      'the cluster runs this proxy while services have routes',
+    ]
   const routes = service.httpRole ? listRoutes(view, nowMs).filter(({ ServiceID }) => ServiceID === service.id) : []
   const problems = [...new Set(routes.flatMap(({ Problems }) => Problems))].slice(0, MAX_LINES)
   const lines = routes.slice(0, MAX_LINES).map(({ URL, Port, Certificate }) => {
@@ -74,16 +95,18 @@ export function whyRoutes(view: StoreView, service: Service, nowMs: number): rea
       : ''
     return `${URL} leads to port ${Port}${certificate}`
   })
-  const misplaced = misplacedLabels(service.spec, httpSettings(view.cluster()?.spec).readsTraefik)
-  return [...new Set([...misplaced, ...problems, ...routeReader(view)(service.spec).problems, ...lines])]
+  const { spec } = storedObject(view, service)
+  const misplaced = misplacedLabels(spec, httpSettings(whole.cluster()?.spec).readsTraefik)
+  const all = [...misplaced, ...problems, ...routeReader(whole)(spec).problems, ...lines]
+  return [...new Set(veiledAnswer(view, all, service))]
 }
 
-function proxyProblems(view: StoreView): readonly string[] {
+function proxyProblems(view: StoreView, telling: Telling): readonly string[] {
   const obstacle = proxyObstacle(view)
   if (obstacle) return [obstacle]
   return proxyNodes(view).length === 0
     ? [`no proxy runs yet: see "swarmctl why ${PROXY_SERVICE}"`]
-    : loadProblems(view).slice(0, 1)
+    : loadProblems(view, telling).slice(0, 1)
 }
 
 function lostProxies(view: StoreView): readonly string[] {
@@ -104,10 +127,27 @@ function olderProxies(view: StoreView): string | undefined {
   return names.length > 0 ? `on ${names.slice(0, MAX_LINES).join(', ')}: upgrade swarmd or Caddy there` : undefined
 }
 
-function loadProblems(view: StoreView): readonly string[] {
+function loadProblems(view: StoreView, telling: Telling): readonly string[] {
   return proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
-    typeof report?.Problem === 'string' && report.Problem ? [`the proxy on ${Hostname}: ${report.Problem}`] : [],
+    typeof report?.Problem === 'string' && report.Problem
+      ? [
+          `the proxy on ${Hostname}: ${telling === 'briefly' ? 'it has a problem, which admins can read' : report.Problem}`,
+        ]
+      : [],
   )
+}
+
+interface CertificateState {
+  readonly json: CertificateJson
+  readonly problems: readonly string[]
+}
+
+function told(state: CertificateState | undefined, telling: Telling): CertificateState | undefined {
+  if (!state || telling === 'in full') return state
+  return {
+    json: { ...state.json, Issuer: shownOrderText(state.json.Issuer) },
+    problems: state.problems.map(shownOrderText),
+  }
 }
 
 function certificateState(
@@ -115,7 +155,7 @@ function certificateState(
   host: string,
   routes: HostRoutes,
   nowMs: number,
-): { readonly json: CertificateJson; readonly problems: readonly string[] } | undefined {
+): CertificateState | undefined {
   const source = routes.certificate
   if (typeof source === 'object') {
     const json = { Issuer: `secret ${source.name}`, Expires: timeText(source.expiresMs), Failures: 0 }

@@ -21,6 +21,8 @@ import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
 import { volumeLabelProblem } from '../../api/volumes/labels.ts'
 import { routeReader } from '../http/service-routes.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
+import { checkInWhole, wholeView } from '../people/scoped-view.ts'
+import { shownActions } from '../people/shown-plan.ts'
 import type { StoreView } from '../store/types.ts'
 import { addressLabelsProblem } from './address-labels.ts'
 import { containerOptionsProblem } from './container-options.ts'
@@ -59,17 +61,19 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     configs: configs.map(currentPayload),
     services: services.map(currentService),
     usedByOthers: new Set([
-      ...secrets.filter(({ id }) => others(view.servicesUsingSecret(id))).map(({ id }) => id),
-      ...configs.filter(({ id }) => others(view.servicesUsingConfig(id))).map(({ id }) => id),
+      ...secrets.filter(({ id }) => others(wholeView(view).servicesUsingSecret(id))).map(({ id }) => id),
+      ...configs.filter(({ id }) => others(wholeView(view).servicesUsingConfig(id))).map(({ id }) => id),
     ]),
     networkName: (target) => view.get('network', target)?.spec.Name ?? target,
     tasksReplaced: ({ ID }, spec) => tasksReplaced(view, view.get('service', ID), spec),
     tasksOf: ({ ID }) => running(view, ID).length,
   })
-  requireFreeRoutes(view, wanted, plan.Actions)
-  // An import also changes the cluster itself, such as its ingress network, between its plan and these steps.
-  if (stack !== ANY_STACK) checkSteps(view, wanted, plan.Actions)
-  return { ...plan, StoreVersion: view.index }
+  checkInWhole(view, (all) => {
+    requireFreeRoutes(all, wanted, plan.Actions)
+    // An import also changes the cluster itself, such as its ingress network, between its plan and these steps.
+    if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
+  })
+  return { ...plan, Actions: shownActions(view, plan.Actions), StoreVersion: view.index }
 }
 
 type IsOwn = (object: { readonly kind: string; readonly spec: Annotations }) => boolean

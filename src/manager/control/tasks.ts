@@ -7,6 +7,7 @@ import { TASK_STATES } from '../../api/spec.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
+import { storedObject, wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
@@ -35,7 +36,8 @@ export function listTasks(view: StoreView, filters: Filters): readonly Task[] {
       (!filters.has('name') || beginsWithOne(filters, 'name', taskName(task))) &&
       hasLabels(filters, 'label', task.serviceLabels) &&
       equalsOne(filters, 'runtime', task.spec.Runtime ?? 'container') &&
-      (!upToDate || isUpToDate(view, task)),
+      // Redacted specs are equal even if an update has changed the environment.
+      (!upToDate || isUpToDate(wholeView(view), storedObject(view, task))),
   )
 }
 

@@ -8,6 +8,7 @@ import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isDown, isStarting, mayRun } from '../orchestrator/slots.ts'
+import { wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { updated } from '../volumes/binding.ts'
 import { abandonMove, isFromCopy, withMove } from '../volumes/moves.ts'
@@ -166,7 +167,7 @@ export function volumeRenderer(
     const names =
       mounted.get(nodeId) ??
       new Set(
-        view
+        wholeView(view)
           .tasksOfNode(nodeId)
           .filter(mayRun)
           .flatMap(dataMounts)

@@ -7,6 +7,7 @@ import { specsEqual } from '../../api/spec-equality.ts'
 import type { WhyEventJson } from '../../api/why.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { hasEnded, isOlder } from '../orchestrator/slots.ts'
+import { storedObject } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface WhyOptions {
@@ -114,7 +115,7 @@ export function whyMade(view: StoreView, task: Task): string {
       return `created to replace task ${origin.predecessorId}: ${origin.detail ?? 'the service was rebalanced'}`
     case 'update': {
       if (!origin.predecessorId) return 'created by the update'
-      const changes = predecessor ? specChanges(predecessor, task) : []
+      const changes = predecessor ? specChanges(storedObject(view, predecessor), storedObject(view, task)) : []
       return `created by the update for task ${origin.predecessorId}${changes.length > 0 ? `: ${changes.join(', ')}` : ''}`
     }
   }

@@ -7,6 +7,7 @@ import type { Node, Task } from '../../api/objects.ts'
 import type { WhyEventJson, WhyJson } from '../../api/why.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { hasEnded, isRunning } from '../orchestrator/slots.ts'
+import { storedObject, wholeView } from '../people/scoped-view.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { refusalOf } from '../scheduler/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../scheduler/node-info.ts'
@@ -19,7 +20,7 @@ const MAX_SERVICES = 8
 
 export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOptions): WhyJson {
   const tasks = view.tasksOfNode(node.id).filter((task) => !isAttachment(task))
-  const info = nodeInfoOf(node, view)
+  const info = nodeInfoOf(storedObject(view, node), wholeView(view))
   const events = newestTasks(tasks, limit).flatMap((task) => taskEvents(view, task))
   return {
     Kind: 'node',
@@ -96,7 +97,7 @@ function waitingFor(view: StoreView, info: NodeInfo): readonly string[] {
   const lines = [...groupBy(waiting, (task) => task.serviceId)].slice(0, MAX_SERVICES + 1).map(([, group]) => {
     const [first] = group
     const what = `${group.length} waiting ${group.length === 1 ? 'task' : 'tasks'} of service ${first!.serviceName}`
-    const refusal = refusalOf(filtersWithVolumes(view, first!), info)
+    const refusal = refusalOf(filtersWithVolumes(wholeView(view), storedObject(view, first!)), info)
     if (!refusal) return `it would do for ${what}`
     return `not chosen for ${what}: ${refusal.reason}${refusal.detail ? ` (${refusal.detail})` : ''}`
   })

@@ -5,7 +5,8 @@ import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyCandidateJson, WhyPlacementJson } from '../../api/why.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { newest } from '../orchestrator/slots.ts'
-import type { ClusterMap } from '../scheduler/cluster-map.ts'
+import { isScoped, storedObject, wholeView } from '../people/scoped-view.ts'
+import { type ClusterMap, nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { waitsFor } from '../scheduler/dependencies.ts'
 import { refusalOf } from '../scheduler/filters.ts'
 import type { NodeInfo } from '../scheduler/node-info.ts'
@@ -22,12 +23,14 @@ export function awaitsNode(task: Task): boolean {
 /**
  * Explains why the newest waiting task has no node; undefined if no task waits for a node. Tasks of a global service
  * are created for certain nodes, so only those nodes are checked.
+ * @param map of the whole store, because hidden tasks fill nodes too
  */
 export function placementOf(view: StoreView, waiting: readonly Task[], map: ClusterMap): WhyPlacementJson | undefined {
   const task = newest(waiting)
   // If the service waits for other services, its tasks do not need a node yet. The service's own problem says so.
-  if (!task || waitsFor(view, view.get('service', task.serviceId))) return undefined
-  const filters = filtersWithVolumes(view, task)
+  const whole = wholeView(view)
+  if (!task || waitsFor(whole, whole.get('service', task.serviceId))) return undefined
+  const filters = filtersWithVolumes(whole, storedObject(view, task))
   const nodes = task.nodeId ? waiting.flatMap(({ nodeId }) => map.get(nodeId) ?? []) : [...map.nodes()]
   const counts = new Map<string, number>()
   const candidates = nodes.map((info): WhyCandidateJson => {
@@ -40,7 +43,10 @@ export function placementOf(view: StoreView, waiting: readonly Task[], map: Clus
     Nodes: nodes.length,
     Fit: candidates.filter(({ Reason }) => Reason === '').length,
     Refusals: [...counts].sort(([, a], [, b]) => b - a).map(([Reason, Nodes]) => ({ Reason, Nodes })),
-    Candidates: candidates.sort((a, b) => compareText(name(a), name(b))).slice(0, MAX_CANDIDATES),
+    Candidates: candidates
+      .sort((a, b) => compareText(name(a), name(b)))
+      .slice(0, MAX_CANDIDATES)
+      .map((one) => withVisibleTasks(view, one)),
   }
 }
 
@@ -50,6 +56,11 @@ function candidate(info: NodeInfo, serviceId: string, Reason: string, Detail: st
   const { id, description } = info.node
   const ServiceTasks = info.activeOf(serviceId)
   return { ID: id, Hostname: description.Hostname ?? '', Reason, Detail, ServiceTasks, Tasks: info.active }
+}
+
+function withVisibleTasks(view: StoreView, candidate: WhyCandidateJson): WhyCandidateJson {
+  const node = isScoped(view) ? view.get('node', candidate.ID) : undefined
+  return node ? { ...candidate, Tasks: nodeInfoOf(node, view).active } : candidate
 }
 
 /** Says in a sentence that a node fits now, or why all nodes were refused. */

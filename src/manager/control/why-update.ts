@@ -8,6 +8,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import { currentUpdateSettings } from '../orchestrator/service-settings.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
+import { storedObject, wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { hostname, slotName } from './why-history.ts'
 
@@ -35,9 +36,11 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
 }
 
 function dirtyText(view: StoreView, service: Service, tasks: readonly Task[]): string {
-  const judge = new DirtyTasks(service)
+  const judge = new DirtyTasks(storedObject(view, service))
   const live = tasks.filter(isLive)
-  const dirty = live.filter((task) => judge.has(task, view.get('node', task.nodeId))).length
+  const dirty = live.filter((task) =>
+    judge.has(storedObject(view, task), wholeView(view).get('node', task.nodeId)),
+  ).length
   return `${dirty} of ${live.length} tasks have an older version of the spec`
 }
 

@@ -2,6 +2,7 @@
 // loops' own pure functions, so any manager can answer, also about the decisions of earlier leaders.
 
 import type { WhyJson } from '../../api/why.ts'
+import { veiledAnswer } from '../people/scoped-view.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import type { WhyOptions } from './why-history.ts'
@@ -17,8 +18,12 @@ export function needsMap(view: StoreView, subject: WhySubject): boolean {
   return subject.kind === 'service' && view.tasksOfService(subject.id).some(awaitsNode)
 }
 
-/** @param map of all nodes, if `needsMap` returns true */
+/** @param map of all nodes in the whole store, if `needsMap` returns true */
 export function why(view: StoreView, subject: WhySubject, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
+  return veiledAnswer(view, explanation(view, subject, map, options))
+}
+
+function explanation(view: StoreView, subject: WhySubject, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
   switch (subject.kind) {
     case 'task':
       return whyTask(view, subject, map, options)

@@ -13,9 +13,9 @@ type Visit = (place: string, value: string, kind: 'plain' | 'credential' | 'envi
 
 const CREDENTIAL_NAME =
   /passw|passphrase|secret|token|credential|authoriz|(api|access|private)[-_.]?key|(basic|digest)_?auth(?!\.(realm|headerfield|removeheader)$)|request-?headers?\.|^traefik\..*\.plugin\./i
-/** a password hash, a URL with a login, an assignment to a password, an HTTP credential, or a private key */
+/** a password hash, a URL with a login, an assignment to a password, an HTTP credential, a rule that asks for one, or a key */
 const CREDENTIAL_VALUE =
-  /\$(2[abxy]?|apr1|[156y]|argon2\w*)\$|\{S?SHA\}|:\/\/[^\s/@]{1,512}@|(pass(word|wd)?|pwd|secret|token|key)=|\b(bearer|basic) [\w+/=.-]{8}|PRIVATE KEY-|SWM(TKN|KEY)-/i
+  /\$(2[abxy]?|apr1|[156y]|argon2\w*)\$|\{S?SHA\}|:\/\/[^\s/@]{1,512}@|(pass(word|wd)?|pwd|secret|token|key)=|\b(bearer|basic) [\w+/=.-]{8}|\b(Headers?|Query)(Regexp)?\(|PRIVATE KEY-|SWM(TKN|KEY)-/i
 /** Any driver can define an option for a password, so only known options are shown. */
 const HARMLESS_OPTION =
   /^(type|device|size|max-size|max-file|max-buffer-size|mode|compress|tag|labels|encrypted|parent|com\.docker\.network\..*)$/

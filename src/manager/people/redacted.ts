@@ -20,15 +20,8 @@ import { CLUSTER } from '../../api/settings/cluster.ts'
 import type { Annotations } from '../../api/spec.ts'
 import { BINDS_LABEL, VOLUMES_LABEL, WAIT_LABEL } from '../../api/volumes/labels.ts'
 import { assert } from '../../lib/errors.ts'
-import {
-  HIDDEN,
-  hiddenValues,
-  seesEnvironment,
-  shownDriver,
-  shownLabels,
-  shownSpec,
-  shownTaskSpec,
-} from './hidden-values.ts'
+import { seesEnvironment, shownDriver, shownLabels, shownSpec, shownTaskSpec } from './hidden-values.ts'
+import { shownOrderText, withoutValues } from './shown-texts.ts'
 
 /** Of the rights, a rule may depend only on `seesEnvironment`, because the copies are cached by that. */
 const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], rights: Rights) => ObjectsByKind[K] } = {
@@ -101,20 +94,22 @@ function node(stored: Node): Node {
 }
 
 function service(stored: Service, rights: Rights): Service {
-  const { spec, previousSpec } = stored
+  const { spec, previousSpec, problem, rebalance } = stored
+  const shown = (text: string): string => withoutValues(text, spec, rights)
   return {
     ...stored,
     spec: shownSpec(spec, rights),
     previousSpec: previousSpec && shownSpec(previousSpec, rights),
     registryAuth: '',
     previousRegistryAuth: '',
+    ...(problem && { problem: { ...problem, message: shown(problem.message) } }),
+    ...(rebalance && { rebalance: { ...rebalance, message: shown(rebalance.message) } }),
   }
 }
 
 function task(stored: Task, rights: Rights): Task {
   const { spec, serviceLabels, status, origin, logDriver } = stored
-  const shown = (text: string): string =>
-    text && withoutValues(text, hiddenValues({ Labels: serviceLabels, TaskTemplate: spec }, rights), rights)
+  const shown = (text: string): string => withoutValues(text, { Labels: serviceLabels, TaskTemplate: spec }, rights)
   return {
     ...stored,
     spec: shownTaskSpec(spec, rights),
@@ -123,18 +118,6 @@ function task(stored: Task, rights: Rights): Task {
     ...(origin?.detail && { origin: { ...origin, detail: shown(origin.detail) } }),
     ...(logDriver && { logDriver: shownDriver(logDriver) }),
   }
-}
-
-/** A shorter value, such as `1` or `info`, stands in an error for other reasons. */
-const TELLING_LENGTH = 6
-/** These errors go on with a quote from the template. */
-const TEMPLATE_ERROR = { secret: /(failed to expand secret).*/s, any: /(failed to expand|expanding \w+ failed).*/s }
-
-function withoutValues(text: string, values: readonly string[], rights: Rights): string {
-  let shown = text.replace(seesEnvironment(rights) ? TEMPLATE_ERROR.secret : TEMPLATE_ERROR.any, `$1: ${HIDDEN}`)
-  for (const value of values) if (value.length >= TELLING_LENGTH) shown = shown.replaceAll(value, HIDDEN)
-  // The engine repeats mount options in another order, and the text of a predecessor's error may end within a value.
-  return shown.replace(/\b(pass(?:word|wd)?|secret|token)=[^\s,]+/gi, `$1=${HIDDEN}`)
 }
 
 function network(stored: Network): Network {
@@ -165,14 +148,10 @@ function certificate(stored: Certificate): Certificate {
   return {
     ...stored,
     keyPem: '',
+    issuer: shownOrderText(stored.issuer),
     order: undefined,
-    failure: failure && { ...failure, message: shownOrderFailure(failure.message), settings: '' },
+    failure: failure && { ...failure, message: shownOrderText(failure.message), settings: '' },
   }
-}
-
-/** The output of the DNS hook may contain the login of the DNS provider. */
-export function shownOrderFailure(text: string): string {
-  return text.replace(/(the DNS hook failed).*/s, `$1: ${HIDDEN}`)
 }
 
 function volume(stored: Volume): Volume {

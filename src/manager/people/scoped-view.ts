@@ -14,9 +14,11 @@ import type {
 } from '../../api/objects.ts'
 import { type Rights, sees } from '../../api/people/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import { redacted } from './redacted.ts'
 import { isVisible, seesClaim } from './scope.ts'
+import { withoutValues } from './shown-texts.ts'
 import { veil } from './veil.ts'
 
 /** For requests that read. Its objects are redacted copies, which must never be stored. An admin gets the store itself. */
@@ -42,14 +44,43 @@ export function wholeView(view: StoreView): StoreView {
   return view instanceof ScopedView ? view.whole : view
 }
 
+/** The `scopedView` for the caller of a `visibleView`. */
+export function readingView(view: StoreView): StoreView {
+  return view instanceof ScopedView ? scopedView(view, view.rights) : view
+}
+
 /** The stored object behind one that a view has returned. */
 export function storedObject<T extends StoreObject>(view: StoreView, object: T): T {
   return view instanceof ScopedView ? ((view.whole.get(object.kind, object.id) as T | undefined) ?? object) : object
 }
 
-/** The text without the names and ids of objects that the view hides. */
-export function veiled(view: StoreView, text: string): string {
-  return view instanceof ScopedView ? veil(view.whole, view.rights, text) : text
+/** The text without the names and ids of objects that the view hides, and without the hidden values of the service that it is about. */
+export function veiled(view: StoreView, text: string, about?: Service): string {
+  if (!(view instanceof ScopedView)) return text
+  const { whole, rights } = view
+  return veil(whole, rights, about ? withoutValues(text, storedObject(view, about).spec, rights) : text)
+}
+
+/** `veiled` for every text in an answer. */
+export function veiledAnswer<T>(view: StoreView, answer: T, about?: Service): T {
+  if (!isScoped(view)) return answer
+  return JSON.parse(
+    JSON.stringify(answer, (_, value: unknown) => (typeof value === 'string' ? veiled(view, value, about) : value)),
+  ) as T
+}
+
+/** Runs a check that must know everybody's objects, and keeps their names out of its refusal. */
+export function checkInWhole(view: StoreView, check: (whole: StoreView) => void): void {
+  try {
+    check(wholeView(view))
+  } catch (error) {
+    if (!isScoped(view) || !(error instanceof CodedError)) throw error
+    throw new CodedError(error.code, veiled(view, error.message))
+  }
+}
+
+export function isScoped(view: StoreView): boolean {
+  return view instanceof ScopedView
 }
 
 class ScopedView implements StoreView {

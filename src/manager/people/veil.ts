@@ -2,11 +2,13 @@
 
 import type { StoreObject } from '../../api/objects.ts'
 import type { Rights } from '../../api/people/rights.ts'
+import { routeTable } from '../http/route-table.ts'
 import type { StoreView } from '../store/types.ts'
 import { HIDDEN } from './hidden-values.ts'
 import { isVisible } from './scope.ts'
 
 const NAME = /\b((?:services?|task|network|volume|secret|config):? ['"]?)?(\w(?:[\w.-]*\w)?)/g
+const TASK_NAME = /^([^.]+)\.(\d+|[a-z0-9]{25})(\.|$)/
 const KINDS_WITH_NAMES = ['service', 'network', 'secret', 'config'] as const
 
 /** @param view of the whole store */
@@ -28,13 +30,14 @@ function withId(view: StoreView, word: string): readonly StoreObject[] {
   return [...KINDS_WITH_NAMES, 'task' as const].flatMap((kind) => view.get(kind, word) ?? [])
 }
 
-/** A task's name begins with that of its service. */
+/** A task's name and a route's host stand for their services. */
 function withName(view: StoreView, word: string): readonly StoreObject[] {
   return [
     ...KINDS_WITH_NAMES.map((kind) => view.byName(kind, word)),
-    view.byName('service', word.split('.', 1)[0] ?? ''),
+    view.byName('service', TASK_NAME.exec(word)?.[1] ?? ''),
     ...view.volumesNamed(word),
     ...view.nodesNamed(word),
+    ...(word.includes('.') ? (routeTable(view).get(word)?.entries ?? []).map(({ service }) => service) : []),
   ].filter((object) => object !== undefined)
 }
 

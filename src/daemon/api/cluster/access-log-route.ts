@@ -19,6 +19,7 @@ import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import { proxyService } from '../../../manager/http/proxy-service.ts'
 import { routeTable } from '../../../manager/http/route-table.ts'
 import { mayRun } from '../../../manager/orchestrator/slots.ts'
+import { wholeView } from '../../../manager/people/scoped-view.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
@@ -37,9 +38,9 @@ export async function streamAccessLog(
   call: Call,
   state: ManagerState,
 ): Promise<void> {
-  const { view } = state
+  const view = wholeView(state.view)
   const query = orElse(
-    () => queryOf(call, view),
+    () => queryOf(call, state.view),
     (message) => {
       throw refusal(message)
     },
@@ -51,9 +52,12 @@ export async function streamAccessLog(
     throw refusal(`the proxies keep no access log: the cluster has the label ${PROXY.logsAccess.label}=off`)
   call.response.writeHead(200, { 'Content-Type': 'application/x-ndjson' }).flushHeaders()
 
+  // Workers do not know the caller, so they cannot count his last requests unless he names a service.
+  const isFilteredHere = call.rights.stacks !== undefined && query.service === '' && query.tail !== 0
+  const asked = isFilteredHere ? { ...query, tail: undefined } : query
   const logs = new Map<string, ProxyLog>()
   const logOf = (task: Task): ProxyLog => {
-    const log = logs.get(task.id) ?? new ProxyLog(server, call, view, task, query)
+    const log = logs.get(task.id) ?? new ProxyLog(server, call, state.view, task, asked)
     logs.set(task.id, log)
     return log
   }
@@ -68,7 +72,7 @@ export async function streamAccessLog(
   const relay = async (some: readonly Task[]): Promise<void> => {
     await Promise.all(some.map((task) => logOf(task).passOnRest()))
   }
-  await (query.follow ? followService(call, state, proxy.id, tasks, relay) : relay(tasks))
+  await (query.follow ? followService(call, { ...state, view }, proxy.id, tasks, relay) : relay(tasks))
   call.response.end()
 }
 
@@ -78,7 +82,7 @@ function queryOf(call: Call, view: StoreView): AccessQuery {
   const service = view.byName('service', of)?.httpRole === 'backend' ? of : ''
   const host = of === '' || service ? '' : hostOf(of)
   // Requests for a host without a route are in the log too, but a single word is more likely a mistyped service.
-  if (host && !host.includes('.') && !routeTable(view).has(host))
+  if (host && !host.includes('.') && !isRouted(view, host))
     throw new CodedError('NO_SUCH_OBJECT', `no route has the host or service ${host}`)
   return {
     host,
@@ -90,6 +94,11 @@ function queryOf(call: Call, view: StoreView): AccessQuery {
   }
 }
 
+function isRouted(view: StoreView, host: string): boolean {
+  const entries = routeTable(wholeView(view)).get(host)?.entries ?? []
+  return entries.some(({ service }) => view.get('service', service.id))
+}
+
 async function lastLines(chunks: AsyncIterable<Buffer>, count: number): Promise<string> {
   let last: readonly string[] = []
   for await (const chunk of chunks) last = [...last, ...chunk.toString().split(/(?<=\n)/)].slice(-count)
@@ -99,6 +108,7 @@ async function lastLines(chunks: AsyncIterable<Buffer>, count: number): Promise<
 /** The stream of one proxy's task. */
 class ProxyLog {
   readonly #call: Call
+  readonly #view: StoreView
   readonly #task: Task
   readonly #node: string
   readonly #chunks: AsyncIterator<Uint8Array>
@@ -109,6 +119,7 @@ class ProxyLog {
 
   constructor({ cluster }: ServerContext<StreamAccess>, call: Call, view: StoreView, task: Task, query: AccessQuery) {
     this.#call = call
+    this.#view = view
     this.#task = task
     this.#node = view.get('node', task.nodeId)?.description.Hostname ?? task.nodeId
     this.#chunks = (async function* () {
@@ -124,7 +135,8 @@ class ProxyLog {
         const count = empty < 0 ? lines.length - 1 : empty
         const isAtEmptyLine = count < lines.length - 1
         this.#text = lines.slice(isAtEmptyLine ? count + 1 : count).join('\n')
-        if (count > 0) yield lines.slice(0, count).map((line) => this.#timed(line))
+        const shown = lines.slice(0, count).flatMap((line) => this.#timed(line) ?? [])
+        if (shown.length > 0) yield shown
         if (isAtEmptyLine) return
         await this.#receive()
       }
@@ -155,8 +167,10 @@ class ProxyLog {
     else this.#text += this.#decoder.write(Buffer.from(next.value))
   }
 
-  #timed(line: string): TimedLine {
+  /** undefined for a request to a service that the caller does not see */
+  #timed(line: string): TimedLine | undefined {
     const entry = JSON.parse(line) as AccessEntry
+    if (this.#call.rights.stacks && !this.#view.byName('service', entry.Service)) return undefined
     return { timeUs: parseTime(entry.Time) * 1e3, bytes: encoded({ ...entry, Node: this.#node }) }
   }
 }

@@ -1,8 +1,10 @@
 // Sends the cluster's events to subscribers, and keeps the last 256 for clients that ask for past events, as Docker does.
 
 import type { Clock } from '../../../lib/clock.ts'
-import { type ClusterEvent, clusterEvent, leadershipEvent } from '../../../manager/control/events.ts'
-import type { StoreView } from '../../../manager/store/types.ts'
+import { containerEvent } from '../../../manager/control/container-event.ts'
+import { clusterEvent, leadershipEvent } from '../../../manager/control/events.ts'
+import { type OwnedEvent, ownedEvent } from '../../../manager/people/shown-events.ts'
+import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import { sightOf } from '../node-state.ts'
 
@@ -11,8 +13,9 @@ const KEPT_EVENTS = 256
 export class EventHub {
   readonly #cluster: StateAccess
   readonly #clock: Clock
-  readonly #listeners = new Set<(event: ClusterEvent) => void>()
-  readonly #history: ClusterEvent[] = []
+  readonly #ofCluster = new EventFeed()
+  /** for restricted callers only, who get no events from engines */
+  readonly containers: EventFeed = new EventFeed()
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
   #leaderId: string | undefined
 
@@ -21,13 +24,12 @@ export class EventHub {
     this.#clock = clock
   }
 
-  get history(): readonly ClusterEvent[] {
-    return [...this.#history]
+  get history(): readonly OwnedEvent[] {
+    return this.#ofCluster.history
   }
 
-  subscribe(listener: (event: ClusterEvent) => void): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+  subscribe(listener: (event: OwnedEvent) => void): () => void {
+    return this.#ofCluster.subscribe(listener)
   }
 
   /**
@@ -42,10 +44,7 @@ export class EventHub {
     if (this.#source?.view !== state.view) {
       this.close()
       const stop = state.subscribe((events) => {
-        for (const event of events) {
-          const told = clusterEvent(state.view, event, this.#clock.wallMs())
-          if (told !== undefined) this.#tell(told)
-        }
+        for (const event of events) this.#observe(state.view, event)
       })
       this.#source = { view: state.view, stop }
     }
@@ -56,7 +55,8 @@ export class EventHub {
     if (before === undefined) return
     for (const id of [before, leaderId]) {
       const node = state.view.get('node', id)
-      if (node !== undefined) this.#tell(leadershipEvent(node, id === leaderId, this.#clock.wallMs()))
+      if (node !== undefined)
+        this.#ofCluster.tell(ownedEvent(state.view, leadershipEvent(node, id === leaderId, this.#clock.wallMs()), node))
     }
   }
 
@@ -66,7 +66,29 @@ export class EventHub {
     this.#leaderId = undefined
   }
 
-  #tell(event: ClusterEvent): void {
+  #observe(view: StoreView, event: StoreEvent): void {
+    const { old, new: next } = event
+    const isTask = old?.kind === 'task' && next?.kind === 'task'
+    const nowMs = this.#clock.wallMs()
+    const told = isTask ? containerEvent(old, next, nowMs) : clusterEvent(view, event, nowMs)
+    if (told) (isTask ? this.containers : this.#ofCluster).tell(ownedEvent(view, told, (next ?? old)!))
+  }
+}
+
+class EventFeed {
+  readonly #listeners = new Set<(event: OwnedEvent) => void>()
+  readonly #history: OwnedEvent[] = []
+
+  get history(): readonly OwnedEvent[] {
+    return [...this.#history]
+  }
+
+  subscribe(listener: (event: OwnedEvent) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  tell(event: OwnedEvent): void {
     if (this.#history.push(event) > KEPT_EVENTS) this.#history.shift()
     for (const listener of this.#listeners) listener(event)
   }

@@ -7,6 +7,8 @@ import { compareTaskStates } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { errorMessage } from '../../../lib/errors.ts'
+import { seesEnvironment } from '../../../manager/people/hidden-values.ts'
+import { isScoped } from '../../../manager/people/scoped-view.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
@@ -68,6 +70,7 @@ export async function streamLogs(
         : 'application/vnd.docker.raw-stream',
   })
   call.response.flushHeaders()
+  endWhenHidden(call, state, source.serviceId ?? source.tasks[0]?.serviceId ?? '')
   const problems: string[] = []
   const logOf = (task: Task): Log =>
     async function* () {
@@ -91,6 +94,16 @@ export async function streamLogs(
     call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
   }
   call.response.end()
+}
+
+/** An admin may move the service into a stack that the caller does not see. */
+function endWhenHidden({ response }: Call, { view, subscribe }: ManagerState, serviceId: string): void {
+  if (!isScoped(view) || response.destroyed) return
+  const stop = subscribe((events) => {
+    if (events.some((event) => event.id === serviceId && event.new) && !view.get('service', serviceId))
+      response.destroy()
+  })
+  response.once('close', stop)
 }
 
 /**
@@ -153,7 +166,9 @@ async function* linesOf(
     : undefined
   const reader = new FrameReader()
   let hasDetails = false
-  for await (const chunk of cluster.taskLogs(task, options, call.signal)) {
+  // The engine's details can contain environment variables (the log option `env`).
+  const asked = seesEnvironment(call.rights) ? options : { ...options, details: false }
+  for await (const chunk of cluster.taskLogs(task, asked, call.signal)) {
     const frames = reader.push(chunk)
     if (frames === undefined) throw new Error('the node sent a malformed log stream')
     yield frames.flatMap(({ stream, payload }) => {

@@ -33,6 +33,7 @@ import { controlOf, type ServerContext } from '../server-context.ts'
 import { createNetworkRoute } from './network-create.ts'
 import { localNetwork, managerState, managersAnswer } from './network-lookup.ts'
 import { recordedDetails } from './recorded-details.ts'
+import { inspectScopedNetwork, listScopedNetworks } from './scoped-networks.ts'
 import { stoppedAttachments } from './stopped-attachments.ts'
 
 type Server = ServerContext<NetworkAccess & StreamAccess>
@@ -48,7 +49,7 @@ export function networkRoutes(server: Server): readonly Route[] {
       path: '/networks',
       action: 'read',
       object: 'network',
-      handle: (call) => list(server, call),
+      handle: (call) => (call.rights.role === 'admin' ? list : listScopedNetworks)(server, call),
     },
     {
       place: 'node',
@@ -56,7 +57,7 @@ export function networkRoutes(server: Server): readonly Route[] {
       path: '/networks/{id}',
       action: 'read',
       object: 'network',
-      handle: (call) => inspect(server, call),
+      handle: (call) => (call.rights.role === 'admin' ? inspect : inspectScopedNetwork)(server, call),
     },
     {
       place: 'node',
@@ -281,7 +282,7 @@ async function remove(server: Server, call: Call): Promise<void> {
   if (id === undefined) {
     if (call.forwarded) throw managerRefusal('NOT_FOUND', `network ${call.id} not found`)
     if (found?.local !== undefined && networkPartOf(found.local) !== undefined) requireManager(call.state())
-    if (HIDDEN_NETWORKS.has(call.id)) throw noSuchNetwork(call.id)
+    if (HIDDEN_NETWORKS.has(call.id) || call.rights.role !== 'admin') throw noSuchNetwork(call.id)
     await passThrough(server.engine, call.request, call.response, call.body)
     return
   }

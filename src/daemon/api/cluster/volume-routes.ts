@@ -1,4 +1,4 @@
-// `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. Docker's own `/volumes` stays the engine's.
+// `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
 
 import type { Action } from '../../../api/people/rights.ts'
 import { list as listOf, object, taskCount, text } from '../../../api/validation/decode.ts'
@@ -23,6 +23,7 @@ import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, s
 import type { Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
+import { dockerVolumeRoutes } from './docker-volume-routes.ts'
 
 /** Measuring reads every directory, so repeated listings share their sizes. */
 const SIZE_AGE_MS = 5_000
@@ -48,11 +49,13 @@ export function volumeRoutes(server: ServerContext<VolumeAccess>): readonly Rout
     handle: async (call, state) => {
       requireVolumeRecords(state.view)
       const context = upkeepOf(server, state, call)
-      if (flagParameter(call, 'refresh')) await surveyAll(context, SIZE_AGE_MS)
+      // A survey makes every node's engine measure its volumes.
+      if (flagParameter(call, 'refresh') && call.rights.role === 'admin') await surveyAll(context, SIZE_AGE_MS)
       await handle(call, context)
     },
   })
   return [
+    ...dockerVolumeRoutes(server),
     route('GET', '/swarmd/volumes', 'read', list),
     route('GET', '/swarmd/volumes/{id}', 'read', async (call, context) => show(call, context, call.id)),
     route('POST', '/swarmd/volumes/{id}/move', 'administer', move),

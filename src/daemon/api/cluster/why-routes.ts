@@ -5,6 +5,7 @@ import type { WhyKind } from '../../../api/why.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { needsMap, why } from '../../../manager/control/why.ts'
 import { whySubject } from '../../../manager/control/why-subject.ts'
+import { wholeView } from '../../../manager/people/scoped-view.ts'
 import { ClusterMap } from '../../../manager/scheduler/cluster-map.ts'
 import { type Call, parameter, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
@@ -41,11 +42,11 @@ async function answer(server: ServerContext, call: Call, { view, subscribe }: Ma
   }
   const map = new ClusterMap()
   const unsubscribe = subscribe((events) => {
-    for (const event of events) map.observe(event, view)
+    for (const event of events) map.observe(event, wholeView(view))
   })
   try {
     let sliceStartMs = server.clock.nowMs()
-    for (const _ of map.build(view)) {
+    for (const _ of map.build(wholeView(view))) {
       if (server.clock.nowMs() - sliceStartMs <= SLICE_MS) continue
       await sleep(server.clock, 0, call.signal)
       if (call.signal.aborted) return

@@ -1,19 +1,21 @@
-// /_ping, /version, /info and /events: the engine's answers, with information about the cluster added.
+// /_ping, /version, /info and /events: the engine's answers, with information about the cluster added. A restricted caller gets only the
+// cluster's part.
 
 import { taskSocketOf } from '../../../api/cluster-settings.ts'
 import { type DiskPressure, pressureText } from '../../../api/disk-pressure.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { encodeClusterInfo } from '../../../manager/control/render.ts'
 import type { DiskAccess } from '../access/disk-access.ts'
+import { streamScopedEvents } from '../cluster/scoped-events.ts'
 import { enginesSwarmProblem } from '../cluster/swarm-routes.ts'
 import { NEWEST_MINOR, OLDEST_MINOR, versionText } from '../http/api-version.ts'
 import { type Call, sendJson, sendJsonText, sendText } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ClusterState } from '../node-state.ts'
-import { LOCKED, localNodeState, type ManagerState, swarmHeader } from '../node-state.ts'
+import { LOCKED, localNodeState, type ManagerState, requireManager, swarmHeader } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { unlessAbsent } from './absent-engine.ts'
-import { asList, asObject, parseJson } from './engine-json.ts'
+import { asList, asObject, type JsonObject, parseJson } from './engine-json.ts'
 import { streamEvents } from './events-route.ts'
 
 type Server = ServerContext<DiskAccess>
@@ -54,7 +56,7 @@ export function systemRoutes(server: Server): readonly Route[] {
       path: '/events',
       action: 'read',
       object: 'event',
-      handle: (call) => streamEvents(server, call),
+      handle: (call) => (call.rights.role === 'admin' ? streamEvents : streamScopedEvents)(server, call),
     },
   ]
 }
@@ -77,7 +79,7 @@ async function fromEngine({ engine }: Server, call: Call, path: string) {
 const GO_ARCH: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm', ia32: '386' }
 
 async function version(server: Server, call: Call): Promise<void> {
-  const own = await fromEngine(server, call, '/version')
+  const own = call.rights.role === 'admin' ? await fromEngine(server, call, '/version') : {}
   if (own === undefined) return
   const { oldestMinor, newestMinor } = await server.engine.limits()
   // Some clients read the platform from this answer, so swarmd adds its own if the engine does not run.
@@ -98,7 +100,7 @@ async function version(server: Server, call: Call): Promise<void> {
 }
 
 async function info(server: Server, call: Call): Promise<void> {
-  const own = await fromEngine(server, call, '/info')
+  const own = call.rights.role === 'admin' ? await fromEngine(server, call, '/info') : nodeInfo(call.state())
   if (own === undefined) return
   const state = call.state()
   const { swarm, labels, ...told } = swarmInfo(state)
@@ -118,6 +120,21 @@ async function info(server: Server, call: Call): Promise<void> {
     Warnings: warnings.length === 0 ? (own.Warnings ?? null) : [...asList(own.Warnings), ...warnings],
   })
   sendJsonText(call, 200, `${merged.slice(0, -1)},"Swarm":${swarm}}`)
+}
+
+/** What `node inspect` tells about this machine, in the fields of /info. */
+function nodeInfo(state: ClusterState): JsonObject {
+  const { view, nodeId } = requireManager(state)
+  const { Hostname, Platform, Resources, Engine } = view.get('node', nodeId)?.description ?? {}
+  return {
+    ID: nodeId,
+    Name: Hostname,
+    OSType: Platform?.OS,
+    Architecture: Platform?.Architecture,
+    NCPU: Math.round((Resources?.NanoCPUs ?? 0) / 1e9),
+    MemTotal: Resources?.MemoryBytes,
+    ServerVersion: Engine?.EngineVersion,
+  }
 }
 
 const MAX_PRESSURE_WARNINGS = 10

@@ -1,0 +1,38 @@
+// Filters events as lists are filtered.
+
+import type { StoreObject } from '../../api/objects.ts'
+import { type Rights, sees } from '../../api/people/rights.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import type { ClusterEvent } from '../control/events.ts'
+import type { StoreView } from '../store/types.ts'
+import { veiled } from './scoped-view.ts'
+import { shownOrderText } from './shown-texts.ts'
+
+/** An event outlives its object, so it keeps the stack that the object had. */
+export interface OwnedEvent extends ClusterEvent {
+  readonly owner: Pick<StoreObject, 'kind' | 'id'> & { readonly stack: string | undefined }
+}
+
+export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreObject): OwnedEvent {
+  const labels =
+    object.kind === 'task'
+      ? (view.get('service', object.serviceId)?.spec.Labels ?? object.serviceLabels)
+      : 'spec' in object
+        ? object.spec.Labels
+        : undefined
+  return { ...event, owner: { kind: object.kind, id: object.id, stack: labels?.[STACK_LABEL] } }
+}
+
+/**
+ * The event as a restricted caller reads it; undefined if its object is hidden. Apply the caller's filters afterwards, or they would
+ * match hidden values.
+ * @param view the caller's
+ */
+export function shownEvent(view: StoreView, rights: Rights, { owner, ...event }: OwnedEvent): ClusterEvent | undefined {
+  if (owner.kind !== 'node' && !sees(rights, owner.stack) && !view.get(owner.kind, owner.id)) return undefined
+  const shown = ([name, value]: readonly [string, string]): readonly [string, string] => {
+    const text = owner.kind === 'certificate' ? shownOrderText(value) : value
+    return [name, name === 'error' || name === 'choices' || name === 'from' ? veiled(view, text) : text]
+  }
+  return { ...event, attributes: Object.fromEntries(Object.entries(event.attributes).map(shown)) }
+}

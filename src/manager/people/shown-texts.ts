@@ -1,0 +1,27 @@
+// Takes hidden values out of texts that may quote them: the errors of engines, templates, proxies and ACME orders.
+
+import type { Rights } from '../../api/people/rights.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { HIDDEN, hiddenValues, seesEnvironment } from './hidden-values.ts'
+
+/** A shorter value, such as `1` or `info`, stands in an error for other reasons. */
+const TELLING_LENGTH = 6
+/** These errors go on with a quote from the template. */
+const TEMPLATE_ERROR = { secret: /(failed to expand secret).*/s, any: /(failed to expand|expanding \w+ failed).*/s }
+
+/** @param spec of the service or task that the text is about */
+export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): string {
+  if (text === '') return text
+  let shown = text.replace(seesEnvironment(rights) ? TEMPLATE_ERROR.secret : TEMPLATE_ERROR.any, `$1: ${HIDDEN}`)
+  for (const value of hiddenValues(spec, rights))
+    if (value.length >= TELLING_LENGTH) shown = shown.replaceAll(value, HIDDEN)
+  // The engine repeats mount options in another order.
+  return shown.replace(/\b(pass(?:word|wd)?|secret|token)=[^\s,]+/gi, `$1=${HIDDEN}`)
+}
+
+/** The output of the DNS hook may contain the provider's login, and the path of an ACME server's URL may be a token. */
+export function shownOrderText(text: string): string {
+  return text
+    .replace(/(the DNS hook failed).*/s, `$1: ${HIDDEN}`)
+    .replace(/(https?:\/\/)(?:[^\s/@]*@)?([^\s/]+)\S*/g, '$1$2')
+}
