@@ -9,7 +9,7 @@ SEED ?=
 ARGS ?=
 LAB := node build/lab/main.js
 
-.PHONY: help deps deps-bench deps-tests deps-soak deps-package deps-node build check unit e2e test demo lab-up lab-down sim bench package soak clean install uninstall
+.PHONY: help deps deps-bench deps-tests deps-soak deps-package deps-node build docs check unit e2e test demo lab-up lab-down sim bench package soak clean install uninstall
 
 help: ## show this
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -34,6 +34,9 @@ deps-package: # what building and packing need
 
 build: deps-node ## compile to build/ and bundle the programs to dist/
 	@node scripts/build.mjs
+
+docs: build ## write the generated parts of docs/
+	@node build/test/support/write-docs.js
 
 check: deps-node ## types, formatting, lint
 	@node scripts/test.mjs check
