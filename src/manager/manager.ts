@@ -159,6 +159,7 @@ export class Manager {
     this.proposer = new StoreProposer({
       propose: (data) => this.raft.proposeAsLeader(data, this.#leadership.term ?? 0),
       takeCheckpoint: () => machine.takeCheckpoint(),
+      cluster: () => this.store.cluster(),
       clock: options.clock,
     })
     this.#disk = new DiskGuard({

@@ -87,7 +87,12 @@ async function startManager(
   const store = leader?.store ?? new Store()
   const machine = new StoreMachine({ store, log: silentLog })
   const propose = async (data: Uint8Array) => machine.apply({ index: store.index + 1, data })
-  const proposer = new StoreProposer({ propose, takeCheckpoint: () => undefined, clock })
+  const proposer = new StoreProposer({
+    propose,
+    cluster: () => store.cluster(),
+    takeCheckpoint: () => undefined,
+    clock,
+  })
   let lines = ''
   const destination = { write: (line: string) => (lines += line) } as unknown as NodeJS.WritableStream
   const log = createLog({ level: 'debug', destination })

@@ -38,6 +38,7 @@ function aClusterOfOne(
   let index = 0
   const proposer = new StoreProposer({
     propose: async (data) => machine.apply({ index: ++index, data }),
+    cluster: () => store.cluster(),
     takeCheckpoint: () => machine.takeCheckpoint(),
     clock,
   })

@@ -351,6 +351,7 @@ t.test('small writes wait for the entry before them, but full entries do not', a
   const proposer = new StoreProposer({
     propose: (data) =>
       new Promise((resolve) => commits.push(() => resolve(machine.apply({ index: store.index + 1, data })))),
+    cluster: () => store.cluster(),
     takeCheckpoint: () => undefined,
     clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
   })
@@ -376,6 +377,7 @@ t.test('waiting writes share an entry, and each gets its own result', async (t) 
       entries.push(data)
       return machine.apply({ index: store.index + 1, data })
     },
+    cluster: () => store.cluster(),
     takeCheckpoint: () => undefined,
     clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
   })
@@ -407,6 +409,7 @@ t.test('entries and snapshots keep format 1 until they contain a kind that older
       note(data)
       return machine.apply({ index: store.index + 1, data })
     },
+    cluster: () => aCluster({ featureLevel: 5 }),
     takeCheckpoint: () => undefined,
     clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
   })

@@ -129,10 +129,10 @@ function objectOf(kind: ObjectKind, line: string, place: string): StoreObject {
   } catch (error) {
     throw damagedBackup(`${place} is no JSON`, error)
   }
-  const { field } = KINDS[kind].backup
+  const { field, isText } = KINDS[kind].backup
   const { kind: found, id, meta, [field]: content } = (value ?? {}) as Readonly<Record<string, unknown>>
   const isObject = (each: unknown) => typeof each === 'object' && each !== null
-  const hasContent = field === 'keyPem' || field === 'json' ? typeof content === 'string' : isObject(content)
+  const hasContent = isText ? typeof content === 'string' : isObject(content)
   if (found !== kind || typeof id !== 'string' || !isObject(meta) || !hasContent)
     throw damagedBackup(`${place} is no ${kind}`)
   return value as StoreObject

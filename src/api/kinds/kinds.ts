@@ -32,6 +32,8 @@ export interface Kind<T> {
     readonly place: number
     /** A line without this field is damaged. */
     readonly field: keyof T & string
+    /** the field is a text, not an object */
+    readonly isText?: true
   }
 }
 
@@ -102,7 +104,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     groups: none,
     claims: none,
     events: 'changes',
-    backup: { file: 'certificates.jsonl', place: 5, field: 'keyPem' },
+    backup: { file: 'certificates.jsonl', place: 5, field: 'keyPem', isText: true },
   },
   volume: {
     level: LEVELS.volumes,
@@ -134,7 +136,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     groups: none,
     claims: none,
     events: 'none',
-    backup: { file: 'audit.jsonl', place: 12, field: 'json' },
+    backup: { file: 'audit.jsonl', place: 12, field: 'json', isText: true },
   },
 }
 

@@ -1,6 +1,9 @@
 // The leader's write path. Many small writes need only one disk sync, because transactions share an entry if they are
 // proposed at the same moment, or if they have to wait because too many entries are being committed.
 
+import { requireLevel } from '../../api/feature-levels.ts'
+import { KINDS } from '../../api/kinds/kinds.ts'
+import type { Cluster } from '../../api/objects.ts'
 import { MAX_RECORD_BYTES } from '../../api/people/audit.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
@@ -55,6 +58,8 @@ export interface StoreProposerOptions {
   /** Raft's `propose`; resolves with the results of applying the entry on this manager */
   readonly propose: (data: Uint8Array) => Promise<readonly TransactionResult[]>
   readonly takeCheckpoint: () => Checkpoint | undefined
+  /** for its feature level */
+  readonly cluster: () => Cluster | undefined
   readonly clock: Clock
 }
 
@@ -100,12 +105,23 @@ export class StoreProposer implements Proposer {
       return Promise.reject(new CodedError('PROPOSAL_QUEUE_FULL', message, { retryable: true }))
     }
     return new Promise((resolve, reject) => {
+      const format = formatOf(transaction)
+      if (format > 1) this.#requireLevels(transaction)
       const startMs = this.#options.clock.nowMs()
-      this.#queue.push({ startMs, changes: transaction.length, format: formatOf(transaction), bytes, resolve, reject })
+      this.#queue.push({ startMs, changes: transaction.length, format, bytes, resolve, reject })
       this.#queuedChanges += transaction.length
       this.#queuedBytes += bytes.byteLength
       this.#schedule()
     })
+  }
+
+  /** An object of a kind that a manager does not know would stop that manager. */
+  #requireLevels(transaction: Transaction): void {
+    for (const change of transaction) {
+      if (change.kind !== 'create') continue
+      const { kind } = change.object
+      requireLevel(this.#options.cluster(), KINDS[kind].level, `an object of the kind ${kind}`)
+    }
   }
 
   /**

@@ -85,7 +85,7 @@ export interface StoreView {
   count(kind: ObjectKind): number
   /** The node's version since which its spec is unchanged. Managers may differ: none knows a version before its snapshot. */
   specUnchangedSince(node: ObjectsByKind['node']): number
-  /** finds an object by its unique name; case matters only for stacks */
+  /** finds an object by its unique name; case matters only for users and stacks */
   byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined
   /** services with routes */
   httpBackends(): readonly ObjectsByKind['service'][]

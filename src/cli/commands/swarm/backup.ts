@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { fsyncSync } from 'node:fs'
 import { type Backup, readBackup } from '../../../api/backup/backup-archive.ts'
+import { KINDS } from '../../../api/kinds/kinds.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { newAgeKey, openAgeFile, sealWithPassphrase } from '../../../lib/age-file.ts'
 import { parseTime } from '../../../lib/clock.ts'
@@ -114,13 +115,17 @@ function described({ manifest, objects }: Backup, wallMs: number): string {
     ['Written by', `swarmd ${manifest.version}, feature level ${manifest.featureLevel}`],
     ['Managers', managers.join(', ') || 'none'],
     ['Stacks', [...new Set(names)].sort().join(', ') || 'none'],
-    ...counts.map(({ name, count }) => [
-      `${name[0]!.toUpperCase()}${name.slice(1).replace('.jsonl', '')}`,
-      String(count),
-    ]),
+    ...counts.map(({ name, count }) => [titleOf(name), String(count)]),
     ['Whole', 'yes'],
   ]
   return rows.map(([name, value]) => `${`${name}:`.padEnd(12)}${value}\n`).join('')
+}
+
+/** The row `Stacks` names the stacks with services, and the records of stacks hold their exceptions. */
+function titleOf(file: string): string {
+  return file === KINDS.stack.backup.file
+    ? 'Exceptions'
+    : `${file[0]!.toUpperCase()}${file.slice(1).replace('.jsonl', '')}`
 }
 
 export const backupCommand: Command = {
