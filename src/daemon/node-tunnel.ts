@@ -8,6 +8,7 @@ import { CodedError } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/tls-request.ts'
 import type { Manager } from '../manager/manager.ts'
 import { FORWARD_PREFIX } from './api/access/state-access.ts'
+import { callerHeader, managerCaller } from './api/door/caller-header.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
 const MAX_ANSWER_BYTES = 64 * 1024
@@ -37,7 +38,7 @@ async function askLeader(manager: Manager, client: PeerClient, nodeId: string, s
   const { status, message } = await client.request(leader, {
     method: 'POST',
     path: `${FORWARD_PREFIX}/swarmd/nodes/${nodeId}/stream`,
-    headers: { 'content-type': 'application/json' },
+    headers: { 'content-type': 'application/json', ...callerHeader(managerCaller(Address, manager.nodeId)) },
     body: Buffer.from(JSON.stringify({ StreamId: streamId, NodeId: manager.nodeId, Address })),
     timeoutMs: REQUEST_TIMEOUT_MS,
   })

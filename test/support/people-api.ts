@@ -2,7 +2,7 @@
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import type { Test } from 'tap'
 import type { Identity } from '../../src/api/people/caller.ts'
@@ -74,7 +74,7 @@ export async function peopleApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): 
     return {
       socket,
       ask: (method, path, asked) => ask(socket, method, path, asked),
-      swarmctl: (...words) => swarmctl({ HOME: folder, DOCKER_HOST: `unix://${socket}` }, words),
+      swarmctl: (...words) => swarmctlAt(socket, words),
     }
   }
   const admin = await clientFor()
@@ -96,6 +96,11 @@ export async function peopleApi(t: Pick<Test, 'teardown'>, given?: ApiCluster): 
     return exported(name, ...flags)
   }
   return { cluster, server, engine, folder, port, admin, user, exported, clientFor }
+}
+
+/** Runs swarmctl in this process. */
+export function swarmctlAt(socket: string, words: readonly string[]): Promise<Ran> {
+  return swarmctl({ HOME: dirname(socket), DOCKER_HOST: `unix://${socket}` }, words)
 }
 
 async function swarmctl(environment: Readonly<Record<string, string>>, words: readonly string[]): Promise<Ran> {

@@ -37,3 +37,10 @@ export function may(rights: Rights, action: Action): boolean {
 export function sees({ stacks }: Rights, stack: string | undefined): boolean {
   return stacks === undefined || (stack !== undefined && stacks.includes(stack))
 }
+
+/** Whether `rights` allow all that `other` allow. */
+export function covers(rights: Rights, other: Rights): boolean {
+  const hasStacks =
+    other.stacks === undefined ? rights.stacks === undefined : other.stacks.every((stack) => sees(rights, stack))
+  return hasStacks && hasRole(rights, other.role) && (may(rights, 'logs') || !may(other, 'logs'))
+}

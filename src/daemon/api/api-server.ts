@@ -4,7 +4,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
-import type { Caller } from '../../api/people/caller.ts'
+import { AS_HEADER } from '../../api/people/caller.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { duplexPair } from '../../lib/duplex-pair.ts'
 import { assert, CodedError, errorCode } from '../../lib/errors.ts'
@@ -19,6 +19,7 @@ import { apiRoutes } from './api-routes.ts'
 import { EventHub } from './cluster/event-hub.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { arrivalOf, DOOR_HEADERS, type Origin, type Via } from './door/arrival.ts'
+import { managerCaller } from './door/caller-header.ts'
 import { Door } from './door/door.ts'
 import { readExecBody } from './door/exec-body.ts'
 import type { RequestName } from './door/request-name.ts'
@@ -28,7 +29,7 @@ import { Engine, type EngineAddress } from './engine/engine.ts'
 import { NetworkParts } from './engine/network-parts.ts'
 import { passRaw } from './engine/pass-raw.ts'
 import { passThrough } from './engine/pass-through.ts'
-import { acceptedMinor, type Target, versionText } from './http/api-version.ts'
+import { acceptedMinor, versionText } from './http/api-version.ts'
 import { asksForRetry, Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './http/call.ts'
 import { type ListenAddress, Listeners } from './http/connections.ts'
 import { forward } from './http/forward.ts'
@@ -43,9 +44,11 @@ import {
   withoutHeaders,
 } from './http/raw-request.ts'
 import { isOwnPath, type Route } from './http/router.ts'
-import { type ManagerState, noLeader, requireManager, unknownOutcome } from './node-state.ts'
+import { type ManagerState, noLeader, notLeader, requireManager, unknownOutcome } from './node-state.ts'
 import type { ServerContext } from './server-context.ts'
+import { ClusterEngines } from './view/cluster-engines.ts'
 import { ClusterView } from './view/cluster-view.ts'
+import { OwnTasks } from './view/own-tasks.ts'
 
 export interface ApiServerOptions {
   readonly cluster: ClusterAccess
@@ -83,6 +86,7 @@ export class ApiServer {
   readonly #http: Server
   readonly #listeners: Listeners
   readonly #clusterView: ClusterView
+  readonly #ownTasks: OwnTasks
   /**
    * The socket that shows only this machine's containers. Error texts tell users to connect to it. If there are
    * several, it is the last one.
@@ -118,13 +122,15 @@ export class ApiServer {
       void this.#serve(request, response, this.#originOf(request))
     })
     this.#http.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-      void this.#serveRaw(socket, this.#originOf(request), () => upgradeRequest(request, socket, head))
+      void this.#serveRaw(this.#originOf(request), () => upgradeRequest(request, socket, head))
     })
-    this.#clusterView = new ClusterView({ ...options, events: this.#events, ownSocket: () => this.#ownSocket })
+    const engines = new ClusterEngines(options.cluster, options.clock)
+    this.#ownTasks = new OwnTasks(engines, options.clock)
+    this.#clusterView = new ClusterView({ ...options, engines, events: this.#events, ownSocket: () => this.#ownSocket })
     this.#listeners = new Listeners((socket, address, identity) => {
       const from = address.kind === 'unix' ? address.path : (socket.remoteAddress ?? '')
       const caller = { identity, from, node: this.#hostname }
-      this.#accept(socket, { caller, via: 'client', seesCluster: address.clusterView === true })
+      this.#accept({ connection: socket, caller, via: 'client', seesCluster: address.clusterView === true })
     })
     this.clusterChanged()
   }
@@ -139,7 +145,7 @@ export class ApiServer {
    * @throws {CodedError} ADDRESS_IN_USE
    */
   async listen(address: ListenAddress): Promise<number | undefined> {
-    if (address.kind === 'unix' && !address.clusterView) this.#ownSocket = `unix://${address.path}`
+    if (address.kind === 'unix' && !address.clusterView && !address.identity) this.#ownSocket = `unix://${address.path}`
     const port = await this.#listeners.listen(address)
     if (address.kind === 'tcp' && address.tls && 'admit' in address.tls && port !== undefined) {
       this.#guarded = { host: address.host, port }
@@ -156,39 +162,41 @@ export class ApiServer {
   /** Connects to this API from inside the process. */
   dial(): Duplex {
     const [near, far] = duplexPair()
-    this.#accept(far, this.#managerOrigin('tunnel', 'tunnel'))
+    this.#accept(this.#managerOrigin(far, 'tunnel', 'tunnel'))
     return near
   }
 
   /** Call this when this node's state (inactive, worker, manager …) or the known leader has changed. */
   clusterChanged(): void {
     this.#recorder.refresh()
+    this.#door.refresh()
     this.#events.refresh()
   }
 
   /** Serves a request that another manager forwarded to this node's control port. Its path begins with FORWARD_PREFIX. */
   handleForwarded(request: IncomingMessage, response: ServerResponse): void {
     request.url = (request.url ?? '/').slice(FORWARD_PREFIX.length)
-    void this.#serve(request, response, this.#managerOrigin('forwarded', request.socket.remoteAddress ?? ''))
+    const { socket } = request
+    void this.#serve(request, response, this.#managerOrigin(socket, 'forwarded', socket.remoteAddress ?? ''))
   }
 
   async close(): Promise<void> {
     this.#events.close()
+    this.#door.close()
     await this.#listeners.close()
     this.#http.close()
     await this.#recorder.close()
   }
 
-  #managerOrigin(via: Via, from: string): Origin {
-    const caller: Caller = { identity: { kind: 'machine', name: 'manager' }, from, node: this.#hostname }
-    return { caller, via, seesCluster: false }
+  #managerOrigin(connection: Duplex, via: Via, from: string): Origin {
+    return { connection, caller: managerCaller(from, this.#hostname), via, seesCluster: false }
   }
 
-  #accept(socket: Duplex, origin: Origin): void {
-    this.#origins.set(socket, origin)
-    gate(socket, {
+  #accept(origin: Origin): void {
+    this.#origins.set(origin.connection, origin)
+    gate(origin.connection, {
       serve: (each) => this.#http.emit('connection', each),
-      takeOver: (each, head) => void this.#serveRaw(each, origin, () => hijackRequest(each, head)),
+      takeOver: (each, head) => void this.#serveRaw(origin, () => hijackRequest(each, head)),
     })
   }
 
@@ -198,20 +206,24 @@ export class ApiServer {
     return origin
   }
 
-  async #serveRaw(client: Duplex, origin: Origin, parse: () => RawRequest): Promise<void> {
+  async #serveRaw(origin: Origin, parse: () => RawRequest): Promise<void> {
     try {
       const given = parse()
       const arrival = arrivalOf(origin, given, (name) => headerOf(given, name))
       const request = withoutHeaders(given, DOOR_HEADERS)
-      await this.#door.enter(arrival, async (visit) => {
-        if (isOwnPath(visit.target.path)) throw pageNotFound()
-        await this.#checkVersion(visit.target)
-        if (visit.seesCluster && this.#clusterView.concerns(visit)) return this.#clusterView.serveRaw(visit, request)
-        return passRaw(this.#engine, request, await readRawBody(request))
-      })
+      await this.#door.enter(arrival, (visit) => this.#directRaw(visit, request), { isRaw: true })
     } catch (error) {
-      refuseRaw(client, error)
+      refuseRaw(origin.connection, error)
     }
+  }
+
+  /** @returns the status of the response */
+  async #directRaw(visit: Visit, request: RawRequest): Promise<number> {
+    if (isOwnPath(visit.target.path)) throw pageNotFound()
+    const version = acceptedMinor(visit.target.minor, (await this.#engine.knownLimits()).newestMinor)
+    if (visit.rights.role !== 'admin') return this.#ownTasks.serveRaw(visit, request, version)
+    if (visit.seesCluster && this.#clusterView.concerns(visit)) return this.#clusterView.serveRaw(visit, request)
+    return passRaw(this.#engine, request, await readRawBody(request))
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, origin: Origin): Promise<void> {
@@ -223,12 +235,9 @@ export class ApiServer {
       const { newestMinor } = await (path === '/_ping' ? this.#engine.limits() : this.#engine.knownLimits())
       this.#setHeaders(response, newestMinor)
       await this.#door.enter(arrival, async (visit) => {
-        const version = acceptedMinor(minor, newestMinor)
-        if (visit.seesCluster && this.#clusterView.concerns(visit)) {
-          await this.#clusterView.serve(visit, request, response, version)
-        } else if (visit.route) await this.#answer(visit, visit.route, request, response, version)
-        else if (visit.via === 'forwarded' || isOwnPath(path)) throw pageNotFound()
-        else await passThrough(this.#engine, request, response, await readExecBody(visit, request))
+        const { as } = visit.caller
+        if (as !== undefined) response.setHeader(AS_HEADER, encodeURIComponent(as))
+        await this.#direct(visit, request, response, acceptedMinor(minor, newestMinor))
         return response.statusCode
       })
     } catch (error) {
@@ -236,9 +245,18 @@ export class ApiServer {
     }
   }
 
-  /** @throws {CodedError} CLIENT_VERSION */
-  async #checkVersion({ minor }: Target): Promise<void> {
-    acceptedMinor(minor, (await this.#engine.knownLimits()).newestMinor)
+  /** Hands a request to whoever answers it. Only an admin's reaches the cluster's view, or an engine as it is. */
+  async #direct(visit: Visit, request: IncomingMessage, response: ServerResponse, version: number): Promise<void> {
+    const { route, rights, name } = visit
+    if (rights.role !== 'admin') {
+      if (route && name.object !== 'container') return this.#answer(visit, route, request, response, version)
+      return this.#ownTasks.serve(visit, request, response, version)
+    }
+    if (visit.seesCluster && this.#clusterView.concerns(visit))
+      return this.#clusterView.serve(visit, request, response, version)
+    if (route) return this.#answer(visit, route, request, response, version)
+    if (visit.via === 'forwarded' || isOwnPath(visit.target.path)) throw pageNotFound()
+    return passThrough(this.#engine, request, response, await readExecBody(visit, request))
   }
 
   #setHeaders(response: ServerResponse, newestMinor: number): void {
@@ -288,17 +306,17 @@ export class ApiServer {
     const { cluster, clock } = this.#options
     await this.#untilLed(call, async () => {
       const state = cluster.state()
-      if (call.forwarded && (state.kind !== 'manager' || !state.isLeader)) {
-        throw new CodedError('NOT_LEADER', 'this manager is not the leader')
-      }
+      if (call.forwarded && (state.kind !== 'manager' || !state.isLeader)) throw notLeader()
       const manager = requireManager(state)
       if (manager.isLeader) {
         // Checks that this manager still leads: a leader that has lost the connection to the other managers has old
         // state.
         if (call.method === 'GET') await this.#readIndex(call)
+        call.visit.confirm()
         await handle(requireManager(call.state()))
         return 'answered'
       }
+      call.visit.confirm()
       if (manager.leader === undefined) return 'retry'
       const result = await forward(cluster, clock, manager.leader, call, url)
       if (result === 'answered') call.visit.trail.leftToLeader()

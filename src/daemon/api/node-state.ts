@@ -75,6 +75,10 @@ export function swarmExists(): CodedError {
   )
 }
 
+export function notLeader(): CodedError {
+  return new CodedError('NOT_LEADER', 'this manager is not the leader')
+}
+
 export function noLeader(): CodedError {
   return new CodedError(
     'NO_LEADER',

@@ -3,11 +3,10 @@
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import type { IdentifiedRecord } from '../../api/people/audit.ts'
-import type { Caller } from '../../api/people/caller.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { creationOf } from '../../manager/audit/audited-proposer.ts'
 import { FORWARD_PREFIX, type StateAccess } from '../api/access/state-access.ts'
-import { callerHeader } from '../api/door/caller-header.ts'
+import { callerHeader, managerCaller } from '../api/door/caller-header.ts'
 import { type ManagerState, noLeader, requireManager } from '../api/node-state.ts'
 
 export const AUDIT_PATH = '/swarmd/audit'
@@ -22,7 +21,7 @@ export async function commitRecords(
   const state = requireManager(cluster.state())
   if (state.isLeader) return await proposeRecords(state, records)
   if (!state.leader) throw noLeader()
-  const self: Caller = { identity: { kind: 'machine', name: 'manager' }, from: state.nodeAddress, node: state.nodeId }
+  const self = managerCaller(state.nodeAddress, state.nodeId)
   const outgoing = cluster.requestLeader(state.leader, {
     method: 'POST',
     path: `${FORWARD_PREFIX}${AUDIT_PATH}`,

@@ -12,6 +12,11 @@ export function callerHeader(caller: Caller): { readonly [CALLER_HEADER]: string
   return { [CALLER_HEADER]: encodeURIComponent(JSON.stringify(caller)) }
 }
 
+/** The caller of a request that a manager sends for itself. */
+export function managerCaller(from: string, node: string): Caller {
+  return { identity: { kind: 'machine', name: 'manager' }, from, node }
+}
+
 /** @throws {CodedError} FORBIDDEN, also for a kind of identity that only a later version knows */
 export function parseCaller(header: string): Caller {
   const { identity, from, node, as } = asObject(parseJson(decodePart(header)))

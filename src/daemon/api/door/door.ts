@@ -1,11 +1,15 @@
 // The one way into the API. Plain, upgraded and hijacked requests pass here, whoever answers them: a route, an engine or another node.
 
 import { httpStatus } from '../../../api/error-status.ts'
-import { ADMIN } from '../../../api/people/rights.ts'
+import type { Rights } from '../../../api/people/rights.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
+import { requireAction } from '../../../manager/people/require-action.ts'
 import type { StateAccess } from '../access/state-access.ts'
+import { isBeyondRoles, requireKept, rightsFor } from './admission.ts'
 import type { Arrival } from './arrival.ts'
+import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
+import { OpenVisits } from './open-visits.ts'
 import type { RequestTable } from './request-table.ts'
 import { type Outcome, Trail, type TrailOptions } from './trail.ts'
 import type { Visit } from './visit.ts'
@@ -17,25 +21,33 @@ export interface DoorOptions extends TrailOptions {
   readonly log: Log
 }
 
-type Entered = Omit<Visit, 'rights' | 'state'>
+type Entered = Omit<Visit, 'rights' | 'state' | 'confirm' | 'require'>
+
+/** After this wait, an admin is served with the rights that this manager knows: he must be able to repair a cluster without a quorum. */
+const ADMIN_WAIT_MS = 1_000
 
 export class Door {
   readonly #options: DoorOptions
+  readonly #open: OpenVisits
 
   constructor(options: DoorOptions) {
     this.#options = options
+    this.#open = new OpenVisits(options)
   }
 
   /**
-   * Names the request and has it served.
+   * Names the request, checks its caller's role, and has it served.
    * @param serve resolves with the status of the response: when that has ended, or when the connection has become a raw stream
-   * @throws the errors of `serve`
+   * @param options.isRaw the request lasts as long as its connection
+   * @throws {CodedError} FORBIDDEN, NO_LEADER, NOT_MANAGER, and the errors of `serve`
    */
-  async enter(arrival: Arrival, serve: (visit: Visit) => Promise<number>): Promise<void> {
+  async enter(arrival: Arrival, serve: (visit: Visit) => Promise<number>, { isRaw = false } = {}): Promise<void> {
     const named = { ...arrival, ...this.#options.table.find(arrival.method, arrival.target.path) }
     const request: Entered = { ...named, trail: new Trail(named, this.#options) }
     try {
-      const status = await serve(this.#admit(request))
+      if (needsCurrentStore(request)) await this.#awaitCurrentStore(request)
+      const visit = this.#admit(request)
+      const status = await (mayOutlastRights(visit) ? this.#open.during(visit, serve, isRaw) : serve(visit))
       this.#ended(request, { kind: 'answered', status })
     } catch (error) {
       this.#ended(request, { kind: 'thrown', error })
@@ -43,14 +55,44 @@ export class Door {
     }
   }
 
+  /** Call this when this node's role may have changed. */
+  refresh(): void {
+    this.#open.refresh()
+  }
+
+  close(): void {
+    this.#open.close()
+  }
+
+  async #awaitCurrentStore(request: Entered): Promise<void> {
+    const { cluster, clock } = this.#options
+    if (cluster.state().kind !== 'manager' || (await isCurrent(cluster, clock, ADMIN_WAIT_MS))) return
+    if (this.#rights(request).role === 'admin') return
+    if (!(await isCurrent(cluster, clock, CURRENT_MS - ADMIN_WAIT_MS))) throw cutOff()
+  }
+
+  #rights(request: Entered): Rights {
+    const { cluster, clock } = this.#options
+    return rightsFor(request, cluster.state(), clock.wallMs())
+  }
+
   #admit(request: Entered): Visit {
-    const { cluster } = this.#options
+    const rights = this.#rights(request)
+    requireAction(request.caller, rights, request.name.action)
+    const checks = isBeyondRoles(request) ? [] : [() => requireKept(request, rights, this.#rights(request))]
     const visit: Visit = {
       ...request,
-      rights: ADMIN,
+      rights,
       state: () => {
-        const state = cluster.state()
+        const state = this.#options.cluster.state()
         return state.kind === 'manager' ? visitState(state, visit) : state
+      },
+      confirm: () => {
+        for (const check of checks) check()
+      },
+      require: (check) => {
+        check()
+        checks.push(check)
       },
     }
     return visit
@@ -67,4 +109,15 @@ export class Door {
       log.error({ ...fields, stack: error instanceof Error ? error.stack : undefined }, 'API request failed')
     } else log.debug(fields, 'API request refused')
   }
+}
+
+/** A forwarded request has waited at the follower, and a ping needs no right. */
+function needsCurrentStore(request: Entered): boolean {
+  const { via, name, caller } = request
+  return via === 'client' && !isBeyondRoles(request) && (name.object !== 'api' || caller.as !== undefined)
+}
+
+/** A write is confirmed just before it runs. Its connection must stay, so that an admin who lowers his own role gets the answer. */
+function mayOutlastRights(visit: Visit): boolean {
+  return !isBeyondRoles(visit) && (visit.route?.place !== 'leader' || visit.method === 'GET')
 }

@@ -12,7 +12,6 @@ import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { RecentMap } from '../../../lib/recent-map.ts'
 import { isDown, isLive, newest, slotsOf } from '../../../manager/orchestrator/slots.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
-import type { StreamAccess } from '../access/stream-access.ts'
 import type { EventHub } from '../cluster/event-hub.ts'
 import { callerHeader } from '../door/caller-header.ts'
 import type { Visit } from '../door/visit.ts'
@@ -25,11 +24,11 @@ import { readBody, sendText } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'
 import { type RawRequest, readRawBody } from '../http/raw-request.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
-import { ClusterEngines, isNamed, nameOf, readyNodes } from './cluster-engines.ts'
+import { type ClusterEngines, isNamed, nameOf, readyNodes } from './cluster-engines.ts'
 import { streamClusterEvents } from './cluster-events.ts'
 import { listingPath, sendListing } from './cluster-listings.ts'
 
-const EXECS_KEPT = 4096
+export const EXECS_KEPT = 4096
 
 const ACTIONS =
   'json|top|logs|changes|export|stats|resize|start|stop|restart|kill|update|rename|pause|unpause|attach|attach/ws|wait|archive|exec'
@@ -54,7 +53,7 @@ interface Place {
 }
 
 export interface ClusterViewOptions {
-  readonly cluster: StreamAccess
+  readonly engines: ClusterEngines
   readonly events: EventHub
   readonly clock: Clock
   /** the socket that shows only this machine's objects; error texts tell users to connect to it */
@@ -69,7 +68,7 @@ export class ClusterView {
 
   constructor(options: ClusterViewOptions) {
     this.#options = options
-    this.#engines = new ClusterEngines(options.cluster, options.clock)
+    this.#engines = options.engines
   }
 
   /** Whether the answer to this request is different in the cluster's view. */
@@ -270,7 +269,8 @@ export function taskContainer(
   return { nodeId: task.nodeId, containerId }
 }
 
-function findTask(view: StoreView, reference: string): Task | undefined {
+/** As `taskContainer`, but the task may have no container. */
+export function findTask(view: StoreView, reference: string): Task | undefined {
   if (reference === '') return undefined
   const exact = view.get('task', reference)
   if (exact) return exact

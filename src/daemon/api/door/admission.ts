@@ -1,0 +1,48 @@
+// Decides with which rights a request is let in, and whether its caller still has them.
+
+import { hasFeature } from '../../../api/feature-levels.ts'
+import { ADMIN, covers, type Rights } from '../../../api/people/rights.ts'
+import { forbidden, rightsOf } from '../../../manager/people/rights-of.ts'
+import { type ClusterState, notLeader, requireManager } from '../node-state.ts'
+import type { Arrival } from './arrival.ts'
+import type { NamedRequest } from './request-table.ts'
+
+type Request = Arrival & NamedRequest
+
+/** Enough for a ping, from which a client learns that this node is no manager. */
+const NO_STACKS: Rights = { role: 'viewer', stacks: [] }
+
+/** Whether the store has no say: the caller is always an admin, or the manager at the other end of the tunnel has decided. */
+export function isBeyondRoles({ caller, via }: Arrival): boolean {
+  return via === 'tunnel' || (caller.identity.kind === 'machine' && caller.as === undefined)
+}
+
+/** @throws {CodedError} FORBIDDEN; NOT_MANAGER for a caller whose rights only managers know */
+export function rightsFor(request: Request, state: ClusterState, wallMs: number): Rights {
+  const { caller, name, via } = request
+  if (
+    via === 'forwarded' &&
+    !request.isNamed &&
+    state.kind === 'manager' &&
+    hasFeature(state.view.cluster(), 'people')
+  ) {
+    throw forbidden(
+      'old-manager',
+      'the cluster has roles, and the manager that you asked is too old for them: upgrade its swarmd',
+    )
+  }
+  if (isBeyondRoles(request)) return ADMIN
+  // A former leader may not know the user yet.
+  if (via === 'forwarded' && !(state.kind === 'manager' && state.isLeader)) throw notLeader()
+  if (state.kind !== 'manager' && caller.as !== undefined)
+    throw forbidden('as', 'only managers know users: use --as on a manager')
+  if (state.kind !== 'manager' && name.object === 'api') return NO_STACKS
+  return rightsOf(requireManager(state).view, caller, wallMs)
+}
+
+/** @throws {CodedError} FORBIDDEN */
+export function requireKept({ name }: NamedRequest, before: Rights, now: Rights): void {
+  // A stream of events keeps the stacks with which it began, so its client must connect again to get a new one.
+  if (covers(now, before) && (name.object !== 'event' || covers(before, now))) return
+  throw forbidden('changed', 'your rights have changed since this request began: send it again')
+}

@@ -1,0 +1,40 @@
+// Rights come from a manager's own store, and a manager that is cut off from the others does not hear of a revocation.
+
+import { type Clock, sleep } from '../../../lib/clock.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { unlessAborted } from '../../../lib/scope.ts'
+import type { StateAccess } from '../access/state-access.ts'
+
+/** How long a restricted caller waits for a current store. It outlasts an election. */
+export const CURRENT_MS = 5_000
+
+const RETRY_MS = 50
+
+/** Whether this manager's store shows every acknowledged write within `withinMs`. */
+export async function isCurrent(
+  cluster: StateAccess,
+  clock: Clock,
+  withinMs: number,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  const late = new AbortController()
+  const timer = clock.setTimer(withinMs, () => late.abort())
+  const isOver = (): boolean => late.signal.aborted || signal?.aborted === true
+  let isRead = false
+  while (!isRead && !isOver()) {
+    const read = cluster.readIndex().then(
+      () => true,
+      () => false,
+    )
+    isRead = (await unlessAborted(read, late.signal)) === true
+    if (!isRead) await sleep(clock, RETRY_MS, late.signal, signal)
+  }
+  timer.cancel()
+  return isRead
+}
+
+export function cutOff(): CodedError {
+  const message =
+    'this manager reaches no leader, so it cannot confirm your rights: try another manager, or again later'
+  return new CodedError('NO_LEADER', message, { retryable: true })
+}

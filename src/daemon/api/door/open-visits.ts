@@ -1,0 +1,97 @@
+// Ends the open requests of callers who have lost a right: streams of logs and events, execs, uploads.
+
+import { type Clock, sleep } from '../../../lib/clock.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import type { Log } from '../../../lib/log.ts'
+import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
+import type { StateAccess } from '../access/state-access.ts'
+import { CURRENT_MS, cutOff, isCurrent } from './is-current.ts'
+import type { Visit } from './visit.ts'
+
+export interface OpenVisitsOptions {
+  readonly cluster: StateAccess
+  readonly clock: Clock
+  readonly log: Log
+}
+
+/** A certificate expires, and a manager is cut off, without any change in the store. */
+const LOOK_MS = 2_000
+
+/** The kinds from which rights follow, and the stack of a task. */
+const DECIDING: ReadonlySet<StoreEvent['objectKind']> = new Set(['user', 'stack', 'service', 'cluster'])
+
+export class OpenVisits {
+  readonly #options: OpenVisitsOptions
+  readonly #open = new Set<Visit>()
+  readonly #closed = new AbortController()
+  #source: { readonly view: StoreView; readonly stop: () => void } | undefined
+  #isWatching = false
+
+  constructor(options: OpenVisitsOptions) {
+    this.#options = options
+  }
+
+  /** Watches the visit while it is served. @param isRaw and then until its connection closes */
+  async during<T>(visit: Visit, serve: (visit: Visit) => Promise<T>, isRaw: boolean): Promise<T> {
+    this.#open.add(visit)
+    this.#follow()
+    if (!this.#isWatching) void this.#watch()
+    try {
+      return await serve(visit)
+    } finally {
+      if (!isRaw) this.#open.delete(visit)
+    }
+  }
+
+  /** Call this when this node's role may have changed. */
+  refresh(): void {
+    this.#follow()
+    this.#end((visit) => visit.confirm())
+  }
+
+  close(): void {
+    this.#closed.abort()
+    this.#source?.stop()
+  }
+
+  #follow(): void {
+    const state = this.#options.cluster.state()
+    if (state.kind !== 'manager' || state.view === this.#source?.view || this.#closed.signal.aborted) return
+    this.#source?.stop()
+    const stop = state.subscribe((events) => {
+      if (events.some(({ objectKind }) => DECIDING.has(objectKind))) this.#end((visit) => visit.confirm())
+    })
+    this.#source = { view: state.view, stop }
+  }
+
+  async #watch(): Promise<void> {
+    const { cluster, clock } = this.#options
+    const { signal } = this.#closed
+    this.#isWatching = true
+    while (this.#open.size > 0 && !signal.aborted) {
+      await sleep(clock, LOOK_MS, signal)
+      const hasRestricted = [...this.#open].some(({ rights }) => rights.role !== 'admin')
+      const isCutOff = hasRestricted && !(await isCurrent(cluster, clock, CURRENT_MS, signal))
+      this.#end((visit) => {
+        if (isCutOff && visit.rights.role !== 'admin') throw cutOff()
+        visit.confirm()
+      })
+    }
+    this.#isWatching = false
+  }
+
+  /** Closes the connection of each visit for which `check` throws, and forgets the visits of closed connections. */
+  #end(check: (visit: Visit) => void): void {
+    for (const visit of this.#open) {
+      const { connection } = visit
+      try {
+        if (!connection.destroyed) check(visit)
+      } catch (error) {
+        const fields = { caller: visit.caller, path: visit.target.path, reason: errorMessage(error) }
+        this.#options.log.info(fields, 'ended a request, because its caller lost a right')
+        connection.destroy()
+      }
+      if (connection.destroyed) this.#open.delete(visit)
+    }
+  }
+}

@@ -1,0 +1,201 @@
+// All that a restricted caller gets from engines: logs, stats and exec of the containers that the store names as his tasks, on any node.
+// Each request for an engine is built here from decoded values, so no header, parameter or byte of his own request arrives there.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { type Task, taskName } from '../../../api/objects.ts'
+import { type Decoder, decodeBody, flag, list, object, text, texts, uint32 } from '../../../api/validation/decode.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { RecentMap } from '../../../lib/recent-map.ts'
+import { seesEnvironment } from '../../../manager/people/hidden-values.ts'
+import { requireConfined } from '../../../manager/people/require-confined.ts'
+import { forbidden } from '../../../manager/people/rights-of.ts'
+import { wholeView } from '../../../manager/people/scoped-view.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
+import { callerHeader } from '../door/caller-header.ts'
+import type { Visit } from '../door/visit.ts'
+import type { Engine } from '../engine/engine.ts'
+import { asObject, asText, parseJson } from '../engine/engine-json.ts'
+import { passRaw } from '../engine/pass-raw.ts'
+import { relay } from '../engine/pass-through.ts'
+import { versionPrefix } from '../http/api-version.ts'
+import { MAX_BODY_BYTES, readBody, sendJson, sendText } from '../http/call.ts'
+import { type Header, headerOf, type RawRequest, readRawBody } from '../http/raw-request.ts'
+import { requireManager } from '../node-state.ts'
+import type { ClusterEngines } from './cluster-engines.ts'
+import { EXECS_KEPT, findTask } from './cluster-view.ts'
+import { containerIdOf, inspectTaskContainer, listTaskContainers } from './task-containers.ts'
+
+interface ExecStart {
+  readonly Detach?: boolean
+  readonly Tty?: boolean
+  readonly ConsoleSize?: readonly number[]
+}
+
+interface ExecConfig extends Omit<ExecStart, 'Detach'> {
+  readonly Cmd?: readonly string[]
+  readonly Env?: readonly string[]
+  readonly User?: string
+  readonly WorkingDir?: string
+  readonly AttachStdin?: boolean
+  readonly AttachStdout?: boolean
+  readonly AttachStderr?: boolean
+  readonly DetachKeys?: string
+  readonly Privileged?: boolean
+}
+
+const terminal = { Tty: flag, ConsoleSize: list(uint32, 0) }
+const startDecoder: Decoder<ExecStart> = object<ExecStart>({ Detach: flag, ...terminal })
+const execDecoder: Decoder<ExecConfig> = object<ExecConfig>({
+  Cmd: texts,
+  Env: texts,
+  User: text,
+  WorkingDir: text,
+  AttachStdin: flag,
+  AttachStdout: flag,
+  AttachStderr: flag,
+  DetachKeys: text,
+  Privileged: flag,
+  ...terminal,
+})
+
+const LOG_PARAMETERS = ['stdout', 'stderr', 'follow', 'since', 'until', 'timestamps', 'tail']
+
+export class OwnTasks {
+  readonly #engines: ClusterEngines
+  readonly #clock: Clock
+  /** By the id of the exec. Only its creator reaches an exec, because another's, an admin's above all, may have other rights. */
+  readonly #execs = new RecentMap<string, { readonly taskId: string; readonly creator: string }>(EXECS_KEPT)
+
+  constructor(engines: ClusterEngines, clock: Clock) {
+    this.#engines = engines
+    this.#clock = clock
+  }
+
+  /** @param minor the API version to answer in */
+  async serve(visit: Visit, request: IncomingMessage, response: ServerResponse, minor: number): Promise<void> {
+    const body = (await readBody(request)).toString('utf8')
+    const { method, target, name } = visit
+    const { view } = requireManager(visit.state())
+    const pass = ({ engine, path }: Place, end: string, parameters: readonly string[], json?: object) => {
+      const query = new URLSearchParams([...target.query].filter(([key]) => parameters.includes(key)))
+      const url = `${versionPrefix(minor)}${path}/${end}?${query.toString()}`
+      const bytes = Buffer.from(json ? JSON.stringify(json) : '')
+      return relay(engine, { method, url, headers: Object.fromEntries(headersOf(visit, bytes)), body: bytes }, response)
+    }
+    switch (name.path) {
+      case '/containers/json':
+        return sendJson({ response }, 200, listTaskContainers(view, target.query, this.#clock.wallMs()))
+      case '/containers/{id}/json':
+        return sendJson({ response }, 200, inspectTaskContainer(view, taskNamed(view, visit.id)))
+      case '/containers/{id}/logs':
+        // With the log option `env`, the details of a line are values of the environment.
+        return pass(this.#container(visit, view), 'logs', [
+          ...LOG_PARAMETERS,
+          ...(seesEnvironment(visit.rights) ? ['details'] : []),
+        ])
+      case '/containers/{id}/stats':
+        return pass(this.#container(visit, view), 'stats', ['stream', 'one-shot'])
+      case '/containers/{id}/exec':
+        return this.#createExec(visit, this.#container(visit, view), decodeBody(execDecoder, body), { response, minor })
+      case '/exec/{id}/start':
+        return pass(this.#exec(visit, view), 'start', [], decodeBody(startDecoder, body))
+      case '/exec/{id}/resize':
+        return pass(this.#exec(visit, view), 'resize', ['h', 'w'])
+      case '/exec/{id}/json':
+        return pass(this.#exec(visit, view), 'json', [])
+      default:
+        throw forbidden('engine', `only admins may send ${method} ${name.path} to an engine`)
+    }
+  }
+
+  /** @returns the status of the engine's response */
+  async serveRaw(visit: Visit, request: RawRequest, minor: number): Promise<number> {
+    if (visit.name.path !== '/exec/{id}/start') {
+      throw forbidden('engine', 'only admins may take over a connection, except to start an exec')
+    }
+    const given = await readRawBody(request)
+    if (!given) throw refusal(`the body needs a Content-Length of at most ${MAX_BODY_BYTES}`)
+    const body = Buffer.from(JSON.stringify(decodeBody(startDecoder, given.toString('utf8'))))
+    const { engine, path } = this.#exec(visit, requireManager(visit.state()).view)
+    const headers = [...headersOf(visit, body), ...(headerOf(request, 'upgrade') === undefined ? [] : UPGRADE)]
+    const url = `${versionPrefix(minor)}${path}/start`
+    return await passRaw(engine, { method: 'POST', url, headers, client: request.client }, body)
+  }
+
+  #container(visit: Visit, view: StoreView): Place {
+    const task = taskNamed(view, visit.id)
+    return this.#place(visit, task, `/containers/${encodeURIComponent(containerIdOf(task))}`)
+  }
+
+  #exec(visit: Visit, view: StoreView): Place {
+    const exec = this.#execs.get(visit.id)
+    const task = exec?.creator === creatorOf(visit) ? view.get('task', exec.taskId) : undefined
+    if (!task) throw new CodedError('NO_SUCH_OBJECT', `No such exec instance: ${visit.id}`)
+    return this.#place(visit, task, `/exec/${encodeURIComponent(visit.id)}`)
+  }
+
+  #place(visit: Visit, task: Task, path: string): Place {
+    visit.trail.concerns('container', containerIdOf(task))
+    visit.require(() => {
+      const { view } = requireManager(visit.state())
+      // The last lines of a task may still be on their way when the task has left the store.
+      const isGone = wholeView(view).get('task', task.id) === undefined
+      if (!isGone && !view.get('task', task.id)) throw noSuchContainer(taskName(task))
+      if (visit.name.action === 'exec') requireConfined(wholeView(view), task)
+    })
+    const node = requireManager(visit.state()).view.get('node', task.nodeId)
+    if (!node) throw new CodedError('NODE_UNREACHABLE', `the node of task ${taskName(task)} has left the cluster`)
+    return { engine: this.#engines.of(node), path, taskId: task.id }
+  }
+
+  async #createExec(
+    visit: Visit,
+    { engine, path, taskId }: Place,
+    config: ExecConfig,
+    { response, minor }: { readonly response: ServerResponse; readonly minor: number },
+  ): Promise<void> {
+    visit.trail.runs(config)
+    if (config.Privileged) {
+      throw forbidden('privileged-exec', 'only admins may run a privileged command, because it would reach the host')
+    }
+    await visit.trail.commit()
+    const url = await engine.versionedPath(minor, `${path}/exec`)
+    const { status, body } = await engine.post(url, config, callerHeader(visit.caller))
+    if (status === 201) this.#execs.set(asText(asObject(parseJson(body)).Id), { taskId, creator: creatorOf(visit) })
+    sendText({ response }, status, 'application/json', body)
+  }
+}
+
+/** A container or an exec on its node. */
+interface Place {
+  readonly engine: Engine
+  readonly path: string
+  readonly taskId: string
+}
+
+const UPGRADE: readonly Header[] = [
+  ['Connection', 'Upgrade'],
+  ['Upgrade', 'tcp'],
+]
+
+function headersOf({ caller }: Visit, body: Buffer): readonly Header[] {
+  const content = { 'content-type': 'application/json', 'content-length': String(body.length) }
+  return Object.entries({ host: 'docker', ...content, ...callerHeader(caller) })
+}
+
+function creatorOf({ caller }: Visit): string {
+  return JSON.stringify([caller.identity, caller.as])
+}
+
+/** @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS */
+function taskNamed(view: StoreView, reference: string): Task {
+  const task = findTask(view, reference.replace(/^\//, ''))
+  if (!task || containerIdOf(task) === '') throw noSuchContainer(reference)
+  return task
+}
+
+function noSuchContainer(reference: string): CodedError {
+  return new CodedError('NO_SUCH_OBJECT', `No such container: ${reference}`)
+}
