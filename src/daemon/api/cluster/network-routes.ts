@@ -269,7 +269,7 @@ async function prune(server: Server, call: Call): Promise<void> {
 
 /** Releases the attachments of removed containers, because a network with attachments cannot be removed. */
 async function releaseAttachments(server: Server, call: Call): Promise<void> {
-  if (!call.forwarded) await server.cluster.attachments()?.tidy()
+  if (!call.forwarded && call.rights.role === 'admin') await server.cluster.attachments()?.tidy()
 }
 
 async function remove(server: Server, call: Call): Promise<void> {
@@ -291,7 +291,9 @@ async function remove(server: Server, call: Call): Promise<void> {
   await server.onLeader(
     call,
     async (leader) => {
-      await removeNetwork(controlOf(server, leader, call), id, await stoppedAttachments(server, leader.view, [id]))
+      // Attachments belong to plain containers, which are an admin's.
+      const stopped = call.rights.role === 'admin' ? await stoppedAttachments(server, leader.view, [id]) : undefined
+      await removeNetwork(controlOf(server, leader, call), id, stopped)
       sendEmpty(call, 204)
     },
     `/networks/${id}`,

@@ -2,6 +2,7 @@
 
 import { rebalanceRequestDecoder } from '../../../api/rebalance.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
+import { CodedError } from '../../../lib/errors.ts'
 import { find } from '../../../manager/control/lookup.ts'
 import {
   beginRebalance,
@@ -12,6 +13,7 @@ import {
   stopRebalance,
 } from '../../../manager/control/rebalance.ts'
 import type { ServiceMoves } from '../../../manager/orchestrator/rebalance-plan.ts'
+import { veiled, wholeView } from '../../../manager/people/scoped-view.ts'
 import { ClusterMap } from '../../../manager/scheduler/cluster-map.ts'
 import { type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
@@ -40,7 +42,7 @@ export function rebalanceRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: PATH,
-      action: 'administer',
+      action: 'operate',
       object: 'service',
       handle: (call, state) => begin(server, call, state),
     },
@@ -48,7 +50,7 @@ export function rebalanceRoutes(server: ServerContext): readonly Route[] {
       place: 'leader',
       method: 'POST',
       path: `${PATH}/stop`,
-      action: 'administer',
+      action: 'operate',
       object: 'service',
       handle: async (call, state) => {
         const { Services = [] } = decodeJson(call, rebalanceRequestDecoder)
@@ -61,9 +63,13 @@ export function rebalanceRoutes(server: ServerContext): readonly Route[] {
 
 /** Answers with a RebalancePlanJson and, unless it is a dry run, starts the moves. */
 async function begin(server: ServerContext, call: Call, state: ManagerState): Promise<void> {
-  const { view, subscribe } = state
+  const { subscribe } = state
   const request = decodeJson(call, rebalanceRequestDecoder)
-  const order = rebalanceOrder(view, request)
+  if (request.Volumes && call.rights.role !== 'admin')
+    throw new CodedError('FORBIDDEN', 'only an admin may move volumes', { details: { rule: 'role' } })
+  const order = rebalanceOrder(state.view, request)
+  // The room on a node depends on the tasks of all stacks.
+  const view = wholeView(state.view)
   const map = new ClusterMap()
   const unsubscribe = subscribe((events) => {
     for (const event of events) map.observe(event, view)
@@ -81,7 +87,12 @@ async function begin(server: ServerContext, call: Call, state: ManagerState): Pr
   }
   if (call.signal.aborted) return
   const begun = request.DryRun ? [] : await beginRebalance(controlOf(server, state, call), order, planned)
-  sendJson(call, 200, rebalancePlanJson(view, planned, order, begun))
+  const plan = rebalancePlanJson(view, planned, order, begun)
+  const shown = <T extends { readonly Reason: string }>(one: T): T => ({
+    ...one,
+    Reason: veiled(state.view, one.Reason),
+  })
+  sendJson(call, 200, { ...plan, Moves: plan.Moves.map(shown), Excluded: plan.Excluded.map(shown) })
 }
 
 /** Interrupts a long computation every few milliseconds, so that other requests are served meanwhile. */

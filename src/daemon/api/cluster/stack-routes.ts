@@ -5,7 +5,9 @@ import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { wantedStackDecoder } from '../../../api/validation/stack-decoder.ts'
 import { planStackDeployment } from '../../../manager/control/stack-plan.ts'
-import { decodeJson, sendJson } from '../http/call.ts'
+import { judgePlan } from '../../../manager/people/judge-plan.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
+import { type Call, decodeJson, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 
 export function stackRoutes(): readonly Route[] {
@@ -19,7 +21,7 @@ export function stackRoutes(): readonly Route[] {
       recorded: false,
       handle: async (call, state) => {
         if (call.id === '') throw refusal('invalid stack name: ""')
-        sendJson(call, 200, planStackDeployment(state.view, call.id, decodeJson(call, wantedStackDecoder)))
+        sendPlan(call, state.view, call.id)
       },
     },
     {
@@ -29,8 +31,14 @@ export function stackRoutes(): readonly Route[] {
       action: 'deploy',
       object: 'stack',
       recorded: false,
-      handle: async (call, state) =>
-        sendJson(call, 200, planStackDeployment(state.view, ANY_STACK, decodeJson(call, wantedStackDecoder))),
+      handle: async (call, state) => sendPlan(call, state.view, ANY_STACK),
     },
   ]
+}
+
+function sendPlan(call: Call, view: StoreView, stack: string): void {
+  const wanted = decodeJson(call, wantedStackDecoder)
+  const plan = planStackDeployment(view, stack, wanted)
+  if (call.rights.role !== 'admin') judgePlan(view, call.rights, wanted, plan.Actions)
+  sendJson(call, 200, plan)
 }

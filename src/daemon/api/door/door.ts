@@ -85,7 +85,7 @@ export class Door {
       rights,
       state: () => {
         const state = this.#options.cluster.state()
-        return state.kind === 'manager' ? visitState(state, visit) : state
+        return state.kind === 'manager' ? visitState(state, visit, this.#options.clock) : state
       },
       confirm: () => {
         for (const check of checks) check()

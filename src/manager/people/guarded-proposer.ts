@@ -1,0 +1,40 @@
+// The proposer of a caller who is no admin. Every write of the API passes it, so a handler cannot forget a rule.
+
+import type { StoreObject } from '../../api/objects.ts'
+import type { Caller } from '../../api/people/caller.ts'
+import type { Clock } from '../../lib/clock.ts'
+import type { Change, Proposer, StoreView, Transaction } from '../store/types.ts'
+import { judgeChange } from './judge-change.ts'
+import { rightsOf } from './rights-of.ts'
+
+/**
+ * Judges each transaction by the rights that the caller has at that moment. The store refuses it if those rights, the stack's exceptions
+ * or an object to remove change before it is applied.
+ * @param view the whole store
+ */
+export function guardedProposer(proposer: Proposer, view: StoreView, caller: Caller, clock: Clock): Proposer {
+  return {
+    propose: async (transaction: Transaction): Promise<number> => {
+      const rights = rightsOf(view, caller, clock.wallMs())
+      const stacks = new Set(transaction.flatMap((change) => judgeChange(view, rights, change) ?? []))
+      const judgedBy = [
+        ...sourcesOfRights(view, caller),
+        ...[...stacks].map((stack) => view.byName('stack', stack)),
+        ...transaction.map((change) => (change.kind === 'remove' ? view.get(change.objectKind, change.id) : undefined)),
+      ]
+      return proposer.propose([...judgedBy.flatMap((object) => (object ? [unchanged(object)] : [])), ...transaction])
+    },
+  }
+}
+
+function sourcesOfRights(view: StoreView, { identity, as }: Caller): readonly (StoreObject | undefined)[] {
+  return [
+    identity.kind === 'user' ? view.byName('user', identity.name) : undefined,
+    identity.kind === 'service' ? view.get('service', identity.serviceId) : undefined,
+    as === undefined ? undefined : view.byName('user', as),
+  ]
+}
+
+function unchanged({ kind, id, meta }: StoreObject): Change {
+  return { kind: 'check', objectKind: kind, id, expectedVersion: meta.version }
+}

@@ -1,0 +1,88 @@
+// Judges the steps of a deployment before the first is made, so that a stack which breaks a rule changes nothing.
+
+import { storedServiceSpec } from '../../api/defaults.ts'
+import type { Rights } from '../../api/people/rights.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import {
+  type PlannedAction,
+  payloadLabels,
+  type WantedService,
+  type WantedStack,
+  withKept,
+  withReferences,
+} from '../../api/stack-plan.ts'
+import { networkCreateDecoder } from '../../api/validation/object-decoders.ts'
+import { findOptional } from '../control/lookup.ts'
+import { networkSpecOf } from '../control/networks.ts'
+import type { StoreView } from '../store/types.ts'
+import { withHiddenValues } from './hidden-values.ts'
+import { judgeRemoval, judgeWanted, type Wanted } from './judge-change.ts'
+import { wholeView } from './scoped-view.ts'
+
+/**
+ * @param view what the caller sees, so that a hidden object counts as one that does not exist yet
+ * @throws {CodedError} as `judgeChange`
+ */
+export function judgePlan(
+  view: StoreView,
+  rights: Rights,
+  stack: WantedStack,
+  actions: readonly PlannedAction[],
+): void {
+  const whole = wholeView(view)
+  const wanted = wantedObjects(view, rights, stack, actions)
+  for (const action of actions) {
+    const { Kind, Action, ID = '' } = action
+    const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
+    // The client keeps a surplus network, secret or config that it cannot remove.
+    if (Action === 'remove' && stored?.kind === 'service') judgeRemoval(whole, rights, stored)
+    if (Action === 'create' || Action === 'update' || Action === 'rotate')
+      judgeWanted(whole, rights, wanted(action), stored)
+  }
+}
+
+function wantedObjects(
+  view: StoreView,
+  rights: Rights,
+  { Networks, Secrets, Configs, Services }: WantedStack,
+  actions: readonly PlannedAction[],
+): (action: PlannedAction) => Wanted {
+  const byName = <T extends { readonly Name: string }>(all: readonly T[]) => new Map(all.map((one) => [one.Name, one]))
+  const [networks, payloads] = [byName(Networks), { secret: byName(Secrets), config: byName(Configs) }]
+  const services = new Map(Services.map((service) => [service.Spec.Name, service]))
+  const versions = new Map(actions.map(({ Kind, Base, Name }) => [`${Kind}/${Base}`, Name]))
+  const payloadOf: PayloadOf = (kind, base = '') => {
+    const name = versions.get(`${kind}/${base}`) ?? base
+    return { name, id: view.byName(kind, name)?.id ?? '' }
+  }
+  return ({ Kind: kind, Name, Base = '', Kept, ID = '' }) => {
+    if (kind === 'network') return { kind, spec: networkSpecOf(networkCreateDecoder(networks.get(Name), '')!) }
+    if (kind === 'service') {
+      const sent = withKept(resolvedSpec(view, services.get(Name)!, payloadOf), Kept)
+      return { kind, spec: storedServiceSpec(withHiddenValues(sent, view.get(kind, ID)?.spec, rights), Name) }
+    }
+    const { Digest: _digest, ...payload } = payloads[kind].get(Base)!
+    return { kind, spec: { ...payload, Name, Labels: payloadLabels(payload, Name) } }
+  }
+}
+
+type PayloadOf = (kind: 'secret' | 'config', base: string | undefined) => { readonly name: string; readonly id: string }
+
+/** The spec with the ids of the objects that exist already. */
+function resolvedSpec(view: StoreView, { Spec, Secrets, Configs }: WantedService, payloadOf: PayloadOf): ServiceSpec {
+  const spec = withReferences(Spec, {
+    secrets: Secrets.map((reference) => {
+      const { name, id } = payloadOf('secret', reference.SecretName)
+      return { ...reference, SecretName: name, SecretID: id }
+    }),
+    configs: Configs.map((reference) => {
+      const { name, id } = payloadOf('config', reference.ConfigName)
+      return { ...reference, ConfigName: name, ConfigID: id }
+    }),
+  })
+  const Networks = (spec.TaskTemplate?.Networks ?? spec.Networks ?? []).map(({ Target = '', ...attachment }) => {
+    const isOfNode = ['host', 'bridge', 'none'].includes(Target)
+    return { ...attachment, Target: findOptional(view, 'network', Target)?.id ?? (isOfNode ? Target : '') }
+  })
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } }
+}
