@@ -3,6 +3,7 @@
 import { accessRoutes } from './cluster/access-routes.ts'
 import { auditRoutes } from './cluster/audit-routes.ts'
 import { backupRoutes } from './cluster/backup-routes.ts'
+import { exceptionRoutes } from './cluster/exception-routes.ts'
 import { httpRoutes } from './cluster/http-routes.ts'
 import { imagePushRoutes } from './cluster/image-push.ts'
 import { networkCheckRoutes } from './cluster/network-check-routes.ts'
@@ -47,6 +48,7 @@ export function apiRoutes(
     ...imagePushRoutes(server),
     ...nodeStreamRoutes(server),
     ...stackRoutes(),
+    ...exceptionRoutes(server),
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),

@@ -7,6 +7,7 @@ import { filterFlag, formatFlag, positiveDurationType, quietFlag, switchType, te
 import { openFlags } from '../backup-file.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
 import { deployStack, showPlan } from './deploy.ts'
+import { exceptionCommands } from './exceptions.ts'
 import { listStackServices, listStacks, listStackTasks } from './listings.ts'
 import { removeStacks } from './remove.ts'
 import { restoreStack } from './restore.ts'
@@ -40,6 +41,7 @@ const registryAuthFlag: Flag = {
 }
 
 export const stackCommands: readonly Command[] = [
+  ...exceptionCommands,
   {
     name: 'config',
     usage: '[OPTIONS]',

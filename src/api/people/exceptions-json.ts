@@ -1,0 +1,35 @@
+// The exceptions of a stack in the API, below /swarmd/stacks.
+
+import { type Decoder, object, texts } from '../validation/decode.ts'
+import type { Exceptions } from './records.ts'
+
+export interface ExceptionsJson {
+  readonly Networks?: readonly string[]
+  readonly Hosts?: readonly string[]
+  readonly Ports?: readonly string[]
+  readonly Folders?: readonly string[]
+}
+
+export interface StackJson {
+  readonly Name: string
+  readonly Exceptions: Required<ExceptionsJson>
+}
+
+export interface ChangedExceptionsJson extends StackJson {
+  readonly Warnings: readonly string[]
+}
+
+export const exceptionsDecoder: Decoder<ExceptionsJson> = object<ExceptionsJson>({
+  Networks: texts,
+  Hosts: texts,
+  Ports: texts,
+  Folders: texts,
+})
+
+export function exceptionsOf({ Networks = [], Hosts = [], Ports = [], Folders = [] }: ExceptionsJson): Exceptions {
+  return { networks: Networks, hosts: Hosts, ports: Ports, folders: Folders }
+}
+
+export function stackJson(Name: string, { networks, hosts, ports, folders }: Exceptions): StackJson {
+  return { Name, Exceptions: { Networks: networks, Hosts: hosts, Ports: ports, Folders: folders } }
+}

@@ -1,0 +1,80 @@
+// `stack allow`, `stack disallow` and `stack exceptions`: what the deployers of a stack may use beyond the stack.
+
+import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/people/exceptions-json.ts'
+import { compareNatural } from '../../../lib/go-text/natural-order.ts'
+import type { Command, Context } from '../../line/command.ts'
+import type { Flag } from '../../line/flag.ts'
+import { type Flags, formatFlag, listType } from '../../line/flags.ts'
+import { renderListing, row } from '../../output/listing.ts'
+import { checkStackName } from './stack-objects.ts'
+
+const FLAGS: readonly Flag[] = [
+  { name: 'folder', type: listType, help: 'Folder or file of the nodes to bind, read-only with ":ro" at its end' },
+  { name: 'host', type: listType, help: 'Host name for routes, or "*.example.com"' },
+  { name: 'network', type: listType, help: 'Network outside the stack to join', complete: 'network' },
+  { name: 'port', type: listType, help: 'Port or range to publish ("8080", "53/udp", "8000-8099")' },
+]
+
+function change(verb: 'allow' | 'disallow'): Command['run'] {
+  return async (context, flags, [stack = '']) => {
+    checkStackName(stack)
+    const body: ExceptionsJson = {
+      Networks: flags.list('network'),
+      Hosts: flags.list('host'),
+      Ports: flags.list('port'),
+      Folders: flags.list('folder'),
+    }
+    const client = await context.client()
+    const path = `/swarmd/stacks/${encodeURIComponent(stack)}/${verb}`
+    const changed = await client.json<ChangedExceptionsJson>('POST', path, { body })
+    for (const warning of changed.Warnings) context.stderr.write(`${warning}\n`)
+    context.stdout.write(listing([changed], ''))
+  }
+}
+
+async function list(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  const stacks = await (await context.client()).json<StackJson[]>('GET', '/swarmd/stacks')
+  const shown = stacks.filter(({ Name }) => names.length === 0 || names.includes(Name))
+  shown.sort((a, b) => compareNatural(a.Name, b.Name))
+  context.stdout.write(listing(shown, flags.text('format')))
+}
+
+function listing(stacks: readonly StackJson[], format: string): string {
+  const rows = stacks.flatMap(({ Name, Exceptions: { Networks, Hosts, Ports, Folders } }) =>
+    Object.entries({ network: Networks, host: Hosts, port: Ports, folder: Folders }).flatMap(([Kind, values]) =>
+      values.map((Allowed) => row('*stack.exceptionContext', { Stack: Name, Kind, Allowed })),
+    ),
+  )
+  const headers = { Stack: 'STACK', Kind: 'KIND', Allowed: 'ALLOWED' }
+  return renderListing({ format, quiet: false, table: '{{.Stack}}\t{{.Kind}}\t{{.Allowed}}', headers, rows })
+}
+
+export const exceptionCommands: readonly Command[] = [
+  {
+    name: 'allow',
+    usage: 'OPTIONS STACK',
+    summary: 'Let the deployers of a stack use a network, host name, port or folder',
+    examples: '  swarmctl stack allow shop --network front --host shop.example.com --port 8080 --folder /srv/shop',
+    flags: FLAGS,
+    operands: { min: 1, max: 1 },
+    run: change('allow'),
+  },
+  {
+    name: 'disallow',
+    usage: 'OPTIONS STACK',
+    summary: 'Take exceptions of a stack back; its services keep running',
+    examples: '  swarmctl stack disallow shop --port 8080',
+    flags: FLAGS,
+    operands: { min: 1, max: 1 },
+    run: change('disallow'),
+  },
+  {
+    name: 'exceptions',
+    usage: '[OPTIONS] [STACK...]',
+    summary: 'List what the deployers of stacks may use beyond their stack',
+    examples: '  swarmctl stack exceptions shop',
+    flags: [formatFlag],
+    operands: { min: 0, max: undefined },
+    run: list,
+  },
+]
