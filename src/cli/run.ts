@@ -2,6 +2,7 @@
 
 import { type Clock, SystemClock } from '../lib/clock.ts'
 import { shortMessage } from '../lib/short-message.ts'
+import { suggestionList, suggestions } from '../lib/suggest.ts'
 import { VERSION } from '../lib/version.ts'
 import { type Address, DOCKER_SOCKET, resolveAddress, SWARMD_SOCKET } from './docker/address.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
@@ -14,7 +15,6 @@ import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './line/help
 import { FlagError, type Parsed, parse } from './line/parse.ts'
 import { PROGRAM } from './line/program.ts'
 import { groups, topCommands } from './line/registry.ts'
-import { closest } from './line/suggest.ts'
 
 export interface Streams {
   readonly stdin: Context['stdin']
@@ -110,7 +110,7 @@ async function find(first: string, rest: readonly string[]): Promise<Found> {
   if (second.startsWith('-')) withUsage(() => parse(rest, [], {}), groupPath, `${groupPath} COMMAND`)
   const command = commands.find(({ name, aliases }) => name === second || aliases?.includes(second))
   if (command) return { kind: 'command', command, path: [group.name, command.name], commandWords: words }
-  const hint = engineHint(first, rest) ?? didYouMean(second, commands)
+  const hint = engineHint(first, rest) ?? commandsNear(second, commands)
   throw new CliError(
     `${PROGRAM}: unknown command: ${groupPath} ${second}${hint}\n\nUsage:  ${groupPath}\n\nRun '${groupPath} --help' for more information`,
   )
@@ -154,27 +154,24 @@ function engineHint(first: string, rest: readonly string[]): string | undefined 
  * name, such as `stack deploy` for `deploy`.
  */
 async function commandHint(word: string): Promise<string> {
-  const near = didYouMean(word, [...groups, ...topCommands])
+  const near = commandsNear(word, [...groups, ...topCommands])
   if (near !== '') return near
   const loaded = await Promise.all(groups.map(async (group) => ({ group, commands: await group.load() })))
-  return suggestion(
+  return suggestionList(
     loaded.flatMap(({ group, commands }) =>
       commands.filter(({ name }) => name === word).map(({ name }) => `${group.name} ${name}`),
     ),
   )
 }
 
-function didYouMean(word: string, known: readonly { readonly name: string }[]): string {
-  return suggestion(
-    closest(
+function commandsNear(word: string, known: readonly { readonly name: string }[]): string {
+  return suggestionList(
+    suggestions(
       word,
       known.map(({ name }) => name),
     ),
   )
 }
-
-const suggestion = (names: readonly string[]): string =>
-  names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((name) => `\t${name}`).join('\n')}`
 
 /** Adds the usage line of the command to the error for a wrong flag. */
 function withUsage(parser: () => Parsed, path: string, usage: string): Parsed {

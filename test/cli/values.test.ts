@@ -9,7 +9,6 @@ import { parseListenAddress } from '../../src/cli/commands/swarm/flags.ts'
 import { normalizeHost } from '../../src/cli/docker/address.ts'
 import { compareVersions, ownCommands } from '../../src/cli/docker/client.ts'
 import { displayImage, withDefaultTag, withDigest } from '../../src/cli/docker/reference.ts'
-import { closest } from '../../src/cli/line/suggest.ts'
 import { parseCsvRecord } from '../../src/lib/go-text/csv.ts'
 import { formatDuration, quote } from '../../src/lib/go-text/fmt.ts'
 import { compareNatural } from '../../src/lib/go-text/natural-order.ts'
@@ -22,6 +21,7 @@ import {
   parseCpus,
   parseDuration,
 } from '../../src/lib/go-text/units.ts'
+import { suggestions } from '../../src/lib/suggest.ts'
 
 const DIGEST = `sha256:${'a'.repeat(64)}`
 
@@ -195,9 +195,11 @@ t.test('API versions are compared part by part', async (t) => {
 })
 
 t.test('a mistyped word finds the nearest known one', async (t) => {
-  t.same(closest('servcie', ['service', 'secret', 'swarm']), ['service'])
-  t.same(closest('replica', ['replicas', 'restart-delay']), ['replicas'])
-  t.same(closest('xyzzy', ['service', 'node']), [])
+  t.same(suggestions('servcie', ['service', 'secret', 'swarm']), ['service'])
+  t.same(suggestions('replica', ['replicas', 'restart-delay']), ['replicas'])
+  t.same(suggestions('Working-Dir', ['working_dir']), ['working_dir'])
+  t.same(suggestions('port', ['portfolio', 'ports']), ['ports', 'portfolio'])
+  t.same(suggestions('xyzzy', ['service', 'node']), [])
 })
 
 t.test('service inspect --pretty shows a problem of the managers if there is one', async (t) => {

@@ -6,6 +6,7 @@ import { ADMIN } from '../../api/people/rights.ts'
 import { rightsJson, type UserJson } from '../../api/people/user-json.ts'
 import type { AccessJson, AccessRequestJson, GrantedAccessJson } from '../../api/remote-access.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { suggestions } from '../../lib/suggest.ts'
 import { tarOf } from '../../lib/tar.ts'
 import { createKey, createRequest } from '../../lib/x509.ts'
 import type { ApiClient } from '../docker/client.ts'
@@ -13,7 +14,6 @@ import { contextFile, MANAGERS_KEY } from '../docker/context-store.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { durationType, type Flags, formatFlag, listType, quietFlag, switchType } from '../line/flags.ts'
-import { closest } from '../line/suggest.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { contextImportCommand } from './context-import.ts'
 import { accessText, ofNewManagers, rightsText, stacksText, warnOfUnreachableManagers } from './people-shared.ts'
@@ -81,11 +81,11 @@ async function newAdminNotes(client: ApiClient, name: string): Promise<readonly 
   // The context is written already, so a failure here must not fail the command.
   const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch(() => [])
   const others = users.map(({ Spec }) => Spec).filter(({ Name }) => Name !== name)
-  const [nearest] = closest(
-    name.toLowerCase(),
-    others.map(({ Name }) => Name.toLowerCase()),
+  const [nearest] = suggestions(
+    name,
+    others.map(({ Name }) => Name),
   )
-  const meant = others.find(({ Name }) => Name.toLowerCase() === nearest)
+  const meant = others.find(({ Name }) => Name === nearest)
   return [
     `There was no user "${name}", so it is a new ADMIN. For fewer rights: swarmctl user update --role ROLE --stack STACK ${name}`,
     ...(meant

@@ -6,6 +6,7 @@ import { parseTime } from '../../lib/clock.ts'
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import { GoStruct, type Value } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { suggestionList, suggestions } from '../../lib/suggest.ts'
 import type { ServiceJson } from '../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../docker/client.ts'
 import { nodeNames, reference } from '../docker/node-names.ts'
@@ -13,7 +14,6 @@ import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { type Flags, formatFlag, textType, uintType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
-import { closest } from '../line/suggest.ts'
 import { encodeJson } from '../output/format/json.ts'
 import { compileFormat } from '../output/format/render.ts'
 import { fromJson } from '../output/shapes/shape.ts'
@@ -41,9 +41,9 @@ async function withSuggestion(client: ApiClient, name: string, error: DaemonErro
   try {
     const services = await client.json<ServiceJson[]>('GET', '/services')
     const known = [...services.map(({ Spec }) => Spec.Name ?? ''), ...(await nodeNames(client))]
-    const near = closest(name, [...new Set(known)])
+    const near = suggestions(name, known)
     if (near.length === 0) return error
-    return new CliError(`${error.message}\n\nDid you mean this?\n${near.map((one) => `\t${one}`).join('\n')}`)
+    return new CliError(error.message + suggestionList(near))
   } catch (failure) {
     if (failure instanceof CliError) return error
     throw failure

@@ -4,8 +4,8 @@
 import { compareText } from '../../lib/compare-text.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { strongComponents } from '../../lib/strong-components.ts'
+import { didYouMean } from '../../lib/suggest.ts'
 import type { DependencyModel, ServiceModel } from './model.ts'
-import { nearest } from './near-miss.ts'
 import { ComposeError, type Position, place } from './node.ts'
 import { enabledBy } from './profiles.ts'
 
@@ -34,8 +34,7 @@ export function dependencyWarnings(
           `service ${quote(name)} depends on ${quote(other)}, which no active profile has: enable it with ${enabledBy(profiles)}`,
         )
       }
-      const near = hintsLeft-- > 0 ? nearest(other, services.keys()) : undefined
-      const hint = near === undefined ? '' : ` (did you mean ${near}?)`
+      const hint = hintsLeft-- > 0 ? didYouMean(other, services.keys()) : ''
       return [
         `${place(at)}: service ${quote(name)} depends on ${quote(other)}, which is not in this file${hint}: it does not wait for it`,
       ]

@@ -6,6 +6,7 @@ import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { didYouMean } from '../../lib/suggest.ts'
 import { CliError } from '../line/cli-error.ts'
 import { readText } from '../line/text-file.ts'
 import { absolute, type CanonicalOptions, canonical } from './canonical.ts'
@@ -14,7 +15,6 @@ import { readDotEnv } from './env-file.ts'
 import { given, itemsIn, located, mapIn, textOf, textOrTexts } from './fields.ts'
 import { interpolate, type Lookup } from './interpolate.ts'
 import { mergeFiles, mergeObjects, mergeServices, withoutTags } from './merge.ts'
-import { nearest } from './near-miss.ts'
 import { ComposeError, type Entry, field, type MapNode, type Node, type Position, place } from './node.ts'
 import { isOnlyInYamlComments, parseYaml } from './parse-yaml.ts'
 import type { StackSize } from './stack-size.ts'
@@ -191,10 +191,9 @@ class Project {
     const base = serviceOf(source.tree, target) ?? (source.earlier && serviceOf(source.earlier, target))
     if (!base) {
       const known = [...(mapIn(source.tree, 'services')?.entries.keys() ?? [])].filter((one) => one !== name)
-      const near = nearest(target, known)
       throw new ComposeError(
         field(clause, 'service')!.at,
-        `cannot extend service ${quote(name)}: service ${quote(target)} not found in ${source.file.name}${near === undefined ? '' : ` (did you mean ${near}?)`}`,
+        `cannot extend service ${quote(name)}: service ${quote(target)} not found in ${source.file.name}${didYouMean(target, known)}`,
       )
     }
     const resolved = this.#resolve(target, base, source, links)

@@ -4,8 +4,8 @@
 import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { parseLongDuration } from '../../lib/go-text/units.ts'
+import { didYouMean } from '../../lib/suggest.ts'
 import { countPorts } from '../commands/service/ports.ts'
-import { nearest } from './near-miss.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
 import {
   acceptsType,
@@ -87,8 +87,7 @@ function checkDict(node: MapNode, shape: DictShape, path: readonly string[]): re
 function notAllowed(key: string, row: Row | undefined, shape: MapShape): string {
   const text = `Additional property ${key} is not allowed`
   if (row) return `${text} (${row.reason})`
-  const near = nearest(key, Object.keys(shape.keys))
-  return near === undefined ? text : `${text} (did you mean ${near}?)`
+  return text + didYouMean(key, Object.keys(shape.keys))
 }
 
 /** Whether the value is a text that cannot be converted to the required type. */

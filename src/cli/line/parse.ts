@@ -7,9 +7,9 @@
 import { Parser } from 'yargs/helpers'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { suggestionList, suggestions } from '../../lib/suggest.ts'
 import type { Environment, Flag } from './flag.ts'
 import { Flags } from './flags.ts'
-import { closest } from './suggest.ts'
 
 /** An unknown or malformed flag; the message is pflag's. */
 export class FlagError extends Error {}
@@ -123,6 +123,5 @@ function writeOut(
 }
 
 function hint(name: string, known: ReadonlyMap<string, Flag>): string {
-  const near = closest(name, [...known.keys()])
-  return near.length === 0 ? '' : `\n\nDid you mean this?\n${near.map((flag) => `\t--${flag}`).join('\n')}`
+  return suggestionList(suggestions(name, known.keys()).map((flag) => `--${flag}`))
 }

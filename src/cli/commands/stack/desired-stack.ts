@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto'
 import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
+import { didYouMean } from '../../../lib/suggest.ts'
 import { convertConfigs, convertNetworks, convertSecrets, type StackNetworks } from '../../compose/convert-objects.ts'
 import { convertService } from '../../compose/convert-service.ts'
 import type { ComposeModel } from '../../compose/model.ts'
@@ -12,7 +13,6 @@ import type { ApiClient } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
-import { closest } from '../../line/suggest.ts'
 import { resolveImage } from '../service/image-digest.ts'
 
 export interface DesiredStack {
@@ -57,8 +57,7 @@ export function desiredStack(
 function chosen({ services }: ComposeModel, only: readonly string[]): ComposeModel['services'] {
   for (const name of only) {
     if (services.has(name)) continue
-    const near = closest(name, [...services.keys()])[0]
-    throw new CliError(`no such service in the Compose file: ${name}${near ? ` (did you mean ${near}?)` : ''}`)
+    throw new CliError(`no such service in the Compose file: ${name}${didYouMean(name, services.keys())}`)
   }
   return new Map([...services].filter(([name]) => only.includes(name)))
 }

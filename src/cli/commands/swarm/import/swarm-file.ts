@@ -7,11 +7,11 @@ import type { WantedNetwork } from '../../../../api/stack-plan.ts'
 import { compareText } from '../../../../lib/compare-text.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'
 import { bytesSize } from '../../../../lib/go-text/units.ts'
+import { suggestions } from '../../../../lib/suggest.ts'
 import { ComposeError, type Entry, isNull, type MapNode, type Node } from '../../../compose/node.ts'
 import { parseYaml, type YamlLimits } from '../../../compose/parse-yaml.ts'
 import { writeYaml, type YamlMap, type YamlValue } from '../../../compose/write-yaml.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { closest } from '../../../line/suggest.ts'
 import { decodeText, readBytes } from '../../../line/text-file.ts'
 import { jsonOf, yamlMap } from './json-yaml.ts'
 import type { Places } from './places.ts'
@@ -133,7 +133,7 @@ export function parseSwarmFile(text: string, path: string): SwarmFile {
   requireFormat(root)
   for (const [key, { keyAt }] of root.entries) {
     if (SECTIONS.some((section) => section === key)) continue
-    const near = closest(key, SECTIONS)[0]
+    const near = suggestions(key, SECTIONS)[0]
     throw new ComposeError(keyAt, `unknown section ${key}${near === undefined ? '' : `: did you mean ${near}?`}`)
   }
   const section = <T>(name: Section, read: (node: MapNode, name: string) => T): ReadonlyMap<string, T> =>
