@@ -46,3 +46,8 @@ export function settingOf(scope: Scope, label: string): Setting | undefined {
 export function isRouteOption(label: string): boolean {
   return label.slice(0, HTTP_LABEL.length + 1).toLowerCase() === `${HTTP_LABEL}.`
 }
+
+/** The label up to the part that varies. */
+export function fixedPart({ label }: Setting): string {
+  return label.replace(/[A-Z].*/, '')
+}

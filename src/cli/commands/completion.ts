@@ -18,7 +18,7 @@ _${PROGRAM}() {
   while IFS=$'\\t' read -r candidate _; do
     [[ $candidate == "$word"* ]] && COMPREPLY+=("\${candidate#"$kept"}")
   done < <(${PROGRAM} __complete "\${words[@]:1}" 2>/dev/null)
-  [[ \${#COMPREPLY[@]} -eq 1 && \${COMPREPLY[0]} == *= ]] && compopt -o nospace
+  [[ \${#COMPREPLY[@]} -eq 1 && \${COMPREPLY[0]} == *[=.] ]] && compopt -o nospace
 }
 complete -o default -F _${PROGRAM} ${PROGRAM}
 `

@@ -7,7 +7,7 @@ import type { NetworkJson, SecretJson, ServiceJson } from '../docker/api-types.t
 import { nodeNames } from '../docker/node-names.ts'
 import { CliError } from './cli-error.ts'
 import type { Command, Context } from './command.ts'
-import type { Flag, ObjectKind } from './flag.ts'
+import type { Flag, LabelChoice, ObjectKind } from './flag.ts'
 import { Flags } from './flags.ts'
 import { globalFlags } from './global-flags.ts'
 import { groups, topCommands } from './registry.ts'
@@ -94,19 +94,34 @@ async function flagsOrOperands(
   operands: readonly Candidate[],
   names: Names,
 ): Promise<readonly Candidate[]> {
-  if (line.needsValue) return await flagValues(line.needsValue, names)
+  if (line.needsValue) return await flagValues(line.needsValue, current, names)
   const inline = /^--([^=]+)=/.exec(current)
   if (inline) {
     const flag = flags.find(({ name }) => name === inline[1])
-    return flag ? (await flagValues(flag, names)).map(({ value }) => ({ value: `${inline[0]}${value}` })) : []
+    const values = flag ? await flagValues(flag, current.slice(inline[0].length), names) : []
+    return values.map((candidate) => ({ ...candidate, value: `${inline[0]}${candidate.value}` }))
   }
   if (!current.startsWith('-')) return operands
   return [...flags, { name: 'help', help: 'Print usage' }].map(({ name, help }) => ({ value: `--${name}`, help }))
 }
 
-async function flagValues(flag: Flag, names: Names): Promise<readonly Candidate[]> {
-  if (flag.complete === undefined) return []
-  return typeof flag.complete === 'string' ? await names(flag.complete) : flag.complete.map((value) => ({ value }))
+async function flagValues({ complete: choice }: Flag, typed: string, names: Names): Promise<readonly Candidate[]> {
+  if (choice === undefined) return []
+  if (typeof choice === 'string') return await names(choice)
+  return 'scope' in choice ? await labelCandidates(choice, typed) : choice.map((value) => ({ value }))
+}
+
+/** Offers the names, and the values as soon as one name is left. */
+async function labelCandidates({ scope, withValues }: LabelChoice, typed: string): Promise<readonly Candidate[]> {
+  const { fixedPart, settingsIn } = await import('../../api/settings/table.ts')
+  const fitting = settingsIn(scope)
+    .map((setting) => ({ setting, start: fixedPart(setting) + (withValues && !setting.pattern ? '=' : '') }))
+    .filter(({ start }) => start.startsWith(typed) || (start.endsWith('=') && typed.startsWith(start)))
+  return fitting.flatMap(({ setting: { help, format }, start }) =>
+    fitting.length === 1 && start.endsWith('=') && format.examples.length > 0
+      ? format.examples.map((value) => ({ value: start + value }))
+      : [{ value: start, help }],
+  )
 }
 
 async function operandCandidates(

@@ -1,5 +1,7 @@
 // The description of one flag: the parser, the help pages and shell completion all read it.
 
+import type { Scope } from '../../api/settings/setting.ts'
+
 /** Environment variables of the caller. They are passed as an argument, so that a test can set them. */
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -25,8 +27,14 @@ export interface Flag {
   readonly shownDefault?: string
   /** The lowest API version of the daemon that supports the flag. */
   readonly since?: string
-  /** What completion offers as values: fixed texts, or the names of objects of this kind. */
-  readonly complete?: readonly string[] | ObjectKind
+  /** What completion offers as values: fixed texts, the names of objects of this kind, or settings. */
+  readonly complete?: readonly string[] | ObjectKind | LabelChoice
 }
 
 export type ObjectKind = 'node' | 'service' | 'secret' | 'config' | 'network' | 'context' | 'user'
+
+/** The settings of a scope, as `NAME=VALUE` or only by name. */
+export interface LabelChoice {
+  readonly scope: Scope
+  readonly withValues: boolean
+}

@@ -2,7 +2,6 @@
 
 import { isIP } from 'node:net'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
-import { settingsIn } from '../../../api/settings/table.ts'
 import type { ExternalCa, SwarmSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
@@ -161,7 +160,7 @@ export const specFlags: readonly Flag[] = [
     name: 'label-add',
     type: labelType,
     help: 'Add or update a label of the swarm, such as a setting ("key=value")',
-    complete: settingsIn('cluster').flatMap(({ label, format }) => format.examples.map((value) => `${label}=${value}`)),
+    complete: { scope: 'cluster', withValues: true },
   },
   { name: 'task-history-limit', type: intType, help: 'Task history retention limit', shownDefault: '5' },
 ]
