@@ -1,7 +1,7 @@
 // Reads and checks the labels that change how managers and nodes treat a service.
 
 import { labelRoutes } from './http/route-labels.ts'
-import { labelsProblem } from './settings/refusals.ts'
+import { labelsProblem, withoutStoredUnknown } from './settings/refusals.ts'
 import { SERVICE } from './settings/services.ts'
 import { settingValue, type ValueOf } from './settings/setting.ts'
 import type { Labels } from './spec.ts'
@@ -43,6 +43,7 @@ export function prefersLocal(
 }
 
 /** The error in the first invalid label; undefined if all labels are valid. */
-export function serviceLabelProblem(labels: Labels | undefined): string | undefined {
-  return labelsProblem('service', labels) ?? labelRoutes(labels).problems[0]
+export function serviceLabelProblem(labels: Labels | undefined, stored?: Labels): string | undefined {
+  const checked = withoutStoredUnknown('service', labels, stored)
+  return labelsProblem('service', checked) ?? labelRoutes(checked).problems[0]
 }

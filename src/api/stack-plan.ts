@@ -99,6 +99,8 @@ export interface StackPlan {
   readonly Actions: readonly PlannedAction[]
   /** references of services to missing objects: `service st_web: secret not found: x` */
   readonly Missing: readonly string[]
+  /** about labels without effect: `service st_web: label … has no effect` */
+  readonly Warnings?: readonly string[]
   /** All existing objects that the plan depends on. If one of them has changed, the plan must not be carried out. */
   readonly Base: readonly BaseObject[]
 }

@@ -69,8 +69,13 @@ for (const [label, meant] of [
   ['io.swarmclt.http.forward_auth', `${HTTP}.forward-auth`],
   ['io.swarmctl.request-header.X-User', `${HTTP}.request-header.X-User`],
   ['treafik.http.routers.r.middlewares', 'traefik.http.routers.r.middlewares'],
-] as const)
-  t.equal(said('a', { a: { [HTTP]: 'a.test', [label]: 'x' } }), `label ${label} has no effect: did you mean ${meant}?`)
+] as const) {
+  const open = /allow|auth/.test(meant) ? ' Without this guard, the routes are open' : ''
+  t.equal(
+    said('a', { a: { [HTTP]: 'a.test', [label]: 'x' } }),
+    `label ${label} has no effect: did you mean ${meant}?${open}`,
+  )
+}
 t.match(said('app', { app: { ...app, [`${HTTP}.alow`]: '::1' } }), `did you mean ${HTTP}.allow?`)
 const others = { 'io.swarmctl.ports': 'x', 'io.swarmctl.drain': '1s', [`${HTTP}.response-header.X-A`]: 'b' }
 t.equal(said('a', { a: { ...main, ...others } }), '')

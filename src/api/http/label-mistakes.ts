@@ -1,25 +1,15 @@
 // Labels that are valid, but probably do not mean what their author thinks.
 
-import { editDistance } from '../../lib/edit-distance.ts'
+import { suggestions } from '../../lib/suggest.ts'
 import { HTTP_LABEL } from '../settings/routes.ts'
-import { TOPICS } from '../settings/table.ts'
+import { isRouteOption, settingOf } from '../settings/table.ts'
+import { ROUTES_ARE_OPEN, routeLabelWarnings } from '../settings/warnings.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { type Route, routeUrl } from './route.ts'
 import { guardingLabel } from './traefik-labels.ts'
 import type { Middleware } from './traefik-middlewares.ts'
 
 const MAX_TYPOS = 8
-/** What users write before an option, and how many more slips still count. Other labels of ours are near the short ones. */
-const PREFIXES: readonly (readonly [string, number])[] = [
-  [HTTP_LABEL, 2],
-  ['swarmctl.http', 1],
-  ['io.swarmctl', 1],
-  ['swarmctl', 0],
-]
-const OPTION_NAMES = TOPICS.routes.slice(1).map(({ label }) => label.slice(HTTP_LABEL.length + 1))
-const SPELLINGS = OPTION_NAMES.flatMap((option) =>
-  PREFIXES.map(([prefix, slips]) => ({ option, slips, letters: lettersOf(prefix + option.replace('.NAME', '')) })),
-)
 
 /** For a service with routes: the labels that the proxy does not read, although they look as if it should. */
 export function unreadLabels(
@@ -27,42 +17,29 @@ export function unreadLabels(
   shared: (name: string) => Middleware | undefined,
 ): readonly string[] {
   const guard = labels[HTTP_LABEL] !== undefined && guardingLabel(labels, shared)
-  const typos = Object.keys(labels).flatMap((label) => {
-    const meant = meantLabel(label)
-    return meant ? [`label ${label} has no effect: did you mean ${meant}?`] : []
-  })
+  const typos = [...routeLabelWarnings(labels), ...Object.keys(labels).flatMap(traefikTypo)]
   const lost = `label ${guard} may restrict access, but has no effect beside ${HTTP_LABEL}: remove one of the two, and use ${HTTP_LABEL}.allow, basic-auth or forward-auth with our label`
   return [...(guard ? [lost] : []), ...typos.slice(0, MAX_TYPOS)]
 }
 
-function meantLabel(label: string): string | undefined {
+function traefikTypo(label: string): readonly string[] {
   const [, first = '', rest] = /^([^.]{5,9})(\.http\.(?:routers|middlewares|services)\..*)$/.exec(label) ?? []
-  if (rest) return [1, 2].includes(editDistance(first.toLowerCase(), 'traefik')) ? `traefik${rest}` : undefined
-  const [, start = label, header = 'NAME'] = /^(.*-header)\.(.*)$/.exec(label) ?? []
-  const letters = lettersOf(start)
-  if (label === HTTP_LABEL || !/swa|ctl/.test(letters)) return undefined
-  const labelOf = (option: string): string => `${HTTP_LABEL}.${option.replace('NAME', () => header)}`
-  if (OPTION_NAMES.some((option) => labelOf(option).toLowerCase() === label.toLowerCase())) return undefined
-  const [nearest] = SPELLINGS.filter((one) => Math.abs(one.letters.length - letters.length) <= one.slips)
-    .map((one) => ({ ...one, distance: editDistance(letters, one.letters) }))
-    .filter(({ distance, slips }) => distance <= slips)
-    .sort((a, b) => a.distance - b.distance)
-  return nearest && labelOf(nearest.option)
-}
-
-function lettersOf(text: string): string {
-  return text.toLowerCase().replace(/[^a-z]/g, '')
+  if (!rest || first.toLowerCase() === 'traefik' || suggestions(first, ['traefik']).length === 0) return []
+  return [`label ${label} has no effect: did you mean traefik${rest}?`]
 }
 
 /** The proxy reads the labels of a service, and a stack file gives those under `labels:` to its containers. */
 export function misplacedLabels({ Labels = {}, TaskTemplate }: ServiceSpec, readsTraefik: boolean): readonly string[] {
-  const isOurs = (label: string): boolean => `${label.toLowerCase()}.`.startsWith(`${HTTP_LABEL}.`)
-  const [first, ...more] = Object.keys(TaskTemplate?.ContainerSpec?.Labels ?? {})
+  const isOurs = (label: string): boolean => isRouteOption(`${label}.`)
+  const misplaced = Object.keys(TaskTemplate?.ContainerSpec?.Labels ?? {})
     .filter((label) => (isOurs(label) || (readsTraefik && /^traefik\./i.test(label))) && !Object.hasOwn(Labels, label))
     .sort()
+  const [first, ...more] = misplaced
   if (first === undefined) return []
   const which = more.length > 0 ? `${first} and ${more.length} more are labels` : `${first} is a label`
-  return [`${which} of the containers, which the proxy does not read: use deploy.labels in a stack file, or --label`]
+  const text = `${which} of the containers, which the proxy does not read: use deploy.labels in a stack file, or --label`
+  const isOpen = Labels[HTTP_LABEL] !== undefined && misplaced.some((label) => settingOf('service', label)?.guards)
+  return [isOpen ? `${text}. ${ROUTES_ARE_OPEN}` : text]
 }
 
 /** @param ports those that the container is known to have */

@@ -2,9 +2,17 @@
 
 import type { Labels } from '../spec.ts'
 import { CONTAINER_LABEL_PREFIX } from './containers.ts'
+import { meantSetting } from './meant-setting.ts'
 import { HTTP_LABEL } from './routes.ts'
 import { type Scope, SETTING_PREFIX, valueProblem } from './setting.ts'
-import { isRouteOption, settingOf, settingsIn } from './table.ts'
+import { isRouteOption, settingOf, settingsIn, settingsNamed } from './table.ts'
+
+/** Leaves out the unknown labels that are stored already. Another version may have written them, and they must not block a command. */
+export function withoutStoredUnknown(scope: Scope, labels: Labels = {}, stored: Labels = {}): Labels {
+  return Object.fromEntries(
+    Object.entries(labels).filter(([label, text]) => stored[label] !== text || settingOf(scope, label)),
+  )
+}
 
 /** The error in the first invalid label; undefined if all are valid. */
 export function labelsProblem(scope: Scope, labels: Labels = {}): string | undefined {
@@ -18,7 +26,10 @@ export function labelsProblem(scope: Scope, labels: Labels = {}): string | undef
 /** The error in one label, without its name; undefined if the API accepts it. */
 export function settingProblem(scope: Scope, label: string, text: string): string | undefined {
   const setting = settingOf(scope, label)
-  return setting ? valueProblem(setting, label, text) : nameProblem(scope, label)
+  if (setting) return valueProblem(setting, label, text)
+  const problem = nameProblem(scope, label)
+  const meant = problem === undefined || settingsNamed(label).length > 0 ? undefined : meantSetting(scope, label)
+  return meant?.setting.scopes.includes(scope) ? `${problem} (did you mean ${meant.label}?)` : problem
 }
 
 /** Why an unknown name is refused; undefined if it is only worth a warning. */

@@ -4,6 +4,9 @@ import { ValueError } from '../../lib/go-text/strconv.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
 import { LEVELS } from '../feature-levels.ts'
+import { ROLES } from '../people/rights.ts'
+import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../people/socket-role.ts'
+import { stacksProblem } from '../people/user-json.ts'
 import { MAX_ADDRESSES, PUBLISH_LABEL_PREFIX, publishProblem, TARGET_LABEL_PREFIX } from '../publish-addresses.ts'
 import { networkOfLabel, parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
 import { formatOf, oneOf } from './formats.ts'
@@ -123,6 +126,29 @@ export const SERVICE = {
     role: 'deployer',
     references: (_, label) => [{ kind: 'network', name: networkOfLabel(label) ?? '' }],
   }),
+  socketRole: row({
+    label: SOCKET_ROLE_LABEL,
+    help: 'the role of the service’s tasks on the Docker socket that they bind',
+    format: oneOf(...ROLES),
+    unset: 'admin',
+    level: LEVELS.people,
+    role: 'admin',
+  }),
+  socketStacks: row({
+    label: SOCKET_STACKS_LABEL,
+    help: 'the stacks in which they have that role',
+    format: { accepted: 'names of stacks, separated by commas', examples: [], parse: stacksOf },
+    unset: 'all stacks',
+    level: LEVELS.people,
+    role: 'admin',
+  }),
+}
+
+function stacksOf(text: string): readonly string[] {
+  const stacks = stackList(text)
+  const problem = stacksProblem(stacks)
+  if (problem !== undefined) throw new ValueError(problem)
+  return stacks
 }
 
 function durationOf(text: string, samples: string): number {

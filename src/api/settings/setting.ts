@@ -18,6 +18,7 @@ export type Scope =
   | 'node'
   | 'secret'
   | 'config'
+  | 'context'
 
 export interface Format<T> {
   /** the valid values, in words */

@@ -37,6 +37,13 @@ export const WRITTEN: readonly Setting[] = [
     format: ANY_TEXT,
     writer: 'swarmctl',
   }),
+  row({
+    label: 'io.swarmctl.managers',
+    scopes: ['context'],
+    help: 'the addresses of all managers',
+    format: ANY_TEXT,
+    writer: 'swarmctl',
+  }),
   own('io.swarmctl.kept-from', ['volume'], 'the original name of a volume that holds replaced data'),
   own(
     'io.swarmctl.node',

@@ -72,7 +72,7 @@ function validateCredentialSpec(task: TaskSpec): void {
  */
 export function validateServiceSpec(spec: ServiceSpec, trial: Trial = {}): void {
   validateDnsName(spec.Name)
-  const problem = serviceLabelProblem(spec.Labels) ?? volumeLabelProblem(spec)
+  const problem = serviceLabelProblem(spec.Labels, trial.before?.Labels) ?? volumeLabelProblem(spec, trial.before)
   if (problem !== undefined) throw invalidArgument(problem)
   validateTask(spec, trial)
   const isJob = spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined

@@ -1,6 +1,6 @@
 // Reads and checks the labels that decide where data stays and how it is copied.
 
-import { labelsProblem } from '../settings/refusals.ts'
+import { labelsProblem, withoutStoredUnknown } from '../settings/refusals.ts'
 import { settingValue } from '../settings/setting.ts'
 import { VOLUME } from '../settings/volumes.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
@@ -50,9 +50,14 @@ export function copySettings(labels: Labels): CopySettings {
 }
 
 /** The error in the first invalid label of a service's volumes; undefined if all are valid. */
-export function volumeLabelProblem({ Labels = {}, TaskTemplate, Mode }: ServiceSpec): string | undefined {
+export function volumeLabelProblem(
+  { Labels = {}, TaskTemplate, Mode }: ServiceSpec,
+  before?: ServiceSpec,
+): string | undefined {
+  const mounts = before?.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  const stored = new Map(mounts.map(({ Target, VolumeOptions }) => [Target, VolumeOptions?.Labels]))
   for (const { Source, Target, VolumeOptions, ReadOnly } of TaskTemplate?.ContainerSpec?.Mounts ?? []) {
-    const problem = labelsProblem('volume', VolumeOptions?.Labels)
+    const problem = labelsProblem('volume', withoutStoredUnknown('volume', VolumeOptions?.Labels, stored.get(Target)))
     if (problem) return `volume ${Source || Target}: ${problem}`
     if (ReadOnly || copySettings(VolumeOptions?.Labels ?? {}).copies === 0) continue
     if (!Source) return `volume ${Target}: label ${COPIES_LABEL} needs a volume with a name`

@@ -28,6 +28,7 @@ import { renderListing, row } from '../output/listing.ts'
 import { goTimeText, sortedPairs } from '../output/pretty.ts'
 import { nodeShape } from '../output/shapes/swarm.ts'
 import { capitalize } from '../output/table.ts'
+import { warnAboutLabels } from './label-warnings.ts'
 import { followDrain } from './node-drain.ts'
 import { nodeRebalanceCommand } from './rebalance.ts'
 import { retire } from './retirement-wait.ts'
@@ -231,6 +232,7 @@ async function update(context: Context, flags: Flags, [ref = '']: readonly strin
     return spec
   }
   await updateNodes(context, [ref], change, () => ref)
+  await warnAboutLabels(context, 'node', flags.list('label-add'))
   if (drainedId && flags.changed('detach') && !flags.on('detach')) await followDrain(context, drainedId, ref)
 }
 

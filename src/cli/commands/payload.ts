@@ -23,6 +23,7 @@ import {
 import { inspect } from '../output/inspect.ts'
 import { joinLabels, type Listing, renderListing, row } from '../output/listing.ts'
 import type { StructShape } from '../output/shapes/shape.ts'
+import { warnAboutLabels } from './label-warnings.ts'
 import { refuseFormatAfterPretty, removeAll } from './shared.ts'
 
 export interface PayloadKind {
@@ -130,6 +131,7 @@ async function create(kind: PayloadKind, context: Context, flags: Flags, operand
   }
   const { ID } = await client.json<{ ID: string }>('POST', `/${kind.kind}s/create`, { body })
   context.stdout.write(`${ID}\n`)
+  await warnAboutLabels(context, kind.kind, flags.list('label'))
 }
 
 async function readOrExplain(kind: PayloadKind, context: Context, file: string): Promise<Buffer> {

@@ -4,6 +4,7 @@ import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Network } from '../../api/objects.ts'
+import { labelWarnings } from '../../api/settings/warnings.ts'
 import { compareTaskStates, isToRun, type NetworkSpec } from '../../api/spec.ts'
 import type { NetworkCreateBody } from '../../api/validation/object-decoders.ts'
 import { validateNetworkSpec } from '../../api/validation/payload.ts'
@@ -103,7 +104,10 @@ const SETTINGS_IGNORED =
 /** Warnings about a new network: settings without effect, and subnets that overlap with routes of the nodes. */
 export function networkWarnings(view: StoreView, id: string): readonly string[] {
   const network = view.get('network', id)
-  if (!network) return []
+  return network ? [...labelWarnings('network', network.spec.Labels), ...addressWarnings(view, network)] : []
+}
+
+function addressWarnings(view: StoreView, network: Network): readonly string[] {
   const hasSettings = hasIpam(network.spec) || Object.keys(network.spec.DriverConfiguration?.Options ?? {}).length > 0
   if (isNodeLocal(network) && hasSettings) return [SETTINGS_IGNORED]
   return (network.allocated?.subnets ?? []).flatMap(({ subnet }) => {

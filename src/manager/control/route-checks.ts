@@ -42,7 +42,8 @@ export function withRoutesChecked(view: StoreView, service: Service): Service {
   const read = routeReader(view)
   const { routes, problems } = read(spec)
   if (spec.Labels?.[HTTP_LABEL] !== undefined) {
-    if (problems[0]) refuse(problems[0])
+    // An unknown option that is stored already turns the routes off, but must not block the command.
+    if (problems[0] && problems[0] !== read(previousSpec).problems[0]) refuse(problems[0])
     if (!view.ingressNetwork()) refuse('routes need the ingress network, but no ingress network is present')
   }
   for (const route of routes)

@@ -3,6 +3,7 @@
 import { powerfulLabel } from '../../api/container-labels.ts'
 import { addressesOfPort, isLoopback6, portName } from '../../api/publish-addresses.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../api/settings/containers.ts'
+import { serviceLabelWarnings } from '../../api/settings/warnings.ts'
 import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../api/volumes/labels.ts'
@@ -17,6 +18,7 @@ const DEFAULT_RETRIES = 3
 export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   const said = new Set(before ? allWarnings(before) : [])
   return [
+    ...serviceLabelWarnings(spec, before),
     ...allWarnings(spec).filter((warning) => !said.has(warning)),
     ...lostOptionsWarning(spec, before),
     ...sharingWarning(spec, before),

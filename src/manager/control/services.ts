@@ -89,7 +89,10 @@ export async function createService(
   const { view } = context
   return {
     id,
-    warnings: [...serviceWarnings(spec), ...shownRouteWarnings(view, spec), ...certificateWarnings(view, id)],
+    warnings: [
+      ...new Set([...serviceWarnings(spec), ...shownRouteWarnings(view, spec)]),
+      ...certificateWarnings(view, id),
+    ],
   }
 }
 
@@ -138,8 +141,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     checkIngress(view, next.spec)
     id = current.id
     warnings = [
-      ...serviceWarnings(next.spec, current.spec),
-      ...shownRouteWarnings(view, next.spec),
+      ...new Set([...serviceWarnings(next.spec, current.spec), ...shownRouteWarnings(view, next.spec)]),
       ...loginWarnings(context, request, current, next),
     ]
     // What an admin has given the service may be hidden from the caller, who can still keep it.

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../api/container-labels.ts'
 import type { Config, Network, Secret, Service } from '../../api/objects.ts'
 import { serviceLabelProblem } from '../../api/service-labels.ts'
+import { labelWarnings, serviceLabelWarnings } from '../../api/settings/warnings.ts'
 import type { Annotations, ServiceSpec } from '../../api/spec.ts'
 import {
   ANY_STACK,
@@ -73,7 +74,25 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     // An import also changes the cluster itself, such as its ingress network, between its plan and these steps.
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
   })
-  return { ...plan, Actions: shownActions(view, plan.Actions), StoreVersion: view.index }
+  const Warnings = labelMistakes(wanted)
+  return {
+    ...plan,
+    Actions: shownActions(view, plan.Actions),
+    StoreVersion: view.index,
+    ...(Warnings.length > 0 && { Warnings }),
+  }
+}
+
+/** Stored labels count too, because the files still have the mistake. */
+function labelMistakes({ Networks, Secrets, Configs, Services }: WantedStack): readonly string[] {
+  const of = (kind: 'network' | 'secret' | 'config', objects: readonly Annotations[]): readonly string[] =>
+    objects.flatMap(({ Name, Labels }) => labelWarnings(kind, Labels).map((text) => `${kind} ${Name}: ${text}`))
+  return [
+    ...of('network', Networks),
+    ...of('secret', Secrets),
+    ...of('config', Configs),
+    ...Services.flatMap(({ Spec }) => serviceLabelWarnings(Spec).map((text) => `service ${Spec.Name}: ${text}`)),
+  ]
 }
 
 type IsOwn = (object: { readonly kind: string; readonly spec: Annotations }) => boolean
@@ -109,9 +128,9 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
   const current = view.byName('service', spec.Name ?? '')
   const isKnown = current && sameContainerOptions(current.spec.Labels, spec.Labels)
   const problem =
-    serviceLabelProblem(spec.Labels) ??
+    serviceLabelProblem(spec.Labels, current?.spec.Labels) ??
     (isKnown ? undefined : containerOptionsProblem(view, spec)) ??
-    volumeLabelProblem(spec) ??
+    volumeLabelProblem(spec, current?.spec) ??
     addressLabelsProblem(view, spec, current)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
 }

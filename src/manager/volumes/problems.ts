@@ -1,6 +1,7 @@
 // What is wrong with a volume, for `volume check`, `why` and the metrics.
 
 import type { Volume } from '../../api/objects.ts'
+import { labelWarnings } from '../../api/settings/warnings.ts'
 import { COPY_MAX_AGE_LABEL } from '../../api/volumes/labels.ts'
 import { parseTime } from '../../lib/clock.ts'
 import type { StoreView } from '../store/types.ts'
@@ -39,7 +40,9 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
     ...(move ? [`it moves to node ${nodeName(view, move.toNodeId)} (${move.cause}, ${move.phase})`] : []),
   ]
   return [
-    ...volumeProblems(view, volume, nowMs).map((text) => `volume ${spec.Name}: ${text}`),
+    ...[...volumeProblems(view, volume, nowMs), ...labelWarnings('volume', spec.Labels)].map(
+      (text) => `volume ${spec.Name}: ${text}`,
+    ),
     ...(recovery ? [`since ${toSecond(recovery.at)} it ${recoveryText(spec.Name, recovery)}`] : []),
     facts.join('; '),
   ]

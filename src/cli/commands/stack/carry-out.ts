@@ -20,6 +20,8 @@ export interface CarryOutOptions {
   readonly takesBack?: boolean
   /** The warning for each service, by service name. It is printed after the service is created or updated. */
   readonly warnings: ReadonlyMap<string, string>
+  /** The plan's warnings, if the user has seen them. The daemon repeats them for each service. */
+  readonly told?: ReadonlySet<string>
 }
 
 /**
@@ -200,7 +202,7 @@ async function service(
   action: PlannedAction,
   before: readonly ServiceJson[],
   ids: Ids,
-  { sendAuth, warnings }: CarryOutOptions,
+  { sendAuth, warnings, told }: CarryOutOptions,
 ): Promise<Deployed> {
   const wanted = desired.services.find(({ Spec }) => Spec.Name === action.Name)
   if (!wanted) throw new Error(`the plan has a service ${action.Name} that nobody wants`)
@@ -223,7 +225,8 @@ async function service(
   const headers = auth === '' ? {} : { 'X-Registry-Auth': auth }
   const warn = (texts: readonly string[] | null | undefined) => {
     const own = warnings.get(action.Name)
-    for (const text of [...(texts ?? []), ...(own === undefined ? [] : [own])]) context.stderr.write(`${text}\n`)
+    const news = (texts ?? []).filter((text) => !told?.has(`service ${action.Name}: ${text}`))
+    for (const text of [...news, ...(own === undefined ? [] : [own])]) context.stderr.write(`${text}\n`)
   }
   if (action.Action === 'create') {
     context.stdout.write(`Creating service ${action.Name}\n`)

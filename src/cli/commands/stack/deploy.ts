@@ -43,9 +43,11 @@ export async function deployStack(context: Context, flags: Flags, operands: read
       ? await prepare(context, client, flags, operands)
       : await asPlanned(context, client, flags, operands, file)
   const { stack, desired, plan, warnings } = prepared
+  for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
   const deployed = await carryOut(context, client, desired, plan, {
     sendAuth: flags.on('with-registry-auth'),
     takesBack: true,
+    told: new Set(plan.Warnings),
     warnings,
   })
   if (!flags.on('detach')) {
@@ -63,7 +65,7 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
     throw new CliError(`invalid format ${quote(format)}: must be text or json`)
   const client = await context.client()
   const { desired, plan, warnings } = await prepare(context, client, flags, operands)
-  for (const warning of warnings.values()) context.stderr.write(`${warning}\n`)
+  for (const warning of [...(plan.Warnings ?? []), ...warnings.values()]) context.stderr.write(`${warning}\n`)
   const out = flags.maybe('out')
   if (out !== undefined) writePlan(out, { desired, plan })
   if (!flags.on('quiet')) {

@@ -19,6 +19,7 @@ import {
 import { hiddenLine } from '../../line/hidden-line.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { openBackup, openFlags } from '../backup-file.ts'
+import { warnAboutLabels } from '../label-warnings.ts'
 import { retire } from '../retirement-wait.ts'
 import { backupCommand } from './backup.ts'
 import { caCommand } from './ca.ts'
@@ -104,6 +105,7 @@ async function init(context: Context, flags: Flags): Promise<void> {
     }
     throw error
   })
+  await warnAboutLabels(context, 'cluster', flags.list('label-add'))
   context.stdout.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`)
   await printJoinCommands(context, client, nodeId, ['worker'])
   context.stdout.write(
@@ -243,6 +245,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
     changedSwarmSpec(swarm.Spec, flags, swarm.TLSInfo?.TrustRoot),
   )
   context.stdout.write('Swarm updated.\n')
+  await warnAboutLabels(context, 'cluster', flags.list('label-add'))
   if (after.EncryptionConfig?.AutoLockManagers && !before.EncryptionConfig?.AutoLockManagers) {
     await printUnlockKey(context, client)
   }
@@ -414,7 +417,12 @@ export const swarmCommands: readonly Command[] = [
   swarmctl swarm update --label-add io.swarmctl.rebalance=on-join`,
     flags: [
       ...specFlags,
-      { name: 'label-rm', type: listType, help: 'Remove a label of the swarm' },
+      {
+        name: 'label-rm',
+        type: listType,
+        help: 'Remove a label of the swarm',
+        complete: { scope: 'cluster', withValues: false },
+      },
       { name: 'autolock', type: switchType, help: 'Change manager autolocking setting (true|false)' },
     ],
     operands: { min: 0, max: 0 },

@@ -1,0 +1,83 @@
+// Finds the setting that the author of an unknown label probably meant.
+
+import { suggestions } from '../../lib/suggest.ts'
+import { type Scope, SETTING_PREFIX, type Setting } from './setting.ts'
+import { fixedPart, SETTINGS, settingsNamed } from './table.ts'
+
+export interface Meant {
+  readonly label: string
+  readonly setting: Setting
+}
+
+interface Spelling {
+  readonly setting: Setting
+  readonly words: readonly string[]
+}
+
+const TOPIC_WORDS: readonly string[] = ['http', 'container']
+/** Our prefix with or without its first word, and with any separators. */
+const OWN_WORD = /^(?:[a-z]{1,3}[._-]?)?swarmctl[._-]?(.+)$/is
+/** The same with another word, which may be a slip. */
+const OTHER_WORD = /^(?:[a-z]{1,3}[._-])?([a-z]{7,10})[._-](.+)$/is
+/** The most words before the variable part of a family's label. */
+const MAX_FIXED_WORDS = 2
+
+/** What follows our prefix, however that is mistyped; undefined if the label has another prefix. */
+export function nameAfterPrefix(label: string): string | undefined {
+  const own = OWN_WORD.exec(label)?.[1]
+  if (own !== undefined) return own
+  const [, word = '', name] = OTHER_WORD.exec(label) ?? []
+  return suggestions(word, ['swarmctl']).length > 0 ? name : undefined
+}
+
+/** The setting may be one of another scope. */
+export function meantSetting(scope: Scope, label: string): Meant | undefined {
+  const name = nameAfterPrefix(label)
+  if (name === undefined) return undefined
+  // Where two settings have one spelling, the later one counts.
+  const rows = SETTINGS.filter(({ writer }) => !writer).sort(
+    (a, b) => Number(a.scopes.includes(scope)) - Number(b.scopes.includes(scope)),
+  )
+  const spellings = rows.flatMap((setting) => spellingsOf(setting).map((words) => ({ setting, words })))
+  const setting = nearest(
+    name,
+    spellings.filter((one) => !one.setting.pattern),
+  )
+  return setting
+    ? { label: setting.label, setting }
+    : meantMember(
+        name,
+        spellings.filter((one) => one.setting.pattern),
+      )
+}
+
+/** Compares only the fixed words of each family, and keeps the rest of the name. */
+function meantMember(name: string, families: readonly Spelling[]): Meant | undefined {
+  const typed = name.split('.')
+  for (let count = 1; count <= MAX_FIXED_WORDS; count++) {
+    const setting = nearest(
+      typed.slice(0, count).join(''),
+      families.filter(({ words }) => words.length === count),
+    )
+    if (!setting) continue
+    const label = fixedPart(setting) + typed.slice(count).join('.')
+    return { label: typed.length > count && settingsNamed(label).includes(setting) ? label : setting.label, setting }
+  }
+  return undefined
+}
+
+function nearest(name: string, spellings: readonly Spelling[]): Setting | undefined {
+  const byLetters = new Map(spellings.map(({ setting, words }) => [lettersOf(words.join('')), setting]))
+  const [letters = ''] = suggestions(lettersOf(name), byLetters.keys())
+  return byLetters.get(letters)
+}
+
+/** Users also leave out the word for the topic, and write `basic-auth` for `http.basic-auth`. */
+function spellingsOf(setting: Setting): readonly Spelling['words'][] {
+  const words = fixedPart(setting).slice(SETTING_PREFIX.length).split('.').filter(Boolean)
+  return words.length > 1 && TOPIC_WORDS.includes(words[0]!) ? [words, words.slice(1)] : [words]
+}
+
+function lettersOf(text: string): string {
+  return text.toLowerCase().replace(/[^a-z0-9]/g, '')
+}
