@@ -1,6 +1,5 @@
 // Generates the tables of docs/compose.md from the table of keys.
 
-import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
 import { fileShape } from '../../src/cli/compose/compose-keys.ts'
 import type { MapShape, Row, Shape, Use } from '../../src/cli/compose/shape.ts'
 import { groupBy } from '../../src/lib/group-by.ts'
@@ -56,14 +55,4 @@ function keyTable(): string {
   return table(['in', 'key', 'what happens'], lines)
 }
 
-function labelTable(): string {
-  const lines = CONTAINER_OPTIONS.map(({ label, help, format, needsHostAccess }) => [
-    code(label),
-    help,
-    format.accepted,
-    needsHostAccess === true ? 'yes' : needsHostAccess ? 'for what reaches the host' : '',
-  ])
-  return table(['label', 'what', 'value', 'needs host-access'], lines)
-}
-
-export const composeTables = (): DocTables => ({ keys: keyTable(), labels: labelTable() })
+export const composeTables = (): DocTables => ({ keys: keyTable() })

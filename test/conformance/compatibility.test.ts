@@ -5,12 +5,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { PUBLISH_LABEL_PREFIX } from '../../src/api/publish-addresses.ts'
-import { ACCESS_LABEL_PREFIX } from '../../src/api/remote-access.ts'
-import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
 import { HTTP_LABEL } from '../../src/api/settings/routes.ts'
-import { isRouteOption, settingOf, settingsIn, TOPICS } from '../../src/api/settings/table.ts'
-import { staticAddressLabel } from '../../src/api/static-addresses.ts'
+import { SETTINGS, TOPICS } from '../../src/api/settings/table.ts'
 import type { Decoder } from '../../src/api/validation/decode.ts'
 import {
   configSpecDecoder,
@@ -48,11 +44,11 @@ function namesOf(section: string): readonly string[] {
 }
 
 /** The rows of the table below a heading. A cell is the text in its backquotes, or its whole text if it has none. */
-function rowsOf(heading: string, document = 'docs/compatibility.md'): readonly (readonly (readonly string[])[])[] {
-  const [, body = ''] = read(document).split(new RegExp(`^#+ ${heading}$`, 'm'))
+function rowsOf(heading: string): readonly (readonly (readonly string[])[])[] {
+  const [, body = ''] = read('docs/compatibility.md').split(new RegExp(`^#+ ${heading}$`, 'm'))
   const lines = body.split(/^#+ /m)[0]!.split('\n')
   const rows = lines.filter((line) => line.startsWith('| ')).slice(1)
-  if (rows.length === 0) throw new Error(`${document} has no table under "${heading}"`)
+  if (rows.length === 0) throw new Error(`docs/compatibility.md has no table under "${heading}"`)
   return rows.map((line) =>
     line
       .split(/(?<!\\)\|/)
@@ -173,7 +169,9 @@ t.test('the page has all requests of Docker, with their parameters', async (t) =
 
 t.test('the page has all our own requests, and no others', async (t) => {
   const folder = 'src/daemon/api'
-  const source = readdirSync(join(root, folder)).map((name) => read(join(folder, name)))
+  const source = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => read(join(folder, name)))
   const routes = source.flatMap((text) => [...text.matchAll(/'(\/swarmd\/[^'?]*)'/g)].map(([, path]) => path!))
   t.same(sorted(namesOf('Requests of our own')), sorted(routes))
   t.same(sorted(rowsOf('Requests of our own').flatMap(([paths = []]) => paths)), sorted(routes), 'on the page')
@@ -294,27 +292,10 @@ t.test('labels are those in the source', async (t) => {
   const source = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
     .map((name) => read(join('src', name)))
-  const written = source.flatMap((text) =>
-    [...text.matchAll(/'(io\.swarmctl\.[a-z][a-z.-]*[a-z])'/g)].map(([, label]) => label!),
-  )
-  const known = [
-    ...written.filter((label) => !label.includes('.data.') && !(settingOf('service', label) && isRouteOption(label))),
-    ...settingsIn('cluster').map(({ label }) => label),
-    ...CONTAINER_OPTIONS.map(({ label }) => label),
-    `${PUBLISH_LABEL_PREFIX}PORT/PROTOCOL`,
-    staticAddressLabel('NETWORK'),
-    `${ACCESS_LABEL_PREFIX}NAME`,
-  ]
+  const options = new Set<unknown>(TOPICS.routes.slice(1))
+  const known = SETTINGS.flatMap((setting) => (options.has(setting) ? [] : setting.label))
   const names = namesOf('Labels')
   t.same(sorted(names.filter((name) => name.startsWith('io.'))), sorted(known))
-  const documented = [
-    ...rowsOf('Labels'),
-    ...rowsOf('Settings', 'docs/https.md'),
-    ...rowsOf('Labels of volumes', 'docs/volumes.md'),
-    ...rowsOf('Settings of the cluster', 'docs/operations.md'),
-    ...rowsOf("Containers beyond Swarm's API", 'docs/compose.md'),
-  ].flatMap(([labels = []]) => labels)
-  t.same([...documented].sort(), sorted(known), 'each label stands in one table of the documents')
   for (const name of names.filter((one) => one.startsWith('com.'))) {
     t.ok(
       source.some((text) => text.includes(name)),

@@ -80,7 +80,10 @@ t.test('a refused name is refused with the nearest one, unless it is stored alre
 
 t.test('completion offers the settings of the scope, and then their values', async (t) => {
   const offered = async (line: string) => (await run(`__complete ${line}`)).stdout.match(/^[^\t\n]+/gm)
-  t.same(await offered('service create --label io.swarmctl.http.tls-'), ['ca', 'name', 'verify'].map((name) => `io.swarmctl.http.tls-${name}=`))
+  t.same(
+    await offered('service create --label io.swarmctl.http.tls-'),
+    ['ca', 'name', 'verify'].map((name) => `io.swarmctl.http.tls-${name}=`),
+  )
   t.same(await offered('service create -l io.swarmctl.aff'), [
     'io.swarmctl.affinity=client',
     'io.swarmctl.affinity=none',
