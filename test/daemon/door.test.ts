@@ -12,7 +12,7 @@ import { callerHeader } from '../../src/daemon/api/door/caller-header.ts'
 import { noLeader } from '../../src/daemon/api/node-state.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { ask, speak } from '../support/api-client.ts'
+import { ask, open, speak } from '../support/api-client.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
 import { swarmctlAt } from '../support/people-api.ts'
 import { type ServedDoor, serveDoor, setUser } from '../support/served-door.ts'
@@ -89,9 +89,29 @@ t.test('a refusal names the user, the role, the action and the command that woul
 })
 
 t.test('case 1: a request that nobody has named is for admins', async (t) => {
-  await refuses(t, ['GET /plugins', 'POST /plugins/pull?remote=a', 'GET /images/json', 'GET /volumes', 'POST /new'])
+  await refuses(t, [
+    'GET /plugins',
+    'POST /plugins/pull?remote=a',
+    'GET /images/json',
+    'POST /volumes/create',
+    'POST /new',
+  ])
   const { leader } = await serveDoor(t)
   t.equal((await ask(leader.socket, 'GET', '/plugins')).status, 200, 'an admin reaches the engine')
+})
+
+t.test('case 1: a deployer reaches no network of the engine', async (t) => {
+  const door = await withUser(t)
+  for (const body of [
+    { Name: 'shop_a' },
+    { Name: 'shop_a', Driver: 'plugin', Scope: 'swarm' },
+    { Name: 'shop_a', Driver: 'overlay', ConfigOnly: true },
+  ]) {
+    t.equal((await ask(door.ci, 'POST', '/networks/create', { body })).status, 403, JSON.stringify(body))
+  }
+  for (const method of ['GET', 'DELETE']) t.equal((await ask(door.ci, method, '/networks/docker0')).status, 404, method)
+  t.equal((await ask(door.ci, 'GET', '/networks')).status, 200)
+  t.same(atEngines(door), [])
 })
 
 t.test('case 2: build sessions and gRPC are refused', async (t) => {
@@ -166,6 +186,21 @@ t.test('case 41: why, plans and the view of all nodes show nothing of another st
   for (const path of ['/containers/json?all=1', '/info'])
     t.notMatch((await ask(socket, 'GET', path)).text, /blog/, path)
   t.same(door.worker.received, [])
+})
+
+t.test('case 8: events of the engines and of other stacks do not arrive', async (t) => {
+  const door = await withUser(t)
+  for (const headers of [{}, { 'X-Swarmd-View': 'cluster' }]) {
+    const events = await open(door.ci, '/events', headers)
+    for (const stack of ['blog', 'shop']) {
+      const object = door.leader.cluster.store.byName('service', `${stack}_web`)!
+      const spec = { ...object.spec, Mode: { Replicated: { Replicas: object.meta.version } } }
+      door.leader.cluster.apply([{ kind: 'update', object: { ...object, spec }, expectedVersion: object.meta.version }])
+    }
+    t.notMatch(await events.until(/shop_web/), /blog/)
+    events.close()
+  }
+  t.same(atEngines(door), [])
 })
 
 t.test('case 9: the leader judges a forwarded request by its caller, whatever the client claims', async (t) => {

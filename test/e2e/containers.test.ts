@@ -245,6 +245,70 @@ t.test('a container that is killed through another node is replaced like any oth
   t.pass()
 })
 
+t.test(
+  'a deployer has exec, logs and stats of his task on another node, and nothing else of the engines',
+  async (t) => {
+    const own = ['--name', 'seen-shop_web', '--label', 'com.docker.stack.namespace=seen-shop']
+    await cluster.swarmctl(
+      leader,
+      'service',
+      'create',
+      ...own,
+      '--constraint',
+      `node.hostname==${leader.name}`,
+      'hello:1',
+    )
+    await cluster.swarmctl(leader, 'user', 'create', '--role', 'deployer', '--stack', 'seen-shop', 'seen-ci')
+    t.teardown(() => leader.swarmctl(['user', 'rm', 'seen-ci']))
+    const config = t.testdir({ 'config.json': JSON.stringify({ HttpHeaders: { 'X-Swarmd-As': 'seen-ci' } }) })
+    const asUser = (args: readonly string[], input = '') =>
+      follower.docker(['--config', config, ...args], { input, to: 'swarmd' })
+    const swarmctl = (...args: string[]) => follower.swarmctl(['--as', 'seen-ci', ...args])
+    const name = (await asUser(['ps', '--format', '{{.Names}}'])).stdout.trim()
+    t.match(name, /^seen-shop_web\.1\.\w+$/)
+    const script = 'cat; echo for the log > /proc/1/fd/1; exit 7'
+    t.match(await asUser(['exec', '-i', name, 'sh', '-c', script], 'typed\n'), { code: 7, stdout: 'typed\n' })
+    t.match((await asUser(['logs', name])).stdout, /^for the log$/m)
+    t.match(
+      (await asUser(['stats', '--no-stream', '--format', '{{.Name}} {{.PIDs}}'])).stdout,
+      new RegExp(`^${name} \\d+\n$`),
+    )
+    t.match((await swarmctl('logs', 'seen-shop_web')).stdout, /for the log$/m)
+    const steps = [
+      { size: [30, 91] },
+      { type: 'stty size\n', until: '30 91', again: true },
+      { type: 'exit 7\n', until: 'exit' },
+    ]
+    const shell = [
+      process.execPath,
+      swarmctlProgram,
+      '-H',
+      CLUSTER_SOCKET,
+      '--as',
+      'seen-ci',
+      'exec',
+      '-it',
+      'seen-shop_web',
+      'sh',
+    ]
+    t.match(await follower.exec(['python3', terminalProgram, JSON.stringify(steps), ...shell]), { stdout: /"code": 7/ })
+    t.match(await swarmctl('exec', '--privileged', name, 'true'), { code: 1, stderr: /only admins/ })
+
+    const id = (await asUser(['inspect', '--format', '{{.Config.Labels}}', name])).stdout
+    const taskLabel = `com.docker.swarm.task.id=${/task\.id:(\w+)/.exec(id)?.[1]}`
+    const twin = (
+      await follower.docker(['run', '-d', '--name', name, '--label', taskLabel, ...own.slice(2), 'hello:1'], {
+        to: 'engine',
+      })
+    ).stdout.trim()
+    t.teardown(() => follower.docker(['rm', '-f', twin], { to: 'engine' }))
+    for (const other of [twin, 'seen-plain', 'seen-one.1']) {
+      t.match(await swarmctl('exec', other, 'true'), { code: 1, stderr: /No such container/ }, other)
+    }
+    t.match((await asUser(['logs', name])).stdout, /for the log/, 'the name still means the task')
+  },
+)
+
 t.test('an image is copied to the nodes that lack it, without layers that they have', async (t) => {
   // a second layer on top of one that every engine has
   const made = await leader.docker(
