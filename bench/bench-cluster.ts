@@ -31,14 +31,18 @@ export class BenchCluster {
   /** the cluster's name in the table of results */
   readonly title: string
 
-  private constructor(lab: Lab, to: Target) {
+  private constructor(lab: Lab, to: Target, title: string) {
     this.lab = lab
     this.to = to
-    this.title = to === 'engine' ? 'Docker Swarm' : 'swarmctl'
+    this.title = title
   }
 
-  static async form(lab: Lab, to: Target): Promise<BenchCluster> {
-    const cluster = new BenchCluster(lab, to)
+  static async form(
+    lab: Lab,
+    to: Target,
+    title = to === 'engine' ? 'Docker Swarm' : 'swarmctl',
+  ): Promise<BenchCluster> {
+    const cluster = new BenchCluster(lab, to, title)
     const [first, ...others] = lab.hosts
     if (!first) throw new Error('the lab has no hosts')
     const own = (host: LabHost) => ({ ListenAddr: `0.0.0.0:${CONTROL_PORT}`, AdvertiseAddr: host.address })

@@ -8,6 +8,7 @@
  *   --no-docker   without the comparison
  *   --save        also keeps the results of a run that is quick, partial or without the comparison
  *   --swarmd FILE another build of swarmd
+ *   --against FILE compares with this build of swarmd instead of Docker's Swarm
  */
 import { parseArgs } from 'node:util'
 import { contained } from '../lab/contained.ts'
@@ -60,6 +61,7 @@ interface Options {
   readonly docker: boolean
   readonly save: boolean
   readonly swarmd: string | undefined
+  readonly against: string | undefined
 }
 
 function readOptions(): Options {
@@ -71,6 +73,7 @@ function readOptions(): Options {
       'no-docker': { type: 'boolean', default: false },
       save: { type: 'boolean', default: false },
       swarmd: { type: 'string' },
+      against: { type: 'string' },
     },
   })
   const names = MEASURES.map((measure) => measure.name)
@@ -78,7 +81,7 @@ function readOptions(): Options {
   if (unknown !== undefined) throw new Error(`--only ${unknown}: unknown measure; there are ${names.join(', ')}`)
   const runs = Number(values.runs ?? (values.quick ? 1 : 5))
   if (!Number.isInteger(runs) || runs < 1) throw new Error(`--runs ${values.runs}: expected a whole number from 1`)
-  const complete = !values.only && !values.quick && !values['no-docker']
+  const complete = !values.only && !values.quick && !values['no-docker'] && !values.against
   return {
     measures: MEASURES.filter(({ name, onlyIfNamed }) => values.only?.includes(name) ?? !onlyIfNamed),
     runs,
@@ -86,6 +89,7 @@ function readOptions(): Options {
     docker: !values['no-docker'],
     save: values.save || complete,
     swarmd: values.swarmd,
+    against: values.against,
   }
 }
 
@@ -99,7 +103,11 @@ async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
   say('two labs of 3 managers and 2 workers')
   const swarmd = options.swarmd ? { program: options.swarmd } : {}
   const ours = await BenchCluster.form(await lab(OURS, swarmd), 'swarmd')
-  const theirs = options.docker ? await BenchCluster.form(await lab(THEIRS, false), 'engine') : undefined
+  const theirs = options.against
+    ? await BenchCluster.form(await lab(THEIRS, { program: options.against }), 'swarmd', 'other build')
+    : options.docker
+      ? await BenchCluster.form(await lab(THEIRS, false), 'engine')
+      : undefined
   return { ours, theirs, swarmd, runs: options.runs, quick: options.quick, say: (line) => say(`  ${line}`) }
 }
 

@@ -24,7 +24,7 @@ export interface Figure {
 
 export interface Bench {
   readonly ours: BenchCluster
-  /** Docker's own Swarm mode; undefined with --no-docker */
+  /** Docker's own Swarm mode, or the build of --against; undefined with --no-docker */
   readonly theirs: BenchCluster | undefined
   /** how to start swarmd, for measures with a lab of their own */
   readonly swarmd: SwarmdOptions

@@ -10,6 +10,7 @@ import { removeServices, serviceSpec } from './services.ts'
 const CLIENTS = [1, 8, 32] as const
 const WARM_UP = [8, 1, 1, 32] as const
 const TARGETS: Readonly<Record<number, number>> = { 1: 2.5, 8: 7, 32: 10 }
+const TARGET_AGAINST_BUILD = 0.9
 
 interface Written {
   readonly perSecond: number
@@ -60,7 +61,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   }
   const figures = loads.flatMap(({ clients, perSecond, cpu }) => {
     const who = `${clients} client${clients > 1 ? 's' : ''}`
-    const target = TARGETS[clients]
+    const target = bench.theirs?.to === 'swarmd' ? TARGET_AGAINST_BUILD : TARGETS[clients]
     return [
       perSecond.figure(bench, {
         name: `services created, ${who}`,

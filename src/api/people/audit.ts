@@ -86,8 +86,8 @@ export function shortPath(path: string): string {
 
 /** Shortens the record until it has at most MAX_RECORD_BYTES. */
 export function storedRecord(record: AuditRecord): StoredRecord {
-  let json = asciiJson(record)
-  for (let most = 128; json.length > MAX_RECORD_BYTES; most >>= 1) json = asciiJson(shortened(record, most))
+  let json = fittingJson(record)
+  for (let most = 128; json === undefined; most >>= 1) json = fittingJson(shortened(record, most))
   const topic = record.Outcome !== 'done' ? 'refusal' : isRead(record) ? 'read' : record.Action
   return { user: record.User.slice(0, 128), topic, json }
 }
@@ -97,9 +97,11 @@ export function lineOf({ id, json }: IdentifiedRecord, members = ''): string {
   return `{${members}"ID":"${id}",${json.slice(1)}\n`
 }
 
-/** What users write must not act on a terminal, nor end a line for any reader. */
-function asciiJson(record: AuditRecord): string {
-  return JSON.stringify(record).replace(/[^ -~]+/g, escapeUnits)
+/** undefined if it is too long. It is ASCII, because what users write must not act on a terminal, nor end a line for any reader. */
+function fittingJson(record: AuditRecord): string | undefined {
+  const json = JSON.stringify(record)
+  const ascii = json.length > MAX_RECORD_BYTES ? json : json.replace(/[^ -~]+/g, escapeUnits)
+  return ascii.length > MAX_RECORD_BYTES ? undefined : ascii
 }
 
 /** Texts get shorter more slowly than lists, so that many fields do not cost the record its names. */

@@ -13,6 +13,7 @@ import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
 import { AuditFile } from '../audit/audit-file.ts'
 import { Recorder } from '../audit/recorder.ts'
+import { refusedConnection } from '../audit/refused-connection.ts'
 import { DOCKER_PLACES, type PluginPlaces } from '../plugins/find-plugin.ts'
 import { FORWARD_PREFIX } from './access/state-access.ts'
 import { apiRoutes } from './api-routes.ts'
@@ -127,11 +128,17 @@ export class ApiServer {
     const engines = new ClusterEngines(options.cluster, options.clock)
     this.#ownTasks = new OwnTasks(engines, options.clock)
     this.#clusterView = new ClusterView({ ...options, engines, events: this.#events, ownSocket: () => this.#ownSocket })
-    this.#listeners = new Listeners((socket, address, identity) => {
-      const from = address.kind === 'unix' ? address.path : (socket.remoteAddress ?? '')
-      const caller = { identity, from, node: this.#hostname }
-      this.#accept({ connection: socket, caller, via: 'client', seesCluster: address.clusterView === true })
-    })
+    this.#listeners = new Listeners(
+      (socket, address, identity) => {
+        const from = address.kind === 'unix' ? address.path : (socket.remoteAddress ?? '')
+        const caller = { identity, from, node: this.#hostname }
+        this.#accept({ connection: socket, caller, via: 'client', seesCluster: address.clusterView === true })
+      },
+      (socket, error) => {
+        const record = refusedConnection(error, socket.remoteAddress ?? '', this.#hostname, options.clock.wallMs())
+        if (record) this.#recorder.add(record)
+      },
+    )
     this.clusterChanged()
   }
 

@@ -40,19 +40,26 @@ export function auditedProposer(
   proposer: Proposer,
   { request, view, clock, applied }: AuditedProposerOptions,
 ): Proposer {
-  let proposals = 0
-  const nextId = (): string => {
-    const id = ++proposals === 1 ? request.id : `${request.id}.${proposals}`
-    return view.get('audit', id) ? nextId() : id
+  const taken = new Set<string>()
+  const freeId = (): string => {
+    let id = request.id
+    for (let number = 2; taken.has(id) || view.get('audit', id); number++) id = `${request.id}.${number}`
+    taken.add(id)
+    return id
   }
   return {
     propose: async (transaction) => {
       const done = doneRecord(request, changedObjects(view, transaction), clock.wallMs())
-      const record = { id: nextId(), ...storedRecord(done) }
+      const record = { id: freeId(), ...storedRecord(done) }
       const isStored = hasFeature(view.cluster(), 'people')
-      const index = await proposer.propose(isStored ? [...transaction, creationOf(record)] : transaction)
-      applied?.(record, isStored)
-      return index
+      try {
+        const index = await proposer.propose(isStored ? [...transaction, creationOf(record)] : transaction)
+        applied?.(record, isStored)
+        return index
+      } catch (error) {
+        taken.delete(record.id)
+        throw error
+      }
     },
   }
 }

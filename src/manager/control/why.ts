@@ -5,7 +5,8 @@ import type { WhyJson } from '../../api/why.ts'
 import { veiledAnswer } from '../people/scoped-view.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
-import type { WhyOptions } from './why-history.ts'
+import { changeEvents } from './why-changes.ts'
+import { newestEvents, type WhyOptions } from './why-history.ts'
 import { whyNode } from './why-node.ts'
 import { awaitsNode } from './why-placement.ts'
 import { whyService } from './why-service.ts'
@@ -20,7 +21,9 @@ export function needsMap(view: StoreView, subject: WhySubject): boolean {
 
 /** @param map of all nodes in the whole store, if `needsMap` returns true */
 export function why(view: StoreView, subject: WhySubject, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
-  return veiledAnswer(view, explanation(view, subject, map, options))
+  const answer = explanation(view, subject, map, options)
+  const events = [...changeEvents(view, subject, options.limit), ...answer.History]
+  return veiledAnswer(view, { ...answer, History: newestEvents(events, options.limit) })
 }
 
 function explanation(view: StoreView, subject: WhySubject, map: ClusterMap | undefined, options: WhyOptions): WhyJson {

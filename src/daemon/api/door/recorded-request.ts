@@ -24,8 +24,10 @@ const KEPT_PARAMETERS: ReadonlySet<string> = new Set([
 const IDLE = /^\/(?:containers|exec)\/.+\/(?:wait|resize)$/
 const ENGINE_OBJECT = /^\/(container|volume)s\/(?!(?:create|prune|json)$)([^/]+)/
 
-/** Refused requests are recorded too, whatever this returns. */
-export function isRecorded({ caller, method, target, name }: Arrival & NamedRequest): boolean {
+export function isRecorded({ caller, method, target, name }: Arrival & NamedRequest, isRefused: boolean): boolean {
+  // With each deployment, clients ask for the digests of images, and continue if they are refused.
+  if (method === 'GET' && target.path.startsWith('/distribution/')) return false
+  if (isRefused) return true
   if (caller.as !== undefined) return name.object !== 'api'
   if (name.recorded !== undefined) return name.recorded
   return method !== 'GET' && method !== 'HEAD' && name.action !== 'read' && !IDLE.test(target.path)

@@ -95,7 +95,7 @@ export class Trail {
     const status = outcome.kind === 'answered' ? outcome.status : httpStatus(outcome.error)
     if (this.#isLeaders || (status < 400 && this.#hasRecord) || this.#isRepeated(outcome)) return
     const isRefused = status === 401 || status === 403
-    if (!isRefused && !this.#hasRecord && !isRecorded(this.#request)) return
+    if (!this.#hasRecord && !isRecorded(this.#request, isRefused)) return
     const Reason = outcome.kind === 'answered' ? `status ${status}` : reasonOf(outcome.error)
     const record: AuditRecord =
       status < 400 ? this.#record() : { ...this.#record(), Outcome: isRefused ? 'refused' : 'failed', Reason }

@@ -1,13 +1,13 @@
 // Checks clients that use the API over TCP, if swarmd serves TLS without certificate files. The cluster's CA then creates all certificates,
 // and the store lists the valid ones. When one is revoked or expires, its clients are disconnected.
 
-import { constants, type X509Certificate } from 'node:crypto'
+import { constants, X509Certificate } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { TLSSocket, TlsOptions } from 'node:tls'
 import type { Identity } from '../../../api/people/caller.ts'
 import { realClock } from '../../../lib/awake-clock.ts'
 import { type Clock, sleep, type Timer } from '../../../lib/clock.ts'
-import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import { CodedError } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { Random } from '../../../lib/random.ts'
 import { createKey, publicKeyOf } from '../../../lib/x509.ts'
@@ -16,7 +16,7 @@ import { accessName, createApiCertificate } from '../../../manager/ca/access-cer
 import { certLifeMs } from '../../../manager/ca/create-cluster.ts'
 import { trustOf } from '../../../manager/ca/root-rotation.ts'
 import { contextHosts } from '../../../manager/control/remote-access.ts'
-import { rightsOf } from '../../../manager/people/rights-of.ts'
+import { forbidden, rightsOf } from '../../../manager/people/rights-of.ts'
 import { allUsers } from '../../../manager/people/users.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { machineAddresses } from '../../addresses.ts'
@@ -119,10 +119,11 @@ export class AccessGuard implements ConnectionGuard {
     const certificate = socket.getPeerX509Certificate()
     const problem = this.#problem(socket, certificate)
     if (problem !== undefined || !certificate) {
-      log.info({ remoteAddress: socket.remoteAddress, reason: problem }, 'refused an API client')
+      log.info({ remoteAddress: socket.remoteAddress, reason: problem?.message }, 'refused an API client')
       const timer = clock.setTimer(REFUSED_MS, () => socket.destroy())
       socket.once('close', () => timer.cancel())
-      throw new CodedError('FORBIDDEN', problem ?? '')
+      const details = { ...problem?.details, user: certificate && this.#provenName(certificate) }
+      throw new CodedError('FORBIDDEN', problem?.message ?? '', { details })
     }
     this.#live.set(socket, { certificate, timer: this.#atExpiry(certificate) })
     socket.once('close', () => {
@@ -167,7 +168,7 @@ export class AccessGuard implements ConnectionGuard {
       const problem = this.#problem(socket, certificate)
       if (problem === undefined) continue
       this.#options.log.info(
-        { remoteAddress: socket.remoteAddress, reason: problem },
+        { remoteAddress: socket.remoteAddress, reason: problem.message },
         'closed an API connection, because its client lost access',
       )
       socket.destroy()
@@ -185,15 +186,31 @@ export class AccessGuard implements ConnectionGuard {
     })
   }
 
+  /** Anybody can write a user's name into a certificate, so it counts only with a root's signature. The certificate may have expired. */
+  #provenName(certificate: X509Certificate): string | undefined {
+    const cluster = this.#view()?.cluster()
+    if (!cluster) return undefined
+    const isSigned = trustOf(cluster).rootsPem.some((pem) => certificate.verify(new X509Certificate(pem).publicKey))
+    return isSigned ? accessName(certificate, cluster.id) : undefined
+  }
+
   /** @returns why the client is refused, or undefined if it is accepted */
-  #problem(socket: TLSSocket, certificate: X509Certificate | undefined): string | undefined {
+  #problem(socket: TLSSocket, certificate: X509Certificate | undefined): CodedError | undefined {
     const view = this.#view()
     const cluster = view?.cluster()
-    if (!view || !cluster) return 'this machine is not a manager of the cluster any more'
-    if (!certificate) return 'a certificate is necessary: "swarmctl context export NAME" on a manager makes one'
+    if (!view || !cluster) return forbidden('no-manager', 'this machine is not a manager of the cluster any more')
+    if (!certificate) {
+      return forbidden(
+        'no-certificate',
+        'a certificate is necessary: "swarmctl context export NAME" on a manager makes one',
+      )
+    }
     const name = accessName(certificate, cluster.id)
     if (name === undefined) {
-      return 'the certificate is not one for this API: "swarmctl context export NAME" on a manager makes a new one'
+      return forbidden(
+        'foreign-certificate',
+        'the certificate is not one for this API: "swarmctl context export NAME" on a manager makes a new one',
+      )
     }
     try {
       rightsOf(
@@ -202,9 +219,11 @@ export class AccessGuard implements ConnectionGuard {
         this.#options.clock.wallMs(),
       )
     } catch (error) {
-      return errorMessage(error)
+      if (error instanceof CodedError) return error
+      throw error
     }
-    return socket.authorized ? undefined : `the certificate of "${name}" is not signed by the cluster's root`
+    if (socket.authorized) return undefined
+    return forbidden('foreign-certificate', `the certificate of "${name}" is not signed by the cluster's root`)
   }
 }
 

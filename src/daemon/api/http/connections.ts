@@ -15,7 +15,10 @@ export interface ConnectionGuard {
    * be closed.
    */
   credentials(): TlsOptions | undefined
-  /** Resolves with who the client is. Rejects if he may not use the API; the client receives the error's message. */
+  /**
+   * Resolves with who the client is. Rejects if he may not use the API; the client receives the error's message.
+   * The audit log takes `rule` and `user` from the error's details.
+   */
   admit(socket: TLSSocket): Promise<Identity>
 }
 
@@ -57,13 +60,18 @@ export function parseListenAddress(text: string): ListenAddress {
 
 type Accept = (socket: Socket, address: ListenAddress, identity: Identity) => void
 
+type Refused = (socket: Socket, error: unknown) => void
+
 export class Listeners {
   readonly #accept: Accept
+  readonly #refused: Refused
   readonly #servers: { readonly server: Server; readonly address: ListenAddress }[] = []
   readonly #sockets = new Set<Socket>()
 
-  constructor(accept: Accept) {
+  /** @param refused hears of each client that a guard has turned away */
+  constructor(accept: Accept, refused: Refused = () => {}) {
     this.#accept = accept
+    this.#refused = refused
   }
 
   /**
@@ -82,7 +90,7 @@ export class Listeners {
       tls === undefined
         ? createServer(options, accept)
         : 'admit' in tls
-          ? guardedServer(options, tls, accept)
+          ? guardedServer(options, tls, accept, this.#refused)
           : createTlsServer({ ...options, ...tls }, accept)
     // `close` must also end connections that are refused or never finish their handshake.
     server.on('connection', (socket: Socket) => {
@@ -133,13 +141,17 @@ function guardedServer(
   options: TlsOptions,
   guard: ConnectionGuard,
   accept: (socket: Socket, identity: Identity) => void,
+  refused: Refused,
 ): Server {
   const server = createTlsServer({ ...options, requestCert: true, rejectUnauthorized: false }, (socket) => {
     socket.on('error', () => {})
     guard.admit(socket).then(
       (identity) => accept(socket, identity),
-      // HTTP clients read a response only after they have sent a request, so the refusal waits for the request.
-      (error: unknown) => socket.once('data', () => refuseRaw(socket, error)),
+      (error: unknown) => {
+        refused(socket, error)
+        // HTTP clients read a response only after they have sent a request, so the refusal waits for the request.
+        socket.once('data', () => refuseRaw(socket, error))
+      },
     )
   })
   let current: TlsOptions | undefined

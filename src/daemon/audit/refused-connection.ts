@@ -1,0 +1,22 @@
+// The record of a client that was turned away before its first request, because of its certificate.
+
+import { type AuditRecord, UNKNOWN_USER } from '../../api/people/audit.ts'
+import { formatTime } from '../../lib/clock.ts'
+import { CodedError } from '../../lib/errors.ts'
+
+/** @returns undefined if the connection has ended for another reason */
+export function refusedConnection(error: unknown, From: string, Node: string, wallMs: number): AuditRecord | undefined {
+  if (!(error instanceof CodedError) || error.code !== 'FORBIDDEN') return undefined
+  const { user, rule } = error.details
+  return {
+    Time: formatTime(wallMs),
+    User: typeof user === 'string' ? user : UNKNOWN_USER,
+    From,
+    Node,
+    Action: 'read',
+    Request: 'connect',
+    Objects: [],
+    Outcome: 'refused',
+    Reason: typeof rule === 'string' ? rule : error.code,
+  }
+}
