@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { ADMIN, type Rights } from '../../src/api/people/rights.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { callerHeader } from '../../src/daemon/api/door/caller-header.ts'
 import { noLeader } from '../../src/daemon/api/node-state.ts'
@@ -402,6 +403,19 @@ for (const [change, rights] of Object.entries({
     t.ok(await echoes(others), 'another user’s stream stays')
   })
 }
+
+t.test('case 31: a service that moves to another stack takes the streams of its tasks along', async (t) => {
+  const { leader, ci } = await withUser(t, DEPLOYER, stoppedClock())
+  const streams = [
+    await execStream(ci),
+    await stream(ci, 'GET /containers/shop_web/logs'),
+    await stream(ci, 'GET /containers/shop_web/stats'),
+  ]
+  const service = leader.cluster.store.byName('service', 'shop_web')!
+  const object = { ...service, spec: { ...service.spec, Labels: { [STACK_LABEL]: 'blog' } } }
+  leader.cluster.apply([{ kind: 'update', object, expectedVersion: service.meta.version }])
+  await t.resolves(Promise.all(streams.map(({ closed }) => closed)))
+})
 
 t.test('case 31: a new right leaves an exec open, and applies to the next request of an open connection', async (t) => {
   const { leader, ci } = await withUser(t, DEPLOYER, stoppedClock())

@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import t, { type Test } from 'tap'
+import { LIMITS } from '../../src/api/limits.ts'
 import type { Stack } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/people/rights.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
@@ -176,6 +177,7 @@ t.test('case 11: an empty, a chunked and a huge body are judged as they would be
   t.same(await create({ body: { Cmd: ['sh'] }, headers }), { Cmd: ['sh'] })
   t.equal(await create({ body: { Privileged: true }, headers }), 403)
   t.equal(await create({ raw: `{"Cmd":["sh"],${' '.repeat(1100 * 1024)}"Privileged":true}` }), 403)
+  t.equal(await create({ raw: `{"Cmd":["sh"]}${' '.repeat(LIMITS.requestBytes)}` }), 413)
   const { ci, newExec, received } = await withUser(t)
   const id = await newExec()
   for (const framing of [

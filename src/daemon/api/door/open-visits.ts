@@ -1,5 +1,6 @@
 // Ends the open requests of callers who have lost a right: streams of logs and events, execs, uploads.
 
+import { isDeepStrictEqual } from 'node:util'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
@@ -16,9 +17,6 @@ export interface OpenVisitsOptions {
 
 /** A certificate expires, and a manager is cut off, without any change in the store. */
 const LOOK_MS = 2_000
-
-/** The kinds from which rights follow, and the stack of a task. */
-const DECIDING: ReadonlySet<StoreEvent['objectKind']> = new Set(['user', 'stack', 'service', 'cluster'])
 
 export class OpenVisits {
   readonly #options: OpenVisitsOptions
@@ -59,7 +57,7 @@ export class OpenVisits {
     if (state.kind !== 'manager' || state.view === this.#source?.view || this.#closed.signal.aborted) return
     this.#source?.stop()
     const stop = state.subscribe((events) => {
-      if (events.some(({ objectKind }) => DECIDING.has(objectKind))) this.#end((visit) => visit.confirm())
+      if (events.some(mayChangeRights)) this.#end((visit) => visit.confirm())
     })
     this.#source = { view: state.view, stop }
   }
@@ -94,4 +92,10 @@ export class OpenVisits {
       if (connection.destroyed) this.#open.delete(visit)
     }
   }
+}
+
+/** The labels of a service name its stack, and the role of its Docker socket. Its other changes are frequent, and wait for the next look. */
+function mayChangeRights({ objectKind, old, new: next }: StoreEvent): boolean {
+  if (old?.kind === 'service') return next?.kind !== 'service' || !isDeepStrictEqual(old.spec.Labels, next.spec.Labels)
+  return objectKind === 'user' || objectKind === 'stack' || objectKind === 'cluster'
 }
