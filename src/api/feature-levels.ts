@@ -40,6 +40,8 @@ export const LEVELS = {
   acmeChoice: 8,
   /** Users, roles, exceptions of stacks and the audit log. An older manager would serve everybody as an admin. */
   people: 9,
+  /** durations such as `7d` in labels */
+  days: 9,
 } as const
 export type Feature = keyof typeof LEVELS
 

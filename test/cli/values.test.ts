@@ -37,6 +37,9 @@ t.test('Go durations are read in nanoseconds', async (t) => {
     ['.5s', 5e8],
     ['1h2m3.004s', 3723004000000],
     ['2160h', 7776000e9],
+    ['90d', 7776000e9],
+    ['1d12h', 129600e9],
+    ['1w', 604800e9],
   ]
   for (const [text, nanoseconds] of table) t.equal(parseDuration(text), nanoseconds, text)
   for (const text of ['', '5', 's', '1x', '1.s.', '--1s', '1s2'])

@@ -1,5 +1,7 @@
 // What it takes to set a label: a role, the right to what it names, and a feature level.
 
+import { hasDays } from '../../lib/go-text/units.ts'
+import { LEVELS } from '../feature-levels.ts'
 import type { Role } from '../people/rights.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { type Reference, type Scope, validValue } from './setting.ts'
@@ -51,8 +53,12 @@ export function levelFor(
   const setting = settingOf(scope, label)
   if (!setting) return undefined
   const { level, newerValues } = setting
-  const value = newerValues && validValue(setting, label, text)
   const what = `label ${label}`
+  // In a setting that is a name, `7d` stays text.
+  if (hasDays(text) && typeof validValue(setting, label, text) === 'number') {
+    return { level: Math.max(level, LEVELS.days), what: `${what} with days or weeks` }
+  }
+  const value = newerValues && validValue(setting, label, text)
   return value !== undefined && newerValues?.has(value, text)
     ? { level: newerValues.level, what: newerValues.name ?? what }
     : { level, what }

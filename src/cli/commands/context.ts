@@ -186,7 +186,7 @@ export const contextCommands: readonly Command[] = [
       {
         name: 'expiry',
         type: durationType,
-        help: 'How long the certificate is valid (ns|us|ms|s|m|h)',
+        help: 'How long the certificate is valid (m|h|d)',
         shownDefault: "as nodes' certificates",
       },
       { name: 'renew', type: switchType, help: 'Replace the certificate that NAME has, which ends at once' },

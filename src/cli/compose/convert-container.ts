@@ -8,7 +8,7 @@ import type { Labels, MountSpec } from '../../api/spec.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { parseBytes, parseLongDuration } from '../../lib/go-text/units.ts'
+import { parseBytes, parseDuration } from '../../lib/go-text/units.ts'
 import { readText } from '../line/text-file.ts'
 import { compact, located } from './fields.ts'
 import type { DependencyModel, DeviceRequestModel, Dictionary, ServiceModel, Texts } from './model.ts'
@@ -117,7 +117,7 @@ function microseconds(
 ): string | undefined {
   const text = service[key]
   if (!text || /^-?[0-9]+$/.test(text)) return text
-  return String(Math.trunc(atKey(service, key, () => parseLongDuration(text)) / 1000))
+  return String(Math.trunc(atKey(service, key, () => parseDuration(text)) / 1000))
 }
 
 /**

@@ -1,7 +1,7 @@
 // Reads single values of a checked file. A missing key and null both give undefined.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { parseBytes, parseLongDuration } from '../../lib/go-text/units.ts'
+import { parseBytes, parseDuration } from '../../lib/go-text/units.ts'
 import type { Dictionary, Environment, Texts } from './model.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
 import { parse as splitWords } from './shell-words.ts'
@@ -82,7 +82,7 @@ export function command(map: MapNode | undefined, key: string): Texts | undefine
 
 export function duration(map: MapNode | undefined, key: string): number | undefined {
   const node = given(map, key)
-  return node && located(node, () => parseLongDuration(textOf(node)))
+  return node && located(node, () => parseDuration(textOf(node)))
 }
 
 export function bytes(map: MapNode | undefined, key: string): number | undefined {

@@ -3,7 +3,7 @@
 
 import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { parseLongDuration } from '../../lib/go-text/units.ts'
+import { parseDuration } from '../../lib/go-text/units.ts'
 import { didYouMean } from '../../lib/suggest.ts'
 import { countPorts } from '../commands/service/ports.ts'
 import { ComposeError, field, isNull, type MapNode, type Node, type Position, scalarText } from './node.ts'
@@ -101,7 +101,7 @@ function checkScalar(node: Node, shape: ScalarShape): readonly string[] {
   const text = scalarText(node)
   if (shape.format) {
     try {
-      if (shape.format === 'duration') parseLongDuration(text)
+      if (shape.format === 'duration') parseDuration(text)
       else checkPort(text)
     } catch (error) {
       if (!(error instanceof ValueError)) throw error

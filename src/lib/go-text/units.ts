@@ -13,23 +13,18 @@ const NANOSECONDS: Readonly<Record<string, bigint>> = {
   s: 1_000_000_000n,
   m: 60_000_000_000n,
   h: 3_600_000_000_000n,
+  d: 86_400_000_000_000n,
+  w: 604_800_000_000_000n,
 }
-const WITH_DAYS = { ...NANOSECONDS, d: 86_400_000_000_000n, w: 604_800_000_000_000n }
 /** Digits of a number, and the largest exponent. Converting millions of digits would take seconds. */
 const LONGEST_NUMBER = 100
 const MAX_INT64 = 2n ** 63n - 1n
 
-/** Parses a Go duration ("1h30m", "-1.5s", "0") into nanoseconds. @throws {ValueError} with Go's text */
+/**
+ * Parses a Go duration ("1h30m", "-1.5s", "0") into nanoseconds. Unlike Go, and like Compose, it takes days and weeks ("1w2d").
+ * @throws {ValueError} with Go's text
+ */
 export function parseDuration(text: string): number {
-  return parseWithUnits(text, NANOSECONDS)
-}
-
-/** Like `parseDuration`, but also with days and weeks ("1w2d"), as in Compose files. */
-export function parseLongDuration(text: string): number {
-  return parseWithUnits(text, WITH_DAYS)
-}
-
-function parseWithUnits(text: string, units: typeof NANOSECONDS): number {
   const invalid = () => new ValueError(`time: invalid duration ${quote(text)}`)
   const signed = /^[+-]/.test(text)
   let rest = signed ? text.slice(1) : text
@@ -44,7 +39,7 @@ function parseWithUnits(text: string, units: typeof NANOSECONDS): number {
     rest = rest.slice(number[0].length)
     const unit = /^[^0-9.]*/.exec(rest)![0]
     if (unit === '') throw new ValueError(`time: missing unit in duration ${quote(text)}`)
-    const scale = Object.hasOwn(units, unit) ? units[unit] : undefined
+    const scale = Object.hasOwn(NANOSECONDS, unit) ? NANOSECONDS[unit] : undefined
     if (scale === undefined) throw new ValueError(`time: unknown unit ${quote(unit)} in duration ${quote(text)}`)
     rest = rest.slice(unit.length)
     total += BigInt(whole || '0') * scale
@@ -54,7 +49,12 @@ function parseWithUnits(text: string, units: typeof NANOSECONDS): number {
   return Number(text.startsWith('-') ? -total : total)
 }
 
-/** Parses a Go duration into milliseconds. Returns undefined for a negative duration and for any other text. */
+/** Whether the text is a duration with days or weeks, which Go and older versions of swarmd refuse. */
+export function hasDays(text: string): boolean {
+  return /[dw]/.test(text) && durationMs(text) !== undefined
+}
+
+/** Parses a duration into milliseconds. Returns undefined for a negative duration and for any other text. */
 export function durationMs(text: string): number | undefined {
   // An absent label is the usual case, and an error costs a stack trace.
   if (text === '' || text.startsWith('-')) return undefined

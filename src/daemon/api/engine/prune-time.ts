@@ -2,7 +2,7 @@
 
 import { refusal } from '../../../api/validation/refusal.ts'
 import { parseTime } from '../../../lib/clock.ts'
-import { durationMs } from '../../../lib/go-text/units.ts'
+import { durationMs, hasDays } from '../../../lib/go-text/units.ts'
 
 const DATE = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2}(\.\d+)?)?)?(Z|[+-]\d{2}:\d{2})?$/
 
@@ -12,7 +12,8 @@ const DATE = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2}(\.\d+)?)?)?(Z|[+-]\d{2}:\d{
  */
 export function parsePruneTime(text: string, nowMs: number): number {
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000
-  const agoMs = durationMs(text)
+  // The engine gets the same filter, and knows no days.
+  const agoMs = hasDays(text) ? undefined : durationMs(text)
   if (agoMs !== undefined) return nowMs - agoMs
   const timeMs = DATE.test(text) ? parseTime(text) : Number.NaN
   if (Number.isNaN(timeMs)) throw refusal(`failed to parse value as time or duration: ${JSON.stringify(text)}`)
