@@ -126,6 +126,7 @@ export class ClusterNode {
       },
       endedTasks: () => dataPlane.endedTasks(),
       dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
+      ...(options.roleSockets && { roleSockets: options.roleSockets }),
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.
       ...(engineAddress.kind === 'unix' && { plugins: () => drivers.list() }),
     })

@@ -7,6 +7,7 @@ import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
 import type { SocketSource } from '../worker/docker/container-body.ts'
+import type { RoleSockets } from '../worker/docker/role-sockets.ts'
 import type { RequestHandler } from './control-port.ts'
 import type { DiskWatch } from './disk/disk-watch.ts'
 
@@ -16,6 +17,7 @@ export interface Machine {
   readonly engine: string
   /** swarmd's own socket; a container that mounts the engine's socket gets this one instead */
   readonly dockerSocket: () => Promise<SocketSource>
+  readonly roleSockets?: RoleSockets
   readonly dataPlane: DataPlane & WitnessControl
   readonly disk: DiskWatch
   /** Adds this machine's labels and generic resources to the engine's description. */

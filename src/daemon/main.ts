@@ -1,6 +1,6 @@
 // The program swarmd: reads its flags, creates and connects its components, and stops cleanly on SIGINT and SIGTERM.
 
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { NodeDescription } from '../api/spec.ts'
 import { AwakeClock } from '../lib/awake-clock.ts'
@@ -13,6 +13,7 @@ import { CONTROL_FILE } from '../overlay/control/control-protocol.ts'
 import { NetClient } from '../overlay/control/net-client.ts'
 import { buildOf } from '../overlay/process/build-of.ts'
 import { hostRoutes } from '../overlay/report/host-facts.ts'
+import { RoleSockets } from '../worker/docker/role-sockets.ts'
 import { TaskSocket } from '../worker/docker/task-socket.ts'
 import { joinHostPort } from './addresses.ts'
 import { ApiServer } from './api/api-server.ts'
@@ -126,8 +127,18 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   const random = new SystemRandom()
   const engineAddress = parseEngineAddress(options.engine)
   const taskSocket = new TaskSocket({
-    execRoot: options.execRoot,
+    directory: join(options.execRoot, 'task-socket'),
     listen: async (path) => void (await server.listen({ kind: 'unix', path })),
+    log,
+  })
+  const roleSockets = new RoleSockets({
+    execRoot: options.execRoot,
+    adminSockets: [engineAddress, ...options.hosts].flatMap((address) => (address.kind === 'unix' ? address.path : [])),
+    listen: async (path, identity) => {
+      await server.listen({ kind: 'unix', path, identity })
+      await chmod(path, 0o666)
+      return () => server.stopListening(path)
+    },
     log,
   })
   const dataPlane = newDataPlane(options, clock, log)
@@ -149,6 +160,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     engine: options.engine,
     defaultAdvertiseAddress: options.defaultAdvertiseAddress,
     dockerSocket: () => taskSocket.source(),
+    roleSockets,
     hostRoutes,
     describe: describer(options),
     servesMetrics: options.metricsAddress !== undefined,
@@ -213,6 +225,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     }
     await listen(server, { kind: 'unix', path: join(options.execRoot, 'cluster.sock'), clusterView: true }, group, log)
     await taskSocket.renew()
+    await roleSockets.renew()
     const refusedLate = Promise.resolve(refused).then(() => new Promise<never>(() => {}))
     const signal = await Promise.race([stopped, swarmd.fatal, refusedLate])
     log.info({ signal }, 'stopping')

@@ -1,6 +1,7 @@
 // Swarm's limits for a service's spec, with Swarm's error texts. Checks that need the store are elsewhere: names and
 // ports that are in use, and secrets that must exist.
 
+import { socketRoleProblem } from '../people/socket-checks.ts'
 import { serviceLabelProblem } from '../service-labels.ts'
 import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../spec.ts'
 import { volumeLabelProblem } from '../volumes/labels.ts'
@@ -72,7 +73,10 @@ function validateCredentialSpec(task: TaskSpec): void {
  */
 export function validateServiceSpec(spec: ServiceSpec, trial: Trial = {}): void {
   validateDnsName(spec.Name)
-  const problem = serviceLabelProblem(spec.Labels, trial.before?.Labels) ?? volumeLabelProblem(spec, trial.before)
+  const problem =
+    serviceLabelProblem(spec.Labels, trial.before?.Labels) ??
+    volumeLabelProblem(spec, trial.before) ??
+    socketRoleProblem(spec, trial.before)
   if (problem !== undefined) throw invalidArgument(problem)
   validateTask(spec, trial)
   const isJob = spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined

@@ -160,6 +160,10 @@ export class ApiServer {
     return port
   }
 
+  stopListening(path: string): void {
+    this.#listeners.stop(path)
+  }
+
   #remoteAddress(nodeAddress: string): string | undefined {
     if (!this.#guarded) return undefined
     const { host, port } = this.#guarded

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../api/container-labels.ts'
 import type { Config, Network, Secret, Service } from '../../api/objects.ts'
+import { socketRoleProblem } from '../../api/people/socket-checks.ts'
 import { serviceLabelProblem } from '../../api/service-labels.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../api/settings/warnings.ts'
 import type { Annotations, ServiceSpec } from '../../api/spec.ts'
@@ -131,6 +132,7 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
     serviceLabelProblem(spec.Labels, current?.spec.Labels) ??
     (isKnown ? undefined : containerOptionsProblem(view, spec)) ??
     volumeLabelProblem(spec, current?.spec) ??
+    socketRoleProblem(spec, current?.spec) ??
     addressLabelsProblem(view, spec, current)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
 }

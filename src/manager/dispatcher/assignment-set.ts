@@ -5,6 +5,8 @@ import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
+import { hasSocketRole } from '../../api/people/socket-checks.ts'
+import { SOCKET_ROLE_LABEL } from '../../api/people/socket-role.ts'
 import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
@@ -71,6 +73,20 @@ function withoutAddressed(assigned: Assigned, featureLevel: number): Assigned {
     addressesOfPort(serviceLabels, port).length === 0
   if (!endpoint || endpoint.ports.every(keep)) return assigned
   return { kind: 'task', task: { ...task, endpoint: { ...endpoint, ports: endpoint.ports.filter(keep) } } }
+}
+
+/**
+ * An older worker would give a task with a role the socket of an admin. So it gets a mount that no engine can make, and whose path tells
+ * the user why the task is rejected.
+ */
+function refusingUnknownRole(assigned: Assigned, featureLevel: number): Assigned {
+  if (assigned.kind !== 'task' || featureLevel >= LEVELS.people) return assigned
+  const { task } = assigned
+  if (!hasSocketRole(task.serviceLabels)) return assigned
+  const container = task.spec.ContainerSpec
+  const Source = `/proc/upgrade-swarmd-on-this-node-for-${SOCKET_ROLE_LABEL}`
+  const Mounts = [...(container?.Mounts ?? []), { Type: 'bind' as const, Source, Target: '/refused' }]
+  return { kind: 'task', task: { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } } }
 }
 
 /** Loads the object with this key, and a version text that changes when the node must receive the object again. */
@@ -168,7 +184,7 @@ export class AssignmentSet {
     const loaded = load(view, this.#secrets, key)
     if (!loaded || this.#sent.get(text)?.version === loaded.version) return
     this.#sent.set(text, { key, version: loaded.version })
-    set.push(withoutAddressed(loaded.assigned, this.#featureLevel))
+    set.push(refusingUnknownRole(withoutAddressed(loaded.assigned, this.#featureLevel), this.#featureLevel))
   }
 
   /** Stores what a task needs now, and returns the keys that it does not need any more. */

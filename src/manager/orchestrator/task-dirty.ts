@@ -2,6 +2,7 @@
 
 import { sameContainerOptions } from '../../api/container-labels.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
+import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { sameHostAddresses } from '../../api/publish-addresses.ts'
 import type { TaskSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -52,6 +53,8 @@ function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
   // The proxy cannot reach a task from before the service's first route.
   if (httpRole && !task.httpRole) return 'other'
   if (!sameContainerOptions(spec.Labels, task.serviceLabels)) return 'other'
+  // A running container keeps its socket. Which role that socket has is read at each request.
+  if (hasSocketRole(spec.Labels) !== hasSocketRole(task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
   const wanted = spec.TaskTemplate ?? {}
   if (specsEqual(wanted, task.spec)) return specsEqual(spec.EndpointSpec, task.endpoint?.spec) ? 'none' : 'other'

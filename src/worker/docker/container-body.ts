@@ -1,6 +1,7 @@
 // Turns a task into the body of POST /containers/create, as Swarm does.
 
 import { type Task, taskName } from '../../api/objects.ts'
+import { hasSocketRole, isSocketMount } from '../../api/people/socket-checks.ts'
 import { addressesHere, addressesOfPort, type NodeAddress, portName } from '../../api/publish-addresses.ts'
 import type {
   ContainerSpec,
@@ -108,7 +109,7 @@ export function containerBody(order: TaskOrder, options: ContainerBodyOptions): 
       GroupAdd: spec.Groups,
       PortBindings:
         published.length > 0 ? undefined : portBindings(ports, task.serviceLabels, options.hostAddresses ?? []),
-      Mounts: mounts(options),
+      Mounts: mounts(options, hasSocketRole(task.serviceLabels) ? isSocketMount : isEngineSocket),
       Binds: labelledBinds(options),
       ReadonlyRootfs: spec.ReadOnly,
       Isolation: spec.Isolation,
@@ -257,10 +258,13 @@ function canBeBind({ target }: FileMount): boolean {
   return !target.includes(':')
 }
 
-function mounts({ spec, files, needsLabels, dockerSocket }: ContainerBodyOptions): readonly unknown[] {
+function mounts(
+  { spec, files, needsLabels, dockerSocket }: ContainerBodyOptions,
+  isReplaced: (mount: MountSpec) => boolean,
+): readonly unknown[] {
   const asked = (spec.Mounts ?? []).map((mount: MountSpec) => {
     const type = mount.Type ?? 'volume'
-    const socket = isEngineSocket(mount) ? dockerSocket : undefined
+    const socket = isReplaced(mount) ? dockerSocket : undefined
     return compact({
       Type: type,
       Source: socket?.path ?? mount.Source,

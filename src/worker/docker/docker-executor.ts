@@ -2,6 +2,7 @@
 
 import type { LogOptions } from '../../api/dispatcher.ts'
 import { type Network, type Task, taskName } from '../../api/objects.ts'
+import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
@@ -50,6 +51,7 @@ import { listens } from './listens.ts'
 import { LocalNetworks } from './local-networks.ts'
 import { NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
+import type { RoleSockets } from './role-sockets.ts'
 import { TaskFiles } from './task-files.ts'
 import {
   type ContainerNetworks,
@@ -73,6 +75,8 @@ export interface DockerExecutorOptions {
   readonly log: Log
   /** Returns the socket for a new container that binds /var/run/docker.sock; undefined: the engine's own socket. */
   readonly dockerSocket?: () => Promise<SocketSource | undefined>
+  /** undefined: tasks with a role for the Docker socket are refused */
+  readonly roleSockets?: Pick<RoleSockets, 'source' | 'remove' | 'sweep'>
   /** the data plane of this node; undefined: tasks on cluster networks are refused */
   readonly dataPlane?: Pick<DataPlane, 'facts'>
   /** plugins that the engine can use but does not list */
@@ -193,7 +197,7 @@ export class DockerExecutor implements Executor {
     } catch (error) {
       this.#forget(task.id)
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
-      await this.#files.remove(task.id)
+      await this.#removeFiles(task.id)
       const message = errorMessage(error)
       const isMissing = pullProblem !== '' && message.startsWith('No such image')
       throw taskFailed(isMissing ? `${pullProblem} (${message})` : message, error)
@@ -222,7 +226,7 @@ export class DockerExecutor implements Executor {
     const files = [...(await this.#files.write(order, spec, security))]
     if (task.httpRole === 'proxy')
       files.push(await proxyFolder(this.#files, task.id, security), await tableMount(this.#files, task.id, security))
-    const dockerSocket = bindsEngineSocket(spec) ? await this.#options.dockerSocket?.() : undefined
+    const dockerSocket = await this.#dockerSocket(task, spec)
     const several = apiRank(await this.#engine.apiVersion()) >= apiRank(SEVERAL_NETWORKS_API)
     const all = networks ? (several ? networks.endpoints : withSiblings(networks)) : []
     const atOnce = several ? all : all.slice(0, 1)
@@ -248,6 +252,13 @@ export class DockerExecutor implements Executor {
         await this.#networkFiles.name(task.id, spec, networks, containerId.slice(0, HOSTNAME_LENGTH))
     }
     return this.#tracker.created(task.id, containerId)
+  }
+
+  async #dockerSocket(task: Task, spec: ContainerSpec): Promise<SocketSource | undefined> {
+    const { dockerSocket, roleSockets } = this.#options
+    if (!hasSocketRole(task.serviceLabels)) return bindsEngineSocket(spec) ? dockerSocket?.() : undefined
+    if (!roleSockets) throw taskFailed('this node has no Docker sockets with a role')
+    return roleSockets.source(task, spec)
   }
 
   /** Creates a task's container. @returns the new container's id, or the state of the existing container */
@@ -376,7 +387,12 @@ export class DockerExecutor implements Executor {
     this.#tracker.removed(containerId)
     this.#forget(taskId)
     this.#passwords.close(taskId)
+    await this.#removeFiles(taskId)
+  }
+
+  async #removeFiles(taskId: string): Promise<void> {
     await this.#files.remove(taskId)
+    await this.#options.roleSockets?.remove(taskId)
   }
 
   logs({ containerId }: ObservedContainer, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array> {
@@ -467,8 +483,9 @@ export class DockerExecutor implements Executor {
     return holdConnections({ ...this.#options, sandbox, signal }, () => loadConfig(this.#files, taskId, config, signal))
   }
 
-  sweep(exists: (taskId: string) => boolean): Promise<void> {
-    return this.#files.sweep(exists)
+  async sweep(exists: (taskId: string) => boolean): Promise<void> {
+    await this.#files.sweep(exists)
+    await this.#options.roleSockets?.sweep(exists)
   }
 
   /** Call this after the last task was removed: deletes everything that this executor has left on the machine. */
@@ -476,6 +493,7 @@ export class DockerExecutor implements Executor {
     this.#sweepTimer?.cancel()
     await this.#networks.removeAll()
     await this.#files.unmount()
+    await this.#options.roleSockets?.sweep(() => false)
     this.#engine.close()
   }
 

@@ -16,8 +16,8 @@ const run = promisify(execFile)
 const MOUNT_POINT_FIELD = 4
 
 export interface TaskSocketOptions {
-  /** directory for runtime state; the engine must see it at the same path */
-  readonly execRoot: string
+  /** for this socket alone; the engine must see it at the same path */
+  readonly directory: string
   /** Serves the Docker API on a unix socket. */
   readonly listen: (path: string) => Promise<void>
   readonly log: Log
@@ -84,7 +84,7 @@ export class TaskSocket {
 
   /** Creates the directory. Returns its path without symbolic links, as /proc/self/mountinfo shows it. */
   async #directory(): Promise<string> {
-    const directory = join(this.#options.execRoot, 'task-socket')
+    const { directory } = this.#options
     await mkdir(directory, { recursive: true, mode: 0o755 })
     return realpath(directory)
   }

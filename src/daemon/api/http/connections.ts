@@ -118,6 +118,12 @@ export class Listeners {
     return typeof bound === 'object' && bound !== null ? bound.port : undefined
   }
 
+  /** Stops listening on one unix socket. Its connections end with their clients. */
+  stop(path: string): void {
+    const at = this.#servers.findIndex(({ address }) => address.kind === 'unix' && address.path === path)
+    if (at >= 0) this.#servers.splice(at, 1)[0]?.server.close()
+  }
+
   /** Stops listening and drops every connection. */
   async close(): Promise<void> {
     const closing = this.#servers.splice(0).map(async ({ server }) => {

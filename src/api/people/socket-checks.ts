@@ -1,0 +1,90 @@
+// Which tasks get a socket with a role, and what would lead them past it. A task without a role is an admin, so every doubt is a refusal.
+
+import { posix } from 'node:path'
+import { suggestions } from '../../lib/suggest.ts'
+import { nameAfterPrefix } from '../settings/meant-setting.ts'
+import type { Labels, MountSpec, ServiceSpec } from '../spec.ts'
+import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, socketRights } from './socket-role.ts'
+
+const LABELS = [SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL]
+const NAMES = LABELS.map((label) => label.replace('io.swarmctl.', ''))
+const FAMILY = /^(?:task.)?(?:docker.?)?socket[._-]/i
+
+/** The API of a node, at its default paths. */
+const SOCKETS = ['/run/docker.sock', '/run/swarmd/swarmd.sock']
+const SOCKET_PLACES = ['/run/docker.sock', '/run/swarmd', '/var/run']
+
+/** Whether the service's tasks get a socket of their own. An invalid label counts too: that socket then allows nothing. */
+export function hasSocketRole(labels: Labels | undefined): boolean {
+  return LABELS.some((label) => labels?.[label] !== undefined)
+}
+
+/** Whether a task with a role gets its own socket in place of this mount. Any spelling of the path counts. */
+export function isSocketMount({ Type, Source = '' }: MountSpec): boolean {
+  return Type === 'bind' && SOCKETS.includes(plainPath(Source))
+}
+
+/** The paths of the node that the other mounts show. */
+export function otherHostPaths(mounts: readonly MountSpec[]): readonly string[] {
+  return mounts
+    .filter((mount) => !isSocketMount(mount))
+    .map(
+      ({ Type, Source, VolumeOptions }) =>
+        (Type === 'bind' ? Source : VolumeOptions?.DriverConfig?.Options?.device) ?? '',
+    )
+    .filter((path) => path.startsWith('/'))
+}
+
+/** Whether one of two normalized paths is the other, or lies in it. */
+export function overlaps(a: string, b: string): boolean {
+  const within = (inner: string, outer: string): boolean => `${inner}/`.startsWith(outer === '/' ? outer : `${outer}/`)
+  return within(a, b) || within(b, a)
+}
+
+export function bypassText(path: string): string {
+  return `the mount of ${path} would give the task a socket without its role: remove it, or bind a narrower path`
+}
+
+/** Why the role would not do what the author of the spec expects; undefined if it would, or if he wants none. */
+export function socketRoleProblem(
+  { Labels = {}, TaskTemplate }: ServiceSpec,
+  before?: ServiceSpec,
+): string | undefined {
+  const { Labels: ofContainers = {}, Mounts = [] } = TaskTemplate?.ContainerSpec ?? {}
+  // A label that another version has stored blocks no update.
+  const meant = (labels: Labels, stored: Labels = {}): readonly string[] =>
+    Object.keys(labels).filter((label) => !Object.hasOwn(stored, label) && meansRole(label))
+  const misplaced = meant(ofContainers, before?.TaskTemplate?.ContainerSpec?.Labels).find(
+    (label) => !Object.hasOwn(Labels, label),
+  )
+  if (misplaced) return `label ${misplaced}: set it on the service (deploy.labels), not on its containers`
+  const mistyped = meant(Labels, before?.Labels).find((label) => !LABELS.includes(label))
+  if (mistyped) return `label ${mistyped}: there is no such label; the Docker socket has ${LABELS.join(' and ')}`
+  if (!hasSocketRole(Labels)) return undefined
+  if (!socketRights(Labels))
+    return `label ${SOCKET_STACKS_LABEL}: it needs ${SOCKET_ROLE_LABEL} with a role below admin`
+  const bypass = otherHostPaths(Mounts).find(showsSocket)
+  if (bypass) return `label ${SOCKET_ROLE_LABEL}: ${bypassText(bypass)}`
+  return Mounts.some(isSocketMount)
+    ? undefined
+    : `label ${SOCKET_ROLE_LABEL}: the service does not bind /var/run/docker.sock`
+}
+
+function meansRole(label: string): boolean {
+  const name = nameAfterPrefix(label)
+  return (
+    name !== undefined && (FAMILY.test(name) || (name.length > 'docker'.length && suggestions(name, NAMES).length > 0))
+  )
+}
+
+function showsSocket(path: string): boolean {
+  return SOCKET_PLACES.some((place) => overlaps(plainPath(path), place))
+}
+
+/** /var/run is a link to /run. */
+function plainPath(path: string): string {
+  return posix
+    .normalize(path)
+    .replace(/(.)\/$/, '$1')
+    .replace(/^\/var\/run(?=\/|$)/, '/run')
+}

@@ -1,0 +1,99 @@
+// The role of a service's tasks on the Docker socket: which specs are accepted, and what the socket then allows.
+
+import t from 'tap'
+import type { Service } from '../../src/api/objects.ts'
+import { SOCKET_ROLE_LABEL as ROLE, SOCKET_STACKS_LABEL as STACKS } from '../../src/api/people/socket-role.ts'
+import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { DirtyTasks } from '../../src/manager/orchestrator/task-dirty.ts'
+import { containerBody } from '../../src/worker/docker/container-body.ts'
+import { aService, aTask } from '../support/objects.ts'
+import { peopleApi } from '../support/people-api.ts'
+
+const api = await peopleApi(t)
+const { admin, cluster } = api
+const bind = (Source: string): MountSpec => ({ Type: 'bind', Source, Target: `/at${Source.length}` })
+const SOCKET = bind('/var/run/docker.sock')
+const VIEWER = { [ROLE]: 'viewer' }
+
+function spec(Labels: Labels, Mounts: readonly MountSpec[] = [SOCKET], ofContainers: Labels = {}): ServiceSpec {
+  return { Name: 'traefik', Labels, TaskTemplate: { ContainerSpec: { Image: 'x', Mounts, Labels: ofContainers } } }
+}
+
+t.test('case 39: a spec whose tasks would stay admins against its intent is refused', async (t) => {
+  const volume: MountSpec = {
+    Type: 'volume',
+    Target: '/v',
+    VolumeOptions: { DriverConfig: { Name: 'local', Options: { type: 'none', o: 'bind', device: '/run' } } },
+  }
+  const refusals: readonly (readonly [ServiceSpec, RegExp])[] = [
+    [spec({ [ROLE]: 'veiwer' }), /must be viewer, operator, deployer or admin/],
+    [spec({ [ROLE]: '' }), /must be viewer/],
+    [spec({ ...VIEWER, [STACKS]: '' }), /invalid stack name ""/],
+    [spec({ [STACKS]: 'shop' }), /it needs io.swarmctl.docker-socket.role/],
+    [spec({ [ROLE]: 'admin', [STACKS]: 'shop' }), /with a role below admin/],
+    [spec({}, [SOCKET], VIEWER), /set it on the service \(deploy.labels\)/],
+    [spec(VIEWER, [bind('/srv/link')]), /does not bind \/var\/run\/docker.sock/],
+    [spec(VIEWER, [SOCKET, volume]), /the mount of \/run would give/],
+    ...['/', '/var', '/var/run/', '/run', '/etc/../run/swarmd/cluster.sock'].map(
+      (path) => [spec(VIEWER, [SOCKET, bind(path)]), /a socket without its role/] as const,
+    ),
+    ...[
+      'io.swarmctl.docker-socket.rol',
+      'io.swarmctl.docker-socket-role',
+      'io.swarmctl.task-docker-socket.role',
+      'io.swarmctl.socket.role',
+      'io.swarmctl.docker-socket',
+      'io.swarmctl.dokcer-socket.role',
+      'io.swarmclt.docker-socket.role',
+      'swarmctl.docker-socket.role',
+      ROLE.toUpperCase(),
+    ].map((label) => [spec({ [label]: 'viewer' }), /there is no such label/] as const),
+  ]
+  for (const [body, message] of refusals) {
+    t.match(await admin.ask('POST', '/services/create', { body }), { status: 400, message }, JSON.stringify(body))
+  }
+  t.equal(cluster.store.count('service'), 0)
+})
+
+t.test('case 39: every spelling of the socket is replaced in a task with a role', async (t) => {
+  const paths = ['//var/run/docker.sock', '/run/./docker.sock', '/var/run/docker.sock/', '/run/swarmd/swarmd.sock']
+  const order = { task: aTask('a', 's', { serviceLabels: VIEWER }) } as Parameters<typeof containerBody>[0]
+  const options = {
+    spec: { Image: 'x', Mounts: paths.map(bind) },
+    files: [],
+    dockerSocket: { path: '/own', isShared: false },
+  }
+  t.has(containerBody(order, options), { HostConfig: { Mounts: paths.map(() => ({ Source: '/own' })) } })
+})
+
+t.test('case 39: the socket has the rights that the labels give now, and none without them', async (t) => {
+  await admin.ask('POST', '/services/create', { body: spec(VIEWER, [SOCKET, bind('/var/log')]) })
+  const stored = (): Service => cluster.store.byName('service', 'traefik')!
+  const task = await api.clientFor({ kind: 'service', name: 'traefik', serviceId: stored().id })
+  const relabel = (Labels: Labels) =>
+    cluster.apply([
+      { kind: 'update', object: { ...stored(), spec: spec(Labels) }, expectedVersion: stored().meta.version },
+    ])
+  const whoami = () => task.ask('GET', '/swarmd/whoami')
+  t.match(await whoami(), { json: { Kind: 'service', Role: 'viewer', AllStacks: true } })
+  t.match(await task.ask('POST', '/containers/create', { body: {} }), { status: 403 })
+  relabel({ [ROLE]: 'operator', [STACKS]: 'shop, blog' })
+  t.match(await whoami(), { json: { Role: 'operator', AllStacks: false, Stacks: ['shop', 'blog'] } })
+  // as another version may have stored them
+  for (const labels of [{}, { [ROLE]: 'root' }, { [STACKS]: 'shop' }, { ...VIEWER, [STACKS]: '' }]) {
+    relabel(labels)
+    t.match(await whoami(), { status: 403 }, JSON.stringify(labels))
+  }
+  await admin.ask('DELETE', '/services/traefik')
+  await admin.ask('POST', '/services/create', { body: spec({ [ROLE]: 'admin' }) })
+  t.match(await whoami(), { status: 403 }, 'a new service of the same name')
+})
+
+t.test('tasks are replaced when their service gains or loses a role, not when it changes', async (t) => {
+  const isDirty = (before: Labels, after: Labels): boolean => {
+    const service = aService('s', { spec: spec(after), specVersion: 2 })
+    const task = aTask('a', 's', { spec: service.spec.TaskTemplate ?? {}, specVersion: 1, serviceLabels: before })
+    return new DirtyTasks(service).has(task, undefined)
+  }
+  t.same([isDirty({}, VIEWER), isDirty(VIEWER, {}), isDirty(VIEWER, { [ROLE]: 'operator' })], [true, true, false])
+})
