@@ -114,6 +114,7 @@ lab_programs() {
   fi
   if [ -n "$soak" ]; then
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
+    from_conda prometheus 2.34.0 "the test of its discovery through a socket with a role is skipped"
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
   fi
   if [ "${1-}" = --bench ]; then

@@ -1,0 +1,72 @@
+// An access that version 0.2.0 exported works on this version: with the disk of its manager, and after a restore of its backup. The
+// files are beside the project, or in the folder STORED.
+
+import { X509Certificate } from 'node:crypto'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { Lab } from '../../lab/lab.ts'
+import { swarmctlProgram } from '../../lab/lab-host.ts'
+import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
+import { must } from '../../lab/run.ts'
+import { readTar } from '../../src/lib/read-tar.ts'
+import { waitFor } from '../e2e/support/wait-for.ts'
+
+const DEADLINE_MS = 120_000
+const TLS = { args: ['--tlsverify', '--host=tcp://0.0.0.0:2376'], env: { DOCKER_CERT_PATH: '/nonexistent' } }
+
+const stored = (file: string): string =>
+  join(process.env.STORED ?? join(projectRoot, '../shared/stored'), `57b85b2${file}`)
+const contextFile = stored('-alice.dockercontext')
+if (!existsSync(contextFile)) {
+  t.plan(0, 'the files of version 0.2.0 are not beside the project')
+  process.exit(0)
+}
+const pem = (await readTar(readFileSync(contextFile))).find((file) => file.name.endsWith('cert.pem'))?.data
+const { validFrom, validTo } = new X509Certificate(pem ?? '')
+if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo)) {
+  t.plan(0, `the stored certificate is valid from ${validFrom} to ${validTo} only`)
+  process.exit(0)
+}
+
+// A lab's subnet follows from its name. This one gives n1 the address of the stored manager.
+const name = 'e2ekept109'
+const dir = defaultLabDir(name)
+t.setTimeout(900_000)
+t.teardown(() => Lab.down({ name, dir }))
+const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: false, swarmd: false })
+const n1 = lab.host('n1')
+const laptop = (...argv: readonly string[]) =>
+  lab.client(['env', '-u', 'DOCKER_HOST', `DOCKER_CONFIG=${join(dir, 'laptop')}`, ...argv])
+await laptop('docker', 'context', 'import', 'prod', contextFile)
+
+async function aliceIsAdmin(t: Test): Promise<void> {
+  const swarm = async () =>
+    (await n1.exec(['curl', '-sf', '--unix-socket', n1.paths.swarmdSocket, 'http://x/swarm'])).stdout
+  await waitFor(
+    'her label is converted',
+    async () => /^(?!.*swarmctl-access).*JoinTokens/.test(await swarm()),
+    DEADLINE_MS,
+  )
+  t.match(await laptop('docker', '--context=prod', 'service', 'ls'), { code: 0, stdout: /shop_a/ })
+  t.match(await laptop(process.execPath, swarmctlProgram, '--context=prod', 'user', 'ls'), {
+    stdout: /\nalice +admin +\(all\) +yes +until 2031-12-25 /,
+  })
+}
+
+t.test('on the disk of its manager', async (t) => {
+  t.setTimeout(300_000)
+  await must(['tar', '-xzf', stored('-manager.tgz'), '-C', n1.paths.dir])
+  await n1.startSwarmd(TLS)
+  await aliceIsAdmin(t)
+})
+
+t.test('after a restore of its backup', async (t) => {
+  t.setTimeout(300_000)
+  await n1.swarmctl(['swarm', 'leave', '--force'])
+  const passphrase = join(dir, 'passphrase')
+  writeFileSync(passphrase, 'kept')
+  const restore = ['swarm', 'init', '--from-backup', stored('.backup'), '--passphrase-file', passphrase]
+  t.match(await n1.swarmctl(restore), { code: 0 })
+  await aliceIsAdmin(t)
+})
