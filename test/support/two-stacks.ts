@@ -63,6 +63,7 @@ export function stackObjects(stack: 'shop' | 'blog', nodeId: string): readonly S
     previousSpec: specOf(stack, `old${ENVIRONMENT}`),
     httpRole: 'backend',
     endpoint: { spec: {}, ports: [], virtualIps: [{ networkId, address: `${net}.2/24` }] },
+    updateStatus: { State: 'paused', Message: `update paused: the task blog_web.1 has ${ENVIRONMENT}` },
     registryAuth: CREDENTIAL,
     previousRegistryAuth: CREDENTIAL,
     problem: {
@@ -114,6 +115,7 @@ export function stackObjects(stack: 'shop' | 'blog', nodeId: string): readonly S
       copies: [],
       leftBehind: [],
       copyRequests: [],
+      problem: { action: 'copy', nodeId: '', message: `the copy hook in web ended with 1: ${CREDENTIAL}`, at: '' },
     },
     {
       kind: 'certificate',

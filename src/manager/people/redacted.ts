@@ -94,7 +94,7 @@ function node(stored: Node): Node {
 }
 
 function service(stored: Service, rights: Rights): Service {
-  const { spec, previousSpec, problem, rebalance } = stored
+  const { spec, previousSpec, problem, rebalance, updateStatus } = stored
   const shown = (text: string): string => withoutValues(text, spec, rights)
   return {
     ...stored,
@@ -102,6 +102,7 @@ function service(stored: Service, rights: Rights): Service {
     previousSpec: previousSpec && shownSpec(previousSpec, rights),
     registryAuth: '',
     previousRegistryAuth: '',
+    ...(updateStatus?.Message && { updateStatus: { ...updateStatus, Message: shown(updateStatus.Message) } }),
     ...(problem && { problem: { ...problem, message: shown(problem.message) } }),
     ...(rebalance && { rebalance: { ...rebalance, message: shown(rebalance.message) } }),
   }
@@ -154,8 +155,10 @@ function certificate(stored: Certificate): Certificate {
   }
 }
 
-function volume(stored: Volume): Volume {
-  return { ...stored, spec: withShownLabels(stored.spec) }
+function volume(stored: Volume, rights: Rights): Volume {
+  const { spec, problem } = stored
+  const message = withoutValues(problem?.message ?? '', {}, rights)
+  return { ...stored, spec: withShownLabels(spec), problem: problem && { ...problem, message } }
 }
 
 function withShownLabels<T extends Annotations>(spec: T): T {

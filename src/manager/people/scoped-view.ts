@@ -214,7 +214,16 @@ function withoutOthers(view: StoreView, rights: Rights, object: StoreObject): St
   if (rights.stacks === undefined) return object
   const shown = (text: string): string => veil(view, rights, text)
   const withShown = <T extends { readonly message: string }>(one: T): T => ({ ...one, message: shown(one.message) })
-  if (object.kind === 'service' && object.problem) return { ...object, problem: withShown(object.problem) }
+  if (object.kind === 'service') {
+    const { problem, updateStatus } = object
+    const Message = updateStatus?.Message && shown(updateStatus.Message)
+    if (!problem && Message === updateStatus?.Message) return object
+    return {
+      ...object,
+      ...(problem && { problem: withShown(problem) }),
+      ...(Message && { updateStatus: { ...updateStatus, Message } }),
+    }
+  }
   if (object.kind === 'task' && (object.status.error || object.volumeNotice)) {
     const { status, volumeNotice } = object
     return {

@@ -6,12 +6,15 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { ClusterEvent } from '../control/events.ts'
 import type { StoreView } from '../store/types.ts'
 import { veiled } from './scoped-view.ts'
-import { shownOrderText } from './shown-texts.ts'
+import { shownOrderText, withoutValues } from './shown-texts.ts'
 
 /** An event outlives its object, so it keeps the stack that the object had. */
 export interface OwnedEvent extends ClusterEvent {
   readonly owner: Pick<StoreObject, 'kind' | 'id'> & { readonly stack: string | undefined }
 }
+
+/** the attributes that say more than the object's name and state */
+const TEXTS: ReadonlySet<string> = new Set(['error', 'issuer', 'choices', 'from'])
 
 export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreObject): OwnedEvent {
   const labels =
@@ -31,8 +34,8 @@ export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreOb
 export function shownEvent(view: StoreView, rights: Rights, { owner, ...event }: OwnedEvent): ClusterEvent | undefined {
   if (owner.kind !== 'node' && !sees(rights, owner.stack) && !view.get(owner.kind, owner.id)) return undefined
   const shown = ([name, value]: readonly [string, string]): readonly [string, string] => {
-    const text = owner.kind === 'certificate' ? shownOrderText(value) : value
-    return [name, name === 'error' || name === 'choices' || name === 'from' ? veiled(view, text) : text]
+    if (!TEXTS.has(name)) return [name, value]
+    return [name, veiled(view, owner.kind === 'certificate' ? shownOrderText(value) : withoutValues(value, {}, rights))]
   }
   return { ...event, attributes: Object.fromEntries(Object.entries(event.attributes).map(shown)) }
 }

@@ -1,4 +1,4 @@
-// Takes hidden values out of texts that may quote them: the errors of engines, templates, proxies and ACME orders.
+// Takes hidden values out of texts that may quote them: the errors of engines, templates, hooks and ACME orders.
 
 import type { Rights } from '../../api/people/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -15,6 +15,7 @@ export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): 
   let shown = text.replace(seesEnvironment(rights) ? TEMPLATE_ERROR.secret : TEMPLATE_ERROR.any, `$1: ${HIDDEN}`)
   for (const value of hiddenValues(spec, rights))
     if (value.length >= TELLING_LENGTH) shown = shown.replaceAll(value, HIDDEN)
+  shown = shown.replace(/(the copy hook in [^:]*): .*/s, `$1: ${HIDDEN}`)
   // The engine repeats mount options in another order.
   return shown.replace(/\b(pass(?:word|wd)?|secret|token)=[^\s,]+/gi, `$1=${HIDDEN}`)
 }
