@@ -1,7 +1,7 @@
 // Sends HTTP requests to a unix socket like Docker's clients, and replaces the engine behind swarmd if no real one is needed.
 
 import { once } from 'node:events'
-import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import { type Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'
 
 export interface Answer {
@@ -18,6 +18,8 @@ export interface Asked {
   readonly body?: unknown
   readonly raw?: string | Buffer
   readonly headers?: Readonly<Record<string, string>>
+  /** default: a connection of its own */
+  readonly agent?: Agent
 }
 
 export async function ask(socketPath: string, method: string, path: string, asked: Asked = {}): Promise<Answer> {
@@ -26,7 +28,7 @@ export async function ask(socketPath: string, method: string, path: string, aske
     socketPath,
     method,
     path,
-    agent: false,
+    agent: asked.agent ?? false,
     headers: { ...(body === undefined ? {} : { 'content-type': 'application/json' }), ...asked.headers },
   })
   outgoing.end(body)
