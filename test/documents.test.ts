@@ -8,6 +8,8 @@ import { globalFlags } from '../src/cli/line/global-flags.ts'
 import { parse } from '../src/cli/line/parse.ts'
 import { groups, topCommands } from '../src/cli/line/registry.ts'
 import { errorMessage } from '../src/lib/errors.ts'
+import { commandReference } from './support/command-reference.ts'
+import { tutorialSteps } from './support/tutorial.ts'
 
 const ROOT = process.cwd()
 const documents = [
@@ -102,7 +104,8 @@ t.test('every command of swarmctl in the documents exists, with its flags', asyn
   for (const document of documents) {
     const text = readFileSync(join(ROOT, document), 'utf8')
     const blocks = [...text.matchAll(/^ *```sh\n([\s\S]*?)^ *```/gm)].map(([, block = '']) => block)
-    const examples = blocks.join('\n').replaceAll('\\\n', ' ').split('\n').flatMap(swarmctlCommands)
+    const typed = tutorialSteps(text).flatMap((step) => (step.kind === 'command' ? [step.line] : []))
+    const examples = [...blocks, ...typed].join('\n').replaceAll('\\\n', ' ').split('\n').flatMap(swarmctlCommands)
     const mentions = [...text.matchAll(/`(swarmctl [^`…[|]+)`/g)].flatMap(([, line = '']) => swarmctlCommands(line))
     counts.examples += examples.length
     counts.mentions += mentions.length
@@ -120,4 +123,8 @@ t.test('every command of swarmctl in the documents exists, with its flags', asyn
     }
   }
   t.ok(counts.examples > 30 && counts.mentions > 20, JSON.stringify(counts))
+})
+
+t.test('the reference of commands is current', async (t) => {
+  t.equal(readFileSync(join(ROOT, 'docs/commands.md'), 'utf8'), await commandReference(), '"make docs" writes it')
 })

@@ -1,0 +1,20 @@
+// The parts of the tutorial's test that need no hosts. documents.test.ts checks its commands, and soak/tutorial.test.ts runs them.
+
+import { readFileSync } from 'node:fs'
+import t from 'tap'
+import { isShownOutput, tutorialSteps } from './support/tutorial.ts'
+
+t.test('every prompt, stack file and power switch of the page becomes a step', async (t) => {
+  const page = readFileSync('docs/tutorial.md', 'utf8')
+  const steps = tutorialSteps(page)
+  t.equal(steps.length, page.match(/^(?:n\d\$ |```yaml|<!-- )/gm)?.length)
+  t.match(steps[0], { host: 'n1', line: 'swarmctl swarm init', output: /^Swarm initialized.*\n…\n$/ })
+})
+
+t.test('an output may differ in ids, times and the lines that the page leaves out, and in nothing else', async (t) => {
+  const shown = 'eyhylkf66dyk   web   3/3   2027-03-26\n…\ndone (1)\n'
+  t.ok(isShownOutput(shown, 'oxfsgprs6wuh  web  3/3  2030-01-01  \none\ntwo\ndone (1)\n'))
+  t.notOk(isShownOutput(shown, 'oxfsgprs6wuh  web  2/3  2030-01-01\ndone (1)\n'))
+  t.notOk(isShownOutput(shown, 'oxfsgprs6wuh  web  3/3  2030-01-01\ndone (1)\nan error\n'))
+  t.notOk(isShownOutput('', 'a warning\n'))
+})
