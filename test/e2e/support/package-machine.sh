@@ -21,7 +21,9 @@ wait_for() {
 if [ "${1-}" = --bare ]; then
   shift
   apt-get update -qq
-  apt-get install -y -q --no-install-recommends ./older.deb docker.io busybox-static curl rpm >/dev/null
+  needed=(docker.io busybox-static curl)
+  [[ $* != *rpm* ]] || needed+=(rpm)
+  apt-get install -y -q --no-install-recommends ./older.deb "${needed[@]}" >/dev/null
   fact 'apt installs the package and what it needs'
   dpkg --purge swarmctl >/dev/null
 fi

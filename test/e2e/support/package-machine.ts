@@ -1,9 +1,11 @@
 /** Runs package-machine.sh with the packages of dist/packages, on the "machine" of lab/enter-root.sh whose files are in `root`. */
-import { cpSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { freemem, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { removeCgroups } from '../../../lab/cgroups.ts'
 import { projectRoot } from '../../../lab/layout.ts'
-import { run } from '../../../lab/run.ts'
+import { must, run } from '../../../lab/run.ts'
+import type { TestFile } from './shared-lab.ts'
 
 export interface PackageTrial {
   /** What went well, in its own words. */
@@ -14,6 +16,23 @@ export interface PackageTrial {
 
 /** For packages that this machine can run. */
 export const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch
+
+const MEMORY_BYTES = 8 * 2 ** 30
+
+/**
+ * A path for the files of a new machine, which are removed after the test. They are in memory if there is enough, because dpkg waits for
+ * the disk after each package.
+ */
+export async function machineRoot(t: Pick<TestFile, 'teardown'>): Promise<string> {
+  const folder = mkdtempSync(join(tmpdir(), 'fresh-'))
+  const inMemory = freemem() > MEMORY_BYTES
+  if (inMemory) await must(['mount', '-t', 'tmpfs', '-o', `size=${MEMORY_BYTES}`, 'fresh', folder])
+  t.teardown(async () => {
+    if (inMemory) await must(['umount', '--lazy', folder])
+    rmSync(folder, { recursive: true, force: true })
+  })
+  return join(folder, 'root')
+}
 
 /** @param older the .deb that is upgraded from */
 export async function tryPackages(
