@@ -10,6 +10,7 @@ import { callApi } from '../../lab/engine-api.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { type RunResult, run } from '../../lab/run.ts'
 import { isModern, NEWEST_DOCKER, OLDEST_DOCKER } from '../support/docker-clients.ts'
+import { variants } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { listingsAgree } from './support/listings.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -104,10 +105,10 @@ t.test('a service with all options shows a progress bar until it runs', async (t
 
 t.test('either client can list, update, roll back, scale and remove the service on either manager', async (t) => {
   const image = async () => (await curl(third, 7100)).split(' ')[1]
-  for (const [client, host] of [
+  for (const [client, host] of variants([
     [NEW, leader],
     [OLD, follower],
-  ] as const) {
+  ])) {
     t.match(await succeeds(client, host, 'service', 'ls'), /cli-web\s+replicated\s+1\/1\s+hello:/)
     t.match(
       await succeeds(client, host, 'service', 'ps', 'cli-web', '--filter', 'desired-state=running'),

@@ -4,6 +4,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
+import { variants } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { settled, taskContainers, tasksOf, wantedTasks } from './support/workload.ts'
 import { startWriters, storedSecrets, whatWasSeen } from './support/writers.ts'
@@ -44,10 +45,10 @@ await settle(n1)
 // on a busy machine, swarmd may start so slowly that its node would be down
 await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '60s')
 
-for (const [fault, prefix, end] of [
+for (const [fault, prefix, end] of variants([
   ['SIGKILL', 'faults-kill', (host: LabHost) => host.killSwarmd()],
   ['SIGTERM', 'faults-term', (host: LabHost) => host.stopSwarmd()],
-] as const) {
+])) {
   t.test(`${fault} of the leader during a stream of writes loses no acknowledged write and no container`, async (t) => {
     const before = await allContainers()
     const tasksBefore = await tasks(n1)
@@ -163,10 +164,10 @@ t.test('faults of a worker', async (t) => {
     },
   )
 
-  for (const [what, end] of [
+  for (const [what, end] of variants([
     ['a restart', () => n3.stopEngine()],
     ['SIGKILL', () => n3.killEngine()],
-  ] as const) {
+  ])) {
     t.test(`${what} of its engine, with which its containers end, causes their replacement`, async (t) => {
       const [first, second, third = []] = await allContainers()
       await end()

@@ -4,14 +4,16 @@
 import { spawn } from 'node:child_process'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
+import { quickOrFull, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { insideOf } from './support/inside.ts'
 import { type Answer, ask, askByDatagram, askOn, startLoad } from './support/outside.ts'
 import { tasksOf, wantedTasks } from './support/workload.ts'
 
 const WAIT_MS = 120_000
-const RATE = 200
+const RATE = quickOrFull(60, 200)
 const PORT = 8080
+const HEALTH = ['--health-cmd', 'healthy', '--health-interval', '1s', '--health-retries', '20']
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 const cluster = await freshCluster(t)
@@ -96,8 +98,128 @@ t.test('every node answers on a published port, and the container sees the clien
   )
 })
 
+const CALLS = `
+  const { get } = require('http')
+  const [name, rate, seconds] = process.argv.slice(1)
+  const result = { sent: 0, answered: 0, versions: {}, failures: [] }
+  const call = () => {
+    result.sent++
+    get({ host: name, port: 8080, agent: false, timeout: 5000 }, (response) => {
+      response.setEncoding('utf8').on('data', (text) => {
+        const version = /version=(\\S+)/.exec(text)[1]
+        result.versions[version] = (result.versions[version] ?? 0) + 1
+      }).on('end', () => result.answered++)
+    }).on('timeout', function () { this.destroy(new Error('timed out')) })
+      .on('error', (error) => result.failures.push(error.code || error.message))
+  }
+  const timer = setInterval(call, 1000 / rate)
+  setTimeout(() => clearInterval(timer), seconds * 1000)
+  process.on('exit', () => console.log(JSON.stringify(result)))
+`
+
+t.test('a rolling update of a service without a virtual address loses no request by name', async (t) => {
+  await cluster.docker(n1, 'network', 'create', '-d', 'overlay', 'mesh-names')
+  const update = ['--update-delay', '0s', '--update-monitor', '1s', '--replicas', '4']
+  const network = ['--network', 'mesh-names']
+  await create('mesh-direct', '--endpoint-mode', 'dnsrr', ...network, ...HEALTH, ...update, 'hello:1')
+  await create('mesh-caller', ...network, 'hello:1')
+  await running('mesh-direct', 4)
+  await running('mesh-caller', 1)
+  const caller = (await insideOf(cluster, 'mesh-caller'))[0]
+  if (!caller) throw new Error('mesh-caller runs')
+  const results: { sent: number; answered: number; versions: Record<string, number>; failures: string[] }[] = []
+  let isComplete = false
+  const calling = (async () => {
+    // once more after the end of the update
+    for (let last = false; !last; ) {
+      last = isComplete
+      const { stdout } = await caller.exec('node', '-e', CALLS, 'mesh-direct', '50', '4')
+      results.push(JSON.parse(stdout) as (typeof results)[number])
+    }
+  })()
+  await cluster.docker(n1, 'service', 'update', '-d', '--no-resolve-image', '--image', 'hello:2', 'mesh-direct')
+  await cluster.waitFor('the update is complete', () => updated('mesh-direct', 'hello:2'), WAIT_MS)
+  isComplete = true
+  await calling
+  const sent = results.reduce((sum, each) => sum + each.sent, 0)
+  t.strictSame(
+    results.flatMap(({ failures }) => failures),
+    [],
+    `none of ${sent} was lost`,
+  )
+  t.equal(
+    results.reduce((sum, each) => sum + each.answered, 0),
+    sent,
+  )
+  t.same(Object.keys(results.at(-1)?.versions ?? {}), ['2'], 'nobody was sent to the old version afterwards')
+  await remove('mesh-direct', 'mesh-caller')
+})
+
+/** Answers /slow after 5 s, and other requests at once with the number of slow ones. Ends at its stop signal without finishing any. */
+const SLOW_SERVER = `
+  let slow = 0
+  process.on('SIGTERM', () => process.exit())
+  require('http').createServer((request, response) => {
+    if (request.url !== '/slow') return response.end(String(slow))
+    slow++
+    setTimeout(() => response.end('done'), 5000)
+  }).listen(8080)
+`
+
+t.test('a task that stops finishes a slow request first', async (t) => {
+  await create('mesh-slow', '--publish', '8083:8080', '--entrypoint', 'node', 'hello:1', '-e', SLOW_SERVER)
+  const get = (path: string) => lab.client(['curl', '-sS', '--max-time', '60', `http://${n1.address}:8083${path}`])
+  await cluster.waitFor('the task answers', async () => (await get('/')).stdout === '0', WAIT_MS)
+  const slow = get('/slow')
+  await cluster.waitFor('the task has read the request', async () => (await get('/')).stdout === '1', WAIT_MS)
+  await cluster.docker(n1, 'service', 'scale', '-d', 'mesh-slow=0')
+  t.same(await slow, { code: 0, stdout: 'done', stderr: '' })
+  await remove('mesh-slow')
+})
+
+t.test(
+  'a port that the host itself uses is not published there, and the node reports which program has it',
+  async (t) => {
+    const [command = '', ...args] = n2.execArgv([
+      process.execPath,
+      '-e',
+      `require('http').createServer((q, r) => r.end('mine')).listen(8099, '0.0.0.0'); process.stdin.on('end', () => process.exit()).resume()`,
+    ])
+    const child = spawn(command, args, { stdio: ['pipe', 'ignore', 'inherit'] })
+    t.teardown(() => child.stdin.end())
+    await cluster.waitFor(
+      'the host has the port',
+      async () => (await n2.exec(['ss', '-Hltn', 'sport = :8099'])).stdout !== '',
+      WAIT_MS,
+    )
+    await create('mesh-taken', '--publish', '8099:8080', 'hello:1')
+    await running('mesh-taken', 1)
+    for (const host of [n1, n3]) {
+      await cluster.waitFor(
+        `${host.name} serves it`,
+        async () => (await ask(lab, host.address, 8099)).hostname,
+        WAIT_MS,
+      )
+    }
+    const mine = await lab.client(['curl', '-sS', '--max-time', '5', `http://${n2.address}:8099/`])
+    t.equal(mine.stdout, 'mine', "the host's own program goes on")
+    await cluster.waitFor(
+      'the node says so',
+      async () => {
+        const node = await cluster.api<{ Status: { Message?: string } }>(n1, 'GET', '/nodes/n2')
+        return /8099\/tcp/.test(node.Status.Message ?? '') && /node/.test(node.Status.Message ?? '')
+      },
+      WAIT_MS,
+    )
+    child.stdin.end()
+    await cluster.waitFor('n2 serves it then', async () => (await ask(lab, n2.address, 8099)).hostname, WAIT_MS)
+    await remove('mesh-taken')
+  },
+)
+
+// The remaining tests share mesh-four. It starts this late because its health checks are expensive.
 t.test('one node spreads connections in turn over all tasks of the cluster', async (t) => {
-  await create('mesh-four', '--publish', `${PORT}:8080`, '--replicas', '4', 'hello:1')
+  await create('mesh-four', '--publish', `${PORT}:8080`, '--replicas', '4', ...HEALTH, 'hello:1')
   await running('mesh-four', 4)
   await open(PORT)
   for (const host of lab.hosts) {
@@ -117,17 +239,20 @@ t.test('one node spreads connections in turn over all tasks of the cluster', asy
   }
 })
 
-for (const [order, version] of [
-  ['stop-first', '2'],
-  ['start-first', '1'],
-] as const) {
+for (const [order, version] of quickOrFull<readonly (readonly [string, string])[]>(
+  [['start-first', '2']],
+  [
+    ['stop-first', '2'],
+    ['start-first', '1'],
+  ],
+)) {
   t.test(
     `a rolling update (${order}) of 4 replicas under ${RATE} requests/s through all nodes loses none`,
     async (t) => {
       await cluster.docker(
         n1,
         ...['service', 'update', '-d', '--no-resolve-image', '--update-order', order, '--update-delay', '0s'],
-        ...['--health-cmd', 'healthy', '--health-interval', '1s', '--health-retries', '20', '--update-monitor', '1s'],
+        ...['--update-monitor', '1s'],
         'mesh-four',
       )
       await cluster.waitFor(
@@ -181,64 +306,6 @@ async function updated(service: string, image?: string): Promise<boolean> {
   return isDone && run.length === 4 && tasks.length === 4
 }
 
-const CALLS = `
-  const { get } = require('http')
-  const [name, rate, seconds] = process.argv.slice(1)
-  const result = { sent: 0, answered: 0, versions: {}, failures: [] }
-  const call = () => {
-    result.sent++
-    get({ host: name, port: 8080, agent: false, timeout: 5000 }, (response) => {
-      response.setEncoding('utf8').on('data', (text) => {
-        const version = /version=(\\S+)/.exec(text)[1]
-        result.versions[version] = (result.versions[version] ?? 0) + 1
-      }).on('end', () => result.answered++)
-    }).on('timeout', function () { this.destroy(new Error('timed out')) })
-      .on('error', (error) => result.failures.push(error.code || error.message))
-  }
-  const timer = setInterval(call, 1000 / rate)
-  setTimeout(() => clearInterval(timer), seconds * 1000)
-  process.on('exit', () => console.log(JSON.stringify(result)))
-`
-
-t.test('a rolling update of a service without a virtual address loses no request by name', async (t) => {
-  await cluster.docker(n1, 'network', 'create', '-d', 'overlay', 'mesh-names')
-  const health = ['--health-cmd', 'healthy', '--health-interval', '1s', '--health-retries', '20']
-  const update = ['--update-delay', '0s', '--update-monitor', '1s', '--replicas', '4']
-  const network = ['--network', 'mesh-names']
-  await create('mesh-direct', '--endpoint-mode', 'dnsrr', ...network, ...health, ...update, 'hello:1')
-  await create('mesh-caller', ...network, 'hello:1')
-  await running('mesh-direct', 4)
-  await running('mesh-caller', 1)
-  const caller = (await insideOf(cluster, 'mesh-caller'))[0]
-  if (!caller) throw new Error('mesh-caller runs')
-  const results: { sent: number; answered: number; versions: Record<string, number>; failures: string[] }[] = []
-  let isComplete = false
-  const calling = (async () => {
-    // once more after the end of the update
-    for (let last = false; !last; ) {
-      last = isComplete
-      const { stdout } = await caller.exec('node', '-e', CALLS, 'mesh-direct', '50', '4')
-      results.push(JSON.parse(stdout) as (typeof results)[number])
-    }
-  })()
-  await cluster.docker(n1, 'service', 'update', '-d', '--no-resolve-image', '--image', 'hello:2', 'mesh-direct')
-  await cluster.waitFor('the update is complete', () => updated('mesh-direct', 'hello:2'), WAIT_MS)
-  isComplete = true
-  await calling
-  const sent = results.reduce((sum, each) => sum + each.sent, 0)
-  t.strictSame(
-    results.flatMap(({ failures }) => failures),
-    [],
-    `none of ${sent} was lost`,
-  )
-  t.equal(
-    results.reduce((sum, each) => sum + each.answered, 0),
-    sent,
-  )
-  t.same(Object.keys(results.at(-1)?.versions ?? {}), ['2'], 'nobody was sent to the old version afterwards')
-  await remove('mesh-direct', 'mesh-caller')
-})
-
 t.test('draining a node loses no request', async (t) => {
   const load = startLoad(
     lab,
@@ -265,29 +332,7 @@ t.test('draining a node loses no request', async (t) => {
   await cluster.docker(n1, 'node', 'update', '--availability', 'active', 'n3')
 })
 
-/** Answers /slow after 5 s, and other requests at once with the number of slow ones. Ends at its stop signal without finishing any. */
-const SLOW_SERVER = `
-  let slow = 0
-  process.on('SIGTERM', () => process.exit())
-  require('http').createServer((request, response) => {
-    if (request.url !== '/slow') return response.end(String(slow))
-    slow++
-    setTimeout(() => response.end('done'), 5000)
-  }).listen(8080)
-`
-
-t.test('a task that stops finishes a slow request first', async (t) => {
-  await create('mesh-slow', '--publish', '8083:8080', '--entrypoint', 'node', 'hello:1', '-e', SLOW_SERVER)
-  const get = (path: string) => lab.client(['curl', '-sS', '--max-time', '60', `http://${n1.address}:8083${path}`])
-  await cluster.waitFor('the task answers', async () => (await get('/')).stdout === '0', WAIT_MS)
-  const slow = get('/slow')
-  await cluster.waitFor('the task has read the request', async () => (await get('/')).stdout === '1', WAIT_MS)
-  await cluster.docker(n1, 'service', 'scale', '-d', 'mesh-slow=0')
-  t.same(await slow, { code: 0, stdout: 'done', stderr: '' })
-  await remove('mesh-slow')
-})
-
-t.test('an update waits for a node whose swarmd-net is suspended, and loses no request', async (t) => {
+soakTest('an update waits for a node whose swarmd-net is suspended, and loses no request', async (t) => {
   const load = startLoad(
     lab,
     RATE,
@@ -382,46 +427,6 @@ async function steadyConnection(host: LabHost): Promise<SteadyConnection> {
   await cluster.waitFor(`a connection through ${host.name} answers`, async () => answers > 0, WAIT_MS)
   return { host, answers: () => answers, isOpen: () => child.exitCode === null && child.signalCode === null }
 }
-
-t.test(
-  'a port that the host itself uses is not published there, and the node reports which program has it',
-  async (t) => {
-    const [command = '', ...args] = n2.execArgv([
-      process.execPath,
-      '-e',
-      `require('http').createServer((q, r) => r.end('mine')).listen(8099, '0.0.0.0'); process.stdin.on('end', () => process.exit()).resume()`,
-    ])
-    const child = spawn(command, args, { stdio: ['pipe', 'ignore', 'inherit'] })
-    t.teardown(() => child.stdin.end())
-    await cluster.waitFor(
-      'the host has the port',
-      async () => (await n2.exec(['ss', '-Hltn', 'sport = :8099'])).stdout !== '',
-      WAIT_MS,
-    )
-    await create('mesh-taken', '--publish', '8099:8080', 'hello:1')
-    await running('mesh-taken', 1)
-    for (const host of [n1, n3]) {
-      await cluster.waitFor(
-        `${host.name} serves it`,
-        async () => (await ask(lab, host.address, 8099)).hostname,
-        WAIT_MS,
-      )
-    }
-    const mine = await lab.client(['curl', '-sS', '--max-time', '5', `http://${n2.address}:8099/`])
-    t.equal(mine.stdout, 'mine', "the host's own program goes on")
-    await cluster.waitFor(
-      'the node says so',
-      async () => {
-        const node = await cluster.api<{ Status: { Message?: string } }>(n1, 'GET', '/nodes/n2')
-        return /8099\/tcp/.test(node.Status.Message ?? '') && /node/.test(node.Status.Message ?? '')
-      },
-      WAIT_MS,
-    )
-    child.stdin.end()
-    await cluster.waitFor('n2 serves it then', async () => (await ask(lab, n2.address, 8099)).hostname, WAIT_MS)
-    await remove('mesh-taken')
-  },
-)
 
 t.test('prefer-local keeps traffic on its first node; affinity sends a client to one task', async (t) => {
   await remove('mesh-four')

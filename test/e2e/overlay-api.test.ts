@@ -3,6 +3,7 @@
 
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
+import { IS_SOAK, quickOrFull } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
 import { ask, askOn } from './support/outside.ts'
@@ -11,13 +12,15 @@ const WAIT_MS = 120_000
 const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const { lab } = cluster
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-const count = lab.hosts.length
+// A second worker only repeats what the first shows.
+if (!IS_SOAK) await cluster.docker(n1, 'node', 'update', '--availability', 'pause', 'n3')
+const count = quickOrFull(2, 3)
 
 const network = (name: string, ...flags: string[]): Promise<string> =>
   cluster.docker(n1, 'network', 'create', '-d', 'overlay', ...flags, name)
 const removeService = (...services: string[]): Promise<string> => cluster.docker(n1, 'service', 'rm', ...services)
 
-/** A task on each node. */
+/** A task on each active node. */
 async function global(name: string, ...flags: string[]): Promise<readonly Inside[]> {
   const create = ['service', 'create', '-d', '--no-resolve-image', '--name', name, '--mode', 'global']
   await cluster.docker(n1, ...create, ...flags)
@@ -416,6 +419,7 @@ t.test('a stopped container does not prevent the removal of its network, and can
 
 t.test('a later connect sets the aliases of a created container, and a node that leaves disconnects it', async (t) => {
   const n3 = lab.host('n3')
+  await cluster.docker(n1, 'node', 'update', '--availability', 'active', 'n3')
   await network('oa-last', '--attachable')
   await cluster.docker(n1, 'network', 'create', '-d', 'bridge', '--scope', 'swarm', '--attachable', 'oa-bridge')
   await cluster.docker(n3, 'create', '--name', 'oa-kept', '--network', 'oa-last', 'busybox')

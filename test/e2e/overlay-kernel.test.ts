@@ -8,6 +8,7 @@ import { bridgePort, containerPort, dataPlaneConfig, peerMark } from '../../src/
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import { BALANCED_TABLE } from '../../src/overlay/rules/balanced-replies.ts'
 import { endpoint, INGRESS, localOf, network, peer } from '../overlay/support/records.ts'
+import { soakTest } from '../support/soak.ts'
 import { inNamespace, ip, type KernelHost, KernelLab, pings } from './support/kernel-hosts.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -362,7 +363,7 @@ t.test('nothing remains of a container whose link the kernel refused', async (t)
   t.same(await one.dataPlane.audit(), [])
 })
 
-t.test("1,000 nodes and 10,000 end points, with node numbers around the kernel's own routing tables", async (t) => {
+soakTest("1,000 nodes and 10,000 end points, with node numbers around the kernel's own routing tables", async (t) => {
   const lab = new KernelLab('s', [300])
   t.teardown(() => lab.down())
   const [host] = lab.hosts

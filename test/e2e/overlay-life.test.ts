@@ -9,6 +9,7 @@ import { Lab } from '../../lab/lab.ts'
 import { swarmdProgram } from '../../lab/lab-host.ts'
 import { defaultLabDir, switchNetns } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { Cluster } from './support/cluster.ts'
 import { addressesOf, fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
 import { ask } from './support/outside.ts'
@@ -54,8 +55,7 @@ await cluster.docker(
 )
 await running('life-web', 2)
 
-for (const [how, act] of [
-  ['a restart', () => n2.restartEngine()],
+for (const [how, act] of variants([
   [
     'a kill',
     async () => {
@@ -64,7 +64,8 @@ for (const [how, act] of [
       await n2.startEngine()
     },
   ],
-] as const) {
+  ['a restart', () => n2.restartEngine()],
+])) {
   t.test(`with live-restore, ${how} of the engine breaks no connection, and new tasks start afterwards`, async (t) => {
     const web = await running('life-web', 2)
     const before = on(web, n2).containerId
@@ -95,7 +96,7 @@ for (const [how, act] of [
   })
 }
 
-t.test('an overlay follows the MTU of the links below it', async (t) => {
+soakTest('an overlay follows the MTU of the links below it', async (t) => {
   for (const mtu of [1400, 9001]) {
     for (const host of [n1, n2]) {
       await must(['ip', '-n', switchNetns(name), 'link', 'set', `p${host.plan.number}`, 'mtu', String(mtu)])
@@ -136,7 +137,7 @@ const TRANSFER = `
   socket.resume().on('error', (e) => { console.error(e.code); process.exit(1) })
 `
 
-for (const [order, boot] of [
+for (const [order, boot] of variants([
   [
     'swarmd first, then the engine',
     async () => {
@@ -159,7 +160,7 @@ for (const [order, boot] of [
       return performance.now() - began
     },
   ],
-] as const) {
+])) {
   t.test(`a cold boot, ${order}: names, overlays and ports work again`, async (t) => {
     await n2.powerOff()
     t.comment(`the engine was ready after ${Math.round(await boot())} ms`)
@@ -178,7 +179,7 @@ for (const [order, boot] of [
   })
 }
 
-t.test('two nodes in one network namespace share an overlay, and each published port has one owner', async (t) => {
+soakTest('two nodes in one network namespace share an overlay, and each published port has one owner', async (t) => {
   const own = join(n2.paths.dir, 'second')
   mkdirSync(own, { recursive: true })
   const [engineSocket, swarmdSocket] = [join(own, 'docker.sock'), join(own, 'swarmd.sock')]

@@ -13,6 +13,7 @@ import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
 import { callControl } from '../../src/overlay/control/control-client.ts'
 import type { DesiredChange } from '../../src/overlay/records/desired-state.ts'
 import { NETWORK_ID_KEY } from '../../src/overlay/records/driver-options.ts'
+import { soakTest } from '../support/soak.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -408,7 +409,7 @@ t.test('sockets of systemd are served, with the calls that already wait on them'
   await waitFor('the server ends, so that systemd restarts it', gone, WAIT_MS)
 })
 
-t.test('two nodes share the host’s network namespace, one overlay and one published port', async (t) => {
+soakTest('two nodes share the host’s network namespace, one overlay and one published port', async (t) => {
   const root = join(host.paths.dir, 'second')
   const secondFlags = ['run', 'state'].map((each) => `--${each}-dir=${join(root, each)}`)
   start(secondFlags)

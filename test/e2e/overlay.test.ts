@@ -2,6 +2,7 @@
 // networks, large transfers, interrupted links, and reused addresses.
 
 import t from 'tap'
+import { quickOrFull } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { addressesOf, fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
 
@@ -192,7 +193,9 @@ t.test('traffic continues after an interrupted link is restored', async (t) => {
   await cluster.waitFor('it passes again', () => pings(one, address), WAIT_MS)
 })
 
-t.test('50 tasks start and stop on one /27, and addresses are reused', async (t) => {
+const ROUNDS = quickOrFull(3, 5)
+
+t.test(`${10 * ROUNDS} tasks start and stop on one /27, and addresses are reused`, async (t) => {
   await remove('ov-web', 'ov-lonely')
   await network('ov-small', '--subnet', '10.77.97.0/27')
   await cluster.docker(
@@ -201,7 +204,7 @@ t.test('50 tasks start and stop on one /27, and addresses are reused', async (t)
     ...['--replicas', '10', '--stop-grace-period', '1s', '--update-parallelism', '0', 'busybox'],
   )
   const seen = new Set<string>()
-  for (let round = 0; round < 5; round++) {
+  for (let round = 0; round < ROUNDS; round++) {
     await cluster.waitFor(
       `10 tasks run in round ${round}`,
       async () => {
@@ -225,7 +228,8 @@ t.test('50 tasks start and stop on one /27, and addresses are reused', async (t)
       },
       WAIT_MS,
     )
-    if (round < 4) await cluster.docker(n1, 'service', 'update', '-d', '--force', '--no-resolve-image', 'ov-round')
+    if (round < ROUNDS - 1)
+      await cluster.docker(n1, 'service', 'update', '-d', '--force', '--no-resolve-image', 'ov-round')
   }
   t.ok(seen.size > 20, `${seen.size} of the 28 addresses were in use`)
   const [one, two] = await insideOf(cluster, 'ov-round')

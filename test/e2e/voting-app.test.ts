@@ -7,6 +7,7 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot, SUBNET_PREFIX_LENGTH } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import { soakTest } from '../support/soak.ts'
 import { Browser } from './support/browser.ts'
 import { Cluster } from './support/cluster.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
@@ -202,14 +203,14 @@ t.test('a service can resolve only names on its own networks', async (t) => {
   t.match(await inTask(`${STACK}_worker`, 'nslookup', 'db'), /Address.*10\./)
 })
 
-t.test('votes wait while no worker runs, and are counted when one starts', async () => {
+soakTest('votes wait while no worker runs, and are counted when one starts', async () => {
   await cluster.swarmctl(first, 'service', 'scale', `${STACK}_worker=0`)
   for (const host of lab.hosts) await vote(host, 'b')
   await cluster.swarmctl(first, 'service', 'scale', '--detach', `${STACK}_worker=1`)
   await counted(7, 6)
 })
 
-t.test(
+soakTest(
   'the database stays with its data: its task is replaced on the same node, and the counts are the same',
   async () => {
     await cluster.swarmctl(first, 'service', 'update', '--force', '--update-monitor', '1s', `${STACK}_db`)

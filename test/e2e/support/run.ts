@@ -21,14 +21,14 @@ interface Counts {
 /** These files start first, in this order, so that none of them runs alone at the end. */
 const LONGEST: readonly string[] = [
   'fresh-machine',
+  'volumes',
   'mesh',
-  'overlay-life',
   'faults',
   'docker-cli',
   'overlay-process',
   'overlay',
   'voting-app',
-  'volumes',
+  'overlay-life',
   'versions',
   'swarm-security',
   'overlay-rules',

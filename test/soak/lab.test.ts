@@ -7,8 +7,8 @@ import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { listNetns, netnsPath } from '../../lab/network.ts'
 import { identify } from '../../lab/processes.ts'
-import { Cluster } from './support/cluster.ts'
-import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 
 const name = 'e2elab'
 const dir = defaultLabDir(name)

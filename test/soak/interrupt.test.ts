@@ -17,7 +17,7 @@ import t from 'tap'
 import { cgroupMounts } from '../../lab/cgroups.ts'
 import { buildImages } from '../../lab/images.ts'
 import { projectRoot } from '../../lab/layout.ts'
-import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
+import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 
 t.setTimeout(FILE_TIMEOUT_MS)
 mkdirSync(join(projectRoot, '.build'), { recursive: true })
