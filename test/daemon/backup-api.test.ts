@@ -130,6 +130,7 @@ t.test('a backup is sent to a machine that is in no swarm, with what the flags s
     code: 1,
     stderr: /--await-nodes is for --from-backup/,
   })
+  t.equal((await swarmctl('user', 'create', 'ci', '--role', 'deployer', '--stack', 'shop')).code, 0)
   const { current } = cluster
   cluster.current = { kind: 'inactive' }
   t.match(await init('--backup-every', '1h'), { code: 1, stderr: /backup\.to is necessary as well/ })
@@ -138,6 +139,7 @@ t.test('a backup is sent to a machine that is in no swarm, with what the flags s
   while (!cluster.restored) await new Promise((resolve) => setImmediate(resolve))
   cluster.current = current
   t.match(await restored, { code: 0, text: /swarm rejoin 127\.0\.0\.1:2377/ })
+  t.match((await restored).stderr, /restricted since:\n\n {4}ci: a deployer of the stack shop \(no valid certificate\)/)
   t.match(cluster.restored, { awaitNodesMs: 90_000, advertiseAddress: '10.0.0.9', availability: 'active' })
   t.equal(cluster.restored?.backup.objects.filter(({ kind }) => kind !== 'audit').length, 3)
   t.same(cluster.store.cluster()?.spec.Labels, { site: 'a', 'io.swarmctl.backup.to': '/new' }, 'merged by key')

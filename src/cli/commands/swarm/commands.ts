@@ -33,6 +33,7 @@ import {
   specFlags,
 } from './flags.ts'
 import { importCommand } from './import/command.ts'
+import { warnOfRestoredUsers } from './restored-users.ts'
 import { snapshotsCommand } from './snapshots.ts'
 import { updateSwarm } from './update-swarm.ts'
 
@@ -107,6 +108,7 @@ async function init(context: Context, flags: Flags): Promise<void> {
   })
   await warnAboutLabels(context, 'cluster', flags.list('label-add'))
   context.stdout.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`)
+  if (body.ForceNewCluster) await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, nodeId, ['worker'])
   context.stdout.write(
     `To add a manager to this swarm, run '${PROGRAM} swarm join-token manager' and follow the instructions.\n`,
@@ -163,6 +165,7 @@ To tell a node that still runs where the manager is, run there:
 
 `,
   )
+  await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, nodeId, ['worker'])
 }
 
