@@ -11,6 +11,8 @@ export interface ClusterProfile {
   readonly stormMs: number
   /** average time between such events; Infinity means never */
   readonly operationEveryMs: number
+  /** requests of admins and restricted users */
+  readonly peopleEveryMs: number
   readonly crashEveryMs: number
   readonly powerEveryMs: number
   readonly restartEveryMs: number
@@ -124,6 +126,7 @@ export function drawClusterProfile(random: SeededRandom): ClusterProfile {
     startsOld: false,
     rewinds: 0,
     joinShare: 1,
+    peopleEveryMs: Infinity,
   }
 }
 
@@ -163,6 +166,30 @@ export function drawDataProfile(random: SeededRandom): ClusterProfile {
     rewinds: random.float() < 0.5 ? 1 + random.below(3) : 0,
     losesMajority: false,
     joinShare: 0.3,
+  }
+}
+
+/** Three managers with frequent elections, whose operator of data also upgrades, backs up and restores them, while people deploy. */
+export function drawPeopleProfile(random: SeededRandom): ClusterProfile {
+  const between = (low: number, high: number) => low + random.float() * (high - low)
+  return {
+    ...drawDataProfile(random),
+    managers: 3,
+    workers: 1,
+    maxServices: 1,
+    stormMs: between(30_000, 60_000),
+    operationEveryMs: between(1_000, 2_500),
+    peopleEveryMs: between(80, 250),
+    nodeOperationShare: 0,
+    transferEveryMs: between(3_000, 15_000),
+    crashEveryMs: between(5_000, 20_000),
+    partitionEveryMs: between(8_000, 30_000),
+    downMs: between(500, 8_000),
+    partitionMs: between(2_000, 10_000),
+    startsOld: random.float() < 0.4,
+    stallsLeader: false,
+    rebootsWorker: false,
+    latencyMs: between(5, 60),
   }
 }
 

@@ -12,6 +12,7 @@ import { admit, type Formation, formCluster } from './cluster-formation.ts'
 import { GuestOperator } from './cluster-guests.ts'
 import { StartingTasksWatch } from './cluster-names.ts'
 import { type Operation, Operator, type OperatorContext } from './cluster-operator.ts'
+import { People } from './cluster-people.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster-profile.ts'
 import { rebootWorker } from './cluster-reboot.ts'
 import { Requests } from './cluster-requests.ts'
@@ -77,6 +78,8 @@ class ClusterSimulation {
   readonly #machineRandom: SeededRandom
   readonly #guests: GuestOperator
   readonly #starting: StartingTasksWatch
+  readonly #peopleRandom: SeededRandom
+  readonly #people: People | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
   #lateMs = 0
   #convergedMs = 0
@@ -103,6 +106,8 @@ class ClusterSimulation {
     this.#machineRandom = random.fork()
     this.#guests = new GuestOperator(cluster, requests, random.fork())
     this.#starting = new StartingTasksWatch(cluster)
+    this.#peopleRandom = random.fork()
+    if (Number.isFinite(profile.peopleEveryMs)) this.#people = new People(cluster, requests, random.fork())
   }
 
   async run(): Promise<ClusterSimulationResult> {
@@ -149,7 +154,9 @@ class ClusterSimulation {
     this.#lateMs = cluster.clock.nowMs() + calmMs / 3
     this.#operateLater(0)
     if (!isOnlyData) this.#commandMachineLater()
-    this.#lookLater()
+    // The watch of availability does not know which services people are changing.
+    if (this.#people) this.#letPeopleAskLater(this.#people)
+    else this.#lookLater()
     await cluster.advance(calmMs)
     this.#phase = 'stall'
     this.#availability.forget()
@@ -192,6 +199,7 @@ class ClusterSimulation {
         ...complaints(machines, orphans),
         ...this.#judge.complaints(),
         ...this.#guests.complaints(),
+        ...(this.#people?.watch.complaints() ?? []),
         ...this.#requests.hanging(),
       ]
       if (open.length === 0) {
@@ -244,6 +252,15 @@ class ClusterSimulation {
         void machine.renumber()
       } else this.#guests.operate()
       this.#commandMachineLater()
+    })
+  }
+
+  #letPeopleAskLater(people: People): void {
+    const { clock, profile } = this.#cluster
+    clock.setTimer(2 * profile.peopleEveryMs * this.#peopleRandom.float(), () => {
+      if (this.#phase === 'healed') return
+      people.operate()
+      this.#letPeopleAskLater(people)
     })
   }
 

@@ -38,6 +38,10 @@ export type ClusterProperty =
   | 'staging replaces no trusted certificate'
   | 'orders slow down'
   | 'no proxy serves a route without its guard'
+  | 'a user stays within his rights'
+  | 'a change has one record'
+  | 'the audit log is bounded'
+  | 'an access changes only on request'
   | 'convergence'
 
 export class ClusterViolation extends Error {

@@ -1,9 +1,10 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
-// RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `certificates` or `routes`; without it,
-// all simulators run the seed. A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
+// RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `people` (one with restricted users),
+// `certificates` or `routes`; without it, all simulators run the seed.
+// A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
 import { simulateCertificates } from './certificate-simulation.ts'
-import { drawDataProfile } from './cluster-profile.ts'
+import { drawDataProfile, drawPeopleProfile } from './cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 import { simulate } from './raft-simulation.ts'
@@ -28,6 +29,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   nodes: simulateNodes,
   cluster: simulateCluster,
   data: (options) => simulateCluster({ ...options, drawProfile: drawDataProfile }),
+  people: (options) => simulateCluster({ ...options, drawProfile: drawPeopleProfile }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
 }
