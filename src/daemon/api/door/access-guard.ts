@@ -21,7 +21,7 @@ import { allUsers } from '../../../manager/people/users.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { machineAddresses } from '../../addresses.ts'
 import type { StateAccess } from '../access/state-access.ts'
-import { ANONYMOUS, type ConnectionGuard } from './connections.ts'
+import { ANONYMOUS, type ConnectionGuard } from '../http/connections.ts'
 
 export interface AccessGuardOptions {
   readonly cluster: StateAccess
