@@ -1,13 +1,13 @@
-// Serves the Docker Engine API. Requests about the cluster are answered from the replicated store, by this node or by the leader; all
-// others go to the local engine. Errors become Docker's JSON.
+// Serves the Docker Engine API. Every request passes the door (door/door.ts). Those about the cluster are then answered from the replicated
+// store, by this node or by the leader; all others go to an engine. Errors become Docker's JSON.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { AS_HEADER } from '../../api/people/caller.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import type { Clock } from '../../lib/clock.ts'
 import { duplexPair } from '../../lib/duplex-pair.ts'
-import { assert, CodedError, errorCode } from '../../lib/errors.ts'
+import { assert, CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { joinHostPort } from '../addresses.ts'
@@ -31,9 +31,8 @@ import { NetworkParts } from './engine/network-parts.ts'
 import { passRaw } from './engine/pass-raw.ts'
 import { passThrough } from './engine/pass-through.ts'
 import { acceptedMinor, versionText } from './http/api-version.ts'
-import { asksForRetry, Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER, readBody, sendError } from './http/call.ts'
+import { Call, readBody, sendError } from './http/call.ts'
 import { type ListenAddress, Listeners } from './http/connections.ts'
-import { forward } from './http/forward.ts'
 import { gate } from './http/hijack-gate.ts'
 import {
   headerOf,
@@ -44,8 +43,8 @@ import {
   upgradeRequest,
   withoutHeaders,
 } from './http/raw-request.ts'
+import { RoutePlaces } from './http/route-places.ts'
 import { isOwnPath, type Route } from './http/router.ts'
-import { type ManagerState, noLeader, notLeader, requireManager, unknownOutcome } from './node-state.ts'
 import type { ServerContext } from './server-context.ts'
 import { ClusterEngines } from './view/cluster-engines.ts'
 import { ClusterView } from './view/cluster-view.ts'
@@ -67,9 +66,6 @@ export interface ApiServerOptions {
   readonly version: string
 }
 
-/** How long a request waits for a leader before it fails. */
-const LEADER_WAIT_MS = 5_000
-const LEADER_RETRY_MS = 50
 /**
  * How long an idle connection stays open. Clients close idle connections sooner. If the server closed one first, a
  * client that is just sending a request would get an error.
@@ -82,6 +78,7 @@ export class ApiServer {
   readonly #events: EventHub
   readonly #table: RequestTable
   readonly #door: Door
+  readonly #places: RoutePlaces
   readonly #recorder: Recorder
   readonly #hostname = hostname()
   readonly #http: Server
@@ -101,6 +98,7 @@ export class ApiServer {
     this.#options = options
     this.#engine = new Engine(options.engine, options.clock)
     this.#events = new EventHub(options.cluster, options.clock)
+    this.#places = new RoutePlaces(options)
     const context: ServerContext<ClusterAccess> = {
       cluster: options.cluster,
       engine: this.#engine,
@@ -111,7 +109,7 @@ export class ApiServer {
       random: options.random,
       version: options.version,
       remoteAddress: (nodeAddress) => this.#remoteAddress(nodeAddress),
-      onLeader: (call, handle, url) => this.#onLeader(call, handle, url),
+      onLeader: (call, handle, url) => this.#places.onLeader(call, handle, url),
     }
     this.#table = new RequestTable(apiRoutes(context, options.supportBundle))
     const file = options.auditFile === undefined ? undefined : new AuditFile({ ...options, path: options.auditFile })
@@ -294,91 +292,9 @@ export class ApiServer {
       case 'node':
         return route.handle(call)
       case 'manager':
-        return this.#onManager(call, (state) => route.handle(call, state))
+        return this.#places.onManager(call, (state) => route.handle(call, state))
       case 'leader':
-        return this.#onLeader(call, (state) => route.handle(call, state))
-    }
-  }
-
-  /**
-   * Calls `handle` as soon as this manager's state is current, so that the answer shows every write that was
-   * acknowledged before the request.
-   */
-  async #onManager(call: Call, handle: (state: ManagerState) => Promise<void>): Promise<void> {
-    await this.#untilLed(call, async () => {
-      requireManager(this.#options.cluster.state())
-      await this.#readIndex(call)
-      await handle(requireManager(call.state()))
-      return 'answered'
-    })
-  }
-
-  async #onLeader(call: Call, handle: (state: ManagerState) => Promise<void>, url?: string): Promise<void> {
-    const { cluster, clock } = this.#options
-    await this.#untilLed(call, async () => {
-      const state = cluster.state()
-      if (call.forwarded && (state.kind !== 'manager' || !state.isLeader)) throw notLeader()
-      const manager = requireManager(state)
-      if (manager.isLeader) {
-        // Checks that this manager still leads: a leader that has lost the connection to the other managers has old
-        // state.
-        if (call.method === 'GET') await this.#readIndex(call)
-        call.visit.confirm()
-        await handle(requireManager(call.state()))
-        return 'answered'
-      }
-      call.visit.confirm()
-      if (manager.leader === undefined) return 'retry'
-      const result = await forward(cluster, clock, manager.leader, call, url)
-      if (result === 'answered') call.visit.trail.leftToLeader()
-      return result
-    })
-  }
-
-  /**
-   * Waits until this manager's state is current. Fails if the cluster has no leader after LEADER_WAIT_MS. If there is a
-   * leader that is only slow, the wait has no time limit.
-   */
-  async #readIndex({ signal }: Call): Promise<void> {
-    const { cluster, clock } = this.#options
-    const answered = new AbortController()
-    const leaderless = async (): Promise<void> => {
-      await sleep(clock, LEADER_WAIT_MS, signal, answered.signal)
-      if (answered.signal.aborted) return
-      const state = cluster.state()
-      const isLed = state.kind !== 'manager' || state.isLeader || state.leader !== undefined
-      if (!isLed && !signal.aborted) throw noLeader()
-      await index
-    }
-    const index = cluster.readIndex()
-    try {
-      await Promise.race([index, leaderless()])
-    } finally {
-      answered.abort()
-    }
-  }
-
-  /** Repeats `attempt` for at most LEADER_WAIT_MS while the cluster has no leader. */
-  async #untilLed(call: Call, attempt: () => Promise<'answered' | 'retry'>): Promise<void> {
-    const { clock } = this.#options
-    const deadlineMs = clock.nowMs() + LEADER_WAIT_MS
-    let unknown = false
-    for (;;) {
-      try {
-        if ((await attempt()) === 'answered') return
-      } catch (error) {
-        // A forwarded request is not repeated here: these headers tell the manager that forwarded it to repeat it.
-        const unseen = errorCode(error) === 'PROPOSAL_UNKNOWN' && isRepeatable(call)
-        if (unseen && call.forwarded) {
-          call.response.setHeader(RETRY_HEADER, '1')
-          if (call.removal.id !== undefined) call.response.setHeader(REMOVAL_HEADER, call.removal.id)
-        }
-        if (!(asksForRetry(error) || unseen) || call.forwarded || call.response.headersSent) throw error
-        unknown ||= unseen
-      }
-      if (call.signal.aborted) return
-      if (clock.nowMs() >= deadlineMs) throw unknown ? unknownOutcome() : noLeader()
-      await sleep(clock, LEADER_RETRY_MS, call.signal)
+        return this.#places.onLeader(call, (state) => route.handle(call, state))
     }
   }
 }

@@ -1,0 +1,111 @@
+// Runs a route's handler in its place: on a manager whose state is current, or on the leader. Requests wait out an election.
+
+import { type Clock, sleep } from '../../../lib/clock.ts'
+import { errorCode } from '../../../lib/errors.ts'
+import type { StateAccess } from '../access/state-access.ts'
+import { type ManagerState, noLeader, notLeader, requireManager, unknownOutcome } from '../node-state.ts'
+import { asksForRetry, type Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
+import { forward } from './forward.ts'
+
+export interface RoutePlacesOptions {
+  readonly cluster: StateAccess
+  readonly clock: Clock
+}
+
+/** How long a request waits for a leader before it fails. */
+const LEADER_WAIT_MS = 5_000
+const LEADER_RETRY_MS = 50
+
+export class RoutePlaces {
+  readonly #options: RoutePlacesOptions
+
+  constructor(options: RoutePlacesOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Calls `handle` as soon as this manager's state is current, so that the answer shows every write that was
+   * acknowledged before the request.
+   */
+  async onManager(call: Call, handle: (state: ManagerState) => Promise<void>): Promise<void> {
+    await this.#untilLed(call, async () => {
+      requireManager(this.#options.cluster.state())
+      await this.#readIndex(call)
+      await handle(requireManager(call.state()))
+      return 'answered'
+    })
+  }
+
+  /**
+   * Calls `handle` if this manager is the leader; otherwise forwards the request to the leader.
+   * @param url path and query of the forwarded request, if they differ from the client's
+   */
+  async onLeader(call: Call, handle: (state: ManagerState) => Promise<void>, url?: string): Promise<void> {
+    const { cluster, clock } = this.#options
+    await this.#untilLed(call, async () => {
+      const state = cluster.state()
+      if (call.forwarded && (state.kind !== 'manager' || !state.isLeader)) throw notLeader()
+      const manager = requireManager(state)
+      if (manager.isLeader) {
+        // Checks that this manager still leads: a leader that has lost the connection to the other managers has old
+        // state.
+        if (call.method === 'GET') await this.#readIndex(call)
+        call.visit.confirm()
+        await handle(requireManager(call.state()))
+        return 'answered'
+      }
+      call.visit.confirm()
+      if (manager.leader === undefined) return 'retry'
+      const result = await forward(cluster, clock, manager.leader, call, url)
+      if (result === 'answered') call.visit.trail.leftToLeader()
+      return result
+    })
+  }
+
+  /**
+   * Waits until this manager's state is current. Fails if the cluster has no leader after LEADER_WAIT_MS. If there is a
+   * leader that is only slow, the wait has no time limit.
+   */
+  async #readIndex({ signal }: Call): Promise<void> {
+    const { cluster, clock } = this.#options
+    const answered = new AbortController()
+    const leaderless = async (): Promise<void> => {
+      await sleep(clock, LEADER_WAIT_MS, signal, answered.signal)
+      if (answered.signal.aborted) return
+      const state = cluster.state()
+      const isLed = state.kind !== 'manager' || state.isLeader || state.leader !== undefined
+      if (!isLed && !signal.aborted) throw noLeader()
+      await index
+    }
+    const index = cluster.readIndex()
+    try {
+      await Promise.race([index, leaderless()])
+    } finally {
+      answered.abort()
+    }
+  }
+
+  /** Repeats `attempt` for at most LEADER_WAIT_MS while the cluster has no leader. */
+  async #untilLed(call: Call, attempt: () => Promise<'answered' | 'retry'>): Promise<void> {
+    const { clock } = this.#options
+    const deadlineMs = clock.nowMs() + LEADER_WAIT_MS
+    let unknown = false
+    for (;;) {
+      try {
+        if ((await attempt()) === 'answered') return
+      } catch (error) {
+        // A forwarded request is not repeated here: these headers tell the manager that forwarded it to repeat it.
+        const unseen = errorCode(error) === 'PROPOSAL_UNKNOWN' && isRepeatable(call)
+        if (unseen && call.forwarded) {
+          call.response.setHeader(RETRY_HEADER, '1')
+          if (call.removal.id !== undefined) call.response.setHeader(REMOVAL_HEADER, call.removal.id)
+        }
+        if (!(asksForRetry(error) || unseen) || call.forwarded || call.response.headersSent) throw error
+        unknown ||= unseen
+      }
+      if (call.signal.aborted) return
+      if (clock.nowMs() >= deadlineMs) throw unknown ? unknownOutcome() : noLeader()
+      await sleep(clock, LEADER_RETRY_MS, call.signal)
+    }
+  }
+}
