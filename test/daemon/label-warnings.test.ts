@@ -3,8 +3,10 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { volumeLines } from '../../src/manager/volumes/problems.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { ask } from '../support/api-client.ts'
+import { UNSTORED } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 
 const { folder, socket, cluster } = await serveApi(t)
@@ -76,6 +78,21 @@ t.test('a refused name is refused with the nearest one, unless it is stored alre
     exitCode: 1,
     stderr: /no such option/,
   })
+})
+
+t.test('why names a mistyped label of a volume that was created on an engine', async (t) => {
+  const spec = { Name: 'data', Labels: { 'io.swarmctl.copys': '1' } }
+  const place = {
+    nodeId: nodeId ?? '',
+    storage: 'plain',
+    presence: 'present',
+    stamp: '',
+    usedAt: '',
+    sizeBytes: 1,
+  } as const
+  const lists = { slots: [], copies: [], leftBehind: [], copyRequests: [] }
+  const lines = volumeLines(cluster.store, { kind: 'volume', id: 'data', meta: UNSTORED, spec, ...place, ...lists }, 0)
+  t.equal(lines[0], 'volume data: label io.swarmctl.copys has no effect: did you mean io.swarmctl.copies?')
 })
 
 t.test('completion offers the settings of the scope, and then their values', async (t) => {

@@ -68,7 +68,7 @@ for (const [label, meant] of [
   ['io.swarmctl.http-allow', `${HTTP}.allow`],
   ['io.swarmclt.http.forward_auth', `${HTTP}.forward-auth`],
   ['io.swarmctl.request-header.X-User', `${HTTP}.request-header.X-User`],
-  ['treafik.http.routers.r.middlewares', 'traefik.http.routers.r.middlewares'],
+  ['treafik.http.routers.r.priority', 'traefik.http.routers.r.priority'],
 ] as const) {
   const open = /allow|auth/.test(meant) ? ' Without this guard, the routes are open' : ''
   t.equal(
@@ -76,6 +76,10 @@ for (const [label, meant] of [
     `label ${label} has no effect: did you mean ${meant}?${open}`,
   )
 }
+t.match(
+  said('app', { app: { ...app, 'treafik.http.routers.r.middlewares': 'x' } }),
+  /middlewares\? .* routes are open$/,
+)
 t.match(said('app', { app: { ...app, [`${HTTP}.alow`]: '::1' } }), `did you mean ${HTTP}.allow?`)
 const others = { 'io.swarmctl.ports': 'x', 'io.swarmctl.drain': '1s', [`${HTTP}.response-header.X-A`]: 'b' }
 t.equal(said('a', { a: { ...main, ...others } }), '')

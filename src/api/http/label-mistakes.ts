@@ -25,7 +25,8 @@ export function unreadLabels(
 function traefikTypo(label: string): readonly string[] {
   const [, first = '', rest] = /^([^.]{5,9})(\.http\.(?:routers|middlewares|services)\..*)$/.exec(label) ?? []
   if (!rest || first.toLowerCase() === 'traefik' || suggestions(first, ['traefik']).length === 0) return []
-  return [`label ${label} has no effect: did you mean traefik${rest}?`]
+  const open = /^\.http\.routers\..*\.middlewares$/.test(rest) ? ' If it names a guard, the routes are open' : ''
+  return [`label ${label} has no effect: did you mean traefik${rest}?${open}`]
 }
 
 /** The proxy reads the labels of a service, and a stack file gives those under `labels:` to its containers. */
