@@ -183,6 +183,8 @@ export interface Service extends Base {
   readonly problem?: ServiceProblem
   /** the current or last rebalancing of the service's tasks */
   readonly rebalance?: Rebalance
+  /** The sources of the volume mounts that a deployer has added. A worker rejects a task if one has a driver or options on its node. */
+  readonly plainVolumes?: readonly string[]
   /** Only managers set the role, so no label can turn a service into the proxy, which gets private keys. */
   readonly httpRole?: HttpRole
 }
@@ -326,6 +328,8 @@ export interface Task extends Base {
   readonly placement?: TaskPlacement
   /** the service's role when the task was created */
   readonly httpRole?: HttpRole
+  /** a copy of the service's */
+  readonly plainVolumes?: readonly string[]
   /** The worker rejects the task if one of these is gone, because the engine would create an empty volume in silence. */
   readonly requiredVolumes?: readonly RequiredVolume[]
   /** names of the volumes that no other task may write to while this one runs */

@@ -393,6 +393,19 @@ t.test('a container whose creation was interrupted is created again, or removed 
   t.match(await failure(engine.docker('inspect', again)), /No such (object|container)/i)
 })
 
+t.test('case 18: a volume that a deployer has named is not mounted if it was made with options', async (t) => {
+  await engine.docker('volume', 'create', '-o', 'type=none', '-o', 'o=bind', '-o', `device=${engine.dir}`, 'bound-web')
+  const mounting = (Source: string, plainVolumes: readonly string[]): Task =>
+    taskOf(shell('echo ran', { Mounts: [{ Type: 'volume', Source, Target: '/data' }] }), {}, { plainVolumes })
+  const bound = 'bound-{{.Service.Name}}'
+  await t.rejects(runToEnd(mounting(bound, [bound])), {
+    code: 'TASK_FAILED',
+    message: /bound-web has a driver or options/,
+  })
+  t.equal(await runToEnd(mounting(bound, [])), 'ran\n', 'an admin has named it')
+  for (const when of ['new', 'existing']) t.equal(await runToEnd(mounting('plain', ['plain'])), 'ran\n', when)
+})
+
 t.test('an image by id, or an existing one by digest, is not pulled', async (t) => {
   const id = (await engine.docker('image', 'inspect', '-f', '{{.Id}}', BOX_IMAGE)).trim()
   t.equal(await runToEnd(taskOf(shell('echo by id', { Image: id }))), 'by id\n')

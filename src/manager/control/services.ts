@@ -16,6 +16,7 @@ import { certificateWarnings } from '../http/overruled-certificates.ts'
 import { loginAfterRollback, nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import { withHiddenValues } from '../people/hidden-values.ts'
+import { plainVolumes } from '../people/plain-volumes.ts'
 import { veiled, wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { checkAddressLabels } from './address-labels.ts'
@@ -83,6 +84,7 @@ export async function createService(
       updateProgress: undefined,
       registryAuth: paddedLogin(registryAuth),
       previousRegistryAuth: '',
+      ...plainVolumes(rights, stored, undefined),
     }
     return [...checks, { kind: 'create', object: withRoutesChecked(view, service) }]
   })
@@ -227,6 +229,7 @@ function updated(context: ControlContext, current: Service, spec: ServiceSpec, r
     jobStatus: nextJob(context, current),
     registryAuth: mayKeep ? nextLogin(current, spec, request.registryAuth || kept) : paddedLogin(request.registryAuth),
     previousRegistryAuth: current.registryAuth,
+    ...plainVolumes(context.rights ?? ADMIN, spec, current),
   }
 }
 

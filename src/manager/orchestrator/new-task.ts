@@ -53,6 +53,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     origin: detail === undefined ? origin : { ...origin, detail },
     ...(failures > 0 ? { failures } : {}),
     ...(service.httpRole && { httpRole: service.httpRole }),
+    ...(service.plainVolumes && { plainVolumes: service.plainVolumes }),
     ...(logDriver ? { logDriver } : {}),
   }
 }

@@ -51,6 +51,7 @@ import { listens } from './listens.ts'
 import { LocalNetworks } from './local-networks.ts'
 import { NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
+import { requirePlainVolumes } from './require-plain-volumes.ts'
 import type { RoleSockets } from './role-sockets.ts'
 import { TaskFiles } from './task-files.ts'
 import {
@@ -221,6 +222,7 @@ export class DockerExecutor implements Executor {
     networks: ContainerNetworks | undefined,
   ): Promise<ObservedContainer> {
     const { task } = order
+    await requirePlainVolumes(this.#engine, task, spec)
     const info = await this.#infoNow()
     const security = engineSecurity(info)
     const files = [...(await this.#files.write(order, spec, security))]

@@ -6,20 +6,36 @@ import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import type { Breach, Scope } from './breach.ts'
 import { isPlain, isRemote } from './mount-rules.ts'
-import { namePattern } from './name-pattern.ts'
+import { type NamePattern, namePattern } from './name-pattern.ts'
 import { ownsName, stackIn, whyNotOwned } from './stack-names.ts'
 
-function namedVolumes({ TaskTemplate }: ServiceSpec): readonly MountSpec[] {
+/** A mount of a service's current or previous spec. */
+interface Use {
+  readonly stack: string | undefined
+  readonly mount: MountSpec
+  readonly pattern: NamePattern | undefined
+}
+
+export function namedVolumes({ TaskTemplate }: ServiceSpec): readonly MountSpec[] {
   return (TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(
     ({ Type = 'volume', Source }) => Type === 'volume' && Source,
   )
 }
 
 export function volumeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
-  return namedVolumes(spec).flatMap((mount) => volumeBreach(mount, spec, scope) ?? [])
+  const own = namedVolumes(spec)
+  const specs = own.length === 0 ? [] : scope.view.list('service').flatMap((one) => [one.spec, one.previousSpec ?? {}])
+  const uses = specs.flatMap((user) =>
+    namedVolumes(user).map((mount) => ({
+      stack: stackIn(user),
+      mount,
+      pattern: namePattern(mount.Source ?? '', user),
+    })),
+  )
+  return own.flatMap((mount) => volumeBreach(mount, spec, uses, scope) ?? [])
 }
 
-function volumeBreach(mount: MountSpec, spec: ServiceSpec, scope: Scope): Breach | undefined {
+function volumeBreach(mount: MountSpec, spec: ServiceSpec, uses: readonly Use[], scope: Scope): Breach | undefined {
   const { view, stack } = scope
   const { Source = '', VolumeOptions } = mount
   const mounts = `mounts the volume ${Source}`
@@ -32,20 +48,17 @@ function volumeBreach(mount: MountSpec, spec: ServiceSpec, scope: Scope): Breach
   const records = pattern.isFixed
     ? view.volumesNamed(pattern.prefix)
     : view.list('volume').filter((volume) => pattern.matches(volume.spec.Name))
-  const namesakes = view
-    .list('service')
-    .flatMap((service) => [service.spec, service.previousSpec ?? {}])
-    .flatMap((other) => namedVolumes(other).map((one) => ({ other, one })))
-    .filter(({ other, one }) => namePattern(one.Source ?? '', other)?.overlaps(pattern))
+  const namesakes = uses.filter((use) => use.pattern?.overlaps(pattern))
   const isForeign =
     records.some((volume) => hasForeignData(volume, stack)) ||
-    namesakes.some(({ other, one }) => stackIn(other) !== stack && !isGuestReader(one, stack))
+    namesakes.some((use) => use.stack !== stack && !isGuestReader(use.mount, stack))
   if (isForeign)
     return { rule: 'foreign-volume', does: isOwnName ? `${mounts}, which has data from outside its stack` : badName }
-  const hadOptions =
-    records.some(({ storage }) => storage === 'fixed') ||
-    namesakes.map(({ one }) => one.VolumeOptions?.DriverConfig).some((driver) => !isPlain(driver) && !isRemote(driver))
-  if (hadOptions) return { rule: 'volume-driver', does: `${mounts}, which was created with a driver or options` }
+  const drivers = namesakes.map((use) => use.mount.VolumeOptions?.DriverConfig).filter((driver) => !isPlain(driver))
+  const hadOptions = `${mounts}, which was created with a driver or options`
+  if (records.some(({ storage }) => storage === 'fixed') || !drivers.every(isRemote))
+    return { rule: 'volume-driver', does: hadOptions }
+  if (drivers.length > 0 && isPlain(VolumeOptions?.DriverConfig)) return { rule: 'remote-volume', does: hadOptions }
   return isOwnName ? undefined : { rule: 'name', does: badName }
 }
 

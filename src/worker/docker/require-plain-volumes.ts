@@ -1,0 +1,34 @@
+// The engine mounts an existing volume with the options that it was created with, whatever the mount says.
+
+import type { Task } from '../../api/objects.ts'
+import type { ContainerSpec, Labels } from '../../api/spec.ts'
+import { storageOf } from '../../api/volumes/mounts.ts'
+import { taskFailed } from '../executor.ts'
+import { type EngineClient, isEngineError } from './engine-client.ts'
+
+/**
+ * @param expanded the task's spec with its templates expanded
+ * @throws {CodedError} TASK_FAILED if a volume that a deployer has named is more than a directory of the engine
+ */
+export async function requirePlainVolumes(engine: EngineClient, task: Task, expanded: ContainerSpec): Promise<void> {
+  for (const [at, { Source = '', VolumeOptions }] of (task.spec.ContainerSpec?.Mounts ?? []).entries()) {
+    // Only an admin can have given the mount options.
+    if (!task.plainVolumes?.includes(Source) || storageOf(VolumeOptions?.DriverConfig) !== 'plain') continue
+    const name = expanded.Mounts?.[at]?.Source ?? ''
+    if (await hasOptions(engine, name))
+      throw taskFailed(
+        `the volume ${name} has a driver or options on this node, and a deployer may mount no such volume (rule volume-driver): use another name, or ask an admin to remove it`,
+      )
+  }
+}
+
+async function hasOptions(engine: EngineClient, name: string): Promise<boolean> {
+  try {
+    const path = `/volumes/${encodeURIComponent(name)}`
+    const { Driver, Options } = await engine.json<{ Driver: string; Options: Labels | null }>({ method: 'GET', path })
+    return storageOf({ Name: Driver, Options: Options ?? {} }) !== 'plain'
+  } catch (error) {
+    if (isEngineError(error, 404)) return false
+    throw error
+  }
+}
