@@ -79,6 +79,15 @@ networks: { back: {} }`,
   },
 )
 
+t.test('a deployer is told of a hidden network, and that volumes are not his to remove', async (t) => {
+  const { ci, folder, cluster } = await deployerApi(t)
+  const file = join(folder, 'shop.yml')
+  writeFileSync(file, 'services: { app: { image: app, networks: [front] } }\nnetworks: { front: { external: true } }')
+  t.match((await ci.swarmctl(...DEPLOY, file, 'shop')).stderr, 'swarmctl stack allow shop --network front')
+  t.match((await ci.swarmctl('stack', 'rm', '--volumes', 'shop')).stderr, 'only an admin may remove volumes')
+  t.ok(cluster.store.byName('secret', 'shop_key'))
+})
+
 t.test('exceptions are added, listed and taken back; services keep what they have', async (t) => {
   const { admin, ci, cluster, ...api } = await deployerApi(t)
   const given = ['--network', 'back', '--host', 'Shop.Example.com.', '--port', '8080', '--folder', '/srv/shop/']
@@ -223,7 +232,7 @@ t.test('an operator scales, restarts and rolls back with every client, and store
       const before = stored()
       t.match(
         await service('update', '--detach', '--user', 'root', 'shop_app'),
-        /changes \S*User: that needs the role deployer/,
+        /changes \S*User, but user "ops" .* user update --role deployer ops/,
       )
       t.match(await service('update', '--detach', '--env-add', 'A=secret', 'shop_app'), 'needs the role deployer')
       t.match(await service('rm', 'shop_app'), 'deployer')

@@ -3,6 +3,7 @@
 import t, { type Test } from 'tap'
 import { decodeLogin, encodeLogin } from '../../src/api/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { newTask } from '../../src/manager/orchestrator/new-task.ts'
 import type { Answer } from '../support/api-client.ts'
 import { type DeployerApi, deployerApi, type Extra, FILE, inStack, serviceOf } from '../support/deployer-api.ts'
 import { bind, CASES, EXCEPTIONS, mount, network, port, route, volume } from '../support/deployer-cases.ts'
@@ -184,8 +185,39 @@ t.test('case 18: a volume that was made earlier with options stays closed', asyn
   await api.make('service', shop('app', volume('shop_root', { DriverConfig })))
   await refused(t, api, 'volume-driver', () => create(api, 'service', shop('new', volume('shop_root'))))
   await refused(t, api, 'volume-driver', () => api.update(api.ci, shop('app', volume('shop_root'))))
+  await refused(t, api, 'volume-driver', () => api.update(api.ci, shop('app')))
+  await refused(t, api, 'volume-driver', () => api.ci.ask('DELETE', '/services/shop_app'))
+  await api.make(
+    'service',
+    shop('nfs', volume('shop_nfs', { DriverConfig: { Options: { type: 'nfs', device: ':/' } } })),
+  )
+  await refused(t, api, 'remote-volume', () => create(api, 'service', shop('new', volume('shop_nfs'))))
   api.addVolume('shop_disk', { storage: 'fixed' })
   await refused(t, api, 'volume-driver', () => create(api, 'service', shop('new', volume('shop_disk'))))
+})
+
+t.test('case 39: a rollback does not take the role from a Docker socket', async (t) => {
+  const api = await deployerApi(t)
+  const socket = bind('/var/run/docker.sock')
+  await api.make('service', shop('app', socket))
+  const limited = shop('app', { ...socket, labels: { 'io.swarmctl.docker-socket.role': 'viewer' } })
+  await accepted(t, api.update(api.admin, limited))
+  await refused(t, api, 'bind-mount', () => api.update(api.ci, limited, '&rollback=previous'))
+  await refused(t, api, 'bind-mount', () => api.update(api.ci, shop('app', socket)))
+})
+
+t.test('case 18: tasks tell their worker which volumes a deployer has named', async (t) => {
+  const api = await deployerApi(t)
+  const mounting = (...names: readonly string[]): ServiceSpec =>
+    shop('app', { container: { Mounts: names.map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` })) } })
+  const request = { id: 'task', slot: 1, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } } as const
+  const told = () => newTask(api.cluster.store.byName('service', 'shop_app')!, undefined, request, 0).plainVolumes
+  await create(api, 'service', mounting('shop_a'))
+  await api.update(api.admin, mounting('shop_a', 'shop_b'))
+  await api.update(api.ci, mounting('shop_b', 'shop_c'))
+  t.same(told(), ['shop_a', 'shop_c'])
+  await api.update(api.admin, mounting('shop_b', 'shop_c'))
+  t.same(told(), ['shop_c'])
 })
 
 t.test(

@@ -16,7 +16,7 @@ export function guardedProposer(proposer: Proposer, view: StoreView, caller: Cal
   return {
     propose: async (transaction: Transaction): Promise<number> => {
       const rights = rightsOf(view, caller, clock.wallMs())
-      const stacks = new Set(transaction.flatMap((change) => judgeChange(view, rights, change) ?? []))
+      const stacks = new Set(transaction.flatMap((change) => judgeChange(view, { caller, rights }, change) ?? []))
       const judgedBy = [
         ...sourcesOfRights(view, caller),
         ...[...stacks].map((stack) => view.byName('stack', stack)),

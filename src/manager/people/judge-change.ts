@@ -3,20 +3,29 @@
 
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
-import { ACTIONS, type Action, may, type Rights, sees } from '../../api/people/rights.ts'
-import { isTerminal } from '../../api/spec.ts'
+import type { Caller } from '../../api/people/caller.ts'
+import { type Action, type Rights, sees } from '../../api/people/rights.ts'
+import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { servicesRoutingWith } from '../control/route-checks.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { requireAction } from './require-action.ts'
 import { type Breach, breachKey, forbidden, isLocking, type Scope, scopeOf } from './rules/breach.ts'
+import { isPlain, isRemote } from './rules/mount-rules.ts'
 import { networkBreaches, payloadBreaches } from './rules/object-rules.ts'
 import { serviceBreaches } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
+import { namedVolumes } from './rules/volume-rules.ts'
 import { DEPLOYMENT, type Deployed, updateOf } from './update-of.ts'
 
+export interface Asker {
+  readonly caller: Caller
+  readonly rights: Rights
+}
+
 /** The kinds that stacks consist of. Only admins change objects of other kinds. */
-export type StackObject = Service | Network | Secret | Config
+type StackObject = Service | Network | Secret | Config
 
 /** As much of an object as the rules read. */
 export type Wanted =
@@ -32,7 +41,7 @@ const MAX_FLAGS = 10
  * @returns the stack that the change is in
  * @throws {CodedError} FORBIDDEN with the rule in its details; CONFLICT with an object of another stack, which it does not name
  */
-export function judgeChange(view: StoreView, rights: Rights, change: Change): string | undefined {
+export function judgeChange(view: StoreView, asker: Asker, change: Change): string | undefined {
   switch (change.kind) {
     case 'check':
       return undefined
@@ -40,14 +49,14 @@ export function judgeChange(view: StoreView, rights: Rights, change: Change): st
     case 'update': {
       const object = ofStackKind(change.object)
       const stored = change.kind === 'update' ? view.get(object.kind, object.id) : undefined
-      judgeWanted(view, rights, object, stored)
+      judgeWanted(view, asker, object, stored)
       return stackIn(object.spec)
     }
     case 'remove': {
       const stored = view.get(change.objectKind, change.id)
       if (!stored) throw new CodedError('NOT_FOUND', `${change.objectKind} ${change.id} not found`)
       const object = ofStackKind(stored)
-      judgeRemoval(view, rights, object)
+      judgeRemoval(view, asker, object)
       return stackIn(object.spec)
     }
     case 'task-status':
@@ -59,33 +68,55 @@ export function judgeChange(view: StoreView, rights: Rights, change: Change): st
  * @param stored undefined for a new object
  * @throws {CodedError} as `judgeChange`
  */
-export function judgeWanted(view: StoreView, rights: Rights, wanted: Wanted, stored: StackObject | undefined): void {
+export function judgeWanted(view: StoreView, asker: Asker, wanted: Wanted, stored: StackObject | undefined): void {
   const subject = `${wanted.kind} ${wanted.spec.Name}`
   const stack = stackIn(wanted.spec)
   if (stored && stackIn(stored.spec) !== stack)
     throw forbidden(subject, stack, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
   const update = stored?.kind === 'service' && wanted.kind === 'service' ? updateOf(stored, wanted) : DEPLOYMENT
-  requireRight(rights, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields)
+  requireRight(asker, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields)
   if (update.kind === 'scale or restart') return
 
   const scope = scopeOf(view, stack ?? '')
   const breaches = breachesOf(wanted, scope)
-  const known = new Set((stored && breaches.length > 0 ? breachesOf(stored, scope) : []).map(breachKey))
-  const added = breaches.filter((breach) => !known.has(breachKey(breach)))
+  const before = stored && breaches.length > 0 ? breachesOf(stored, scope) : []
+  const added = without(breaches, before)
   if (added[0]) throw forbidden(subject, stack, withAllFlags(added[0], added))
-  const lock = update.kind === 'deploy' && breaches.find(isLocking)
-  if (lock) throw forbidden(subject, stack, lock, ', so a deployer may not change it')
+  const lock = breaches.find(isLocking)
+  // An admin's label may limit what locks the service, as the role of a Docker socket does.
+  const losesLimit = without(before, breaches).some(({ rule }) => rule === 'label')
+  if (lock && (update.kind === 'deploy' || losesLimit))
+    throw forbidden(
+      subject,
+      stack,
+      lock,
+      update.kind === 'deploy' ? ', so a deployer may not change it' : ', and the rollback changes its settings',
+    )
+  if (stored?.kind === 'service') requireDriversKept(stored, wanted.spec)
   if (!stored && view.byName(wanted.kind, wanted.spec.Name ?? ''))
     throw new CodedError('CONFLICT', `${subject}: the name is in use outside its stack`)
 }
 
-export function judgeRemoval(view: StoreView, rights: Rights, object: StackObject): void {
-  requireRight(rights, 'deploy', object)
+export function judgeRemoval(view: StoreView, asker: Asker, object: StackObject): void {
+  requireRight(asker, 'deploy', object)
   const [subject, stack] = [`${object.kind} ${object.spec.Name}`, stackIn(object.spec)]
   if (object.kind === 'network' && object.spec.Ingress)
     throw forbidden(subject, stack, { rule: 'network', does: 'is the ingress network' })
+  if (object.kind === 'service') requireDriversKept(object, {})
   if (usersOf(view, object).some((user) => user !== stack))
     throw new CodedError('FAILED_PRECONDITION', `${subject} is in use outside its stack`)
+}
+
+/** The volume stays on its nodes with its options, and only the spec tells managers of them. */
+function requireDriversKept({ spec }: Service, next: ServiceSpec): void {
+  const kept = new Set(namedVolumes(next).map(({ Source }) => Source))
+  const dropped = namedVolumes(spec).find(
+    ({ Source, VolumeOptions: { DriverConfig: driver } = {} }) =>
+      !kept.has(Source) && !isPlain(driver) && !isRemote(driver),
+  )
+  if (!dropped) return
+  const does = `would leave the volume ${dropped.Source} behind, which has a driver or options`
+  throw forbidden(`service ${spec.Name}`, stackIn(spec), { rule: 'volume-driver', does })
 }
 
 /** The stacks of the services and containers that need the object. */
@@ -120,6 +151,11 @@ function breachesOf(wanted: Wanted, scope: Scope): readonly Breach[] {
   }
 }
 
+function without(breaches: readonly Breach[], others: readonly Breach[]): readonly Breach[] {
+  const keys = new Set(others.map(breachKey))
+  return breaches.filter((breach) => !keys.has(breachKey(breach)))
+}
+
 /** One command for all that an exception can allow spares the admin a round for each. */
 function withAllFlags(first: Breach, all: readonly Breach[]): Breach {
   const flags = [...new Set(all.flatMap(({ flag }) => flag ?? []))].slice(0, MAX_FLAGS)
@@ -127,17 +163,18 @@ function withAllFlags(first: Breach, all: readonly Breach[]): Breach {
 }
 
 function requireRight(
-  rights: Rights,
+  { caller, rights }: Asker,
   action: Action,
   object: Wanted | StackObject,
   fields: readonly string[] = [],
 ): void {
   const [subject, stack] = [`${object.kind} ${object.spec.Name}`, stackIn(object.spec)]
-  if (!may(rights, action)) {
-    const changed = fields.length > 0 ? `, and the request changes ${fields.slice(0, MAX_FIELDS_NAMED).join(', ')}` : ''
-    const message = `${subject}: the role ${rights.role} may not ${ACTIONS[action].verb}${changed}: that needs the role ${ACTIONS[action].role}`
-    throw new CodedError('FORBIDDEN', message, { details: { rule: 'role' } })
-  }
+  requireAction(
+    caller,
+    rights,
+    action,
+    fields.length > 0 ? `the request changes ${fields.slice(0, MAX_FIELDS_NAMED).join(', ')}, but ` : '',
+  )
   if ('httpRole' in object && object.httpRole === 'proxy')
     throw forbidden(subject, stack, { rule: 'stack', does: 'is the proxy of all stacks' })
   if (stack === undefined && (action === 'deploy' || !sees(rights, stack)))

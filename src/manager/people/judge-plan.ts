@@ -16,28 +16,23 @@ import { findOptional } from '../control/lookup.ts'
 import { networkSpecOf } from '../control/networks.ts'
 import type { StoreView } from '../store/types.ts'
 import { withHiddenValues } from './hidden-values.ts'
-import { judgeRemoval, judgeWanted, type Wanted } from './judge-change.ts'
+import { type Asker, judgeRemoval, judgeWanted, type Wanted } from './judge-change.ts'
 import { wholeView } from './scoped-view.ts'
 
 /**
  * @param view what the caller sees, so that a hidden object counts as one that does not exist yet
  * @throws {CodedError} as `judgeChange`
  */
-export function judgePlan(
-  view: StoreView,
-  rights: Rights,
-  stack: WantedStack,
-  actions: readonly PlannedAction[],
-): void {
+export function judgePlan(view: StoreView, asker: Asker, stack: WantedStack, actions: readonly PlannedAction[]): void {
   const whole = wholeView(view)
-  const wanted = wantedObjects(view, rights, stack, actions)
+  const wanted = wantedObjects(view, asker.rights, stack, actions)
   for (const action of actions) {
     const { Kind, Action, ID = '' } = action
     const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
     // The client keeps a surplus network, secret or config that it cannot remove.
-    if (Action === 'remove' && stored?.kind === 'service') judgeRemoval(whole, rights, stored)
+    if (Action === 'remove' && stored?.kind === 'service') judgeRemoval(whole, asker, stored)
     if (Action === 'create' || Action === 'update' || Action === 'rotate')
-      judgeWanted(whole, rights, wanted(action), stored)
+      judgeWanted(whole, asker, wanted(action), stored)
   }
 }
 

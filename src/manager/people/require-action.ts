@@ -5,8 +5,11 @@ import { ACTIONS, type Action, may, type Rights } from '../../api/people/rights.
 import { SOCKET_ROLE_LABEL } from '../../api/people/socket-role.ts'
 import { forbidden } from './rights-of.ts'
 
-/** @throws {CodedError} FORBIDDEN */
-export function requireAction({ identity, as }: Caller, rights: Rights, action: Action): void {
+/**
+ * @param why begins the message, where the request does not say by itself that it needs the action
+ * @throws {CodedError} FORBIDDEN
+ */
+export function requireAction({ identity, as }: Caller, rights: Rights, action: Action, why = ''): void {
   if (may(rights, action)) return
   const { role, verb } = ACTIONS[action]
   const name = as ?? identity.name
@@ -17,6 +20,6 @@ export function requireAction({ identity, as }: Caller, rights: Rights, action: 
   const who = `${isService ? 'service' : 'user'} "${name}"`
   throw forbidden(
     'role',
-    `${who} has the role ${rights.role} and may not ${verb}. An admin can allow it: swarmctl ${remedy} ${name}`,
+    `${why}${who} has the role ${rights.role} and may not ${verb}. An admin can allow it: swarmctl ${remedy} ${name}`,
   )
 }

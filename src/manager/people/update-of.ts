@@ -5,7 +5,7 @@ import type { Service } from '../../api/objects.ts'
 import { decodeLogin } from '../../api/registry-login.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { isRecord, specsEqual } from '../../api/spec-equality.ts'
 import { compareText } from '../../lib/compare-text.ts'
 
 /** What an update can change. Without `registryAuth`, the login stays. */
@@ -27,8 +27,9 @@ export function updateOf(current: Service, { spec, registryAuth }: Deployed): Up
     )
   if (!isKnownLogin) return { kind: 'deploy', fields: ['the registry login'] }
   const [before, after] = [comparable(current.spec), comparable(spec)]
-  if (specsEqual(before, after)) return { kind: 'scale or restart', fields: [] }
-  if (current.previousSpec && specsEqual(current.previousSpec, spec)) return { kind: 'roll back', fields: [] }
+  if (specsEqual(exact(before), exact(after))) return { kind: 'scale or restart', fields: [] }
+  if (current.previousSpec && specsEqual(exact(current.previousSpec), exact(spec)))
+    return { kind: 'roll back', fields: [] }
   return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
 }
 
@@ -46,4 +47,14 @@ function comparable(spec: ServiceSpec): ServiceSpec {
       ...(Mode.ReplicatedJob && { ReplicatedJob: { ...Mode.ReplicatedJob, TotalCompletions: 0 } }),
     },
   }
+}
+
+/** `specsEqual` takes an empty value for an absent one, but a label or an option can act by its name alone. */
+function exact(value: unknown, field = ''): unknown {
+  if (Array.isArray(value)) return value.map((item) => exact(item))
+  if (!isRecord(value)) return value
+  const isMap = ['Labels', 'Options', 'Sysctls', 'DriverOpts'].includes(field)
+  return Object.fromEntries(
+    Object.entries(value).map(([name, one]) => [name, isMap ? `=${String(one)}` : exact(one, name)]),
+  )
 }

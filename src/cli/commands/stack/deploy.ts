@@ -10,6 +10,7 @@ import { convertSecrets } from '../../compose/convert-objects.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
 import type { InfoJson, NetworkJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
@@ -101,7 +102,7 @@ async function prepare(
   if (left.length > 0)
     throw new CliError(`--strict: nothing is deployed, because these settings would be ignored:\n${left.join('\n')}`)
   const wanted = { ...asked, services }
-  await requireExternalNetworks(client, wanted.networks.external)
+  await requireExternalNetworks(client, stack, wanted.networks.external)
   const specs = services.map(({ Spec }) => Spec)
   const mayOverlap = !wanted.prune && only.length === 0 && specs.some((spec) => writtenVolumes(spec).length > 0)
   const current = choice.resolve === 'changed' || mayOverlap ? await stackServices(client, stack) : []
@@ -159,13 +160,14 @@ async function requireManager(client: ApiClient): Promise<InfoJson> {
   )
 }
 
-async function requireExternalNetworks(client: ApiClient, names: readonly string[]): Promise<void> {
+async function requireExternalNetworks(client: ApiClient, stack: string, names: readonly string[]): Promise<void> {
   for (const name of names.filter(isUserDefinedNetwork)) {
     const network = await orUndefined(client.json<NetworkJson>('GET', `/networks/${encodeURIComponent(name)}`))
     if (!network) {
-      throw new CliError(
-        `network ${quote(name)} is declared as external, but could not be found. You need to create a swarm-scoped network before the stack is deployed`,
-      )
+      const advice = (await restrictedRole(client))
+        ? `If it exists, an admin can allow it: ${PROGRAM} stack allow ${stack} --network ${name}`
+        : 'You need to create a swarm-scoped network before the stack is deployed'
+      throw new CliError(`network ${quote(name)} is declared as external, but could not be found. ${advice}`)
     }
     if (network.Scope !== 'swarm') {
       throw new CliError(

@@ -7,6 +7,7 @@ import { compareText } from '../../../lib/compare-text.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
+import { restrictedRole } from '../../docker/restricted-role.ts'
 import { Standstill, standstillText } from '../../docker/standstill.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
@@ -29,6 +30,8 @@ export async function removeStacks(context: Context, flags: Flags, stacks: reado
     throw new CliError('--volumes cannot be combined with --detach, because the tasks must end first')
   }
   const client = await context.client()
+  if (flags.on('volumes') && (await restrictedRole(client)))
+    throw new CliError('only an admin may remove volumes, so nothing is removed: leave out --volumes')
   const errors: string[] = []
   for (const stack of stacks) {
     const isComplete = await removeStack(context, client, stack, !flags.on('detach'))

@@ -39,6 +39,6 @@ export function stackRoutes(): readonly Route[] {
 function sendPlan(call: Call, view: StoreView, stack: string): void {
   const wanted = decodeJson(call, wantedStackDecoder)
   const plan = planStackDeployment(view, stack, wanted)
-  if (call.rights.role !== 'admin') judgePlan(view, call.rights, wanted, plan.Actions)
+  if (call.rights.role !== 'admin') judgePlan(view, call, wanted, plan.Actions)
   sendJson(call, 200, plan)
 }

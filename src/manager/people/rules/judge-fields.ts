@@ -23,7 +23,6 @@ export type Fields<Spec> = {
 
 type AnyVerdict = typeof ANY | Judge<unknown> | { readonly [name: string]: AnyVerdict }
 
-/** Empty fields are not judged. */
 export function judgeFields<Spec>(fields: Fields<Spec>, spec: Spec, scope: Scope): readonly Breach[] {
   return judge(fields as AnyVerdict, spec, scope)
 }
@@ -33,13 +32,13 @@ function judge(verdict: AnyVerdict, value: unknown, scope: Scope): readonly Brea
   if (typeof verdict === 'function') return verdict(value, scope)
   if (Array.isArray(value)) return value.flatMap((item) => judge(verdict, item, scope))
   return Object.entries(value ?? {}).flatMap(([name, field]): readonly Breach[] => {
-    if (isBlank(field, name)) return []
+    if (field === undefined || field === null) return []
     if (Object.hasOwn(verdict, name)) return judge(verdict[name]!, field, scope)
-    return [{ rule: 'unknown-field', does: `has the field ${name}`, detail: field }]
+    return isBlank(field, name) ? [] : [{ rule: 'unknown-field', does: `has the field ${name}`, detail: field }]
   })
 }
 
-/** The verdict for a field that is for admins, unless it has one of the `harmless` values. */
+/** The verdict for a field that is for admins, unless it is empty or has one of the `harmless` values. */
 export function only(rule: Rule, does: string, ...harmless: readonly unknown[]): Judge<unknown> {
-  return (value) => (harmless.includes(value) ? [] : [{ rule, does, detail: value }])
+  return (value) => (isBlank(value, '') || harmless.includes(value) ? [] : [{ rule, does, detail: value }])
 }

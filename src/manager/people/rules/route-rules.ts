@@ -1,14 +1,15 @@
 // What a deployer's labels may tell the HTTP proxy. Traefik's labels count even if the cluster ignores them, because a real Traefik may not.
 
-import type { PeerName, Route } from '../../../api/http/route.ts'
+import type { PeerName, Route, RouteStep } from '../../../api/http/route.ts'
 import { labelRoutes } from '../../../api/http/route-labels.ts'
 import { orElse } from '../../../api/http/route-values.ts'
 import { traefikRoutes } from '../../../api/http/traefik-labels.ts'
-import { referenced, sectionsOf } from '../../../api/http/traefik-middlewares.ts'
+import { middlewareSteps, referenced, sectionsOf, sharedMiddlewares } from '../../../api/http/traefik-middlewares.ts'
 import { parseRule } from '../../../api/http/traefik-rule.ts'
 import type { Service } from '../../../api/objects.ts'
 import { allowsHost } from '../../../api/people/exceptions.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
+import { groupBy } from '../../../lib/group-by.ts'
 import { namesIn, versionsOf } from '../../http/route-objects.ts'
 import { peerCandidates, shortName } from '../../http/route-peers.ts'
 import { middlewareFinder } from '../../http/service-routes.ts'
@@ -18,78 +19,105 @@ import { ownsName, stackIn } from './stack-names.ts'
 
 /** Routers for other protocols, and servers that are not the service's tasks. */
 const BEYOND_ROUTES = /^traefik\.(tcp|udp|tls|frontend)\.|\.loadbalancer\.server\.url$/i
-const TRAEFIK = /^traefik\./i
+const TRAEFIK = /^\s*traefik\./i
 
 /** Parsing the labels of all other services is the larger part of the work. */
 const parsed = new WeakMap<ServiceSpec, readonly Route[]>()
 
+/** The services outside the stack. */
+interface Outside {
+  readonly services: readonly Service[]
+  readonly routes: ReadonlyMap<Service, readonly Route[]>
+  readonly hosts: ReadonlySet<string>
+}
+
+type FindMiddleware = ReturnType<typeof middlewareFinder>
+
 export function routeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
-  const foreign = scope.view.list('service').filter((service) => stackIn(service.spec) !== scope.stack)
-  const routes = routesOf(spec, scope)
+  const find = middlewareFinder(scope.view)
+  const services = scope.view.list('service').filter((service) => stackIn(service.spec) !== scope.stack)
+  const theirs = new Map(services.map((service) => [service, routesOf(service.spec, find)]))
+  const outside = { services, routes: theirs, hosts: new Set([...theirs.values()].flat().map(({ host }) => host)) }
+  const routes = routesOf(spec, find)
   const labelSets = [spec.Labels ?? {}, spec.TaskTemplate?.ContainerSpec?.Labels ?? {}]
+  const peers = peersIn([...routes.flatMap(({ steps }) => steps), ...middlewareStepsIn(spec.Labels)])
   return [
-    ...hostBreaches(routes, labelSets, foreign, scope),
-    ...routes.flatMap((route) => objectBreaches(route, spec, scope)),
-    ...routes.flatMap(peersOf).flatMap((step) => peerBreaches(step, spec, foreign, scope)),
-    ...labelSets.flatMap((labels) => traefikBreaches(labels, foreign, scope)),
-    ...impostorBreaches(spec, foreign, scope),
+    ...hostBreaches(routes, labelSets, outside, scope),
+    ...objectBreaches(routes, spec, scope),
+    ...peers.flatMap((step) => peerBreaches(step, spec, outside, scope)),
+    ...labelSets.flatMap((labels) => traefikBreaches(labels, outside, scope)),
+    ...impostorBreaches(spec, outside),
   ]
 }
 
-function routesOf(spec: ServiceSpec, { view }: Scope): readonly Route[] {
+function routesOf(spec: ServiceSpec, find: FindMiddleware): readonly Route[] {
   const known = parsed.get(spec)
   if (known) return known
   let borrows = false
-  const borrowed = traefikRoutes(spec.Labels, (name) => {
+  const ofTraefik = traefikRoutes(spec.Labels, (name) => {
     borrows = true
-    return middlewareFinder(view)(name)
+    return find(name)
   })
-  const routes = [...labelRoutes(spec.Labels).routes, ...borrowed.routes]
+  const routes = [...labelRoutes(spec.Labels).routes, ...ofTraefik.routes]
   if (!borrows) parsed.set(spec, routes)
   return routes
+}
+
+/** The router of another service may be waiting for a middleware that this one only defines. */
+function middlewareStepsIn(labels: Labels | undefined): readonly RouteStep[] {
+  const own = sharedMiddlewares([labels])
+  const stepsOf = (name: string) =>
+    middlewareSteps(
+      name,
+      'https',
+      (one) => own.get(one),
+      () => {},
+    )
+  return [...own.keys()].flatMap((name) =>
+    orElse(
+      () => stepsOf(name),
+      () => [],
+    ),
+  )
 }
 
 /** A host belongs to one stack: a longer path, a weight or a certificate would take another's requests. */
 function hostBreaches(
   routes: readonly Route[],
   labelSets: readonly Labels[],
-  foreign: readonly Service[],
-  scope: Scope,
+  outside: Outside,
+  { exceptions }: Scope,
 ): readonly Breach[] {
-  const rules = labelSets.flatMap((labels) =>
-    [...sectionsOf(labels, 'routers').values()].flatMap((one) => one.get('rule') ?? []),
-  )
-  const hostsIn = (rule: string): readonly string[] =>
-    orElse(
-      () => parseRule(rule).map(({ host }) => host),
-      () => [''],
-    )
-  const hosts = new Set([...routes.map(({ host }) => host), ...rules.flatMap(hostsIn)])
-  if (hosts.size === 0) return []
-  const taken = new Set(foreign.flatMap(({ spec }) => routesOf(spec, scope).map(({ host }) => host)))
-  return [...hosts].flatMap((host): readonly Breach[] => {
-    const detail = [routes.filter((route) => route.host === host), rules.filter((rule) => hostsIn(rule).includes(host))]
+  const routers = labelSets.flatMap((labels) => [...sectionsOf(labels, 'routers').values()])
+  const ofRules = routers.flatMap((router) => {
+    const rule = router.get('rule')
+    return rule
+      ? orElse<readonly { host: string }[], readonly { host: string }[]>(
+          () => parseRule(rule),
+          () => [{ host: '', rule }],
+        )
+      : []
+  })
+  return [...groupBy([...routes, ...ofRules], ({ host }) => host)].flatMap(([host, detail]): readonly Breach[] => {
     if (host === '') return [{ rule: 'host', does: 'has a router that may match any host', detail }]
     const does = `has a route for ${host}`
-    if (taken.has(host)) return [{ rule: 'host', does: `${does}, which is in use outside its stack`, detail }]
-    return allowsHost(scope.exceptions, host)
-      ? []
-      : [{ rule: 'host', does, flag: host.includes('*') ? `--host '${host}'` : `--host ${host}` }]
+    if (outside.hosts.has(host)) return [{ rule: 'host', does: `${does}, which is in use outside its stack`, detail }]
+    if (allowsHost(exceptions, host)) return []
+    return [{ rule: 'host', does, flag: host.includes('*') ? `--host '${host}'` : `--host ${host}` }]
   })
 }
 
 /** A name also counts without the stack in front, as soon as the stack's own object is gone. */
-function objectBreaches(route: Route, spec: ServiceSpec, { view, stack }: Scope): readonly Breach[] {
-  return (['secret', 'config'] as const).flatMap((kind) =>
-    namesIn(route, kind)
-      .filter((name) =>
-        [spec, {}].some((user) => versionsOf(view, user, kind, name).some((one) => stackIn(one.spec) !== stack)),
-      )
-      .map((name): Breach => {
-        const does = `names the ${kind} ${name} in a route, which may mean one outside its stack`
-        return { rule: 'route', does, detail: roleOf(route, name) }
-      }),
-  )
+function objectBreaches(routes: readonly Route[], spec: ServiceSpec, { view, stack }: Scope): readonly Breach[] {
+  return (['secret', 'config'] as const).flatMap((kind) => {
+    const uses = routes.flatMap((route) => namesIn(route, kind).map((name) => ({ route, name })))
+    return [...groupBy(uses, ({ name }) => name)].flatMap(([name, ofName]): readonly Breach[] => {
+      const meant = [spec, {}].flatMap((user) => versionsOf(view, user, kind, name))
+      if (meant.every((object) => stackIn(object.spec) === stack)) return []
+      const does = `names the ${kind} ${name} in a route, which may mean one outside its stack`
+      return ofName.map(({ route }) => ({ rule: 'route', does, detail: roleOf(route, name) }))
+    })
+  })
 }
 
 /** A config that an admin has named as a CA must not become a public page. */
@@ -104,66 +132,65 @@ interface PeerStep {
   readonly uri: string
 }
 
-function peersOf({ steps }: Route): readonly PeerStep[] {
-  return steps.flatMap((step) => ('peer' in step ? [step] : []))
+function peersIn(steps: readonly RouteStep[]): readonly PeerStep[] {
+  const all = steps.flatMap((step) => ('peer' in step ? [{ kind: step.kind, peer: step.peer, uri: step.uri }] : []))
+  return [...new Map(all.map((step) => [JSON.stringify(step), step])).values()]
 }
 
 /** The proxy reaches every service, passes the lists of allowed addresses, and shows the answer to the client. */
-function peerBreaches(step: PeerStep, spec: ServiceSpec, foreign: readonly Service[], scope: Scope): readonly Breach[] {
-  const { kind, peer, uri } = step
+function peerBreaches(step: PeerStep, spec: ServiceSpec, outside: Outside, scope: Scope): readonly Breach[] {
+  const { peer } = step
   const name = peer.kind === 'url' ? shortName(peer.host) : peer.name
-  const found = peerCandidates(foreign, peer, spec)
-  const isShort = peer.kind !== 'url' || /^[^._]+$/.test(name)
-  const isOwn = isShort || (ownsName(scope, name) && !name.includes('.'))
+  const found = peerCandidates(outside.services, peer, spec)
+  const isOwnName = !name.includes('.') && (!name.includes('_') || ownsName(scope, name))
+  const isOwn = peer.kind !== 'url' || (isOwnName && !outside.hosts.has(peer.host))
   if (found.length > 0 ? found.every((service) => isNeighbour(service, scope)) : isOwn) return []
-  return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside its stack`, detail: [kind, peer, uri] }]
+  return [{ rule: 'route', does: `lets the proxy ask ${name}, which is outside its stack`, detail: step }]
 }
 
 /** All services share the names of Traefik's middlewares. */
-function traefikBreaches(labels: Labels, foreign: readonly Service[], scope: Scope): readonly Breach[] {
+function traefikBreaches(labels: Labels, { services }: Outside, scope: Scope): readonly Breach[] {
   if (!Object.keys(labels).some((label) => TRAEFIK.test(label))) return []
   const beyond = Object.entries(labels)
     .filter(([label]) => BEYOND_ROUTES.test(label.trim()))
     .map(([label, detail]): Breach => ({ rule: 'route', does: `has the label ${label}`, detail }))
   const own = sectionsOf(labels, 'middlewares')
-  const definers = (name: string): readonly Service[] =>
-    foreign.filter(({ spec }) => sectionsOf(spec.Labels, 'middlewares').has(name))
-  const isUsedOutside = (name: string): boolean =>
-    foreign.some((service) => middlewaresUsed(service.spec.Labels).includes(name))
+  const defining = groupBy(
+    services.flatMap((service) =>
+      [...sectionsOf(service.spec.Labels, 'middlewares').keys()].map((name) => ({ name, service })),
+    ),
+    ({ name }) => name,
+  )
+  const usedOutside = new Set(services.flatMap(({ spec }) => middlewaresUsed(spec.Labels)))
   const defined = [...own]
-    .filter(([name]) => definers(name).length > 0 || isUsedOutside(name))
+    .filter(([name]) => defining.has(name) || usedOutside.has(name))
     .map(([name, fields]): Breach => {
       const does = `defines the middleware ${name}, whose name is in use outside its stack`
       return { rule: 'route', does, detail: Object.fromEntries(fields) }
     })
   const borrowed = middlewaresUsed(labels)
-    .filter((name) => !own.has(name) && !definers(name).every((service) => isNeighbour(service, scope)))
+    .filter((name) => !own.has(name) && defining.get(name)?.some(({ service }) => !isNeighbour(service, scope)))
     .map((name): Breach => ({ rule: 'route', does: `uses the middleware ${name} from outside its stack` }))
   return [...beyond, ...defined, ...borrowed]
 }
 
 function middlewaresUsed(labels: Labels = {}): readonly string[] {
   return Object.entries(labels)
-    .filter(([label]) => TRAEFIK.test(label.trim()) && /\.middlewares(\[\d+\])?$/i.test(label.trim()))
+    .filter(([label]) => TRAEFIK.test(label) && /\.middlewares(\[\d+\])?$/i.test(label.trim()))
     .flatMap(([, list]) => list.split(',').map((item) => referenced(item.trim())))
 }
 
 /** A route of another stack that names its login server by an alias would ask this service instead. */
-function impostorBreaches(spec: ServiceSpec, foreign: readonly Service[], scope: Scope): readonly Breach[] {
-  const all = [...foreign, { spec }]
+function impostorBreaches(spec: ServiceSpec, { services, routes }: Outside): readonly Breach[] {
+  const all = [...services, { spec }]
   const isMistaken = ({ peer }: PeerStep, user: Service): boolean => {
     const isMeant = peer.kind === 'url' && shortName(peer.host) === spec.Name?.toLowerCase()
     return !isMeant && peerCandidates(all, peer, user.spec).some((one) => one.spec === spec)
   }
-  const users = foreign.filter(({ httpRole }) => httpRole === 'backend')
-  if (
-    !users.some((user) =>
-      routesOf(user.spec, scope)
-        .flatMap(peersOf)
-        .some((step) => isMistaken(step, user)),
-    )
+  const isImpostor = [...routes].some(([user, own]) =>
+    peersIn(own.flatMap(({ steps }) => steps)).some((step) => isMistaken(step, user)),
   )
-    return []
+  if (!isImpostor) return []
   const detail = [spec.TaskTemplate?.Networks, [...sectionsOf(spec.Labels, 'services').keys()]]
   return [{ rule: 'route', does: 'has a name by which a route outside its stack asks another service', detail }]
 }

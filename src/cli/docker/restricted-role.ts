@@ -1,0 +1,15 @@
+// Tells whether the user is confined by a role, for messages that would otherwise advise what he may not do.
+
+import type { WhoamiJson } from '../../api/people/user-json.ts'
+import { type ApiClient, DaemonError } from './client.ts'
+
+/** undefined for an admin, and for a daemon that has no roles. */
+export async function restrictedRole(client: ApiClient): Promise<string | undefined> {
+  try {
+    const { Role } = await client.json<WhoamiJson>('GET', '/swarmd/whoami')
+    return Role === 'admin' ? undefined : Role
+  } catch (error) {
+    if (error instanceof DaemonError) return undefined
+    throw error
+  }
+}
