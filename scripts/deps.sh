@@ -129,6 +129,7 @@ lab_programs() {
     need pgrep procps
     need ping iputils-ping
     need pkill procps
+    need python3 python3
     need restic restic
     need rpm rpm
     need rpmlint rpmlint

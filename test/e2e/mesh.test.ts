@@ -119,11 +119,12 @@ const CALLS = `
 
 t.test('a rolling update of a service without a virtual address loses no request by name', async (t) => {
   await cluster.docker(n1, 'network', 'create', '-d', 'overlay', 'mesh-names')
-  const update = ['--update-delay', '0s', '--update-monitor', '1s', '--replicas', '4']
+  const replicas = quickOrFull(2, 4)
+  const update = ['--update-delay', '0s', '--update-monitor', '1s', '--replicas', String(replicas)]
   const network = ['--network', 'mesh-names']
   await create('mesh-direct', '--endpoint-mode', 'dnsrr', ...network, ...HEALTH, ...update, 'hello:1')
   await create('mesh-caller', ...network, 'hello:1')
-  await running('mesh-direct', 4)
+  await running('mesh-direct', replicas)
   await running('mesh-caller', 1)
   const caller = (await insideOf(cluster, 'mesh-caller'))[0]
   if (!caller) throw new Error('mesh-caller runs')
@@ -138,7 +139,7 @@ t.test('a rolling update of a service without a virtual address loses no request
     }
   })()
   await cluster.docker(n1, 'service', 'update', '-d', '--no-resolve-image', '--image', 'hello:2', 'mesh-direct')
-  await cluster.waitFor('the update is complete', () => updated('mesh-direct', 'hello:2'), WAIT_MS)
+  await cluster.waitFor('the update is complete', () => updated('mesh-direct', 'hello:2', replicas), WAIT_MS)
   isComplete = true
   await calling
   const sent = results.reduce((sum, each) => sum + each.sent, 0)
@@ -290,8 +291,8 @@ for (const [order, version] of quickOrFull<readonly (readonly [string, string])[
   )
 }
 
-/** Whether the update has ended and all four tasks run this image. */
-async function updated(service: string, image?: string): Promise<boolean> {
+/** Whether the update has ended and all tasks run this image. */
+async function updated(service: string, image?: string, replicas = 4): Promise<boolean> {
   const shown = await cluster.api<{ UpdateStatus?: { State: string } }>(n1, 'GET', `/services/${service}`)
   const filters = encodeURIComponent(JSON.stringify({ service: [service], 'desired-state': ['running'] }))
   const tasks = await cluster.api<readonly { Status: { State: string }; Spec: { ContainerSpec: { Image: string } } }[]>(
@@ -303,7 +304,7 @@ async function updated(service: string, image?: string): Promise<boolean> {
   const run = tasks.filter(
     ({ Status, Spec }) => Status.State === 'running' && (!image || Spec.ContainerSpec.Image === image),
   )
-  return isDone && run.length === 4 && tasks.length === 4
+  return isDone && run.length === replicas && tasks.length === replicas
 }
 
 t.test('draining a node loses no request', async (t) => {

@@ -8,6 +8,7 @@ import { MAX_NODE_NUMBER, nextNodeNumber } from '../../src/manager/allocator/nod
 import { encodeNode } from '../../src/manager/control/render.ts'
 import { serviceStatus } from '../../src/manager/control/services.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 function counts(values: Iterable<string>): Readonly<Record<string, number>> {
@@ -806,7 +807,7 @@ t.test('a published port that a host already uses is noted on the service, which
 })
 
 t.test('a deployment with elections at random moments reaches the same state', async (t) => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= quickOrFull(4, 12); seed++) {
     const cluster = await SmallCluster.start({ nodes: 4, seed })
     await cluster.create('web', replicatedSpec(20))
     await cluster.create('agent', { ...replicatedSpec(1), Mode: { Global: {} } })

@@ -3,6 +3,7 @@ import type { CodedError } from '../../src/lib/errors.ts'
 import { ApplyQueue } from '../../src/raft/apply-queue.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { MAX_PROPOSAL_BYTES } from '../../src/raft/raft-node-types.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { errorCodeOf, SimulatedCluster } from './simulated-cluster.ts'
 import { chunks } from './storage-conformance.ts'
 
@@ -66,7 +67,7 @@ t.test('proposals of one turn share a sync on each member', async (t) => {
 })
 
 t.test('a killed leader is replaced within half a second, and no acknowledged write is lost', async (t) => {
-  for (let seed = 10; seed < 22; seed++) {
+  for (let seed = 10; seed < quickOrFull(14, 22); seed++) {
     const cluster = new SimulatedCluster(seed)
     const nodes = await cluster.grow(3)
     await cluster.wait(proposeAll(nodes[1]!.node, texts(20)))

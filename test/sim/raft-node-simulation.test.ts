@@ -3,9 +3,10 @@
 
 import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
+import { variants } from '../support/soak.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 
-const FIXED_SEEDS = [1, 7]
+const FIXED_SEEDS = variants([1, 7])
 /** New seeds run until this many events have passed. */
 const FRESH_EVENTS = 5_000
 
