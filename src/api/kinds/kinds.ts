@@ -26,6 +26,11 @@ export interface Kind<T> {
   claims(object: T): readonly Claim[]
   /** What `docker events` reports: every change, or only what happens to a volume's data. */
   readonly events: 'none' | 'changes' | 'data'
+  /**
+   * The objects never change, no decision depends on their content, and every write creates one. So the store saves the time for sorting
+   * and hashing them: it lists them in the order of their arrival, and the state's hash covers only their versions.
+   */
+  readonly isLog?: true
   readonly backup: {
     readonly file: string
     /** of the file in the archive */
@@ -136,6 +141,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     groups: none,
     claims: none,
     events: 'none',
+    isLog: true,
     backup: { file: 'audit.jsonl', place: 12, field: 'json', isText: true },
   },
 }

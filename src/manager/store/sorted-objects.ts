@@ -105,6 +105,37 @@ export class ObjectTable<T extends Identified> {
   }
 }
 
+export type Table<T extends Identified> = Pick<ObjectTable<T>, keyof ObjectTable<T>>
+
+/** All objects of a kind in the order of their arrival, which is the same on every manager. */
+export class LogTable<T extends Identified> implements Table<T> {
+  readonly #byId = new Map<string, T>()
+  #all: readonly T[] | undefined
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  toArray(): readonly T[] {
+    this.#all ??= [...this.#byId.values()]
+    return this.#all
+  }
+
+  get(id: string): T | undefined {
+    return this.#byId.get(id)
+  }
+
+  put(item: T): void {
+    this.#byId.set(item.id, item)
+    this.#all = undefined
+  }
+
+  delete(id: string): void {
+    this.#byId.delete(id)
+    this.#all = undefined
+  }
+}
+
 /** Objects grouped by key, each group sorted by id. Empty groups are deleted. */
 export class GroupedObjects<T extends Identified> {
   readonly #groups = new Map<string, SortedObjects<T>>()

@@ -28,6 +28,11 @@ export class StateHash {
     this.#dirty.set(key, object)
   }
 
+  /** For an object that counts only by a number. Add the negative number when it is removed. */
+  add(number: number): void {
+    this.#sum += BigInt(number)
+  }
+
   /** Computes up to `limit` hashes, so that `value` has little left to do. */
   work(limit: number): void {
     let left = limit

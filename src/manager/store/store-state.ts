@@ -2,17 +2,17 @@
 // are allowed.
 
 import type { Claim } from '../../api/kinds/claims.ts'
-import { kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
+import { KINDS, kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject } from '../../api/objects.ts'
 import { Reservations } from './reservations.ts'
-import { GroupedObjects, ObjectTable } from './sorted-objects.ts'
+import { GroupedObjects, LogTable, ObjectTable, type Table } from './sorted-objects.ts'
 import { StateHash } from './state-hash.ts'
 
-type Tables = { readonly [K in ObjectKind]: ObjectTable<ObjectsByKind[K]> }
+type Tables = { readonly [K in ObjectKind]: Table<ObjectsByKind[K]> }
 type Groups = { readonly [K in ObjectKind]: GroupedObjects<ObjectsByKind[K]> }
 
 export class StoreState {
-  readonly tables = forEachKind(() => new ObjectTable()) as Tables
+  readonly tables = forEachKind((kind) => (KINDS[kind].isLog ? new LogTable() : new ObjectTable())) as Tables
   readonly groups = forEachKind(() => new GroupedObjects()) as Groups
   /** by the key of a claim: the object that holds it */
   readonly claims = new Map<string, StoreObject>()
@@ -20,10 +20,11 @@ export class StoreState {
   readonly hash = new StateHash()
 
   insert(object: StoreObject, claimed: readonly Claim[] = kindOf(object).claims(object)): void {
-    const table: ObjectTable<StoreObject> = this.tables[object.kind]
+    const table: Table<StoreObject> = this.tables[object.kind]
     const groups: GroupedObjects<StoreObject> = this.groups[object.kind]
     for (const claim of claimed) this.claims.set(claim.key, object)
-    this.hash.changed(keyOf(object), object)
+    if (kindOf(object).isLog) this.hash.add(object.meta.version)
+    else this.hash.changed(keyOf(object), object)
     table.put(object)
     for (const key of kindOf(object).groups(object)) groups.put(key, object)
     if (object.kind === 'task') this.reservations.add(object)
@@ -35,15 +36,16 @@ export class StoreState {
     for (const claim of kind.claims(object)) {
       if (this.claims.get(claim.key)?.id === object.id) this.claims.delete(claim.key)
     }
-    this.hash.changed(keyOf(object), undefined)
+    if (kind.isLog) this.hash.add(-object.meta.version)
+    else this.hash.changed(keyOf(object), undefined)
     this.tables[object.kind].delete(object.id)
     for (const key of kind.groups(object)) groups.delete(key, object.id)
     if (object.kind === 'task') this.reservations.subtract(object)
   }
 }
 
-function forEachKind(create: () => unknown): Readonly<Record<string, unknown>> {
-  return Object.fromEntries(OBJECT_KINDS.map((kind) => [kind, create()]))
+function forEachKind(create: (kind: ObjectKind) => unknown): Readonly<Record<string, unknown>> {
+  return Object.fromEntries(OBJECT_KINDS.map((kind) => [kind, create(kind)]))
 }
 
 function keyOf(object: StoreObject): string {

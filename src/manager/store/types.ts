@@ -80,7 +80,7 @@ export interface StoreView {
   /** index of the last applied entry */
   readonly index: number
   get<K extends ObjectKind>(kind: K, id: string): ObjectsByKind[K] | undefined
-  /** all objects of a kind, sorted by id */
+  /** all objects of a kind, sorted by id; audit records in the order of their arrival */
   list<K extends ObjectKind>(kind: K): readonly ObjectsByKind[K][]
   count(kind: ObjectKind): number
   /** The node's version since which its spec is unchanged. Managers may differ: none knows a version before its snapshot. */
