@@ -132,6 +132,7 @@ lab_programs() {
     need python3 python3
     need restic restic
     need rpm rpm
+    need python3 python3
     need rpmlint rpmlint
     need setfacl acl
     need setfattr attr
