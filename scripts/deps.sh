@@ -132,7 +132,6 @@ lab_programs() {
     need python3 python3
     need restic restic
     need rpm rpm
-    need python3 python3
     need rpmlint rpmlint
     need setfacl acl
     need setfattr attr
