@@ -7,7 +7,7 @@ import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { DirtyTasks } from '../../src/manager/orchestrator/task-dirty.ts'
 import { containerBody } from '../../src/worker/docker/container-body.ts'
 import { aService, aTask } from '../support/objects.ts'
-import { peopleApi } from '../support/people-api.ts'
+import { type Client, peopleApi } from '../support/people-api.ts'
 
 const api = await peopleApi(t)
 const { admin, cluster } = api
@@ -96,4 +96,31 @@ t.test('tasks are replaced when their service gains or loses a role, not when it
     return new DirtyTasks(service).has(task, undefined)
   }
   t.same([isDirty({}, VIEWER), isDirty(VIEWER, {}), isDirty(VIEWER, { [ROLE]: 'operator' })], [true, true, false])
+})
+
+t.test('case 39: only admins give, change or take a role, also by a rollback', async (t) => {
+  const dev = await api.user('dev', { role: 'deployer', stacks: ['shop'] })
+  const stack = { 'com.docker.stack.namespace': 'shop' }
+  const named = (labels: Labels): ServiceSpec => ({ ...spec({ ...stack, ...labels }), Name: 'shop_traefik' })
+  t.match(await dev.ask('POST', '/services/create', { body: named(VIEWER) }), { status: 403 })
+  await admin.ask('POST', '/services/create', { body: named({}) })
+  const stored = (): Service => cluster.store.byName('service', 'shop_traefik')!
+  const update = (client: Client, labels: Labels, query = '') =>
+    client.ask('POST', `/services/shop_traefik/update?version=${stored().meta.version}${query}`, {
+      body: named(labels),
+    })
+  const confined = { ...VIEWER, [STACKS]: 'shop' }
+  t.match(await update(admin, confined), { status: 200 })
+  for (const labels of [{}, VIEWER, { ...confined, [ROLE]: 'deployer' }]) {
+    t.match(await update(dev, labels), { status: 403 }, JSON.stringify(labels))
+  }
+  t.match(await update(dev, confined, '&rollback=previous'), { status: 403 })
+  t.has(stored().spec.Labels, confined)
+})
+
+t.test('a role needs every manager to know it', async (t) => {
+  const old = await peopleApi(t)
+  const stored = old.cluster.store.cluster()!
+  old.cluster.apply([{ kind: 'update', object: { ...stored, featureLevel: 8 }, expectedVersion: stored.meta.version }])
+  t.match(await old.admin.ask('POST', '/services/create', { body: spec(VIEWER) }), { message: /needs feature level 9/ })
 })

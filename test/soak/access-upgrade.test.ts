@@ -1,11 +1,12 @@
 // Three managers of version 0.2.0 are upgraded one by one, and the accesses that they have exported work at every manager after every
 // step. Then a context of the upgraded cluster finds a manager when others are cut off, stopped or demoted.
 
+import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
+import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { contextTlsFolder } from '../../src/cli/docker/context-store.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { releasedBuild } from '../support/released-build.ts'
@@ -17,6 +18,8 @@ const name = 'e2eaccess'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
+const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
+t.teardown(() => rmSync(folder, { recursive: true }))
 const older = await releasedBuild(t, process.env.FROM ?? '57b85b2')
 const oldSwarmctl = [process.execPath, join(older, 'swarmctl.mjs')]
 const newSwarmctl = [process.execPath, swarmctlProgram]
@@ -24,14 +27,14 @@ const swarmd = { ...TLS, program: join(older, 'swarmd.mjs') }
 const lab = await Lab.up({ name, dir, managers: 3, workers: 0, images: false, swarmd })
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 const cluster = await Cluster.form(lab)
-const config = join(dir, 'laptop')
+const config = join(folder, 'laptop')
 
 const laptop = (...argv: readonly string[]) =>
   lab.client(['env', '-u', 'DOCKER_HOST', `DOCKER_CONFIG=${config}`, ...argv])
 
 /** Exports a context on `host`, and imports it into the laptop's docker CLI. */
 async function handOut(program: readonly string[], host: LabHost, user: string): Promise<void> {
-  const file = join(dir, `${user}.dockercontext`)
+  const file = join(folder, `${user}.dockercontext`)
   const exported = await host.exec([
     ...program,
     '-H',
@@ -142,6 +145,11 @@ t.test('a context that the docker CLI has imported leads swarmctl to the next ma
   await cluster.waitFor('n1 does not lead', async () => (await cluster.leader(n2)) !== n1, DEADLINE_MS, n2)
   t.match(await asked('the packets to the first vanish'), /^n[23]$/)
   t.match(await laptop(...newSwarmctl, '--context=bob', 'user', 'create', '--role=viewer', 'eve'), { code: 0 })
+  await lab.heal()
+  await allReachable()
+  for (const other of ['n2', 'n3']) await lab.cut('n1', other)
+  await cluster.waitFor('n1 has no leader', async () => (await n1.swarmctl(['node', 'ls'])).code !== 0, DEADLINE_MS, n2)
+  t.match(await asked('the first reaches no other manager'), /^n[23]$/)
   await lab.heal()
   await allReachable()
   await cluster.swarmctl(n2, 'node', 'demote', 'n1')

@@ -1,13 +1,13 @@
 // Tasks with a role for the Docker socket: the real Traefik and Prometheus find their targets through it, and it fails closed. The worker
 // begins with the version of the commit FROM.
 
-import { writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { fromConda } from '../../lab/image-sources.ts'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
+import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
@@ -24,6 +24,8 @@ const name = 'e2esocket'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
+const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
+t.teardown(() => rmSync(folder, { recursive: true }))
 const older = join(await releasedBuild(t, process.env.FROM ?? 'c322b126'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
@@ -34,8 +36,8 @@ const until = <T>(what: string, fact: () => Promise<T | false | undefined | ''>)
   cluster.waitFor(what, fact, DEADLINE_MS)
 
 function file(fileName: string, text: string): string {
-  writeFileSync(join(dir, fileName), text)
-  return join(dir, fileName)
+  writeFileSync(join(folder, fileName), text)
+  return join(folder, fileName)
 }
 
 const deploy = (stack: string, text: string) =>
@@ -141,8 +143,8 @@ const rejected = (service: string, text: string) =>
   until(`${service} is rejected`, async () => (await swarmctl('service', 'ps', '--no-trunc', service)).includes(text))
 
 t.test('case 39: a link to the engine’s socket rejects the task', LONG, async (t) => {
-  await n1.exec(['ln', '-s', '/run/docker.sock', join(dir, 'link')])
-  await probe('linked', n1, `--label=${ROLE}=viewer`, `--mount=type=bind,source=${join(dir, 'link')},target=/other`)
+  await n1.exec(['ln', '-s', '/run/docker.sock', join(folder, 'link')])
+  await probe('linked', n1, `--label=${ROLE}=viewer`, `--mount=type=bind,source=${join(folder, 'link')},target=/other`)
   t.ok(await rejected('linked', 'would give the task a socket without its role'))
   await swarmctl('service', 'rm', 'linked')
 })

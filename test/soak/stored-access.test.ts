@@ -2,7 +2,7 @@
 // files are beside the project, or in the folder STORED.
 
 import { X509Certificate } from 'node:crypto'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { Lab } from '../../lab/lab.ts'
@@ -34,10 +34,12 @@ const name = 'e2ekept109'
 const dir = defaultLabDir(name)
 t.setTimeout(900_000)
 t.teardown(() => Lab.down({ name, dir }))
+const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
+t.teardown(() => rmSync(folder, { recursive: true }))
 const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: false, swarmd: false })
 const n1 = lab.host('n1')
 const laptop = (...argv: readonly string[]) =>
-  lab.client(['env', '-u', 'DOCKER_HOST', `DOCKER_CONFIG=${join(dir, 'laptop')}`, ...argv])
+  lab.client(['env', '-u', 'DOCKER_HOST', `DOCKER_CONFIG=${join(folder, 'laptop')}`, ...argv])
 await laptop('docker', 'context', 'import', 'prod', contextFile)
 
 async function aliceIsAdmin(t: Test): Promise<void> {
@@ -64,7 +66,7 @@ t.test('on the disk of its manager', async (t) => {
 t.test('after a restore of its backup', async (t) => {
   t.setTimeout(300_000)
   await n1.swarmctl(['swarm', 'leave', '--force'])
-  const passphrase = join(dir, 'passphrase')
+  const passphrase = join(folder, 'passphrase')
   writeFileSync(passphrase, 'kept')
   const restore = ['swarm', 'init', '--from-backup', stored('.backup'), '--passphrase-file', passphrase]
   t.match(await n1.swarmctl(restore), { code: 0 })
