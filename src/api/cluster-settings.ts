@@ -1,32 +1,9 @@
-// Reads and checks the settings among the cluster's labels.
+// Reads the settings among the cluster's labels.
 
 import { ACCESS_LABEL_PREFIX } from './remote-access.ts'
 import { ADDRESS_RANGES, CLUSTER } from './settings/cluster.ts'
-import { labelsProblem } from './settings/refusals.ts'
 import { SETTING_PREFIX, settingValue } from './settings/setting.ts'
-import { settingsIn } from './settings/table.ts'
 import type { Labels, SwarmSpec } from './spec.ts'
-
-/**
- * The error in the first invalid or unknown setting among the cluster's labels; undefined if all settings are valid.
- * @param stored the labels of an existing cluster. Those that stay as they are pass: another version may have written them, and they
- *   must not block an unrelated command.
- */
-export function clusterSettingProblem(labels: Labels | undefined, stored?: Labels): string | undefined {
-  const changes = (label: string): boolean => labels?.[label] !== stored?.[label]
-  const problem = labelsProblem(
-    'cluster',
-    Object.fromEntries(Object.entries(labels ?? {}).filter(([label]) => changes(label))),
-  )
-  if (problem !== undefined) return problem
-  const fixed = stored && settingsIn('cluster').find(({ label, later }) => later !== undefined && changes(label))
-  if (fixed) return `label ${fixed.label}: only swarm init accepts it: ${fixed.later}`
-  const { backupEvery, backupTo, backupRecipient } = CLUSTER
-  const missing = [backupTo.label, backupRecipient.label].find((label) => !labels?.[label])
-  if (missing && settingValue(backupEvery, labels) !== 'off' && (changes(missing) || changes(backupEvery.label)))
-    return `label ${backupEvery.label}: ${missing} is necessary as well`
-  return undefined
-}
 
 /** The settings and the accesses among the cluster's labels, without the user's own labels. */
 export function settingsAndAccesses(labels: Labels | undefined): Labels {

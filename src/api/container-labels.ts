@@ -3,7 +3,7 @@
 import { compareText } from '../lib/compare-text.ts'
 import type { EngineFields } from './settings/container-values.ts'
 import { CONTAINER_LABEL_PREFIX, CONTAINER_OPTIONS } from './settings/containers.ts'
-import { type Setting, validValue } from './settings/setting.ts'
+import { type Setting, validValue, valueProblem } from './settings/setting.ts'
 import type { Labels } from './spec.ts'
 
 export const containerLabel = (name: string): string => `${CONTAINER_LABEL_PREFIX}${name}`
@@ -11,6 +11,12 @@ export const containerLabel = (name: string): string => `${CONTAINER_LABEL_PREFI
 const BY_LABEL: ReadonlyMap<string, Setting<EngineFields>> = new Map(
   CONTAINER_OPTIONS.map((option) => [option.label, option]),
 )
+
+/** Why the value of a container option is invalid; undefined if it is valid. */
+export function containerOptionProblem(label: string, value: string): string | undefined {
+  const option = BY_LABEL.get(label)
+  return option && valueProblem(option, label, value)
+}
 
 /** The first label that gives the container access to the host; undefined if no label does. */
 export function powerfulLabel(

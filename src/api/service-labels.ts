@@ -1,7 +1,5 @@
-// Reads and checks the labels that change how managers and nodes treat a service.
+// Reads the labels that change how managers and nodes treat a service.
 
-import { labelRoutes } from './http/route-labels.ts'
-import { labelsProblem, withoutStoredUnknown } from './settings/refusals.ts'
 import { SERVICE } from './settings/services.ts'
 import { settingValue, type ValueOf } from './settings/setting.ts'
 import type { Labels } from './spec.ts'
@@ -40,10 +38,4 @@ export function prefersLocal(
   return local.some(
     ({ published, protocol = port.protocol }) => published === port.published && protocol === port.protocol,
   )
-}
-
-/** The error in the first invalid label; undefined if all labels are valid. */
-export function serviceLabelProblem(labels: Labels | undefined, stored?: Labels): string | undefined {
-  const checked = withoutStoredUnknown('service', labels, stored)
-  return labelsProblem('service', checked) ?? labelRoutes(checked).problems[0]
 }

@@ -2,12 +2,12 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { clusterSettingProblem } from '../../src/api/cluster-settings.ts'
 import { clusterDirectory } from '../../src/api/http/acme-settings.ts'
 import { routeFeatures, routeUrl, type ServiceRoutes } from '../../src/api/http/route.ts'
 import { labelRoutes } from '../../src/api/http/route-labels.ts'
 import { traefikRoutes } from '../../src/api/http/traefik-labels.ts'
 import type { Labels } from '../../src/api/spec.ts'
+import { clusterSettingProblem } from '../../src/api/validation/labels.ts'
 import { ANN } from '../support/htpasswd.ts'
 
 const below = (prefix: string, labels: Labels): Labels =>

@@ -21,10 +21,10 @@ import {
   validateJoin,
   validateNetworkSpec,
   validateSecretSpec,
-  validateSwarmSpec,
 } from '../../src/api/validation/payload.ts'
 import { serviceSpecDecoder } from '../../src/api/validation/service-decoder.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../src/api/validation/service-spec.ts'
+import { validateSwarmSpec } from '../../src/api/validation/swarm-spec.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { writeExactJson } from '../../src/lib/exact-json.ts'

@@ -1,12 +1,13 @@
 // Managers and nodes with little disk space: which requests are refused, who leads, where tasks go, and what a clean-up may remove.
 
 import t from 'tap'
-import { cleanUpOf, clusterSettingProblem } from '../../src/api/cluster-settings.ts'
+import { cleanUpOf } from '../../src/api/cluster-settings.ts'
 import type { DiskPressure } from '../../src/api/disk-pressure.ts'
 import { httpStatus } from '../../src/api/error-status.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { CLUSTER } from '../../src/api/settings/cluster.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
+import { clusterSettingProblem } from '../../src/api/validation/labels.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { encodeNode } from '../../src/manager/control/render.ts'

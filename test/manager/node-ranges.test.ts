@@ -1,7 +1,6 @@
 // The addresses that nodes use for themselves: their choice at `swarm init`, and a later move.
 
 import t from 'tap'
-import { clusterSettingProblem } from '../../src/api/cluster-settings.ts'
 import type { DataPlaneReport } from '../../src/api/data-plane.ts'
 import {
   BACKEND_SUBNET_LABEL,
@@ -15,6 +14,7 @@ import {
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
 import { levelFor } from '../../src/api/settings/needs.ts'
 import type { Labels } from '../../src/api/spec.ts'
+import { clusterSettingProblem } from '../../src/api/validation/labels.ts'
 import { formatCidr } from '../../src/lib/cidr.ts'
 import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import { requireMovableRanges, withNodeRanges } from '../../src/manager/allocator/node-range-choice.ts'

@@ -3,9 +3,10 @@
 
 import t, { type Test } from 'tap'
 import type { Task } from '../../src/api/objects.ts'
-import { restartMaxDelayMs, serviceLabelProblem } from '../../src/api/service-labels.ts'
+import { restartMaxDelayMs } from '../../src/api/service-labels.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
+import { serviceLabelProblem } from '../../src/api/validation/labels.ts'
 import { formatTime, parseTime } from '../../src/lib/clock.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
 import { encodeTask } from '../../src/manager/control/render.ts'

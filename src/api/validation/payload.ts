@@ -1,11 +1,10 @@
-// Limits for secrets, configs, networks and cluster settings, with Swarm's error texts.
+// Limits for secrets, configs, networks, and the requests to create or join a cluster, with Swarm's error texts.
 
 import { containsAddress, containsCidr, overlaps, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
-import { clusterSettingProblem } from '../cluster-settings.ts'
-import { DEFAULT_SUBNET_SIZE, MINIMUM_CERTIFICATE_EXPIRY_NS } from '../defaults.ts'
+import { DEFAULT_SUBNET_SIZE } from '../defaults.ts'
 import { LIMITS } from '../limits.ts'
-import type { ConfigSpec, IpamConfig, NetworkSpec, SecretSpec, SwarmSpec } from '../spec.ts'
+import type { ConfigSpec, IpamConfig, NetworkSpec, SecretSpec } from '../spec.ts'
 import { validateDnsName, validateFileName } from './names.ts'
 import { invalidArgument, managerRefusal, refusal } from './refusal.ts'
 import { checkCount, validateLabelSize } from './sizes.ts'
@@ -120,20 +119,6 @@ function validateOverlayOptions(options: Readonly<Record<string, string>>): void
       )
     }
   }
-}
-
-/** @param spec the cluster's settings, with defaults for absent values */
-export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {
-  if (spec.Name !== 'default') throw refusal('swarm spec must be named "default"')
-  if ((spec.CAConfig?.NodeCertExpiry ?? 0) < MINIMUM_CERTIFICATE_EXPIRY_NS) {
-    throw invalidArgument('minimum certificate expiry time is: 1h0m0s')
-  }
-  if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
-    throw invalidArgument('heartbeat time period cannot be a negative duration')
-  }
-  validateLabelSize(spec.Labels, stored?.Labels)
-  const setting = clusterSettingProblem(spec.Labels, stored && (stored.Labels ?? {}))
-  if (setting !== undefined) throw invalidArgument(setting)
 }
 
 /** A subnet with this prefix has eight addresses; a smaller one has too few for containers. */

@@ -2,11 +2,10 @@
 // ports that are in use, and secrets that must exist.
 
 import { socketRoleProblem } from '../people/socket-checks.ts'
-import { serviceLabelProblem } from '../service-labels.ts'
 import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../spec.ts'
-import { volumeLabelProblem } from '../volumes/labels.ts'
 import { parseConstraint } from './constraint.ts'
 import { isImageReference } from './image-reference.ts'
+import { serviceLabelProblem, volumeLabelProblem } from './labels.ts'
 import { validateDnsName } from './names.ts'
 import { invalidArgument, managerRefusal, refusal } from './refusal.ts'
 import { type Trial, triedContainerSpec } from './tried-templates.ts'

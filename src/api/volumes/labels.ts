@@ -1,9 +1,8 @@
-// Reads and checks the labels that decide where data stays and how it is copied.
+// Reads the labels that decide where data stays and how it is copied.
 
-import { labelsProblem, withoutStoredUnknown } from '../settings/refusals.ts'
 import { settingValue } from '../settings/setting.ts'
 import { VOLUME } from '../settings/volumes.ts'
-import type { Labels, ServiceSpec } from '../spec.ts'
+import type { Labels } from '../spec.ts'
 
 export const VOLUMES_LABEL = VOLUME.volumes.label
 export const BINDS_LABEL = VOLUME.binds.label
@@ -47,26 +46,6 @@ export function copySettings(labels: Labels): CopySettings {
     maxPauseMs: settingValue(VOLUME.copyMaxPause, labels),
     waitMs: settingValue(VOLUME.wait, labels),
   }
-}
-
-/** The error in the first invalid label of a service's volumes; undefined if all are valid. */
-export function volumeLabelProblem(
-  { Labels = {}, TaskTemplate, Mode }: ServiceSpec,
-  before?: ServiceSpec,
-): string | undefined {
-  const mounts = before?.TaskTemplate?.ContainerSpec?.Mounts ?? []
-  const stored = new Map(mounts.map(({ Target, VolumeOptions }) => [Target, VolumeOptions?.Labels]))
-  for (const { Source, Target, VolumeOptions, ReadOnly } of TaskTemplate?.ContainerSpec?.Mounts ?? []) {
-    const problem = labelsProblem('volume', withoutStoredUnknown('volume', VolumeOptions?.Labels, stored.get(Target)))
-    if (problem) return `volume ${Source || Target}: ${problem}`
-    if (ReadOnly || copySettings(VolumeOptions?.Labels ?? {}).copies === 0) continue
-    if (!Source) return `volume ${Target}: label ${COPIES_LABEL} needs a volume with a name`
-    if (Mode?.Global)
-      return `volume ${Source}: label ${COPIES_LABEL} needs a replicated service, because a global task cannot move`
-    if (Labels[VOLUMES_LABEL] === 'anywhere')
-      return `volume ${Source}: label ${COPIES_LABEL} contradicts ${VOLUMES_LABEL}=anywhere`
-  }
-  return undefined
 }
 
 /** What the labels of a mount, its service and the cluster say about returning to the data; undefined if none says anything. */

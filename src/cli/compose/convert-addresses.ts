@@ -2,8 +2,8 @@
 // has no fields for them.
 
 import { labelOfPort } from '../../api/publish-addresses.ts'
-import { settingProblem } from '../../api/settings/refusals.ts'
 import { SERVICE } from '../../api/settings/services.ts'
+import { valueProblem } from '../../api/settings/setting.ts'
 import type { Labels, PortConfig } from '../../api/spec.ts'
 import { staticAddressLabel } from '../../api/static-addresses.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
@@ -19,7 +19,7 @@ import { ComposeError } from './node.ts'
 export function addressLabels(stack: string, service: ServiceModel, compose: ComposeModel): Labels {
   const published = publishLabels(publications(service))
   for (const [label, value] of Object.entries(published)) {
-    const problem = settingProblem('service', label, value)
+    const problem = valueProblem(SERVICE.publish, label, value)
     if (problem) throw new ComposeError(service.keyAt.get('ports') ?? service.at, `ports: host_ip: ${problem}`)
   }
   return {
@@ -73,7 +73,9 @@ function staticAddressLabels(stack: string, service: ServiceModel, compose: Comp
     if (!attachment || value === '') continue
     const label = staticAddressLabel(compose.networks.get(key)?.name || scopedName(stack, key))
     const isSwapped = v4.includes(':') || (v6 !== '' && !v6.includes(':'))
-    const problem = isSwapped ? `${quote(v4 || v6)} is of the other family` : settingProblem('service', label, value)
+    const problem = isSwapped
+      ? `${quote(v4 || v6)} is of the other family`
+      : valueProblem(SERVICE.staticAddress, label, value)
     if (problem)
       throw new ComposeError(attachment.at, `networks.${key}: ${v4 === '' ? 'ipv6' : 'ipv4'}_address: ${problem}`)
     if (service.deploy?.endpoint_mode?.toLowerCase() === 'dnsrr') {

@@ -1,9 +1,8 @@
 // Swarm's API has no fields for some container settings. This file converts them to labels of the service, which the
 // nodes apply (api/container-labels.ts, api/depends-on.ts).
 
-import { containerLabel } from '../../api/container-labels.ts'
+import { containerLabel, containerOptionProblem } from '../../api/container-labels.ts'
 import { DEPENDS_ON_LABEL, type DependencyCondition, dependsOnText } from '../../api/depends-on.ts'
-import { settingProblem } from '../../api/settings/refusals.ts'
 import type { Labels, MountSpec } from '../../api/spec.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
@@ -31,7 +30,7 @@ export function extraLabels(
     if (value === '') continue
     const key = KEYS[name] ?? name.replaceAll('-', '_')
     const label = containerLabel(name)
-    const problem = settingProblem('service', label, value)
+    const problem = containerOptionProblem(label, value)
     if (problem) throw new ComposeError(service.keyAt.get(key) ?? service.at, `${key}: ${problem}`)
     labels[label] = value
   }

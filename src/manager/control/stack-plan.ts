@@ -4,7 +4,6 @@ import { createHash } from 'node:crypto'
 import { sameContainerOptions } from '../../api/container-labels.ts'
 import type { Config, Network, Secret, Service } from '../../api/objects.ts'
 import { socketRoleProblem } from '../../api/people/socket-checks.ts'
-import { serviceLabelProblem } from '../../api/service-labels.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../api/settings/warnings.ts'
 import type { Annotations, ServiceSpec } from '../../api/spec.ts'
 import {
@@ -19,8 +18,8 @@ import {
   VERSION_OF_LABEL,
   type WantedStack,
 } from '../../api/stack-plan.ts'
+import { serviceLabelProblem, volumeLabelProblem } from '../../api/validation/labels.ts'
 import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
-import { volumeLabelProblem } from '../../api/volumes/labels.ts'
 import { routeReader } from '../http/service-routes.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { checkInWhole, wholeView } from '../people/scoped-view.ts'

@@ -2,8 +2,9 @@
 
 import { DEFAULT_ADDRESS_POOL, swarmSpecWithDefaults } from '../../../api/defaults.ts'
 import { initDecoder, joinDecoder, swarmSpecDecoder, unlockDecoder } from '../../../api/validation/object-decoders.ts'
-import { validateInit, validateJoin, validateSwarmSpec } from '../../../api/validation/payload.ts'
+import { validateInit, validateJoin } from '../../../api/validation/payload.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
+import { validateSwarmSpec } from '../../../api/validation/swarm-spec.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { showUnlockKey } from '../../../manager/ca/unlock-key.ts'
 import { requireCluster, updateCluster } from '../../../manager/control/cluster.ts'

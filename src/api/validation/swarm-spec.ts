@@ -1,0 +1,21 @@
+// Checks the cluster's spec, with Swarm's error texts.
+
+import { MINIMUM_CERTIFICATE_EXPIRY_NS } from '../defaults.ts'
+import type { SwarmSpec } from '../spec.ts'
+import { clusterSettingProblem } from './labels.ts'
+import { invalidArgument, refusal } from './refusal.ts'
+import { validateLabelSize } from './sizes.ts'
+
+/** @param spec the cluster's settings, with defaults for absent values */
+export function validateSwarmSpec(spec: SwarmSpec, stored?: SwarmSpec): void {
+  if (spec.Name !== 'default') throw refusal('swarm spec must be named "default"')
+  if ((spec.CAConfig?.NodeCertExpiry ?? 0) < MINIMUM_CERTIFICATE_EXPIRY_NS) {
+    throw invalidArgument('minimum certificate expiry time is: 1h0m0s')
+  }
+  if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
+    throw invalidArgument('heartbeat time period cannot be a negative duration')
+  }
+  validateLabelSize(spec.Labels, stored?.Labels)
+  const setting = clusterSettingProblem(spec.Labels, stored && (stored.Labels ?? {}))
+  if (setting !== undefined) throw invalidArgument(setting)
+}
