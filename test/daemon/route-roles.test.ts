@@ -148,6 +148,7 @@ const OPEN: Readonly<Record<string, Open>> = {
     reachesEngine: true,
   },
   'POST /exec/{id}/start': { to: DEPLOYERS, body: () => ({}), status: 404 },
+  'GET /images/{id}/json': { to: EVERYBODY, status: 404 },
   'POST /exec/{id}/resize': { to: DEPLOYERS, query: '?h=1&w=1', status: 404 },
   'GET /exec/{id}/json': { to: DEPLOYERS, status: 404 },
 }

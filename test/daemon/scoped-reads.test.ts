@@ -256,6 +256,7 @@ t.test('case 42: /info has what clients need of the cluster, without tokens, set
   t.match(json, {
     Name: 'manager-1',
     NCPU: 2,
+    Warnings: [/only admins see the engine's values/],
     Swarm: { NodeID: NODE_ID, ControlAvailable: true, Cluster: { ID: /./ } },
   })
   t.same(leaksIn(text, USERS['deployer-of-all']), [])
@@ -298,3 +299,26 @@ t.test("case 34: below deployer, logs come without the engine's details, which m
   for (const user of ['operator', 'deployer'] as const) await get(user, '/tasks/idshoptask/logs?stdout=1&details=1')
   t.same(asked, [false, true])
 })
+
+t.test(
+  'an operator scales a service whose image the docker CLI spells in another way, but changes no image',
+  async (t) => {
+    const withImage = (Image: string) => ({
+      Name: 'shop_api',
+      Labels: { [STACK_LABEL]: 'shop' },
+      TaskTemplate: { ContainerSpec: { Image } },
+    })
+    for (const [stored, sent, status] of [
+      ['nginx', 'nginx:latest', 200],
+      ['docker.io/library/nginx:1', 'nginx:1', 200],
+      ['nginx', 'nginx:1', 403],
+      ['example.com/app:1', 'docker.io/example.com/app:1', 403],
+    ] as const) {
+      served.reset()
+      await ask(served.socketOf('admin'), 'POST', '/services/create', { body: withImage(stored) })
+      const path = `/services/shop_api/update?version=${cluster.store.index}`
+      const body = { ...withImage(sent), Mode: { Replicated: { Replicas: 2 } } }
+      t.equal((await ask(served.socketOf('operator'), 'POST', path, { body })).status, status, `${stored} as ${sent}`)
+    }
+  },
+)

@@ -6,6 +6,7 @@ import { decodeLogin } from '../../api/registry-login.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
 import { isRecord, specsEqual } from '../../api/spec-equality.ts'
+import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { compareText } from '../../lib/compare-text.ts'
 
 /** What an update can change. Without `registryAuth`, the login stays. */
@@ -33,20 +34,30 @@ export function updateOf(current: Service, { spec, registryAuth }: Deployed): Up
   return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
 }
 
-/** Clients post the whole spec back: some with its defaults, and the docker CLI with sorted ulimits. */
+/** Clients post the whole spec back: some with its defaults, and the docker CLI with sorted ulimits and the image's short name and tag. */
 function comparable(spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate = {}, Mode = {}, ...rest } = serviceSpecWithDefaults(spec)
   const { Ulimits = [], ...container } = TaskTemplate.ContainerSpec ?? {}
   const sorted = Ulimits.toSorted((a, b) => compareText(a.Name ?? '', b.Name ?? ''))
   return {
     ...rest,
-    TaskTemplate: { ...TaskTemplate, ForceUpdate: 0, ContainerSpec: { ...container, Ulimits: sorted } },
+    TaskTemplate: {
+      ...TaskTemplate,
+      ForceUpdate: 0,
+      ContainerSpec: { ...container, Image: spelledOut(container.Image ?? ''), Ulimits: sorted },
+    },
     Mode: {
       ...Mode,
       ...(Mode.Replicated && { Replicated: {} }),
       ...(Mode.ReplicatedJob && { ReplicatedJob: { ...Mode.ReplicatedJob, TotalCompletions: 0 } }),
     },
   }
+}
+
+/** The same text for `nginx`, `nginx:latest` and `docker.io/library/nginx`. */
+function spelledOut(image: string): string {
+  const tagged = repositoryOfImage(image) === image ? `${image}:latest` : image
+  return `${registryOfImage(image)} ${tagged.replace(/^(docker\.io\/)?(library\/(?!.*\/))?/, '')}`
 }
 
 /** `specsEqual` takes an empty value for an absent one, but a label or an option can act by its name alone. */

@@ -14,6 +14,7 @@ export const ENGINE_REQUESTS: readonly RequestName[] = [
   { method: 'GET', path: '/containers/{id}/archive', action: 'administer', object: 'container', recorded: true },
   { method: 'PUT', path: '/containers/{id}/archive', action: 'administer', object: 'container', recorded: true },
   { method: 'GET', path: '/containers/{id}/export', action: 'administer', object: 'container', recorded: true },
+  { method: 'GET', path: '/images/{id}/json', action: 'read', object: 'image' },
   { method: 'GET', path: '/images/get', action: 'administer', object: 'image', recorded: true },
   { method: 'GET', path: '/images/{id}/get', action: 'administer', object: 'image', recorded: true },
 ]

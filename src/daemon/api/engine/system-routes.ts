@@ -113,6 +113,8 @@ async function info(server: Server, call: Call): Promise<void> {
     warnings.push(
       `WARNING: the Docker Engine at ${server.engine.name} does not answer: the values above are only the cluster's`,
     )
+  if (call.rights.role !== 'admin')
+    warnings.push("WARNING: only admins see the engine's values: those above are the cluster's")
   const merged = JSON.stringify({
     ...(isAbsent && state.kind === 'manager' && { Name: hostnameOf(state) }),
     ...rest,

@@ -105,6 +105,9 @@ export class OwnTasks {
         return pass(this.#exec(visit, view), 'resize', ['h', 'w'])
       case '/exec/{id}/json':
         return pass(this.#exec(visit, view), 'json', [])
+      case '/images/{id}/json':
+        // `docker inspect NAME` asks for an image first, and would stop at a refusal.
+        throw new CodedError('NO_SUCH_OBJECT', `No such image: ${visit.id}`)
       default:
         throw forbidden('engine', `only admins may send ${method} ${name.path} to an engine`)
     }
