@@ -49,7 +49,7 @@ export function saveBesideResults(name: string, content: string): string {
 const rounded = (_key: string, value: unknown): unknown =>
   typeof value === 'number' ? Number(value.toPrecision(5)) : value
 
-export function ratioOf({ ours, reference }: Figure): number | undefined {
+function ratioOf({ ours, reference }: Figure): number | undefined {
   return reference && reference.sample.median > 0 ? ours.median / reference.sample.median : undefined
 }
 

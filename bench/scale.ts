@@ -163,7 +163,7 @@ async function exercise(cluster: BenchCluster, workers: number, staying: Crowd, 
 }
 
 /** @param workers a multiple of 100 */
-export async function measureSize(workers: number, swarmd: Bench['swarmd']): Promise<Taken> {
+async function measureSize(workers: number, swarmd: Bench['swarmd']): Promise<Taken> {
   const lab = await Lab.up({ name: SCALE_LAB, managers: 3, workers: 0, images: false, swarmd })
   try {
     const cluster = await BenchCluster.form(lab, 'swarmd')

@@ -20,7 +20,7 @@ export function cgroupMounts(): string[] {
   return [...new Set(points)].filter((point) => point !== '')
 }
 
-export const isCgroup2Only = (): boolean => existsSync('/sys/fs/cgroup/cgroup.controllers')
+const isCgroup2Only = (): boolean => existsSync('/sys/fs/cgroup/cgroup.controllers')
 
 /**
  * Makes cgroup controllers available to a host. In cgroup version 2, a controller works in a cgroup only if all parent

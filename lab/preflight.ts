@@ -37,7 +37,7 @@ export async function preflight(options: { readonly labDir: string }): Promise<v
 }
 
 /** The missing parts as texts for users; empty if a lab can run. */
-export async function findProblems(labDir: string): Promise<string[]> {
+async function findProblems(labDir: string): Promise<string[]> {
   if (process.platform !== 'linux') return [`Linux is needed, this is ${process.platform}: use a Linux machine or VM`]
   const problems: string[] = []
   if (process.getuid?.() !== 0) return ['root is needed for network namespaces and engines: run it again with sudo']

@@ -8,9 +8,8 @@ import { serviceSpecDecoder } from './validation/service-decoder.ts'
 const SECOND_NS = 1_000_000_000
 
 export const DEFAULT_STOP_GRACE_NS = 10 * SECOND_NS
-export const DEFAULT_RESTART_DELAY_NS = 5 * SECOND_NS
-export const DEFAULT_MONITOR_NS = 5 * SECOND_NS
-export const DEFAULT_CONTROL_PORT = 2377
+const DEFAULT_RESTART_DELAY_NS = 5 * SECOND_NS
+const DEFAULT_MONITOR_NS = 5 * SECOND_NS
 export const DEFAULT_DATA_PATH_PORT = 4789
 export const DEFAULT_ADDRESS_POOL = '10.0.0.0/8'
 export const DEFAULT_SUBNET_SIZE = 24

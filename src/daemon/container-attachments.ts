@@ -149,7 +149,7 @@ export class ContainerAttachments implements AttachmentAccess {
 }
 
 /** The request that gives an attachment the name and the short id of its container; undefined if it has both. */
-export function renaming(
+function renaming(
   { id, spec, attachments: [given] }: Task,
   container: AttachedContainer,
 ): AttachmentRequest | undefined {

@@ -1,6 +1,6 @@
 // Reads small JSON files with this machine's state; lib/durable-file.ts writes them.
 
-import { readFile, rm } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 
 /**
@@ -14,8 +14,4 @@ export async function readJson(path: string): Promise<unknown> {
     if (errorCode(error) === 'ENOENT') return undefined
     throw new CodedError('STATE_UNREADABLE', `${path} cannot be read: ${errorMessage(error)}`, { cause: error })
   }
-}
-
-export async function removeFile(path: string): Promise<void> {
-  await rm(path, { force: true })
 }

@@ -38,10 +38,10 @@ export interface DaemonOptions {
   readonly group: string
 }
 
-export const DEFAULT_HOST = 'unix:///run/swarmd/swarmd.sock'
+const DEFAULT_HOST = 'unix:///run/swarmd/swarmd.sock'
 /** With TLS and without the flag --host, the API is also served at this address, as by dockerd. */
 const DEFAULT_TLS_HOST = 'tcp://localhost:2376'
-export const DEFAULT_ENGINE = 'unix:///var/run/docker.sock'
+const DEFAULT_ENGINE = 'unix:///var/run/docker.sock'
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'fatal'] as const
 
@@ -62,7 +62,7 @@ function parseLabels(values: readonly string[]): Record<string, string> {
 }
 
 /** Parses --node-generic-resource: `gpu=3` is a quantity; `gpu=UUID1` is one named resource, and the flag is repeated for each resource. */
-export function parseGenericResources(values: readonly string[]): readonly GenericResource[] {
+function parseGenericResources(values: readonly string[]): readonly GenericResource[] {
   return values
     .flatMap((value) => value.split(','))
     .map((value): GenericResource => {
@@ -93,7 +93,7 @@ export function parseEngineAddress(text: string): Exclude<EngineAddress, { kind:
  * Parses --metrics-addr like dockerd: host:port, [IPv6]:port, or :port for all addresses.
  * @throws {CodedError} INVALID_FLAG
  */
-export function parseMetricsAddress(text: string): DaemonOptions['metricsAddress'] {
+function parseMetricsAddress(text: string): DaemonOptions['metricsAddress'] {
   if (text === '') return undefined
   const [, six, plain = '', digits] = /^(?:\[([0-9a-fA-F:]+)\]|([^:[\]/]*)):(\d{1,5})$/.exec(text) ?? []
   if (digits === undefined || Number(digits) > 65_535) throw invalid('metrics-addr', text, 'expected address:port')

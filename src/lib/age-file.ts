@@ -20,17 +20,7 @@ export async function sealWithPassphrase(plain: Uint8Array, passphrase: string):
   return await encrypter.encrypt(plain)
 }
 
-/** Encrypts for a public key ("age1…"). Takes milliseconds. */
-export async function sealForRecipient(plain: Uint8Array, recipient: string): Promise<Uint8Array> {
-  const encrypter = new Encrypter()
-  encrypter.addRecipient(recipient)
-  return await encrypter.encrypt(plain)
-}
-
-/**
- * Like sealForRecipient, for large files. Encrypting a megabyte takes 70 ms, so the process does other work after every
- * 5 ms.
- */
+/** Encrypts for a public key ("age1…"). A megabyte takes 70 ms, so the process does other work after every 5 ms. */
 export async function sealInSlices(plain: Uint8Array, recipient: string, clock: Clock): Promise<Buffer> {
   const encrypter = new Encrypter()
   encrypter.addRecipient(recipient)

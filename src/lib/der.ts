@@ -17,7 +17,7 @@ export const TAG = {
   set: 0x31,
 } as const
 
-export function tlv(tag: number, ...contents: readonly Uint8Array[]): Buffer {
+function tlv(tag: number, ...contents: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(contents)
   return Buffer.concat([Buffer.from([tag]), encodeLength(content.length), content])
 }

@@ -4,7 +4,7 @@
  * Upper bounds of the buckets in milliseconds. From 5 ms on, they are the bounds of Docker's own histograms. The two
  * lower bounds are for writes to fast disks and in clusters with one node.
  */
-export const LATENCY_BUCKETS_MS: readonly number[] = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000]
+const LATENCY_BUCKETS_MS: readonly number[] = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000]
 
 export class Histogram {
   /** upper bounds of the buckets in milliseconds; one more bucket counts all higher values */

@@ -17,7 +17,7 @@ export interface ConnectionLimits {
   readonly maxBufferedBytes: number
 }
 
-export const DEFAULT_LIMITS: ConnectionLimits = {
+const DEFAULT_LIMITS: ConnectionLimits = {
   maxMessageBytes: 32 * 1024 * 1024,
   maxBufferedBytes: 64 * 1024 * 1024,
 }

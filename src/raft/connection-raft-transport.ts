@@ -38,7 +38,7 @@ export interface TransportLimits extends LinkLimits {
  * `maxFrameBytes` has room for any single entry (at most 1 MiB) and is far below the 32 MiB that a connection accepts
  * as one message.
  */
-export const DEFAULT_TRANSPORT_LIMITS: TransportLimits = {
+const DEFAULT_TRANSPORT_LIMITS: TransportLimits = {
   maxFrameBytes: 2 * 1024 * 1024,
   maxQueueBytes: 16 * 1024 * 1024,
   dialTimeoutMs: 2_000,

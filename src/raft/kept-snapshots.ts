@@ -3,7 +3,7 @@
 import type { SnapshotMeta } from './types.ts'
 
 /** The most snapshots that can be kept, even if a higher number is requested. */
-export const MAX_KEPT_SNAPSHOTS = 100
+const MAX_KEPT_SNAPSHOTS = 100
 
 export interface SnapshotRecord {
   readonly meta: SnapshotMeta

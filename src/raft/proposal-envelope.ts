@@ -8,7 +8,7 @@ import { unknownFormat } from './record-codec.ts'
  * Increase this when the envelope changes. A member that reads a newer format must stop, because it cannot apply the
  * entry.
  */
-export const ENVELOPE_FORMAT = 1
+const ENVELOPE_FORMAT = 1
 const HEADER_BYTES = 13
 
 export const MAX_SESSION = 2 ** 48

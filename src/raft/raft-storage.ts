@@ -24,7 +24,7 @@ import {
 import type { Entry, HardState, SnapshotMeta, StoredState } from './types.ts'
 
 /** Maximum size of a snapshot's chunk. */
-export const MAX_CHUNK_BYTES = 1024 * 1024
+const MAX_CHUNK_BYTES = 1024 * 1024
 const DELETE_SLICE = 1_000
 
 /** The content of one durable write. If a field is absent, its data on disk stays unchanged. */

@@ -20,7 +20,7 @@ export interface KeyRing {
 
 export const RECORD_KEY_BYTES = 32
 /** The format that this version writes, and the newest that it can read. */
-export const RECORD_FORMAT = 1
+const RECORD_FORMAT = 1
 
 const ALGORITHM = 'chacha20-poly1305'
 const TAG_BYTES = 16

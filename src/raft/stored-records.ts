@@ -8,7 +8,7 @@ import { corrupt, unknownFormat } from './record-codec.ts'
 import type { Entry, EntryKind, HardState } from './types.ts'
 
 /** Increase this when the kinds of records or their keys change. */
-export const STORE_FORMAT = 1
+const STORE_FORMAT = 1
 const ENTRY_FORMAT = 1
 const STATE_FORMAT = 1
 const SNAPSHOT_FORMAT = 1

@@ -7,7 +7,7 @@ import { decodeMessage, encodeMessage } from './message-codec.ts'
 import { unknownFormat } from './record-codec.ts'
 import type { Message, RaftId } from './types.ts'
 
-export const FRAME_FORMAT = 1
+const FRAME_FORMAT = 1
 
 /** Close code of a connection after a malformed frame. */
 export const CLOSE_MALFORMED = 4400

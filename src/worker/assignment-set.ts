@@ -22,7 +22,7 @@ export interface AssignmentChange {
   readonly records: { readonly set: readonly DataPlaneRecord[]; readonly removed: readonly DataPlaneKey[] }
 }
 
-export function assignedKey(assigned: AssignedObject): AssignedKey {
+function assignedKey(assigned: AssignedObject): AssignedKey {
   switch (assigned.kind) {
     case 'task':
       return { kind: 'task', id: assigned.task.id }

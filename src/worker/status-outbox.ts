@@ -9,7 +9,7 @@ import type { TaskState } from '../api/spec.ts'
 export type StatusMessage = Extract<WorkerMessage, { kind: 'status' }>
 
 /** managers accept at most this many statuses in a message */
-export const STATUS_BATCH_MAX = 500
+const STATUS_BATCH_MAX = 500
 
 /** Transitional states, which may be skipped because managers do not wait for them. READY is not in this list: managers do wait for it. */
 const PASSING: ReadonlySet<TaskState> = new Set(['accepted', 'preparing', 'starting'])

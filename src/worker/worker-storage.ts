@@ -40,7 +40,7 @@ export interface WorkerStorage {
   giveUp?(): void
 }
 
-export const WORKER_FORMAT = 1
+const WORKER_FORMAT = 1
 
 export type RecordChange =
   | { readonly kind: 'put'; readonly key: string; readonly value: Uint8Array }

@@ -6,7 +6,7 @@ import type { Node, Task } from '../../src/api/objects.ts'
 import type { GenericResource, TaskSpec } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { nodeMeetsExpressions, parseConstraints } from '../../src/manager/scheduler/constraint.ts'
+import { nodeMeetsExpressions, parseConstraint } from '../../src/manager/scheduler/constraint.ts'
 import { explain, filtersFor, passes } from '../../src/manager/scheduler/filters.ts'
 import { FreeGenericResources } from '../../src/manager/scheduler/generic-resources.ts'
 import { NodeInfo } from '../../src/manager/scheduler/node-info.ts'
@@ -96,9 +96,9 @@ t.test('a node accepts images of each architecture that its engine runs', (t) =>
 })
 
 t.test('an invalid constraint is refused with Swarm’s text', (t) => {
-  t.throws(() => parseConstraints(['node.role']), { message: 'constraint expected one operator from ==, !=' })
-  t.throws(() => parseConstraints(['1x==y']), { code: 'INVALID_CONSTRAINT', message: "key '1x' is invalid" })
-  t.throws(() => parseConstraints(['node.role==a~b']), { message: "value 'a~b' is invalid" })
+  t.throws(() => parseConstraint('node.role'), { message: 'constraint expected one operator from ==, !=' })
+  t.throws(() => parseConstraint('1x==y'), { code: 'INVALID_CONSTRAINT', message: "key '1x' is invalid" })
+  t.throws(() => parseConstraint('node.role==a~b'), { message: "value 'a~b' is invalid" })
   t.end()
 })
 

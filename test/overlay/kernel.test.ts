@@ -7,11 +7,11 @@ import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../src/lib/cidr.ts'
 import { SystemClock, sleep } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { inSlices } from '../../src/lib/slices.ts'
+import { atOnce, inSlices } from '../../src/lib/slices.ts'
 import { DesiredKernel, type KernelChange } from '../../src/overlay/kernel/desired-kernel.ts'
 import { describeEntry, type EntryMap } from '../../src/overlay/kernel/entry.ts'
 import { overlayMtu, underlayMtu } from '../../src/overlay/kernel/mtu.ts'
-import { observedEntries, outputsOf } from '../../src/overlay/kernel/observe.ts'
+import { type ObservedTexts, observedEntrySteps, outputsOf } from '../../src/overlay/kernel/observe.ts'
 import { type Plan, plan } from '../../src/overlay/kernel/plan.ts'
 import { reportsFirewallChange, reportsHostLoss, reportsLoss } from '../../src/overlay/kernel/watcher.ts'
 import {
@@ -30,6 +30,8 @@ import { DesiredStore, EGRESS_NETWORK_ID, type Self } from '../../src/overlay/re
 import { RuleSet } from '../../src/overlay/rules/rule-set.ts'
 import { LineKernel } from './support/line-kernel.ts'
 import { endpoint, INGRESS, localOf, network, peer, service } from './support/records.ts'
+
+const observedEntries = (texts: ObservedTexts) => atOnce(observedEntrySteps(texts))
 
 const config = dataPlaneConfig({ dataPathPort: 4789 })
 const self: Self = { nodeId: 'node1', number: 1, address: '10.78.0.1', dataPathPort: 4789 }

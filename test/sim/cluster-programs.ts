@@ -8,7 +8,7 @@ import type { Behaviour } from './simulated-engine.ts'
 export const PROGRAMS = ['good', 'slow', 'stubborn', 'missing', 'unpushed', 'broken', 'sick', 'crashy', 'once'] as const
 export type Program = (typeof PROGRAMS)[number]
 
-export function programOf(spec: TaskSpec | undefined): Program {
+function programOf(spec: TaskSpec | undefined): Program {
   const name = (spec?.ContainerSpec?.Image ?? '').replace(/^.*\/|:.*/g, '')
   return PROGRAMS.find((program) => program === name) ?? 'good'
 }

@@ -12,7 +12,7 @@ export const CREDENTIAL = 'CANARYcredential'
 /** for deployers too */
 export const ENVIRONMENT = 'CANARYenvironment'
 export const CONFIG_DATA = Buffer.from('CANARYconfig').toString('base64')
-export const SECRET_DATA = Buffer.from('CANARYsecret').toString('base64')
+const SECRET_DATA = Buffer.from('CANARYsecret').toString('base64')
 
 export function specOf(stack: string, environment = ENVIRONMENT): ServiceSpec {
   const Labels = { [STACK_LABEL]: stack }

@@ -165,7 +165,7 @@ const container: Decoder<ContainerSpec> = object<ContainerSpec>({
   OomScoreAdj: integer,
 })
 
-export const genericResource: Decoder<GenericResource> = object({
+const genericResource: Decoder<GenericResource> = object({
   NamedResourceSpec: object({ Kind: text, Value: text }),
   DiscreteResourceSpec: object({ Kind: text, Value: integer }),
 })

@@ -84,7 +84,7 @@ interface IpamConfig {
  * Assigns the values of --ip-range, --gateway and --aux-address to the subnets that contain them.
  * @throws {CliError} if no subnet contains a value
  */
-export function ipamConfigs(flags: Flags): IpamConfig[] {
+function ipamConfigs(flags: Flags): IpamConfig[] {
   const split = (name: string) => flags.list(name).flatMap((text) => (text === '' ? [] : parseCsvRecord(text)))
   const subnets = split('subnet')
   const ranges = split('ip-range')

@@ -237,7 +237,7 @@ async function update(context: Context, flags: Flags, [ref = '']: readonly strin
 }
 
 /** Applies the flags to a node's spec. @throws {CliError} if --label-rm names a missing label */
-export function changedNodeSpec(spec: NodeSpec, flags: Flags): NodeSpec {
+function changedNodeSpec(spec: NodeSpec, flags: Flags): NodeSpec {
   const labels: Record<string, string> = { ...spec.Labels, ...keyValues(flags.list('label-add')) }
   for (const key of flags.list('label-rm')) {
     if (!(key in labels)) throw new CliError(`key ${key} doesn't exist in node's labels`)

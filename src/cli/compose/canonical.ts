@@ -114,9 +114,9 @@ function changeAt(path: readonly string[]): Change | undefined {
 
 const keepTag = (from: Node, to: Node): Node => (from.tag ? { ...to, tag: from.tag } : to)
 
-export const scalarNode = (value: Scalar, at: Position): Node => ({ kind: 'scalar', value, at })
+const scalarNode = (value: Scalar, at: Position): Node => ({ kind: 'scalar', value, at })
 
-export function mapNode(at: Position, values: Readonly<Record<string, Scalar | Node | undefined>>): MapNode {
+function mapNode(at: Position, values: Readonly<Record<string, Scalar | Node | undefined>>): MapNode {
   const entries = Object.entries(values).flatMap(([key, value]): [string, Entry][] => {
     if (value === undefined) return []
     const node = typeof value === 'object' && value !== null ? value : scalarNode(value, at)

@@ -39,7 +39,7 @@ export function parseReference(text: string): ImageReference | undefined {
   return { familiarName: short, domain, tag, digest }
 }
 
-export function formatReference(reference: ImageReference): string {
+function formatReference(reference: ImageReference): string {
   const tag = reference.tag === '' ? '' : `:${reference.tag}`
   const digest = reference.digest === '' ? '' : `@${reference.digest}`
   return `${reference.familiarName}${tag}${digest}`

@@ -13,7 +13,7 @@ const SHARE_AT_MOST_BYTES = 5 * 2 ** 30
 const MIN_RESERVE_BYTES = 16 * 2 ** 20
 
 /** Parses `64m`, `1g` or `1.5GiB` as Docker does; undefined if it is not a size. */
-export function parseSize(text: string): number | undefined {
+function parseSize(text: string): number | undefined {
   const [, number, unit = ''] = /^(\d+(?:\.\d+)?) ?([bkmgt]?)(?:i?b)?$/i.exec(text.trim()) ?? []
   if (number === undefined) return undefined
   const bytes = Math.floor(Number(number) * UNITS[unit.toLowerCase() as keyof typeof UNITS])

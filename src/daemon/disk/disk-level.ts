@@ -48,7 +48,7 @@ const RELIEF = 1.5
 /** The free space is reported again only after it has changed by this share. */
 const NEWS_SHARE = 0.25
 
-export function isUnderPressure(wasUnder: boolean, space: DiskSpace, limit: PressureLimit | undefined): boolean {
+function isUnderPressure(wasUnder: boolean, space: DiskSpace, limit: PressureLimit | undefined): boolean {
   if (limit === undefined) return false
   return space.freeBytes < limitBytes(space, limit) * (wasUnder ? RELIEF : 1)
 }

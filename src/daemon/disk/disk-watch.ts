@@ -37,7 +37,7 @@ const ENGINE_RETRY_MS = 10_000
 const STALLED_MS = 3_000
 const ROOM: ManagerDisk = { kind: 'room' }
 
-export async function measureDisk(path: string): Promise<DiskSpace> {
+async function measureDisk(path: string): Promise<DiskSpace> {
   const [{ bavail, blocks, bsize }, { dev }] = await Promise.all([statfs(path), stat(path)])
   return { path, device: dev, freeBytes: bavail * bsize, sizeBytes: blocks * bsize }
 }

@@ -75,7 +75,7 @@ export async function joinCluster(options: JoinOptions): Promise<Joined> {
 }
 
 /** Whether another attempt may succeed. After an attempt with an unknown outcome, joining again does no harm. */
-export function mayPass(error: unknown): boolean {
+function mayPass(error: unknown): boolean {
   const code = errorCode(error)
   return (error instanceof CodedError && error.retryable) || code === 'CONNECTION_LOST' || code === 'PROPOSAL_UNKNOWN'
 }

@@ -3,7 +3,7 @@
 
 import type { StoreView } from '../../manager/store/types.ts'
 
-export const REDACTED = '<redacted>'
+const REDACTED = '<redacted>'
 
 /** Fields that contain a list. Each entry is replaced, because it may be a password; the number of entries remains visible. */
 const LISTS: ReadonlySet<string> = new Set(['Command', 'Args', 'Test', 'Cmd', 'Entrypoint'])

@@ -13,7 +13,7 @@ import { networkName } from './wanted-networks.ts'
 
 type View = Pick<StoreView, 'servicesUsingNetwork' | 'tasksUsingNetwork'>
 
-export function staticAddressOn(labels: Labels | undefined, network: Network): StaticAddress | undefined {
+function staticAddressOn(labels: Labels | undefined, network: Network): StaticAddress | undefined {
   const isOf = ({ network: name }: StaticAddress) => name === network.id || name === network.spec.Name
   return staticAddresses(labels).find(isOf)
 }

@@ -14,7 +14,7 @@ export interface WantedNetwork {
 /** Networks that every engine has. Specs refer to them by name, and to all other networks by id. */
 const PREDEFINED = new Set(['host', 'none', 'bridge'])
 
-export function publishesIngress(spec: EndpointSpec | undefined): boolean {
+function publishesIngress(spec: EndpointSpec | undefined): boolean {
   return (spec?.Ports ?? []).some((port) => (port.PublishMode ?? 'ingress') === 'ingress')
 }
 

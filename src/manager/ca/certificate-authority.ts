@@ -235,7 +235,7 @@ function checkSigned(certPem: string, rootPem: string, publicKey: Uint8Array, wa
   }
 }
 
-export function managerAddresses(view: StoreView): readonly ManagerAddress[] {
+function managerAddresses(view: StoreView): readonly ManagerAddress[] {
   return view.list('node').flatMap(({ id, manager }) => (manager ? [{ nodeId: id, address: manager.address }] : []))
 }
 

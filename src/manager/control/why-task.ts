@@ -54,7 +54,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
   }
 }
 
-export function slotTasks(view: StoreView, task: Task): readonly Task[] {
+function slotTasks(view: StoreView, task: Task): readonly Task[] {
   if (task.slot > 0) return view.tasksOfSlot(task.serviceId, task.slot)
   if (!task.nodeId) return [task]
   return view.tasksOfNode(task.nodeId).filter((one) => one.serviceId === task.serviceId)

@@ -54,7 +54,7 @@ export interface DispatcherOptions {
 }
 
 /** Ids and addresses of all managers, sorted by id, for messages to workers. */
-export function managerAddresses(view: StoreView): readonly ManagerAddress[] {
+function managerAddresses(view: StoreView): readonly ManagerAddress[] {
   return view.list('node').flatMap((node) => (node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []))
 }
 

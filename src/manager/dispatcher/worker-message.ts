@@ -9,7 +9,7 @@ import { parseCidr } from '../../lib/cidr.ts'
 import { decode } from '../../lib/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 
-export const MAX_STATUS_UPDATES = 500
+const MAX_STATUS_UPDATES = 500
 const MAX_TEXT = 4096
 const MAX_ID = 64
 const MAX_KEYS = 8

@@ -21,7 +21,7 @@ const UNREACHABLE: ServiceRoutes = {
 /** Specs are immutable, so each is parsed once, unless it uses the middlewares of another service. */
 const parsed = new WeakMap<ServiceSpec, ServiceRoutes>()
 
-export function supportsRoutes(view: StoreView): boolean {
+function supportsRoutes(view: StoreView): boolean {
   return hasFeature(view.cluster(), 'http')
 }
 

@@ -14,7 +14,7 @@ export const OWN_FEATURE_LEVEL: number =
   typeof SWARMCTL_FEATURE_LEVEL === 'number' ? SWARMCTL_FEATURE_LEVEL : Math.max(...Object.values(LEVELS))
 
 /** Returns the cluster's new feature level, or undefined if the level stays the same. */
-export function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | undefined {
+function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | undefined {
   const levels = nodes.flatMap((node) => (node.manager ? [node.manager.featureLevel] : []))
   const common = levels.length > 0 ? Math.min(...levels) : cluster.featureLevel
   return common > cluster.featureLevel ? common : undefined

@@ -28,7 +28,7 @@ export type RoleStep =
   | { readonly kind: 'demote' }
 
 /** Returns the next step towards the role in the node's spec. Pure. */
-export function nextRoleStep(node: Node, ownRaftId: string): RoleStep {
+function nextRoleStep(node: Node, ownRaftId: string): RoleStep {
   const wished = node.spec.Role ?? 'worker'
   if (wished === 'manager') return node.role === 'manager' ? { kind: 'none' } : { kind: 'promote' }
   if (node.manager?.raftId === ownRaftId) return { kind: 'hand-over' }

@@ -25,7 +25,7 @@ const KEY = 'cluster'
  * A rebalancing ends if one of its moves takes longer than this. It also ends if the service is not ready for moves for
  * longer than this, for example because a replica does not run. Otherwise it could block other rebalancings for ever.
  */
-export const NO_PROGRESS_MS = 300_000
+const NO_PROGRESS_MS = 300_000
 /**
  * A rebalancing normally moves each task once at most. It ends when it has made two moves for each task and this number
  * of moves in addition, because something must be moving the tasks back.

@@ -6,8 +6,8 @@ import type { ServiceSpec, TaskSpec, UpdateConfig } from '../../api/spec.ts'
 
 const NANOS_PER_MS = 1_000_000
 
-export const DEFAULT_RESTART_DELAY_MS = 5_000
-export const DEFAULT_MONITOR_MS = 5_000
+const DEFAULT_RESTART_DELAY_MS = 5_000
+const DEFAULT_MONITOR_MS = 5_000
 export const DEFAULT_TASK_HISTORY = 5
 
 export type ServiceKind = 'replicated' | 'global' | 'replicated-job' | 'global-job'

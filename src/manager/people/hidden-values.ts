@@ -37,10 +37,6 @@ export function shownLabels(labels: Labels): Labels {
   return inLabels('', labels, hideCredential)
 }
 
-export function shownOptions(options: Labels): Labels {
-  return inOptions('', options, hideCredential)
-}
-
 export function shownDriver(driver: Driver): Driver {
   return inDriver('', driver, hideCredential)
 }

@@ -17,11 +17,7 @@ const KEY = /^[a-z_][a-z0-9\-_.]+$/i
 const VALUE = /^[a-z0-9:\-_\s.*()?+[\]\\^$|/]+$/i
 
 /** @throws {CodedError} INVALID_CONSTRAINT with the message of Docker Swarm */
-export function parseConstraints(expressions: readonly string[]): readonly Constraint[] {
-  return expressions.map(parseConstraint)
-}
-
-function parseConstraint(expression: string): Constraint {
+export function parseConstraint(expression: string): Constraint {
   const operator = expression.includes('==') ? '==' : '!='
   const at = expression.indexOf(operator)
   if (at < 0) throw invalid('constraint expected one operator from ==, !=')
@@ -57,7 +53,7 @@ export function nodeMeetsExpressions(node: Node, expressions: readonly string[] 
 }
 
 /**
- * Like `parseConstraints`, but leaves out invalid constraints instead of throwing an error. This is for stored specs,
+ * Parses constraints, and leaves out invalid ones instead of throwing an error. This is for stored specs,
  * which the API has already checked.
  */
 export function constraintsOf(expressions: readonly string[] | null | undefined): readonly Constraint[] {

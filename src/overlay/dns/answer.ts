@@ -86,7 +86,7 @@ const REVERSE_V4 = '.in-addr.arpa'
 const REVERSE_V6 = '.ip6.arpa'
 
 /** The address in a reverse name such as `5.1.0.10.in-addr.arpa`; `undefined` for other names. */
-export function reverseAddress(name: string): string | undefined {
+function reverseAddress(name: string): string | undefined {
   if (name.endsWith(REVERSE_V4)) {
     const parts = name.slice(0, -REVERSE_V4.length).split('.')
     const valid = parts.length === 4 && parts.every((part) => /^(0|[1-9]\d{0,2})$/.test(part) && Number(part) < 256)

@@ -6,11 +6,11 @@ export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP:
 export const CLASS_IN = 1
 export const CLASS_ANY = 255
 
-export const HEADER_BYTES = 12
+const HEADER_BYTES = 12
 /** Longest UDP message that a client without EDNS accepts. */
-export const PLAIN_UDP_BYTES = 512
+const PLAIN_UDP_BYTES = 512
 /** Longest UDP message that we send, and that others may send to us. It is short enough to avoid fragmentation. */
-export const UDP_BYTES_MAX = 1232
+const UDP_BYTES_MAX = 1232
 export const MESSAGE_BYTES_MAX = 0xffff
 
 const FLAG = { QR: 0x8000, AA: 0x0400, TC: 0x0200, RD: 0x0100, RA: 0x0080, CD: 0x0010 } as const
@@ -93,7 +93,7 @@ export function readQuestion(message: Buffer): Question | undefined {
 }
 
 /** DNS ignores the case of ASCII letters only, so all other characters stay as they are. */
-export function lowerAscii(text: string): string {
+function lowerAscii(text: string): string {
   return /[A-Z]/.test(text) ? text.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) : text
 }
 

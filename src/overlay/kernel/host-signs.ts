@@ -43,7 +43,7 @@ export function hostSigns(settings: readonly string[]): string | undefined {
  * Returns a kernel setting of this process's network namespace; empty: the kernel does not have the setting.
  * @param name in the notation of `sysctl`
  */
-export function settingOf(name: string): string {
+function settingOf(name: string): string {
   return textOf(`/proc/sys/${name.replaceAll('.', '/')}`).trim()
 }
 

@@ -3,11 +3,11 @@
 import type { OverlayNetwork, Peer } from '../../api/data-plane.ts'
 
 /** Headers that a VXLAN adds: Ethernet 14, VXLAN 8, UDP 8 and IPv4 20 bytes. */
-export const VXLAN_OVERHEAD = 50
+const VXLAN_OVERHEAD = 50
 /** An outer IPv6 header is 20 bytes longer than an IPv4 header. */
 const IPV6_EXTRA = 20
 /** Headers in encrypted networks: 50 bytes for VXLAN and 80 for WireGuard. */
-export const ENCRYPTED_OVERHEAD = 130
+const ENCRYPTED_OVERHEAD = 130
 const UNDERLAY_DEFAULT = 1500
 const IPV6_MIN = 1280
 const IPV4_MIN = 576

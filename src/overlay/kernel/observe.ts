@@ -2,7 +2,7 @@
 // kernel adds itself are left out: routes of connected networks, link-local addresses and the MACs of bridge ports.
 
 import { CodedError } from '../../lib/errors.ts'
-import { atOnce, type Steps } from '../../lib/slices.ts'
+import type { Steps } from '../../lib/slices.ts'
 import { BRIDGE_LINK_LOCAL, BRIDGE_PORT_PREFIX, containerPort } from '../records/data-plane-config.ts'
 import { type EntryMap, entryKey, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
 
@@ -12,7 +12,7 @@ export type ObservedTexts = readonly string[]
 const FAMILY_LINES = ['addr show', 'neigh show nud permanent', 'route show table all', 'rule show']
 
 /**
- * Commands whose outputs `observedEntries` reads. Commands of the same program run in one process, since
+ * Commands whose outputs `observedEntrySteps` reads. Commands of the same program run in one process, since
  * starting a process takes longer than running a command.
  */
 export const OBSERVE_BATCHES: readonly ObserveBatch[] = [
@@ -37,12 +37,7 @@ export function outputsOf({ tool, lines }: ObserveBatch, output: string): Observ
   throw new CodedError('KERNEL_UNREADABLE', `${tool} answered ${lines.length} commands with ${texts.length} lines`)
 }
 
-/** @throws {CodedError} KERNEL_UNREADABLE if an output is not JSON */
-export function observedEntries(texts: ObservedTexts): EntryMap {
-  return atOnce(observedEntrySteps(texts))
-}
-
-/** Like `observedEntries`, but in steps, between which other work can run. */
+/** Reads the outputs in steps, between which other work can run. @throws {CodedError} KERNEL_UNREADABLE if one is not JSON */
 export function* observedEntrySteps(texts: ObservedTexts): Steps<EntryMap> {
   const [links = '', addresses4 = '', neighbours4 = '', routes4 = '', rules4 = ''] = texts
   const [addresses6 = '', neighbours6 = '', routes6 = '', rules6 = '', fdb = ''] = texts.slice(5)

@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path'
 import { CodedError } from '../../lib/errors.ts'
 import { dataPlaneConfig } from '../records/data-plane-config.ts'
 
-export const INSTANCES_MAX = 62
+const INSTANCES_MAX = 62
 const NOTES = '/run/swarmctl-net'
 
 /** Abstract socket that locks an instance number in the host's network namespace. */

@@ -152,7 +152,7 @@ export function tunnelName(network: Pick<OverlayNetwork, 'vni' | 'ingress'>): st
 
 const SHORT_ID_LENGTH = 11
 export const BRIDGE_PORT_PREFIX = 'fh'
-export const CONTAINER_PORT_PREFIX = 'fc'
+const CONTAINER_PORT_PREFIX = 'fc'
 
 /** Name of a container's bridge port: the end of the container's veth in the data plane's namespace. */
 export function bridgePort(endpointId: string): string {

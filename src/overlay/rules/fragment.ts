@@ -60,9 +60,7 @@ export interface Scripts {
   readonly dataPlane: string
 }
 
-export const NO_SCRIPTS: Scripts = { host: '', dataPlane: '' }
-
-export function tableRef(config: Pick<DataPlaneConfig, 'hostTable'>, table: TableName): string {
+function tableRef(config: Pick<DataPlaneConfig, 'hostTable'>, table: TableName): string {
   if (table === 'host') return `inet ${config.hostTable}`
   if (table === 'balanced') return `bridge ${BALANCED_TABLE}`
   return `${table === 'bridge' ? 'bridge' : 'inet'} ${DATA_PLANE_TABLE}`
@@ -75,7 +73,7 @@ interface Sum {
 }
 
 /** Merges the chains and elements of several fragments. If two fragments have the same chain or element, the later fragment wins. */
-export function sumOf(config: DataPlaneConfig, fragments: Iterable<Fragment>): Sum {
+function sumOf(config: DataPlaneConfig, fragments: Iterable<Fragment>): Sum {
   return atOnce(sumSteps(config, fragments))
 }
 

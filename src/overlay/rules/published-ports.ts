@@ -17,8 +17,8 @@ export interface ServedPorts {
 export const ALL_PORTS_SERVED: ServedPorts = { taken: new Set(), at: new Map() }
 
 /** Names of the sets in the host's table. Their elements look like `udp . 53` (all addresses) and `10.0.0.1 . udp . 53` (one address). */
-export const PUBLISHED_SET = 'ports'
-export const PUBLISHED_AT_SETS = { 4: 'ports_at4', 6: 'ports_at6' } as const
+const PUBLISHED_SET = 'ports'
+const PUBLISHED_AT_SETS = { 4: 'ports_at4', 6: 'ports_at6' } as const
 
 interface Port {
   readonly protocol: string

@@ -125,7 +125,7 @@ function peersOf(
 }
 
 /** MTU of the WireGuard devices. */
-export function tunnelMtu(peers: readonly Pick<Peer, 'mtu'>[]): number {
+function tunnelMtu(peers: readonly Pick<Peer, 'mtu'>[]): number {
   const known = peers.map(({ mtu }) => mtu).filter((mtu) => mtu > 0)
   const underlay = known.length > 0 ? Math.min(...known) : DEFAULT_MTU
   return Math.max(MTU_MIN, underlay - WIREGUARD_OVERHEAD_BYTES)

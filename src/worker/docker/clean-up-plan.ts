@@ -47,7 +47,7 @@ export interface CleanUpPlan {
 export const PRESSURE_AGE_MS = 600_000
 
 /** How long an image or container must have been unused before its removal; undefined: nothing is removed. */
-export function minimumAgeMs({ afterMs, onPressure }: CleanUpSettings, underPressure: boolean): number | undefined {
+function minimumAgeMs({ afterMs, onPressure }: CleanUpSettings, underPressure: boolean): number | undefined {
   if (!underPressure || !onPressure) return afterMs
   return Math.min(afterMs ?? PRESSURE_AGE_MS, PRESSURE_AGE_MS)
 }

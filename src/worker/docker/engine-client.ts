@@ -11,8 +11,8 @@ import { stepAborted } from '../executor.ts'
 import { apiRank } from './engine-features.ts'
 
 /** The newest API version that this client uses, and the oldest one that it supports. */
-export const API_VERSION_MAX = '1.51'
-export const API_VERSION_MIN = '1.41'
+const API_VERSION_MAX = '1.51'
+const API_VERSION_MIN = '1.41'
 
 export interface EngineRequest {
   readonly method: 'GET' | 'POST' | 'DELETE'

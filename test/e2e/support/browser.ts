@@ -142,7 +142,7 @@ export class Browser {
   }
 }
 
-export class Page {
+class Page {
   readonly #browser: Browser
   readonly #sessionId: string
 

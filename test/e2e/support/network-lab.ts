@@ -6,7 +6,7 @@ import type { NetworkCheckJson } from '../../../src/api/network-check.ts'
 import { Cluster } from './cluster.ts'
 import { type Inside, insideOf } from './inside.ts'
 
-export const WAIT_MS = 180_000
+const WAIT_MS = 180_000
 
 /** Runs lines of a shell on the host. @throws if one fails */
 export function shell(host: LabHost, script: string): Promise<string> {

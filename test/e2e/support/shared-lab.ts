@@ -19,7 +19,7 @@ export function bringUpSharedLab(log: (line: string) => void, name: string = LAB
   return Lab.up({ name, dir: defaultLabDir(name), managers: 3, workers: 0, log })
 }
 
-export function takeDownSharedLab(): Promise<void> {
+function takeDownSharedLab(): Promise<void> {
   return Lab.down({ name: LAB_NAME, dir: defaultLabDir(LAB_NAME) })
 }
 

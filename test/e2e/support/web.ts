@@ -5,7 +5,7 @@ import type { LabHost } from '../../../lab/lab-host.ts'
 import type { RouteJson } from '../../../src/api/http/route-json.ts'
 import type { Cluster } from './cluster.ts'
 
-export const WEB_MS = 180_000
+const WEB_MS = 180_000
 
 export interface WebAnswer {
   /** 0 without an answer */

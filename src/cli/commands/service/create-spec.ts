@@ -35,14 +35,14 @@ const SECOND_NS = 1_000_000_000
 /**
  * Swarm's defaults. If the user gives only some flags of a policy, these values are used for the rest of the policy.
  */
-export const DEFAULT_UPDATE_CONFIG: UpdateConfig = {
+const DEFAULT_UPDATE_CONFIG: UpdateConfig = {
   Parallelism: 1,
   FailureAction: 'pause',
   Monitor: 5 * SECOND_NS,
   MaxFailureRatio: 0,
   Order: 'stop-first',
 }
-export const DEFAULT_RESTART_POLICY: RestartPolicy = {
+const DEFAULT_RESTART_POLICY: RestartPolicy = {
   Condition: 'any',
   Delay: 5 * SECOND_NS,
   MaxAttempts: 0,

@@ -304,7 +304,7 @@ function nowhere({ TaskTemplate: task }: ServiceSpec, nodes: readonly NodeJson[]
 }
 
 /** The latest error of any task, or '' if no task has an error. */
-export function problemOf(tasks: readonly TaskJson[]): string {
+function problemOf(tasks: readonly TaskJson[]): string {
   const latest = tasks
     .filter(({ Status }) => Status.Err)
     .toSorted((a, b) => compareText(b.Status.Timestamp ?? '', a.Status.Timestamp ?? ''))[0]

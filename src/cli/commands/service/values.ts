@@ -290,7 +290,7 @@ export function parseGenericResources(list: readonly string[]): GenericResource[
 }
 
 /** "net_admin" → "CAP_NET_ADMIN". ALL and RESET stay as they are. */
-export function normalizeCapability(text: string): string {
+function normalizeCapability(text: string): string {
   const name = text.trim().toUpperCase()
   return name === 'ALL' || name === 'RESET' || name.startsWith('CAP_') ? name : `CAP_${name}`
 }

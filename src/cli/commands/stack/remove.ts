@@ -107,11 +107,7 @@ async function removeVolumes(context: Context, client: ApiClient, stack: string)
 }
 
 /** Removes the services in the order of their names. @returns false if a service could not be removed */
-export async function removeServices(
-  context: Context,
-  client: ApiClient,
-  services: readonly ServiceJson[],
-): Promise<boolean> {
+async function removeServices(context: Context, client: ApiClient, services: readonly ServiceJson[]): Promise<boolean> {
   const sorted = services
     .map(({ ID, Spec }): Removal => ({ kind: 'service', id: ID, name: Spec.Name ?? '' }))
     .sort((a, b) => compareText(a.name, b.name))

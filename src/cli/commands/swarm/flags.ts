@@ -46,7 +46,7 @@ export const addressPoolType: FlagType = parsed('ipNetSlice', (text) => {
 })
 
 /** Parses "protocol=cfssl,url=…,cacert=FILE,option=value". @throws {ValueError} */
-export function parseExternalCa(text: string): ExternalCa {
+function parseExternalCa(text: string): ExternalCa {
   const options: Record<string, string> = {}
   let protocol = false
   let url: string | undefined

@@ -80,7 +80,7 @@ const isRecord = (json: unknown): json is Readonly<Record<string, unknown>> =>
 const ZERO_TIME = '0001-01-01T00:00:00Z'
 
 /** Converts JSON to a typed value. Missing fields get Go's zero value, and unknown keys are dropped. */
-export function decode(shape: Shape, json: unknown): Value {
+function decode(shape: Shape, json: unknown): Value {
   switch (shape.kind) {
     case 'string':
       return typeof json === 'string' ? json : ''

@@ -83,7 +83,7 @@ function decodeDetails(text: string): Readonly<Record<string, string>> {
 }
 
 /** Encodes keys and values like Go's url.QueryEscape, sorted by key. */
-export function encodeDetails(details: Readonly<Record<string, string>>): string {
+function encodeDetails(details: Readonly<Record<string, string>>): string {
   const queryEscape = (text: string) =>
     encodeURIComponent(text)
       .replace(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`)

@@ -11,7 +11,7 @@ import { Engine } from '../engine/engine.ts'
 import { type Target, versionPrefix } from '../http/api-version.ts'
 
 /** Response header of a listing: hostnames of the nodes that did not answer in time. */
-export const MISSING_HEADER = 'X-Swarmd-Missing-Nodes'
+const MISSING_HEADER = 'X-Swarmd-Missing-Nodes'
 /** Name of the label (of a listed object) and of the attribute (of an event) that contains the hostname of the node. */
 export const NODE_LABEL = 'io.swarmctl.node'
 

@@ -9,7 +9,7 @@ import type { StoreView } from '../../store/types.ts'
  * What follows if an admin has put a breach of the rule into a service. `locks`: the service's programs reach beyond the stack, so a
  * deployer may neither change them nor run commands in them. `stays`: he may change the rest of the service.
  */
-export const RULES = {
+const RULES = {
   stack: 'locks',
   name: 'stays',
   privileges: 'locks',

@@ -11,7 +11,7 @@ import type { YamlMap, YamlValue } from '../../../compose/write-yaml.ts'
 const TEXTS: ReadonlySet<string> = new Set(['Labels', 'Options', 'DriverOpts', 'Sysctls', 'AuxiliaryAddresses'])
 
 /** @param value a result of `parseExactJson` */
-export function yamlOf(value: unknown): YamlValue {
+function yamlOf(value: unknown): YamlValue {
   if (Array.isArray(value)) return value.map(yamlOf)
   if (typeof value !== 'object') return value as YamlValue
   return value === null ? null : yamlMap(value)
