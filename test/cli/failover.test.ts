@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
+import { NO_LEADER_HEADER } from '../../src/api/people/api-address.ts'
 import { resolveAddress } from '../../src/cli/docker/address.ts'
 import { ApiClient } from '../../src/cli/docker/client.ts'
 import { contextFile, MANAGERS_KEY } from '../../src/cli/docker/context-store.ts'
@@ -16,7 +17,7 @@ import { readDockerConfig } from '../../src/cli/docker/docker-config.ts'
 import { Flags } from '../../src/cli/line/flags.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 
-type Behaviour = 'answers' | 'silent' | 'worker' | 'refuses' | 'drops all but pings'
+type Behaviour = 'answers' | 'silent' | 'worker' | 'leaderless' | 'refuses' | 'drops all but pings'
 
 async function manager(t: Test, behaviour: Behaviour) {
   const got: string[] = []
@@ -30,6 +31,7 @@ async function manager(t: Test, behaviour: Behaviour) {
     }
     response.writeHead(self.behaviour === 'refuses' ? 403 : 200, {
       Swarm: self.behaviour === 'worker' ? 'active/worker' : 'active/manager',
+      ...(self.behaviour === 'leaderless' && { [NO_LEADER_HEADER]: '1' }),
       ...(!self.keepsAlive && { Connection: 'close' }),
     })
     response.end(self.host)
@@ -47,13 +49,13 @@ async function manager(t: Test, behaviour: Behaviour) {
   return self
 }
 
-/** Lets the waits of a failover pass ten times faster. The limit after which the client gives up stays, so that load fails no test. */
-function hurried(): Clock {
+/** Replaces the time after which the client doubts a manager. The limit after which it gives up stays, so that load fails no test. */
+function scaled(doubtMs = 200): Clock {
   const clock: Clock = new SystemClock({ unref: true })
   return {
     nowMs: () => clock.nowMs(),
     wallMs: () => clock.wallMs(),
-    setTimer: (delayMs, callback) => clock.setTimer(delayMs === 2_000 ? 200 : delayMs, callback),
+    setTimer: (delayMs, callback) => clock.setTimer(delayMs === 2_000 ? doubtMs : delayMs, callback),
   }
 }
 
@@ -63,7 +65,7 @@ function addressOf(...managers: readonly { readonly host: string }[]) {
 }
 
 const clientOf = (...managers: readonly { readonly host: string }[]): ApiClient =>
-  new ApiClient(addressOf(...managers), { apiVersion: undefined, note: () => {}, clock: hurried() })
+  new ApiClient(addressOf(...managers), { apiVersion: undefined, note: () => {}, clock: scaled() })
 
 t.test('a request passes managers that are down, silent or no managers any more', async (t) => {
   const [down, silent, worker, good] = await Promise.all(
@@ -80,6 +82,18 @@ t.test('if no manager answers, the error gives the reason for each', async (t) =
   await t.rejects(clientOf(down, worker).text('GET', '/nodes'), {
     message: `Cannot connect to any manager of the context:\n  ${down.host}: connect ECONNREFUSED ${down.host.slice(6)}\n  ${worker.host}: it is not a manager (active/worker)`,
   })
+})
+
+t.test('a manager without a leader is the last choice', async (t) => {
+  const [alone, good] = [await manager(t, 'leaderless'), await manager(t, 'answers')]
+  const patient = new ApiClient(addressOf(alone, good), {
+    apiVersion: undefined,
+    note: () => {},
+    clock: scaled(10_000),
+  })
+  t.equal(await patient.text('GET', '/nodes'), good.host)
+  good.stop()
+  t.equal(await clientOf(alone, good).text('GET', '/nodes'), alone.host)
 })
 
 t.test('a refusal is final', async (t) => {
@@ -130,7 +144,7 @@ t.test('when a manager falls silent during a command, reads move on and a write 
 t.test('a raw connection goes to the first manager that accepts it', async (t) => {
   const [down, good] = [await manager(t, 'answers'), await manager(t, 'answers')]
   down.stop()
-  const connection = await dial(addressOf(down, good), hurried())
+  const connection = await dial(addressOf(down, good), scaled())
   connection.write('GET /info HTTP/1.1\r\nHost: x\r\n\r\n')
   await once(connection, 'data')
   connection.destroy()

@@ -1,5 +1,8 @@
 // The addresses at which users reach the API of managers: `tcp://host:port`.
 
+/** In the answer to a ping: the manager knows no leader, so a client should prefer another one. */
+export const NO_LEADER_HEADER = 'x-swarmd-no-leader'
+
 const ADDRESS = /^tcp:\/\/(?:\[([0-9a-fA-F:]{2,39})\]|([a-zA-Z0-9][a-zA-Z0-9.-]{0,252})):(\d{1,5})$/
 
 /** The format is strict, because addresses are written into labels and certificates. */

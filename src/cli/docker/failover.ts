@@ -3,6 +3,7 @@
 
 import { IncomingMessage } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
+import { NO_LEADER_HEADER } from '../../api/people/api-address.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import type { Address } from './address.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
@@ -74,7 +75,7 @@ export class Failover {
       await sleep(this.#clock, DOUBT_MS, settled)
       if (settled.aborted || !isRepeatable()) return
       const links = [link, ...this.#links.filter((other) => other !== link)]
-      const chosen = await firstAnswer(links, greet, this.#clock, DOUBT_MS).catch(() => link)
+      const chosen = await firstAnswer(links, this.#greet, this.#clock, DOUBT_MS).catch(() => link)
       if (chosen === link) continue
       this.#chosen = Promise.resolve(chosen)
       if (!settled.aborted && isRepeatable()) abandoned.abort()
@@ -83,20 +84,22 @@ export class Failover {
   }
 
   #choose(): Promise<DaemonLink> {
-    this.#chosen = firstAnswer(this.#links, greet, this.#clock).catch((error: unknown) => {
+    this.#chosen = firstAnswer(this.#links, this.#greet, this.#clock).catch((error: unknown) => {
       this.#chosen = undefined
       throw error
     })
     return this.#chosen
   }
-}
 
-/** A refusal counts as an answer: another manager would only accept a revoked certificate because it has not heard of it yet. */
-async function greet(link: DaemonLink, signal: AbortSignal): Promise<DaemonLink> {
-  const answer = await link.send({ method: 'GET', path: '/_ping', signal })
-  if (!(answer instanceof IncomingMessage)) return link
-  await readAll(answer)
-  const { swarm = 'active/manager' } = answer.headers
-  if (swarm !== 'active/manager') throw new ConnectionError(`it is not a manager (${String(swarm)})`)
-  return link
+  /** A refusal counts as an answer: another manager would only accept a revoked certificate because it has not heard of it yet. */
+  readonly #greet = async (link: DaemonLink, signal: AbortSignal): Promise<DaemonLink> => {
+    const answer = await link.send({ method: 'GET', path: '/_ping', signal })
+    if (!(answer instanceof IncomingMessage)) return link
+    await readAll(answer)
+    const { swarm = 'active/manager' } = answer.headers
+    if (swarm !== 'active/manager') throw new ConnectionError(`it is not a manager (${String(swarm)})`)
+    // It wins only if no other manager answers in this time.
+    if (answer.headers[NO_LEADER_HEADER] !== undefined) await sleep(this.#clock, DOUBT_MS, signal)
+    return link
+  }
 }

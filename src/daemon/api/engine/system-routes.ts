@@ -3,6 +3,7 @@
 
 import { taskSocketOf } from '../../../api/cluster-settings.ts'
 import { type DiskPressure, pressureText } from '../../../api/disk-pressure.ts'
+import { NO_LEADER_HEADER } from '../../../api/people/api-address.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { encodeClusterInfo } from '../../../manager/control/render.ts'
 import type { DiskAccess } from '../access/disk-access.ts'
@@ -28,7 +29,9 @@ export function systemRoutes(server: Server): readonly Route[] {
     response.setHeader('Cache-Control', 'no-cache, no-store, must-revalidate')
     response.setHeader('Pragma', 'no-cache')
     if (builderVersion !== '') response.setHeader('Builder-Version', builderVersion)
-    response.setHeader('Swarm', swarmHeader(call.state()))
+    const state = call.state()
+    response.setHeader('Swarm', swarmHeader(state))
+    if (state.kind === 'manager' && !state.isLeader && !state.leader) response.setHeader(NO_LEADER_HEADER, '1')
     sendText(call, 200, 'text/plain; charset=utf-8', call.method === 'HEAD' ? '' : 'OK')
   }
   return [
