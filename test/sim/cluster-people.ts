@@ -68,17 +68,18 @@ export class People {
   operate(): void {
     const name = this.#pick(USERS)
     const stack = this.#pick(STACKS)
+    const port = this.#pick(PORTS)
     const isAdmins = this.#random.float() < 0.4
-    if (isAdmins) this.#send(LOCAL, this.#administration(name, stack))
+    if (isAdmins) this.#send(LOCAL, this.#administration(name, stack, port))
     if (isAdmins && this.#random.float() < 0.3) return
     const serials = this.#serials.get(name) ?? []
     const serial = this.#random.float() < 0.9 ? serials.at(-1) : this.#pick(serials)
     const isTried = serial === undefined || this.#random.float() < 0.15
     const caller: Caller = isTried ? { ...LOCAL, as: name } : { ...LOCAL, identity: { kind: 'user', name, serial } }
-    this.#send(caller, this.#deployment(stack))
+    this.#send(caller, this.#deployment(stack, this.#random.float() < 0.6 ? port : undefined))
   }
 
-  #administration(name: string, stack: string): Wish {
+  #administration(name: string, stack: string, port: number): Wish {
     const wish = (verb: string, perform: Wish['perform']): Wish => ({
       text: `${verb} ${name}`,
       action: 'administer',
@@ -99,10 +100,10 @@ export class People {
         updateUser(context, LOCAL, { name, version: requireUser(context.view, name).meta.version }, spec),
       )
     }
-    const given = { ...NO_EXCEPTIONS, ports: [`${this.#pick(PORTS)}`] }
-    const [verb, change] = drawn < 0.85 ? ['allow', allow] : ['disallow', disallow]
+    const given = { ...NO_EXCEPTIONS, ports: [`${port}`] }
+    const [verb, change] = drawn < 0.82 ? ['allow', allow] : ['disallow', disallow]
     const perform: Wish['perform'] = (context) => change(context, stack, given)
-    return { text: `stack ${verb} ${stack} --port ${given.ports.join()}`, action: 'administer', perform }
+    return { text: `stack ${verb} ${stack} --port ${port}`, action: 'administer', perform }
   }
 
   #userSpec(Name: string): UserSpecJson {
@@ -118,9 +119,8 @@ export class People {
     this.#serials.set(Name, [...(this.#serials.get(Name) ?? []), new X509Certificate(Certificate).serialNumber])
   }
 
-  #deployment(stack: string): Wish {
+  #deployment(stack: string, port: number | undefined): Wish {
     const Name = `${stack}_${this.#pick(['web', 'api'])}`
-    const port = this.#random.float() < 0.5 ? this.#pick(PORTS) : undefined
     const spec: ServiceSpec = {
       Name,
       Labels: { [STACK_LABEL]: this.#random.float() < 0.9 ? stack : this.#pick(STACKS) },

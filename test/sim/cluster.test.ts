@@ -6,7 +6,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { ClusterCheckers } from './cluster-checkers.ts'
-import { type ClusterProfile, drawDataProfile } from './cluster-profile.ts'
+import { type ClusterProfile, drawDataProfile, drawPeopleProfile } from './cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
@@ -16,6 +16,7 @@ const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000,
 const FIXED_SEEDS = [4, 119, 134]
 const NEW_SEEDS = quickOrFull(1, 2)
 const DATA_SEEDS = [2, 3, 4, 27, ...quickOrFull([], [1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
+const PEOPLE_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
 
 function report(result: ClusterSimulationResult): string {
   const { failure, lastEvents } = result
@@ -50,6 +51,18 @@ t.test('the five rules of data hold under an operator who restores, scales, rena
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
   for (const mark of ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done'])
+    t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
+})
+
+t.test('users stay within their rights and every change has one record, through elections and restores', async (t) => {
+  const seen = new Set<string>()
+  for (const seed of PEOPLE_SEEDS) {
+    const result = await simulateCluster({ seed, drawProfile: drawPeopleProfile })
+    t.equal(report(result), 'converged', `people:${seed}`)
+    for (const mark of Object.keys(result.marks)) seen.add(mark)
+  }
+  const rare = quickOrFull([], ['people: a label becomes a user', 'restore', 'forced cluster'])
+  for (const mark of ['people: a change by a restricted deployer', 'audit: a record is trimmed', ...rare])
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 
