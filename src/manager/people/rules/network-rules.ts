@@ -4,6 +4,7 @@ import { isNodeLocal } from '../../../api/node-local-network.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
 import type { NetworkAttachmentConfig, ServiceSpec } from '../../../api/spec.ts'
 import { staticAddresses } from '../../../api/static-addresses.ts'
+import { groupBy } from '../../../lib/group-by.ts'
 import { findOptional } from '../../control/lookup.ts'
 import type { Breach, Scope } from './breach.ts'
 import { ANY, type Fields, only } from './judge-fields.ts'
@@ -43,14 +44,15 @@ export function isNeighbour({ spec }: Pick<Service, 'spec'>, { view, stack, exce
 
 export function sharedNetworkBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
   const { view } = scope
-  return attachmentsOf(spec).flatMap((attachment) => {
-    const network = view.get('network', attachment.Target ?? '')
+  return [...groupBy(attachmentsOf(spec), ({ Target = '' }) => Target)].flatMap(([id, attachments]) => {
+    const network = view.get('network', id)
     if (!network) return []
     const others = view.servicesUsingNetwork(network.id).filter((service) => stackIn(service.spec) !== scope.stack)
     if (others.length === 0 && isOwn(network, scope)) return []
     const where = `on the shared network ${network.spec.Name}`
     const taken = namesKnownTo(others, network, scope)
-    const names = namesOn(spec, attachment).flatMap((name): readonly Breach[] => {
+    const Aliases = attachments.flatMap((attachment) => attachment.Aliases ?? [])
+    const names = namesOn(spec, { Aliases }).flatMap((name): readonly Breach[] => {
       const problem = nameProblem(name, spec, taken, scope)
       return problem ? [{ rule: 'alias', does: `has the name ${name} ${where}, ${problem}` }] : []
     })
@@ -89,8 +91,8 @@ function namesKnownTo(clients: readonly Service[], shared: Network, { view, stac
       // The name server answers with the client's own service first.
       const isSafe = (name: string): boolean =>
         id !== shared.id && stacks.size === 1 && stacks.has(stackIn(spec)) && isShortName(name, spec)
-      const attachment = attachmentsOf(spec).find(({ Target }) => Target === id) ?? {}
-      for (const name of namesOn(spec, attachment)) if (!isSafe(name)) names.add(name)
+      const Aliases = attachmentsOf(spec).flatMap((one) => (one.Target === id && one.Aliases) || [])
+      for (const name of namesOn(spec, { Aliases })) if (!isSafe(name)) names.add(name)
     }
   }
   return new Set([...names].map((name) => name.toLowerCase()))

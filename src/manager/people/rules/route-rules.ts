@@ -20,6 +20,8 @@ import { ownsName, stackIn } from './stack-names.ts'
 /** Routers for other protocols, and servers that are not the service's tasks. */
 const BEYOND_ROUTES = /^traefik\.(tcp|udp|tls|frontend)\.|\.loadbalancer\.server\.url$/i
 const TRAEFIK = /^\s*traefik\./i
+/** Each is looked up among all services, while the leader does nothing else. */
+const MAX_PEERS = 100
 
 /** Parsing the labels of all other services is the larger part of the work. */
 const parsed = new WeakMap<ServiceSpec, readonly Route[]>()
@@ -44,7 +46,9 @@ export function routeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[
   return [
     ...hostBreaches(routes, labelSets, outside, scope),
     ...objectBreaches(routes, spec, scope),
-    ...peers.flatMap((step) => peerBreaches(step, spec, outside, scope)),
+    ...(peers.length > MAX_PEERS
+      ? [{ rule: 'route', does: `lets the proxy ask more than ${MAX_PEERS} URLs`, detail: peers } as const]
+      : peers.flatMap((step) => peerBreaches(step, spec, outside, scope))),
     ...labelSets.flatMap((labels) => traefikBreaches(labels, outside, scope)),
     ...impostorBreaches(spec, outside),
   ]
