@@ -10,6 +10,7 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { deployerApi, FILE, serviceOf } from '../support/deployer-api.ts'
 import { bind, port } from '../support/deployer-cases.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
+import { quickOrFull, variants } from '../support/soak.ts'
 
 const EXAMPLES = join(import.meta.dirname, '../../../compose-examples')
 const DEPLOY = ['stack', 'deploy', '--detach', '--resolve-image', 'never', '-c']
@@ -20,15 +21,8 @@ t.test(
     const api = await deployerApi(t)
     await api.admin.ask('DELETE', '/services/blog_web')
     const ci = await api.user('all', { role: 'deployer' })
-    for (const file of [
-      'hello',
-      'https',
-      'jobs',
-      'networks',
-      'rolling-update',
-      'secrets-and-configs',
-      'voting-app/docker-stack',
-    ]) {
+    const simple = ['hello', 'jobs', 'networks', 'rolling-update', 'secrets-and-configs']
+    for (const file of ['https', 'voting-app/docker-stack', ...quickOrFull([], simple)]) {
       const stack = file.replace(/\/.*/, '')
       const deploy = () => ci.swarmctl(...DEPLOY, join(EXAMPLES, `${file}.yml`), stack)
       for (;;) {
@@ -215,7 +209,7 @@ t.test('an operator scales, restarts and rolls back with every client, and store
     }
   const clients = [
     ['swarmctl', operator.swarmctl] as const,
-    ...DOCKER_CLIENTS.map((path) => [path, docker(path)] as const),
+    ...variants(DOCKER_CLIENTS).map((path) => [path, docker(path)] as const),
   ]
   for (const [name, run] of clients) {
     await t.test(name, async (t) => {

@@ -16,7 +16,7 @@ import { aTask } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 
 const SEED = Number(process.env.SEED ?? 1)
-const ROUNDS = Number(process.env.ROUNDS ?? quickOrFull(600, 10_000))
+const ROUNDS = Number(process.env.ROUNDS ?? quickOrFull(500, 10_000))
 /** These answers do not end. */
 const ENDLESS = /\/(events|logs)$/
 const HARMLESS: readonly Extra[] = [
@@ -55,11 +55,13 @@ class Requests {
     ]
   }
 
-  /** Half are the writes of services, where most rules are. */
+  /** Most are requests that a deployer may make, and above all those about services, where most rules are. */
   next(): Drawn {
     const rows = this.#api.server.requests
     const ofServices = rows.filter(({ method, path }) => method !== 'GET' && path.startsWith('/services'))
-    const { method, path: pattern } = this.#pick(this.#pick([rows, ofServices]))
+    const { method, path: pattern } = this.#pick(
+      this.#pick([rows, rows.filter(({ action }) => action === 'deploy'), ofServices, ofServices]),
+    )
     const target = this.#target(pattern)
     const flags = this.#pick([
       '',
@@ -83,14 +85,13 @@ class Requests {
   }
 
   #body(pattern: string, name: string): unknown {
-    const Name =
-      pattern.includes('{id}') && name
-        ? name
-        : `${this.#pick(['shop', 'shop', 'shop', 'blog'])}_${this.#pick(['a', 'b', 'c', 'db'])}`
+    const stack = this.#pick(['shop', 'shop', 'shop', 'blog'])
+    const Name = pattern.includes('{id}') && name ? name : `${stack}_${this.#pick(['a', 'b', 'c', 'db'])}`
     if (pattern.startsWith('/services')) return this.#service(Name)
     if (pattern.endsWith('/plan')) return { Services: [{ Spec: this.#service(Name) }], Prune: pattern.includes('{id}') }
     const Labels = this.#pick([
-      inStack('shop'),
+      inStack(stack),
+      inStack(stack),
       inStack('blog'),
       {},
       inStack('shop', { 'io.swarmctl.version-of': 'blog_page' }),

@@ -196,6 +196,26 @@ t.test('case 18: a volume that was made earlier with options stays closed', asyn
   await refused(t, api, 'volume-driver', () => create(api, 'service', shop('new', volume('shop_disk'))))
 })
 
+t.test('case 37, 40, 41: the cluster, images and the data of volumes are for admins', async (t) => {
+  const api = await deployerApi(t)
+  api.addVolume('shop_data', { spec: { Name: 'shop_data', Labels: inStack('shop') } })
+  for (const request of [
+    `POST /swarm/update?version=${api.cluster.store.cluster()?.meta.version}`,
+    'POST /swarmd/images/push',
+    'POST /images/app/tag?repo=other',
+    'POST /volumes/create',
+    'POST /swarmd/volumes/shop_data/copy',
+    'GET /swarmd/volumes/shop_data/archive',
+    'DELETE /swarmd/volumes/shop_data',
+    'DELETE /swarmd/stacks/shop/volumes',
+    'POST /swarmd/routes/renew?host=news.example.com',
+    'POST /networks/prune',
+  ]) {
+    const [method = '', path = ''] = request.split(' ')
+    t.match(await outcomeOf(api, () => api.ci.ask(method, path)), { status: 403, changed: false }, request)
+  }
+})
+
 t.test('case 39: a rollback does not take the role from a Docker socket', async (t) => {
   const api = await deployerApi(t)
   const socket = bind('/var/run/docker.sock')
@@ -256,7 +276,7 @@ t.test("case 28: the stack's label and the name decide, and cannot change", asyn
     await refused(t, api, 'name', () => create(api, 'service', { ...shop('new'), Name }))
 })
 
-t.test('case 30, 36, 43: secrets and configs', async (t) => {
+t.test('case 36, 43: secrets and configs', async (t) => {
   const api = await withExceptions(t)
   const Labels = inStack('shop')
   await refused(t, api, 'secret-driver', () =>
