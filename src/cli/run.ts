@@ -233,7 +233,8 @@ function makeContext(commandPath: string, globals: Flags, environment: Environme
     const { ApiClient } = await import('./docker/client.ts')
     // A time limit alone must not keep the process alive.
     const clock = streams.clock ?? new SystemClock({ unref: true })
-    return new ApiClient(to, { apiVersion: environment.DOCKER_API_VERSION, as, note: warn, clock })
+    const waitClock = streams.clock ?? new SystemClock()
+    return new ApiClient(to, { apiVersion: environment.DOCKER_API_VERSION, as, note: warn, clock, waitClock })
   }
   let abort: AbortController | undefined
   return {
@@ -263,7 +264,7 @@ function makeContext(commandPath: string, globals: Flags, environment: Environme
     dial: async () => {
       if (as !== undefined)
         throw new CliError(`--as does not work with "${commandPath}", which passes requests on unread`)
-      return (await import('./docker/dial.ts')).dial(address, streams.clock ?? new SystemClock({ unref: true }))
+      return (await import('./docker/dial.ts')).dial(address, streams.clock ?? new SystemClock())
     },
     engine: () => {
       engine ??= connect(resolveAddress(globals, environment, config, DOCKER_SOCKET))

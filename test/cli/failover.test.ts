@@ -8,6 +8,8 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
+import { swarmctlProgram } from '../../lab/lab-host.ts'
+import { run } from '../../lab/run.ts'
 import { NO_LEADER_HEADER } from '../../src/api/people/api-address.ts'
 import { resolveAddress } from '../../src/cli/docker/address.ts'
 import { ApiClient } from '../../src/cli/docker/client.ts'
@@ -57,6 +59,16 @@ function scaled(doubtMs = 200): Clock {
     wallMs: () => clock.wallMs(),
     setTimer: (delayMs, callback) => clock.setTimer(delayMs === 2_000 ? doubtMs : delayMs, callback),
   }
+}
+
+/** A folder of the docker CLI with the context `prod`. */
+function configWith(t: Test, Host: string, managers: unknown): string {
+  const folder = mkdtempSync(join(tmpdir(), 'swarmctl-failover-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const file = contextFile(folder, 'prod')
+  mkdirSync(dirname(file), { recursive: true })
+  writeFileSync(file, JSON.stringify({ Metadata: { [MANAGERS_KEY]: managers }, Endpoints: { docker: { Host } } }))
+  return folder
 }
 
 function addressOf(...managers: readonly { readonly host: string }[]) {
@@ -151,14 +163,25 @@ t.test('a raw connection goes to the first manager that accepts it', async (t) =
   t.same(good.got, ['GET /info'])
 })
 
+t.test('the program waits for its next attempt, although no connection is open', async (t) => {
+  const [alone, good] = [await manager(t, 'leaderless'), await manager(t, 'refuses')]
+  const folder = configWith(t, alone.host, [alone.host, good.host])
+  const { code, stderr } = await run([
+    process.execPath,
+    swarmctlProgram,
+    '--config',
+    folder,
+    '--context',
+    'prod',
+    'node',
+    'ls',
+  ])
+  t.ok([...alone.got, ...good.got].includes('GET /nodes'), `${code} ${stderr}`)
+})
+
 t.test('a context that was pointed elsewhere forgets its other managers', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmctl-failover-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
-  const othersOf = (Host: string, managers: unknown) => {
-    const file = contextFile(folder, 'prod')
-    mkdirSync(dirname(file), { recursive: true })
-    writeFileSync(file, JSON.stringify({ Metadata: { [MANAGERS_KEY]: managers }, Endpoints: { docker: { Host } } }))
-    const config = readDockerConfig(folder, () => {})
+  const othersOf = (host: string, managers: unknown) => {
+    const config = readDockerConfig(configWith(t, host, managers), () => {})
     return resolveAddress(new Flags(new Map()), { DOCKER_CONTEXT: 'prod' }, config).others
   }
   t.same(othersOf('tcp://a:1', ['tcp://a:1', 'tcp://b:1', 7, 'ssh://c', 'tcp://d:99999']), ['tcp://b:1'])

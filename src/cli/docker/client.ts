@@ -32,6 +32,8 @@ export interface ClientOptions {
   /** called once before the first change if the daemon is a Docker Engine (see engine-swarm.ts) */
   readonly note: (text: string) => void
   readonly clock: Clock
+  /** for waits that must keep the process alive; default: `clock` */
+  readonly waitClock?: Clock
 }
 
 export class ApiClient {
@@ -43,12 +45,12 @@ export class ApiClient {
   #greeting: Promise<IncomingHttpHeaders> | undefined
   #isNoted = false
 
-  constructor(address: Address, { apiVersion, as, note, clock }: ClientOptions) {
+  constructor(address: Address, { apiVersion, as, note, clock, waitClock = clock }: ClientOptions) {
     this.#host = address.host
     this.#as = as === undefined ? undefined : encodeURIComponent(as)
     this.#note = note
     this.#forced = apiVersion?.replace(/^v/, '')
-    this.#daemons = new Failover(address, clock)
+    this.#daemons = new Failover(address, clock, waitClock)
   }
 
   /** The API version in use, such as "1.41". */

@@ -18,9 +18,10 @@ export class Failover {
   readonly #clock: Clock
   #chosen: Promise<DaemonLink> | undefined
 
-  constructor(address: Address, clock: Clock) {
+  /** @param waitClock for the pauses between attempts, in which nothing else may keep the process alive */
+  constructor(address: Address, clock: Clock, waitClock: Clock) {
     this.#links = [address.host, ...(address.others ?? [])].map((host) => new DaemonLink({ ...address, host }, clock))
-    this.#clock = clock
+    this.#clock = waitClock
   }
 
   /** @throws {ConnectionError} */
@@ -75,10 +76,12 @@ export class Failover {
       await sleep(this.#clock, DOUBT_MS, settled)
       if (settled.aborted || !isRepeatable()) return
       const links = [link, ...this.#links.filter((other) => other !== link)]
-      const chosen = await firstAnswer(links, this.#greet, this.#clock, DOUBT_MS).catch(() => link)
+      const greet = (one: DaemonLink, lost: AbortSignal) => this.#greet(one, AbortSignal.any([lost, settled]))
+      const chosen = await firstAnswer(links, greet, this.#clock, DOUBT_MS).catch(() => link)
+      if (settled.aborted) return
       if (chosen === link) continue
       this.#chosen = Promise.resolve(chosen)
-      if (!settled.aborted && isRepeatable()) abandoned.abort()
+      if (isRepeatable()) abandoned.abort()
       return
     }
   }
