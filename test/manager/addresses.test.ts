@@ -22,6 +22,7 @@ import { networkWarnings } from '../../src/manager/control/networks.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aCluster, aNetwork, aNode } from '../support/objects.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { AllocatorBench } from './support/allocator-bench.ts'
 
 const publishing = { EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080 }] } } as const
@@ -494,7 +495,7 @@ t.test('500 short-lived tasks on a /24 reuse an address as late as possible, als
 t.test(
   'in random histories no address is used twice, none is reserved, and it is exhausted exactly when full',
   async (t) => {
-    for (let seed = 1; seed <= 12; seed++) {
+    for (let seed = 1; seed <= quickOrFull(4, 12); seed++) {
       const bench = new AllocatorBench(seed, 28)
       const { store, random } = bench
       const pick = <T>(list: readonly T[]): T | undefined => list[random.below(list.length || 1)]

@@ -23,6 +23,7 @@ import { whySubject } from '../../src/manager/control/why-subject.ts'
 import { Balance } from '../../src/manager/orchestrator/rebalance-moves.ts'
 import type { ServiceMoves } from '../../src/manager/orchestrator/rebalance-plan.ts'
 import { ClusterMap } from '../../src/manager/scheduler/cluster-map.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 const MONITOR_MS = 500
@@ -427,7 +428,7 @@ t.test('draining or losing a node during a move only cancels the move', async (t
 })
 
 t.test('a rebalancing finishes in spite of elections, without losing a replica', async (t) => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= quickOrFull(4, 12); seed++) {
     const cluster = await crowded(9, {}, 'ok:start=700', seed)
     const seen = watch(cluster, ['web'])
     await rebalance(cluster, { AtOnce: 2 })
