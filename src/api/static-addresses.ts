@@ -28,7 +28,7 @@ export function staticAddresses(labels: Labels | undefined): readonly StaticAddr
   })
 }
 
-export function networkOfLabel(label: string): string | undefined {
+function networkOfLabel(label: string): string | undefined {
   return STATIC_ADDRESS_LABELS.exec(label)?.[1]
 }
 

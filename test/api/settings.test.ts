@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { referencesIn, roleFor } from '../../src/api/settings/needs.ts'
+import { roleFor } from '../../src/api/settings/needs.ts'
 import { settingProblem } from '../../src/api/settings/refusals.ts'
 import type { Scope } from '../../src/api/settings/setting.ts'
 import { fixedPart, SETTINGS, settingOf, settingsNamed } from '../../src/api/settings/table.ts'
@@ -103,30 +103,6 @@ t.test('what reaches the host, another stack or the whole cluster is for admins'
     samples.some((text) => (needs === true || needs?.(text)) && roleFor('service', label, text) !== 'admin'),
   )
   t.same(loose, [], 'nothing that needs host-access is for deployers')
-})
-
-t.test('labels say what they name', async (t) => {
-  const named = (scope: Scope, labels: Labels) => referencesIn(scope, labels).map(({ kind, name }) => `${kind} ${name}`)
-  const labels = own({
-    http: 'A.test/api,*.b.test',
-    'http.www': 'on',
-    'http.certificate': ' cert ',
-    'http.acme.eab': 'account',
-    'http.maintenance-page': 'page',
-    'http.tls-ca': 'ca',
-    'http.forward-auth': 'http://authelia:9091/verify',
-    'depends-on': 'db:healthy,cache:started',
-    'network.back.end.ip': '10.0.0.9',
-  })
-  t.same(named('service', { ...labels, 'IO.SWARMCTL.HTTP.basic-auth': 'users' }), [
-    ...['host a.test', 'host *.b.test', 'host www.a.test', 'secret cert', 'secret account', 'config page', 'config ca'],
-    ...['server authelia', 'service db', 'service cache', 'network back.end', 'secret users'],
-  ])
-  t.same(named('config', own({ 'version-of': 'page' })), ['config page'])
-  const silent = SETTINGS.filter(
-    ({ format, references }) => /^the name of a (secret|config)/.test(format.accepted) && !references,
-  )
-  t.same(silent, [])
 })
 
 t.test('a mistyped name gets the nearest one', async (t) => {

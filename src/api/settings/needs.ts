@@ -4,7 +4,7 @@ import { hasDays } from '../../lib/go-text/units.ts'
 import { LEVELS } from '../feature-levels.ts'
 import type { Role } from '../people/rights.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
-import { type Reference, type Scope, validValue } from './setting.ts'
+import { type Scope, validValue } from './setting.ts'
 import { settingOf } from './table.ts'
 
 export interface ScopedLabels {
@@ -32,16 +32,6 @@ export function roleFor(scope: Scope, label: string, text: string): Role | undef
   if (!setting || scope === 'cluster') return 'admin'
   const value = validValue(setting, label, text)
   return value === undefined || setting.adminValues?.has(value, text) ? 'admin' : setting.role
-}
-
-/** Everything that the valid labels name. Routes from Traefik's labels are not included. */
-export function referencesIn(scope: Scope, labels: Labels = {}): readonly (Reference & { readonly label: string })[] {
-  return Object.entries(labels).flatMap(([label, text]) => {
-    const setting = settingOf(scope, label)
-    const value = setting?.references && validValue(setting, label, text)
-    const found = value === undefined ? [] : (setting?.references?.(value, label, labels) ?? [])
-    return found.map((reference) => ({ ...reference, label }))
-  })
 }
 
 /** The feature level that the label needs, and how a refusal names it; undefined for an unknown label. */

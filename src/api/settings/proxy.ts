@@ -98,14 +98,12 @@ export const PROXY = {
     help: 'the config with the root certificate of a private ACME server',
     format: textThat('the name of a config', [], isObjectName),
     unset: 'the public roots',
-    references: (name) => [{ kind: 'config', name }],
   }),
   acmeEab: row({
     label: 'io.swarmctl.http.acme.eab',
     help: 'the secret with KEY_ID:HMAC_KEY of an external account at the ACME server',
     format: textThat('the name of a secret', [], isObjectName),
     level: LEVELS.acmeChoice,
-    references: (name) => [{ kind: 'secret', name }],
   }),
   acmeDnsHook: row({
     label: 'io.swarmctl.http.acme.dns-hook',

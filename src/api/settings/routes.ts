@@ -14,7 +14,7 @@ import {
   urlTemplateOf,
 } from '../http/header-values.ts'
 import type { Header } from '../http/route.ts'
-import { addressOf, wwwTwin } from '../http/route-address.ts'
+import { addressOf } from '../http/route-address.ts'
 import {
   folderOf,
   hostOf,
@@ -27,7 +27,7 @@ import {
   switchOf,
   wordOf,
 } from '../http/route-values.ts'
-import { type Format, type Reference, rowMaker, type Setting, settingValue } from './setting.ts'
+import { type Format, rowMaker, type Setting } from './setting.ts'
 
 export const HTTP_LABEL = 'io.swarmctl.http'
 
@@ -40,9 +40,6 @@ const SECRET = trimmed('the name of a secret', [], nameOf)
 const CONFIG = trimmed('the name of a config', [], nameOf)
 const HEADER_NAMES = 'names of headers, separated by commas'
 
-const secret = (name: string): readonly Reference[] => [{ kind: 'secret', name }]
-const config = (name: string): readonly Reference[] => [{ kind: 'config', name }]
-
 export const ROUTES = row({
   label: HTTP_LABEL,
   help: 'the hosts and paths that lead to the service',
@@ -52,7 +49,6 @@ export const ROUTES = row({
     parse: (text) => itemsOf(text).map(addressOf),
   },
   role: 'deployer',
-  references: (all) => all.map(({ host }) => ({ kind: 'host', name: host })),
 })
 
 /** By the name after `io.swarmctl.http.`. */
@@ -70,15 +66,6 @@ export const ROUTE_OPTIONS = {
     format: SWITCH,
     byDefault: 'off',
     role: 'deployer',
-    references: (isOn, _, labels) =>
-      (isOn ? (settingValue(ROUTES, labels) ?? []) : [])
-        .flatMap(({ host }) =>
-          orElse(
-            () => wwwTwin(host) ?? [],
-            () => [],
-          ),
-        )
-        .map((name) => ({ kind: 'host', name })),
   }),
   'strip-prefix': row({
     label: 'io.swarmctl.http.strip-prefix',
@@ -106,7 +93,6 @@ export const ROUTE_OPTIONS = {
     help: 'asks for a password; the secret has lines from htpasswd -nB NAME',
     format: SECRET,
     role: 'deployer',
-    references: secret,
     guards: true,
   }),
   'basic-auth.user-header': row({
@@ -138,7 +124,6 @@ export const ROUTE_OPTIONS = {
     format: trimmed('a URL', [], (text) => peerUrlOf(text, undefined)),
     level: LEVELS.routeSteps,
     role: 'deployer',
-    references: ({ peer }) => [{ kind: 'server', name: peer.host }],
     guards: true,
   }),
   'forward-auth.headers': row({
@@ -250,7 +235,6 @@ export const ROUTE_OPTIONS = {
     help: 'the config with the HTML of that answer',
     format: CONFIG,
     role: 'deployer',
-    references: config,
   }),
   protocol: row({
     label: 'io.swarmctl.http.protocol',
@@ -267,7 +251,6 @@ export const ROUTE_OPTIONS = {
     unset: 'the public roots',
     level: LEVELS.routeSteps,
     role: 'deployer',
-    references: config,
   }),
   'tls-name': row({
     label: 'io.swarmctl.http.tls-name',
@@ -296,7 +279,6 @@ export const ROUTE_OPTIONS = {
     help: 'the secret with your own certificate and its key',
     format: SECRET,
     role: 'deployer',
-    references: secret,
   }),
   acme: row({
     label: 'io.swarmctl.http.acme',
@@ -318,7 +300,6 @@ export const ROUTE_OPTIONS = {
     format: SECRET,
     level: LEVELS.acmeChoice,
     role: 'deployer',
-    references: secret,
   }),
 }
 

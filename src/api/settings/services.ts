@@ -8,7 +8,7 @@ import { ROLES } from '../people/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../people/socket-role.ts'
 import { stacksProblem } from '../people/user-json.ts'
 import { MAX_ADDRESSES, PUBLISH_LABEL_PREFIX, publishProblem, TARGET_LABEL_PREFIX } from '../publish-addresses.ts'
-import { networkOfLabel, parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
+import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
 import { formatOf, oneOf } from './formats.ts'
 import { type Format, rowMaker } from './setting.ts'
 
@@ -92,7 +92,6 @@ export const SERVICE = {
       parseDependencies,
     ),
     role: 'deployer',
-    references: (all) => all.map(({ service }) => ({ kind: 'service', name: service })),
   }),
   publishTarget: row({
     label: `${TARGET_LABEL_PREFIX}PORT/PROTOCOL`,
@@ -124,7 +123,6 @@ export const SERVICE = {
     unset: 'free addresses',
     level: LEVELS.publishAddresses,
     role: 'deployer',
-    references: (_, label) => [{ kind: 'network', name: networkOfLabel(label) ?? '' }],
   }),
   socketRole: row({
     label: SOCKET_ROLE_LABEL,

@@ -29,14 +29,6 @@ export interface Format<T> {
   parse(text: string, label: string): T
 }
 
-/** Something that a label names, and that may belong to another stack. */
-export interface Reference {
-  /** `host`: a host name that the service would serve. `server`: the host in a URL that the proxy would ask, which may be a service. */
-  readonly kind: 'secret' | 'config' | 'service' | 'network' | 'host' | 'server'
-  /** as written: not yet resolved within the stack */
-  readonly name: string
-}
-
 export interface Setting<T = unknown> {
   /** In a family of labels, a word in capitals stands for the part that varies. */
   readonly label: string
@@ -64,8 +56,6 @@ export interface Setting<T = unknown> {
   readonly adminValues?: { readonly name: string; has(value: NoInfer<T>, text: string): boolean }
   /** the values that give a container access to its node, which only a cluster with host-access=allow accepts */
   readonly needsHostAccess?: true | ((text: string) => boolean)
-  /** @param labels all labels of the same object */
-  references?(value: T, label: string, labels: Labels): readonly Reference[]
   /** It keeps clients out of a route, so the route is open if the name is mistyped. */
   readonly guards?: true
   /** Only `swarm init` accepts it. The text says how to make the change later. */

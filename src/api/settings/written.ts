@@ -24,8 +24,6 @@ export const WRITTEN: readonly Setting[] = [
       help: `the ${kind}’s name in the stack file, after a change of its contents has given it another name`,
       format: ANY_TEXT,
       role: 'deployer',
-      // Routes that name the original use this object instead.
-      references: (name) => [{ kind, name }],
       writer: 'swarmctl',
     }),
   ),

@@ -12,7 +12,6 @@ export const COPY_EVERY_LABEL = VOLUME.copyEvery.label
 export const COPY_MAX_PAUSE_LABEL = VOLUME.copyMaxPause.label
 export const COPY_MAX_AGE_LABEL = VOLUME.copyMaxAge.label
 export const WRITERS_LABEL = VOLUME.writers.label
-export const FENCE_LABEL = VOLUME.fence.label
 
 /** swarmd sets it on a volume that holds replaced data. The value is the original name. */
 export const KEPT_LABEL = 'io.swarmctl.kept-from'
