@@ -1,5 +1,5 @@
 // Checks the structure of the source in ARCHITECTURE.md: imports go only downward and never in a circle, time and chance come only from
-// src/lib, and every file is used.
+// src/lib, and every file and export is used.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
@@ -114,10 +114,57 @@ t.test('the programs use every source file', async (t) => {
   t.same(unused, [])
 })
 
+const EXPORT = /^export (?:async |abstract )?(const|function\*?|class|type|interface) (\w+)/gm
+
+/**
+ * The exports of `files` that no importer names. A type may be exported for the signatures of its own file. A value that only tests name
+ * must at least be used in its own file, or the programs do not need it.
+ */
+function deadExports(files: readonly SourceFile[]): readonly string[] {
+  const importers = new Map<string, { readonly path: string; readonly words: ReadonlySet<string> }[]>()
+  for (const { path, code, imports } of files) {
+    const importer = { path, words: new Set(code.match(/\w+/g)) }
+    for (const target of imports) importers.set(target, [...(importers.get(target) ?? []), importer])
+  }
+  const isSource = (path: string): boolean => path.startsWith('src/')
+  return files.flatMap(({ path, code }) =>
+    [...code.matchAll(EXPORT)].flatMap(([, kind = '', name = '']) => {
+      const users = (importers.get(path) ?? []).filter(({ words }) => words.has(name))
+      if (users.some((user) => isSource(user.path) || !isSource(path))) return []
+      const isUsedInside = code.split(new RegExp(`\\b${name}\\b`)).length > 2
+      const isType = kind === 'type' || kind === 'interface'
+      return isUsedInside && (isType || users.length > 0) ? [] : [`${path}: ${name}`]
+    }),
+  )
+}
+
+/** The simulator's stacks take all their labels from this file. */
+const FOR_THE_SIMULATOR = ['src/api/volumes/labels.ts: COPY_EVERY_LABEL']
+
+t.test('every export is used', async (t) => {
+  t.same(deadExports([...source, ...['test', 'bench', 'lab'].flatMap(filesBelow).map(read)]), FOR_THE_SIMULATOR)
+})
+
 t.test('the checks above detect violations', async (t) => {
   const sees = (text: string): readonly string[] =>
     AMBIENT.filter(([, pattern]) => pattern.test(withoutComments(text))).map(([name]) => name)
   t.same(sees('const a = Date.now()'), ['Date'])
   t.same(sees('// Date.now() is not allowed\nclock.setTimer(5, f)'), [])
   t.same(sees("import { nanoid } from 'nanoid'; setTimeout(f, 1)"), ['timers', 'nanoid'])
+  const file = (path: string, code: string, ...imports: string[]): SourceFile => ({ path, code, imports, loads: [] })
+  const exported = [
+    'type Options = 1',
+    'type Unused = 1',
+    'const used: Options = inner + tested',
+    'const inner',
+    'const tested',
+    'class Fake',
+  ]
+  const files = [
+    file('src/a.ts', exported.map((line) => `export ${line}`).join('\n')),
+    file('src/b.ts', 'used', 'src/a.ts'),
+    file('src/c.ts', 'inner'),
+    file('test/a.ts', 'tested, Fake', 'src/a.ts'),
+  ]
+  t.same(deadExports(files), ['src/a.ts: Unused', 'src/a.ts: inner', 'src/a.ts: Fake'])
 })
