@@ -9,7 +9,6 @@ import { FORWARD_PREFIX, type StateAccess } from '../api/access/state-access.ts'
 import { callerHeader, managerCaller } from '../api/door/caller-header.ts'
 import { type ManagerState, noLeader, requireManager } from '../api/node-state.ts'
 
-export const AUDIT_PATH = '/swarmd/audit'
 export const MAX_RECORDS_PER_COMMIT = 100
 
 /** A repetition does no harm, because the store refuses an id that it has. */
@@ -24,7 +23,7 @@ export async function commitRecords(
   const self = managerCaller(state.nodeAddress, state.nodeId)
   const outgoing = cluster.requestLeader(state.leader, {
     method: 'POST',
-    path: `${FORWARD_PREFIX}${AUDIT_PATH}`,
+    path: `${FORWARD_PREFIX}/swarmd/audit`,
     headers: { 'content-type': 'application/json', ...callerHeader(self) },
     signal,
   })

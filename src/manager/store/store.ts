@@ -192,7 +192,7 @@ export class Store implements StoreView {
         }
       }
       const user = auditRecordOf(transaction)?.user
-      if (user !== undefined) for (let at = start; at < events.length - 1; at++) events[at] = { ...events[at]!, user }
+      if (user !== undefined) for (let at = start; at < events.length - 1; at++) events[at] = { user, ...events[at]! }
       return { kind: 'applied', index }
     })
     this.#state.hash.work(MAX_HASHES_PER_ENTRY)

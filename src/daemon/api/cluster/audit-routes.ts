@@ -9,7 +9,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import { inSlices, type Steps } from '../../../lib/slices.ts'
 import { type AuditQuery, matchesQuery } from '../../../manager/audit/matches-query.ts'
 import { compareRecords } from '../../../manager/audit/surplus.ts'
-import { AUDIT_PATH, proposeRecords } from '../../audit/commit-records.ts'
+import { proposeRecords } from '../../audit/commit-records.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, writeChunk } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
@@ -28,7 +28,7 @@ export function auditRoutes(server: ServerContext, ownState: Call['state']): rea
     {
       place: 'manager',
       method: 'GET',
-      path: AUDIT_PATH,
+      path: '/swarmd/audit',
       action: 'administer',
       object: 'audit',
       handle: (call, state) => send(server, call, state),
@@ -37,7 +37,7 @@ export function auditRoutes(server: ServerContext, ownState: Call['state']): rea
       // A route of the leader would forward a client's request, which would then pass as a manager's.
       place: 'node',
       method: 'POST',
-      path: AUDIT_PATH,
+      path: '/swarmd/audit',
       action: 'administer',
       object: 'audit',
       recorded: false,

@@ -42,8 +42,10 @@ export class Door {
    * @throws {CodedError} FORBIDDEN, NO_LEADER, NOT_MANAGER, and the errors of `serve`
    */
   async enter(arrival: Arrival, serve: (visit: Visit) => Promise<number>, { isRaw = false } = {}): Promise<void> {
-    const named = { ...arrival, ...this.#options.table.find(arrival.method, arrival.target.path) }
-    const request: Entered = { ...named, trail: new Trail(named, this.#options) }
+    // Spreads stand last: V8 makes new hidden classes each time it adds fields to the copy that a leading spread has made.
+    const { name, id, route } = this.#options.table.find(arrival.method, arrival.target.path)
+    const named = { name, id, route, ...arrival }
+    const request: Entered = { trail: new Trail(named, this.#options), ...named }
     try {
       if (needsCurrentStore(request)) await this.#awaitCurrentStore(request)
       const visit = this.#admit(request)
@@ -81,7 +83,6 @@ export class Door {
     requireAction(request.caller, rights, request.name.action)
     const checks = isBeyondRoles(request) ? [] : [() => requireKept(request, rights, this.#rights(request))]
     const visit: Visit = {
-      ...request,
       rights,
       state: () => {
         const state = this.#options.cluster.state()
@@ -94,6 +95,7 @@ export class Door {
         check()
         checks.push(check)
       },
+      ...request,
     }
     return visit
   }
