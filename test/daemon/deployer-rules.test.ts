@@ -385,6 +385,15 @@ t.test("an admin's port, route, log driver and NFS volume stay while the deploye
   await refused(t, api, 'remote-volume', () => api.update(api.ci, spec('app:2', undefined, ':/')))
 })
 
+t.test('case 45: a port that an admin has published on one address stays there', async (t) => {
+  const api = await deployerApi(t)
+  const open = port({ PublishedPort: 5432 })
+  const local = { ...open, labels: { 'io.swarmctl.publish.5432/tcp': '127.0.0.1' } }
+  await api.make('service', shop('db', local))
+  await accepted(t, api.update(api.ci, shop('db', { ...local, container: { Image: 'app:2' } })))
+  await refused(t, api, 'port', () => api.update(api.ci, shop('db', open)))
+})
+
 t.test('case 40: a stored registry login follows a deployer to another tag, but not to another image', async (t) => {
   const api = await deployerApi(t)
   const image = (Image: string): ServiceSpec => shop('app', { container: { Image } })

@@ -63,7 +63,10 @@ const SERVICE: Fields<ServiceSpec> = {
   UpdateConfig: UPDATE,
   RollbackConfig: UPDATE,
   Networks: ATTACHMENT,
-  EndpointSpec: { Mode: ANY, Ports: portBreaches },
+  EndpointSpec: {
+    Mode: ANY,
+    Ports: { Name: ANY, Protocol: ANY, TargetPort: ANY, PublishedPort: ANY, PublishMode: ANY },
+  },
 }
 
 /** @param spec as it would be stored, with the ids of its networks */
@@ -71,6 +74,7 @@ export function serviceBreaches(spec: ServiceSpec, scope: Scope): readonly Breac
   return [
     ...nameBreaches(spec, scope),
     ...judgeFields(SERVICE, spec, scope),
+    ...portBreaches(spec, scope),
     ...volumeBreaches(spec, scope),
     ...sharedNetworkBreaches(spec, scope),
     ...routeBreaches(spec, scope),
