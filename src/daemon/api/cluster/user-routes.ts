@@ -16,7 +16,6 @@ import { decodeJson, sendEmpty, sendJson, versionParameter } from '../http/call.
 import type { Route } from '../http/router.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 
-const PATH = '/swarmd/users'
 const FOR_ADMINS = { action: 'administer', object: 'user' } as const
 
 export function userRoutes(server: ServerContext): readonly Route[] {
@@ -25,7 +24,7 @@ export function userRoutes(server: ServerContext): readonly Route[] {
     {
       place: 'manager',
       method: 'GET',
-      path: PATH,
+      path: '/swarmd/users',
       ...FOR_ADMINS,
       handle: async (call, { view }) =>
         sendJson(
@@ -37,7 +36,7 @@ export function userRoutes(server: ServerContext): readonly Route[] {
     {
       place: 'leader',
       method: 'POST',
-      path: `${PATH}/create`,
+      path: '/swarmd/users/create',
       ...FOR_ADMINS,
       handle: async (call, state) => {
         const spec = decodeJson(call, userSpecDecoder)
@@ -48,14 +47,14 @@ export function userRoutes(server: ServerContext): readonly Route[] {
     {
       place: 'manager',
       method: 'GET',
-      path: `${PATH}/{id}`,
+      path: '/swarmd/users/{id}',
       ...FOR_ADMINS,
       handle: async (call, { view }) => sendJson(call, 200, userJson(view, requireUser(view, call.id), clock.wallMs())),
     },
     {
       place: 'leader',
       method: 'POST',
-      path: `${PATH}/{id}/update`,
+      path: '/swarmd/users/{id}/update',
       ...FOR_ADMINS,
       handle: async (call, state) => {
         const user = { name: call.id, version: versionParameter(call, 'user') }
@@ -66,7 +65,7 @@ export function userRoutes(server: ServerContext): readonly Route[] {
     {
       place: 'leader',
       method: 'DELETE',
-      path: `${PATH}/{id}`,
+      path: '/swarmd/users/{id}',
       ...FOR_ADMINS,
       handle: async (call, state) => {
         await removeUser(controlOf(server, state, call), call.id)
