@@ -48,4 +48,12 @@ export const LIMITS = {
   contextAddresses: 16,
   /** Different hosts in the addresses of all contexts. Each one is named in the managers' certificates. */
   contextHosts: 100,
+  /** One answer of a registry to swarmctl. Registries accept no larger manifest. */
+  registryAnswerBytes: 4 * MIB,
+  /** All requests of swarmctl to a registry for one image. */
+  registryMs: 20_000,
+  /** Open requests of one user who is no admin, at one manager. A dashboard has a stream or two for each container. */
+  userRequests: 2_000,
+  /** Twice his requests, so that he still gets their refusal. */
+  userConnections: 4_000,
 } as const

@@ -130,7 +130,7 @@ t.test('an image is not pinned to the registry’s digest if the nodes may use t
     const Labels = { 'io.swarmctl.pull-policy': value }
     t.equal(pullPolicy(Labels), value)
     const spec = { Labels, TaskTemplate: { ContainerSpec: { Image: 'app' } } }
-    const { spec: sent } = await resolveImage(never, spec, options)
+    const { spec: sent } = await resolveImage(never, never, spec, options)
     t.equal(sent.TaskTemplate?.ContainerSpec?.Image, 'app:latest')
   }
 })

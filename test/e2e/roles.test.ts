@@ -70,7 +70,7 @@ await cluster.docker(manager, 'stack', 'deploy', '--resolve-image=never', '-c', 
 
 t.test('a deployer deploys his stack with either client, and no other stack', async (t) => {
   t.match(await docker('deployer', `stack deploy -c ${file} shop`), { code: 0, stdout: /Creating service shop_web/ })
-  t.match(await swarmctl('deployer', `stack deploy --detach=false -c ${file} shop`), { code: 0 })
+  t.match(await swarmctl('deployer', `stack deploy --detach=false --resolve-image=never -c ${file} shop`), { code: 0 })
   t.match(await docker('deployer', `stack deploy -c ${file} news`), { code: 1, stderr: /news/ })
   t.match(await docker('operator', `stack deploy -c ${file} shop`), { code: 1, stderr: /deployer/ })
 })

@@ -11,6 +11,8 @@ export interface ImageReference {
   readonly familiarName: string
   /** Host of the registry, "docker.io" by default. */
   readonly domain: string
+  /** The repository in the registry: "library/nginx". */
+  readonly path: string
   readonly tag: string
   readonly digest: string
 }
@@ -36,7 +38,7 @@ export function parseReference(text: string): ImageReference | undefined {
   if (domain === 'docker.io' && !path.includes('/')) path = `library/${path}`
   if (!DOMAIN.test(domain) || !path.split('/').every((part) => COMPONENT.test(part))) return undefined
   const short = domain === 'docker.io' ? path.replace(/^library\/(?=[^/]+$)/, '') : `${domain}/${path}`
-  return { familiarName: short, domain, tag, digest }
+  return { familiarName: short, domain, path, tag, digest }
 }
 
 function formatReference(reference: ImageReference): string {

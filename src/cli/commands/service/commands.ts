@@ -62,7 +62,7 @@ async function create(context: Context, flags: Flags, operands: readonly string[
   const resolved = await resolveNames(client, flags)
   const wanted = orExplain(() => createSpec(flags, operands, resolved, variables))
   const auth = flags.on('with-registry-auth') ? await registryAuth(context, operands[0]!) : ''
-  const { spec, warning } = await resolveImage(client, wanted, {
+  const { spec, warning } = await resolveImage(context, client, wanted, {
     query: !flags.on('no-resolve-image'),
     registryAuth: auth,
   })
@@ -124,7 +124,7 @@ async function update(context: Context, flags: Flags, operands: readonly string[
   const image = changed.TaskTemplate?.ContainerSpec?.Image ?? ''
   const auth = flags.on('with-registry-auth') ? await registryAuth(context, image) : ''
   const { spec, warning } = flags.changed('image')
-    ? await resolveImage(client, changed, { query: !flags.on('no-resolve-image'), registryAuth: auth })
+    ? await resolveImage(context, client, changed, { query: !flags.on('no-resolve-image'), registryAuth: auth })
     : { spec: changed, warning: undefined }
   await postUpdate(context, client, service, spec, {
     rollback,

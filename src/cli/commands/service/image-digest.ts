@@ -2,27 +2,30 @@
 
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
-import type { ApiClient } from '../../docker/client.ts'
+import type { Distribution } from '../../docker/ask-registry.ts'
+import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { withDefaultTag, withDigest } from '../../docker/reference.ts'
+import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
-
-interface Distribution {
-  readonly Descriptor?: { readonly digest?: string }
-  readonly Platforms?: readonly { readonly architecture?: string; readonly os?: string }[] | null
-}
+import type { Context } from '../../line/command.ts'
 
 export interface ImageOptions {
-  /** Whether to ask the registry for the digest. The daemon sends the request. */
+  /** Whether to ask the registry for the digest. The engine sends the request; for a deployer, swarmctl does. */
   readonly query: boolean
   /** The X-Registry-Auth header; '' without credentials. */
   readonly registryAuth: string
 }
+
+type Lookup =
+  | { readonly kind: 'found'; readonly distribution: Distribution }
+  | { readonly kind: 'failed'; readonly explanation: string }
 
 /**
  * Adds the default tag, the digest and the image's platforms to the spec. If the registry does not answer, the result
  * has a warning instead of the digest, because the nodes may have the image or reach the registry themselves.
  */
 export async function resolveImage(
+  context: Context,
   client: ApiClient,
   spec: ServiceSpec,
   options: ImageOptions,
@@ -41,18 +44,42 @@ export async function resolveImage(
   // With any pull policy but `always`, a node may use its local image, which can differ from the registry's image. So
   // the image is not pinned to the registry's digest.
   if (!options.query || pullPolicy(spec.Labels) !== 'always') return { spec: withImage(image), warning: undefined }
+  const found = await lookUp(context, client, image, options.registryAuth)
+  if (found.kind === 'failed') return { spec: withImage(image), warning: digestWarning(image) + found.explanation }
+  const pinned = withDigest(image, found.distribution.Descriptor?.digest ?? '')
+  return { spec: withImage(pinned, platforms(found.distribution)), warning: undefined }
+}
+
+async function lookUp(context: Context, client: ApiClient, image: string, registryAuth: string): Promise<Lookup> {
   try {
-    const distribution = await client.json<Distribution>('GET', `/distribution/${image}/json`, {
-      headers: options.registryAuth === '' ? {} : { 'X-Registry-Auth': options.registryAuth },
-    })
-    const pinned = withDigest(image, distribution.Descriptor?.digest ?? '')
-    return { spec: withImage(pinned, platforms(distribution)), warning: undefined }
+    const headers = registryAuth === '' ? {} : { 'X-Registry-Auth': registryAuth }
+    const distribution = await client.json<Distribution>('GET', `/distribution/${image}/json`, { headers })
+    return { kind: 'found', distribution }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
+    // An engine also answers 403, if the registry denies access. Roles below deployer cannot change an image.
+    if (error instanceof DaemonError && error.status === 403 && (await restrictedRole(client)) === 'deployer')
+      return await lookUpHere(context, image, registryAuth)
     // Docker's text suits an image that only the nodes have. Whoever sends a login expects the registry to answer.
-    const cause =
-      options.registryAuth === '' ? '' : `Cause: ${error.message.replace(/^Error response from daemon: /, '')}\n`
-    return { spec: withImage(image), warning: digestWarning(image) + cause }
+    const cause = error.message.replace(/^Error response from daemon: /, '')
+    return { kind: 'failed', explanation: registryAuth === '' ? '' : `Cause: ${cause}\n` }
+  }
+}
+
+async function lookUpHere(context: Context, image: string, registryAuth: string): Promise<Lookup> {
+  const { askRegistry, localAccess } = await import('../../docker/ask-registry.ts')
+  try {
+    return { kind: 'found', distribution: await askRegistry(image, localAccess(context, registryAuth), context.clock) }
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    const login =
+      registryAuth === '' ? 'without a login (see --with-registry-auth)' : 'with your login, if you have one'
+    const lines = [
+      `Cause: ${error.message}`,
+      `For a deployer, swarmctl asks the registry from this machine, ${login}.`,
+      ...(image.includes('@') ? [] : ['An unchanged tag will not roll out a new image: deploy a new tag or a digest.']),
+    ]
+    return { kind: 'failed', explanation: `${lines.join('\n')}\n` }
   }
 }
 

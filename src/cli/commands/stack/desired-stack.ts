@@ -86,7 +86,7 @@ export async function pinImages(
     const isNew = label === undefined || label !== service.Spec.Labels?.[STACK_IMAGE_LABEL]
     const query = resolve === 'always' || (resolve === 'changed' && isNew)
     const registryAuth = sendAuth ? await authOf(context, service) : ''
-    const { spec, warning } = await resolveImage(client, service.Spec, { query, registryAuth })
+    const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth })
     if (warning !== undefined) warnings.set(name, warning)
     services.push({ ...service, Spec: spec, KeepImage: !query })
   }
