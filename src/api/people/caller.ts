@@ -20,3 +20,8 @@ export interface Caller {
 
 /** Header of a request: the user whose rights an admin tries, percent-encoded. A server that honours it repeats it in the response. */
 export const AS_HEADER = 'x-swarmd-as'
+
+/** Whose limits a request counts against, such as "user ci" or "service traefik". */
+export function holderOf({ identity, as }: Caller): string {
+  return as === undefined ? `${identity.kind} ${identity.name}` : `user ${as}`
+}

@@ -23,6 +23,7 @@ import { arrivalOf, DOOR_HEADERS, type Origin, type Via } from './door/arrival.t
 import { managerCaller } from './door/caller-header.ts'
 import { Door } from './door/door.ts'
 import { readExecBody } from './door/exec-body.ts'
+import { OpenConnections } from './door/open-connections.ts'
 import type { RequestName } from './door/request-name.ts'
 import { RequestTable } from './door/request-table.ts'
 import type { Visit } from './door/visit.ts'
@@ -78,6 +79,7 @@ export class ApiServer {
   readonly #events: EventHub
   readonly #table: RequestTable
   readonly #door: Door
+  readonly #connections: OpenConnections
   readonly #places: RoutePlaces
   readonly #recorder: Recorder
   readonly #hostname = hostname()
@@ -115,6 +117,7 @@ export class ApiServer {
     const file = options.auditFile === undefined ? undefined : new AuditFile({ ...options, path: options.auditFile })
     this.#recorder = new Recorder({ ...options, file })
     this.#door = new Door({ ...options, table: this.#table, recorder: this.#recorder })
+    this.#connections = new OpenConnections(options)
     // Requests have no time limit, because uploads (build, load) can take long.
     this.#http = createServer({ requestTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS })
     this.#http.on('request', (request: IncomingMessage, response: ServerResponse) => {
@@ -202,6 +205,7 @@ export class ApiServer {
   }
 
   #accept(origin: Origin): void {
+    if (!this.#connections.admit(origin)) return
     this.#origins.set(origin.connection, origin)
     gate(origin.connection, {
       serve: (each) => this.#http.emit('connection', each),

@@ -39,7 +39,7 @@ export class Door {
    * Names the request, checks its caller's role, and has it served.
    * @param serve resolves with the status of the response: when that has ended, or when the connection has become a raw stream
    * @param options.isRaw the request lasts as long as its connection
-   * @throws {CodedError} FORBIDDEN, NO_LEADER, NOT_MANAGER, and the errors of `serve`
+   * @throws {CodedError} FORBIDDEN, NO_LEADER, NOT_MANAGER, TOO_MANY_REQUESTS, and the errors of `serve`
    */
   async enter(arrival: Arrival, serve: (visit: Visit) => Promise<number>, { isRaw = false } = {}): Promise<void> {
     // Spreads stand last: V8 makes new hidden classes each time it adds fields to the copy that a leading spread has made.

@@ -1,8 +1,10 @@
-// Ends the open requests of callers who have lost a right: streams of logs and events, execs, uploads.
+// Watches open requests: streams of logs and events, execs, uploads. Limits their number, and ends those of callers who have lost a right.
 
 import { isDeepStrictEqual } from 'node:util'
+import { LIMITS } from '../../../api/limits.ts'
+import { holderOf } from '../../../api/people/caller.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
-import { errorMessage } from '../../../lib/errors.ts'
+import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
 import type { StateAccess } from '../access/state-access.ts'
@@ -29,8 +31,13 @@ export class OpenVisits {
     this.#options = options
   }
 
-  /** Watches the visit while it is served. @param isRaw and then until its connection closes */
+  /**
+   * Watches the visit while it is served.
+   * @param isRaw and then until its connection closes
+   * @throws {CodedError} TOO_MANY_REQUESTS
+   */
   async during<T>(visit: Visit, serve: (visit: Visit) => Promise<T>, isRaw: boolean): Promise<T> {
+    this.#requireRoom(visit)
     this.#open.add(visit)
     this.#follow()
     if (!this.#isWatching) void this.#watch()
@@ -50,6 +57,17 @@ export class OpenVisits {
   close(): void {
     this.#closed.abort()
     this.#source?.stop()
+  }
+
+  #requireRoom({ caller, rights }: Visit): void {
+    if (rights.role === 'admin' || this.#open.size < LIMITS.userRequests) return
+    const holder = holderOf(caller)
+    const held = [...this.#open].filter((each) => !each.connection.destroyed && holderOf(each.caller) === holder)
+    if (held.length < LIMITS.userRequests) return
+    throw new CodedError(
+      'TOO_MANY_REQUESTS',
+      `${holder} has ${LIMITS.userRequests} open requests at this manager, which is the limit: end some streams of logs, events, stats or exec`,
+    )
   }
 
   #follow(): void {
