@@ -105,6 +105,8 @@ const OPERANDS: Readonly<Record<string, string>> = {
   'swarm import': `--passphrase-file ${stackFile} -o -`,
   'swarm join-token': 'worker',
   'swarm update': '--task-history-limit 1',
+  'user create': '--role viewer x',
+  'user update': '--role viewer x',
   'volume move': 'x y',
   'volume prune': '-f',
 }

@@ -2,6 +2,7 @@
 
 import { PassThrough } from 'node:stream'
 import t from 'tap'
+import { allObjects } from '../../src/api/kinds/kinds.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { run } from '../../src/cli/run.ts'
 import type { Scrape } from '../../src/daemon/metrics/metric.ts'
@@ -53,14 +54,15 @@ t.test('volumes are listed, and found by name or by node and name', async (t) =>
 })
 
 t.test('a request that cannot succeed is refused with the reason, and changes nothing', async (t) => {
-  const { index } = cluster.store
+  const stored = () => [...allObjects(cluster.store)].filter(({ kind }) => kind !== 'audit')
+  const before = stored()
   t.match(await swarmctl('volume move data bare'), 'node bare cannot take it: rsync is not installed')
   t.match(await swarmctl('volume move data old'), 'its swarmd is too old')
   t.match(await swarmctl('volume move data'), 'name either the node')
   t.match(await swarmctl('volume move --from-copy a/cache b'), 'node b has no copy of cache')
   t.match(await swarmctl('volume copy data a'), 'it has the volume itself')
   t.match((await ask(socket, 'PUT', '/swarmd/volumes/a%2F..%2Fx/archive')).text, 'is not the name of a volume')
-  t.equal(cluster.store.index, index)
+  t.strictSame(stored(), before, 'only the audit log has grown')
 })
 
 t.test('a move is stored, blocks other changes, and can be stopped', async (t) => {

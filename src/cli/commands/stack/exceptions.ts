@@ -54,7 +54,8 @@ export const exceptionCommands: readonly Command[] = [
     name: 'allow',
     usage: 'OPTIONS STACK',
     summary: 'Let the deployers of a stack use a network, host name, port or folder',
-    examples: '  swarmctl stack allow shop --network front --host shop.example.com --port 8080 --folder /srv/shop',
+    examples:
+      '  swarmctl stack allow shop --network front --host shop.example.com\n  swarmctl stack allow shop --port 8080 --folder /srv/shop',
     flags: FLAGS,
     operands: { min: 1, max: 1 },
     run: change('allow'),
