@@ -315,6 +315,8 @@ export interface Task extends Base {
    * with this number. A task that runs for a minute resets the number to 0. undefined means 0.
    */
   readonly failures?: number
+  /** The leader that created the task knew the role in `serviceLabels`. An older leader lets such a task have an admin's socket. */
+  readonly hasRoleSocket?: true
   /** why the task was created */
   readonly origin?: TaskOrigin
   /**

@@ -4,6 +4,7 @@ import t from 'tap'
 import type { Service } from '../../src/api/objects.ts'
 import { SOCKET_ROLE_LABEL as ROLE, SOCKET_STACKS_LABEL as STACKS } from '../../src/api/people/socket-role.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { newTask } from '../../src/manager/orchestrator/new-task.ts'
 import { DirtyTasks } from '../../src/manager/orchestrator/task-dirty.ts'
 import { containerBody } from '../../src/worker/docker/container-body.ts'
 import { aService, aTask } from '../support/objects.ts'
@@ -92,10 +93,30 @@ t.test('case 39: the socket has the rights that the labels give now, and none wi
 t.test('tasks are replaced when their service gains or loses a role, not when it changes', async (t) => {
   const isDirty = (before: Labels, after: Labels): boolean => {
     const service = aService('s', { spec: spec(after), specVersion: 2 })
-    const task = aTask('a', 's', { spec: service.spec.TaskTemplate ?? {}, specVersion: 1, serviceLabels: before })
+    const task = aTask('a', 's', {
+      spec: service.spec.TaskTemplate ?? {},
+      specVersion: 1,
+      serviceLabels: before,
+      ...(ROLE in before && { hasRoleSocket: true }),
+    })
     return new DirtyTasks(service).has(task, undefined)
   }
   t.same([isDirty({}, VIEWER), isDirty(VIEWER, {}), isDirty(VIEWER, { [ROLE]: 'operator' })], [true, true, false])
+})
+
+t.test('a task with a role is replaced if an older leader has created it', async (t) => {
+  const service = aService('s', { spec: spec(VIEWER), specVersion: 2 })
+  const task = newTask(
+    service,
+    undefined,
+    { id: 'a', slot: 1, nodeId: '', desiredState: 'running', origin: { kind: 'restart' } },
+    0,
+  )
+  const { hasRoleSocket: _, ...older } = task
+  t.same(
+    [task, older].map((each) => new DirtyTasks(service).has(each, undefined)),
+    [false, true],
+  )
 })
 
 t.test('case 39: only admins give, change or take a role, also by a rollback', async (t) => {

@@ -28,6 +28,7 @@ import type { StoreView } from '../store/types.ts'
 import { addressLabelsProblem } from './address-labels.ts'
 import { containerOptionsProblem } from './container-options.ts'
 import { findOptional } from './lookup.ts'
+import { requireServiceLabelLevels } from './required-level.ts'
 import { type RouteOwner, routeClash } from './route-checks.ts'
 import { checkStackSize, checkSteps } from './stack-checks.ts'
 
@@ -134,6 +135,7 @@ function requireAllowed(view: StoreView, spec: ServiceSpec): void {
     socketRoleProblem(spec, current?.spec) ??
     addressLabelsProblem(view, spec, current)
   if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
+  requireServiceLabelLevels(view, spec, current?.spec)
 }
 
 /** Refuses a deployment that would stop halfway at a taken route. Like the client, it removes services first and then goes in order. */

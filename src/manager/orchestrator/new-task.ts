@@ -1,6 +1,7 @@
 // Creates tasks from a service's current spec.
 
 import type { Cluster, Service, Task, TaskOrigin } from '../../api/objects.ts'
+import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { awaitsAllocator, PENDING_MESSAGE } from '../allocator/awaits-allocator.ts'
@@ -54,6 +55,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     ...(failures > 0 ? { failures } : {}),
     ...(service.httpRole && { httpRole: service.httpRole }),
     ...(service.plainVolumes && { plainVolumes: service.plainVolumes }),
+    ...(hasSocketRole(spec.Labels) && { hasRoleSocket: true }),
     ...(logDriver ? { logDriver } : {}),
   }
 }

@@ -29,9 +29,10 @@ export class DirtyTasks {
   /**
    * Returns whether the task is out of date. A task is up to date in three cases: its spec version is current; its task spec, endpoint
    * spec, container options and host-mode addresses are the same as the service's; or only the placement has changed and the task's node
-   * still meets the constraints.
+   * still meets the constraints. A task that may have an admin's socket against its service's role is never up to date.
    */
   has(task: Task, node: Node | undefined): boolean {
+    if (mayHaveAdminSocket(this.#service, task)) return true
     if (this.#service.specVersion === task.specVersion) return false
     let difference = this.#differences.get(task.specVersion)
     if (difference === undefined) {
@@ -43,6 +44,11 @@ export class DirtyTasks {
     if (difference === 'other') return true
     return !node || !nodeMeetsExpressions(node, this.#service.spec.TaskTemplate?.Placement?.Constraints)
   }
+}
+
+function mayHaveAdminSocket({ spec }: Service, { hasRoleSocket, status }: Task): boolean {
+  // A task that has completed has no socket, and must not run again.
+  return !hasRoleSocket && status.state !== 'complete' && hasSocketRole(spec.Labels)
 }
 
 function hasNewCredentials({ registryAuth, previousRegistryAuth, previousSpec }: Service): boolean {

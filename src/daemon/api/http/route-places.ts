@@ -1,11 +1,13 @@
 // Runs a route's handler in its place: on a manager whose state is current, or on the leader. Requests wait out an election.
 
+import { hasFeature } from '../../../api/feature-levels.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { errorCode } from '../../../lib/errors.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import { type ManagerState, noLeader, notLeader, requireManager, unknownOutcome } from '../node-state.ts'
 import { asksForRetry, type Call, isRepeatable, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
 import { forward } from './forward.ts'
+import { requireKnownSettings } from './require-known-settings.ts'
 
 export interface RoutePlacesOptions {
   readonly cluster: StateAccess
@@ -56,8 +58,11 @@ export class RoutePlaces {
       }
       call.visit.confirm()
       if (manager.leader === undefined) return 'retry'
+      requireKnownSettings(manager.view, call)
+      // An older leader keeps no records.
+      const leaderRecords = hasFeature(manager.view.cluster(), 'people')
       const result = await forward(cluster, clock, manager.leader, call, url)
-      if (result === 'answered') call.visit.trail.leftToLeader()
+      if (result === 'answered' && leaderRecords) call.visit.trail.leftToLeader()
       return result
     })
   }

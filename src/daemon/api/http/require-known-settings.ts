@@ -1,0 +1,18 @@
+// An older leader stores a label that it does not know, and ignores it. So a follower refuses such a setting before it forwards the request.
+
+import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
+import { findOptional } from '../../../manager/control/lookup.ts'
+import { requireServiceLabelLevels } from '../../../manager/control/required-level.ts'
+import { OWN_FEATURE_LEVEL } from '../../../manager/membership/feature-level.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
+import type { Call } from './call.ts'
+import { decodeJson } from './call.ts'
+
+/** @throws {CodedError} FAILED_PRECONDITION */
+export function requireKnownSettings(view: StoreView, call: Call): void {
+  if ((view.cluster()?.featureLevel ?? 0) >= OWN_FEATURE_LEVEL) return
+  const path = call.visit.route?.path
+  if (path !== '/services/create' && path !== '/services/{id}/update') return
+  const stored = path === '/services/create' ? undefined : findOptional(view, 'service', call.id)
+  requireServiceLabelLevels(view, decodeJson(call, serviceSpecDecoder), stored?.spec)
+}
