@@ -1,4 +1,4 @@
-// A record of the audit log: who asked for what, and how it ended. It names objects and fields, and never holds their values.
+// A record of the audit log: who asked for what, and how it ended. It names objects and fields, and holds only values that cannot be secrets.
 
 import { escapeUnits } from '../../lib/escape-units.ts'
 import type { Identity } from './caller.ts'
@@ -40,6 +40,8 @@ export interface AuditedObject {
   readonly Change?: 'create' | 'update' | 'remove' | undefined
   /** paths of the changed fields */
   readonly Fields?: readonly string[] | undefined
+  /** new values of the few fields that cannot hold a secret; see manager/audit/new-values.ts */
+  readonly Values?: Readonly<Record<string, string>> | undefined
   /** number of fields that did not fit into the record */
   readonly MoreFields?: number | undefined
 }
@@ -125,6 +127,8 @@ function shortened(record: AuditRecord, most: number): AuditRecord {
       Name: maybe(object.Name),
       Stack: maybe(object.Stack),
       Fields: object.Fields?.slice(0, most).map(cut),
+      Values:
+        object.Values && Object.fromEntries(Object.entries(object.Values).map(([name, value]) => [name, cut(value)])),
       MoreFields: left(object.Fields),
     })),
     MoreObjects: left(record.Objects),

@@ -80,14 +80,24 @@ function what({ Request, Program, Objects, MoreObjects = 0, Reason, Count }: Aud
   const texts = changes.map((object) => changeText(object, verb))
   const change = some(texts, SHOWN.objects, MoreObjects, '; ')
   const exec = Program === undefined ? '' : `exec ${Program} in ${(task ?? Objects[0])?.Name ?? Objects[0]?.ID}`
-  const request = task ? `${Request} (task ${task.Name})` : Request
+  const named = task ?? Objects.find(({ Name }) => Name && !Request.split(/[/?]/).includes(Name))
+  const request = named ? `${Request} (${named.Kind} ${named.Name})` : Request
   const repeated = Count === undefined ? '' : ` (${Count} more ${Count === 1 ? 'time' : 'times'})`
   return `${change || exec || request}${Reason === undefined ? '' : `: ${Reason}`}${repeated}`
 }
 
-function changeText({ Change, Kind, Name, ID, Fields = [], MoreFields = 0 }: AuditedObject, verb = ''): string {
-  const changed = some(Fields.map(shortPath), SHOWN.fields, MoreFields, ', ')
-  return `${verb || Change} ${Kind} ${Name || ID}${changed && ` (${changed})`}`
+function changeText(object: AuditedObject, verb = ''): string {
+  const { Change, Kind, Name, ID, Fields = [], MoreFields = 0, Values = {} } = object
+  const { context, ...values } = Values
+  const entries = Object.entries(values)
+  if (Kind === 'stack' && entries.length > 0)
+    return entries.map(([command, flags]) => `stack ${command} ${Name} ${flags}`).join('; ')
+  const isShown = (path: string): boolean =>
+    Object.hasOwn(values, path.replace(/^rights\./, '')) || (context !== undefined && path.startsWith('certificate'))
+  const fields = [...entries.map((entry) => entry.join('=')), ...Fields.map(shortPath).filter((path) => !isShown(path))]
+  const changed = some(fields, SHOWN.fields, MoreFields, ', ')
+  const action = context === undefined ? `${verb || Change} ${Kind}` : `context ${context}`
+  return `${action} ${Name || ID}${changed && ` (${changed})`}`
 }
 
 function some(texts: readonly string[], most: number, unlisted: number, separator: string): string {

@@ -6,6 +6,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { findOptional, nameOf } from '../control/lookup.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { changedFields } from './changed-fields.ts'
+import { newValues } from './new-values.ts'
 
 const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'volume', 'user'] as const
 
@@ -13,7 +14,8 @@ const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'vol
 export function changedObjects(view: StoreView, transaction: Transaction): readonly AuditedObject[] {
   const objects: AuditedObject[] = []
   for (const change of transaction) {
-    if (change.kind === 'create') objects.push(auditedObject(view, change.object, 'create'))
+    if (change.kind === 'create')
+      objects.push(withValues(auditedObject(view, change.object, 'create'), undefined, change.object))
     else if (change.kind === 'update') {
       const old = view.get(change.object.kind, change.object.id)
       const Fields = old && changedFields(old, change.object)
@@ -21,13 +23,15 @@ export function changedObjects(view: StoreView, transaction: Transaction): reado
         auditedObject(view, old ?? change.object, 'update'),
         auditedObject(view, change.object, 'update'),
       ]
-      objects.push({ ...is, Fields })
+      objects.push(withValues({ ...is, Fields }, old, change.object))
       // An object that changes its stack must show in the records of both.
       if (was.Stack !== undefined && was.Stack !== is.Stack) objects.push(was)
     } else if (change.kind === 'remove') {
       const old = view.get(change.objectKind, change.id)
       objects.push(
-        old ? auditedObject(view, old, 'remove') : { Kind: change.objectKind, ID: change.id, Change: 'remove' },
+        old
+          ? withValues(auditedObject(view, old, 'remove'), old, undefined)
+          : { Kind: change.objectKind, ID: change.id, Change: 'remove' },
       )
     }
   }
@@ -42,11 +46,23 @@ export function identified(view: StoreView, named: AuditedObject): readonly Audi
   if (Kind === 'stack') return [{ ...named, Stack: reference }]
   if (Kind === 'container') {
     const task = taskOf(view, reference)
-    return task ? [{ ...named, ID: task.status.container?.ContainerID }, auditedObject(view, task)] : [named]
+    if (task) return [{ ...named, ID: task.status.container?.ContainerID }, auditedObject(view, task)]
+    // A client may name a task by its service, or by its service and slot.
+    const service = view.byName('service', reference.split('.')[0] ?? '')
+    return service ? [named, auditedObject(view, service)] : [named]
   }
   const kind = FINDABLE.find((each) => each === Kind)
   const object = kind && findOptional(view, kind, reference)
   return [object ? auditedObject(view, object) : named]
+}
+
+function withValues(
+  object: AuditedObject,
+  before: StoreObject | undefined,
+  after: StoreObject | undefined,
+): AuditedObject {
+  const Values = newValues(before, after)
+  return Values ? { ...object, Values } : object
 }
 
 function taskOf(view: StoreView, container: string): Task | undefined {

@@ -1,8 +1,9 @@
-// The proposer of a caller who is no admin. Every write of the API passes it, so a handler cannot forget a rule.
+// The proposers of callers. Every write of the API passes one, so a handler cannot forget a rule.
 
 import type { StoreObject } from '../../api/objects.ts'
 import type { Caller } from '../../api/people/caller.ts'
 import type { Clock } from '../../lib/clock.ts'
+import { CodedError } from '../../lib/errors.ts'
 import type { Change, Proposer, StoreView, Transaction } from '../store/types.ts'
 import { judgeChange } from './judge-change.ts'
 import { rightsOf } from './rights-of.ts'
@@ -23,6 +24,20 @@ export function guardedProposer(proposer: Proposer, view: StoreView, caller: Cal
         ...transaction.map((change) => (change.kind === 'remove' ? view.get(change.objectKind, change.id) : undefined)),
       ]
       return proposer.propose([...judgedBy.flatMap((object) => (object ? [unchanged(object)] : [])), ...transaction])
+    },
+  }
+}
+
+/** No rule binds an admin. But if he is a user, the store refuses his write when that user changes before it is applied. */
+export function adminProposer(proposer: Proposer, view: StoreView, caller: Caller, clock: Clock): Proposer {
+  const { identity } = caller
+  if (identity.kind !== 'user') return proposer
+  return {
+    propose: async (transaction: Transaction): Promise<number> => {
+      if (rightsOf(view, caller, clock.wallMs()).role !== 'admin')
+        throw new CodedError('FORBIDDEN', `user "${identity.name}" is no admin any more`)
+      const user = view.byName('user', identity.name)
+      return proposer.propose(user ? [unchanged(user), ...transaction] : transaction)
     },
   }
 }

@@ -93,8 +93,11 @@ export class StoreProposer implements Proposer {
   propose(transaction: Transaction): Promise<number> {
     // A transaction that fits without its audit record also fits with it.
     const records = auditRecordOf(transaction) ? 1 : 0
-    if (transaction.length - records > MAX_CHANGES_PER_ENTRY) {
-      return Promise.reject(tooLarge(`${transaction.length - records} changes, ${MAX_CHANGES_PER_ENTRY} at most`))
+    // The check of the caller's user does not count either.
+    const [first] = transaction
+    const changes = transaction.length - records - (first?.kind === 'check' && first.objectKind === 'user' ? 1 : 0)
+    if (changes > MAX_CHANGES_PER_ENTRY) {
+      return Promise.reject(tooLarge(`${changes} changes, ${MAX_CHANGES_PER_ENTRY} at most`))
     }
     const bytes = encodeTransaction(transaction)
     if (bytes.byteLength > MAX_TRANSACTIONS_BYTES + records * AUDIT_BYTES) {

@@ -35,6 +35,7 @@ export class Trail {
   #objects: readonly AuditedObject[] | undefined
   #program: string | undefined
   #audited: { readonly of: Proposer; readonly proposer: Proposer } | undefined
+  #note = ''
   #hasRecord = false
   #isLeaders = false
 
@@ -72,6 +73,11 @@ export class Trail {
     this.#objects = [{ Kind, ID }]
   }
 
+  /** Adds a word from the body to the request's text. It must hold no secret. */
+  notes(word: string): void {
+    this.#note = ` ${word}`
+  }
+
   /** @param body of a request that creates an exec, parsed */
   runs(body: unknown): void {
     this.#program = programOf(body)
@@ -96,6 +102,8 @@ export class Trail {
     if (this.#isLeaders || (status < 400 && this.#hasRecord) || this.#isRepeated(outcome)) return
     const isRefused = status === 401 || status === 403
     if (!this.#hasRecord && !isRecorded(this.#request, isRefused)) return
+    if (outcome.kind === 'thrown' && this.#request.name.object === 'stack')
+      this.#objects ??= [...namedObjects(this.#request), ...refusedObjects(outcome.error)]
     const Reason = outcome.kind === 'answered' ? `status ${status}` : reasonOf(outcome.error)
     const record: AuditRecord =
       status < 400 ? this.#record() : { ...this.#record(), Outcome: isRefused ? 'refused' : 'failed', Reason }
@@ -133,13 +141,20 @@ export class Trail {
 
   #named(): AuditedRequest {
     const { caller, name } = this.#request
-    return { id: this.#ownId(), caller, action: name.action, request: requestText(this.#request) }
+    return { id: this.#ownId(), caller, action: name.action, request: requestText(this.#request) + this.#note }
   }
 
   #ownId(): string {
     this.#id ??= this.#options.random.id()
     return this.#id
   }
+}
+
+/** The object of a stack's plan that has broken a rule. The refusal begins with its kind and name. */
+function refusedObjects(error: unknown): readonly AuditedObject[] {
+  if (!(error instanceof CodedError) || error.details.rule === undefined) return []
+  const [, Kind, Name] = /^(service|network|secret|config) ([\w.-]+) /.exec(error.message) ?? []
+  return Kind === undefined ? [] : [{ Kind, Name }]
 }
 
 function reasonOf(error: unknown): string {
