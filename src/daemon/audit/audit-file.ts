@@ -36,7 +36,7 @@ interface Place extends Pick<AuditLine, 'ID' | 'Time'> {
 const FULL_BYTES = 10 * 1024 * 1024
 const FILES = 5
 /** Records wait this long for others, so that the rate of writes does not decide the rate of system calls. */
-const GATHER_MS = 200
+const GATHER_MS = 1_000
 const RETRY_MS = 5_000
 /** of each sort, while the disk is slow or full. Committed records beyond it are read from the store again; others are lost. */
 const MAX_WAITING = 20_000

@@ -23,7 +23,8 @@ export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreOb
       : 'spec' in object
         ? object.spec.Labels
         : undefined
-  return { ...event, owner: { kind: object.kind, id: object.id, stack: labels?.[STACK_LABEL] } }
+  // The spread stands last, because V8 makes a new hidden class each time it adds a field to the copy of a leading spread.
+  return { owner: { kind: object.kind, id: object.id, stack: labels?.[STACK_LABEL] }, ...event }
 }
 
 /**
