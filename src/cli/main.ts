@@ -10,6 +10,16 @@ process.stdout.on('error', (error) => {
   process.exit(1)
 })
 
+// Node exits with 0 when nothing is left to wait for, even if the command has not ended.
+function reportUnfinished(): void {
+  process.stderr.write(
+    'swarmctl: internal error: the command stopped before its end; check whether it was carried out\n',
+  )
+  process.exitCode = 1
+}
+process.once('beforeExit', reportUnfinished)
+
 void run(process.argv.slice(2), process.env, process).then((exitCode) => {
+  process.off('beforeExit', reportUnfinished)
   process.exitCode = exitCode
 })

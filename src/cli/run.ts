@@ -1,6 +1,8 @@
 // Runs one command line: finds the command, parses its flags, runs it and returns the exit code.
 
+import { LOCAL_DOCKER } from '../api/people/local-docker.ts'
 import { type Clock, SystemClock } from '../lib/clock.ts'
+import { errorCode } from '../lib/errors.ts'
 import { shortMessage } from '../lib/short-message.ts'
 import { suggestionList, suggestions } from '../lib/suggest.ts'
 import { VERSION } from '../lib/version.ts'
@@ -27,12 +29,16 @@ export interface Streams {
 /** Docker's exit code for a wrong flag. */
 const BAD_FLAG = 125
 
+/** A manager cuts the streams of a user who loses a right, so the client cannot tell the two causes apart. */
+const STREAM_CUT = 'the connection to the daemon was lost, or your rights have changed'
+
 /** Runs one command line and prints its errors. Throws only for a mistake in this program. */
 export async function run(words: readonly string[], environment: Environment, streams: Streams): Promise<number> {
   try {
     await execute(words, environment, streams)
     return 0
-  } catch (error) {
+  } catch (thrown) {
+    const error = errorCode(thrown) === 'ECONNRESET' ? new CliError(STREAM_CUT) : thrown
     if (!(error instanceof CliError)) throw error
     if (error.message !== '') streams.stderr.write(`${shortMessage(error.message)}\n`)
     return error.exitCode
@@ -143,6 +149,9 @@ function engineHint(first: string, rest: readonly string[]): string | undefined 
   if (!ENGINE_COMMANDS.has(first)) return undefined
   if (first === 'context')
     return `\n\nContexts of this machine are docker's:\n\t${['docker', first, ...rest].join(' ')}`
+  if (first === 'login' || first === 'logout') {
+    return `\n\n${PROGRAM} uses the logins of docker, or DOCKER_AUTH_CONFIG. This needs no daemon:\n\t${[LOCAL_DOCKER, first, ...rest].join(' ')}`
+  }
   const line = ['docker', '-H', `unix://${SWARMD_SOCKET}`, first, ...rest].join(' ')
   const cluster = SWARMD_SOCKET.replace(/[^/]+$/, 'cluster.sock')
   const everywhere = CONTAINER_COMMANDS.has(first) ? `\nFor containers on all nodes, use unix://${cluster}.` : ''

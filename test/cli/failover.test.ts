@@ -13,13 +13,14 @@ import { run } from '../../lab/run.ts'
 import { NO_LEADER_HEADER } from '../../src/api/people/api-address.ts'
 import { resolveAddress } from '../../src/cli/docker/address.ts'
 import { ApiClient } from '../../src/cli/docker/client.ts'
+import { connectionError } from '../../src/cli/docker/connection-error.ts'
 import { contextFile, MANAGERS_KEY } from '../../src/cli/docker/context-store.ts'
 import { dial } from '../../src/cli/docker/dial.ts'
 import { readDockerConfig } from '../../src/cli/docker/docker-config.ts'
 import { Flags } from '../../src/cli/line/flags.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 
-type Behaviour = 'answers' | 'silent' | 'worker' | 'leaderless' | 'refuses' | 'drops all but pings'
+type Behaviour = 'answers' | 'silent' | 'worker' | 'leaderless' | 'refuses' | 'drops all but pings' | 'cuts streams'
 
 async function manager(t: Test, behaviour: Behaviour) {
   const got: string[] = []
@@ -36,7 +37,10 @@ async function manager(t: Test, behaviour: Behaviour) {
       ...(self.behaviour === 'leaderless' && { [NO_LEADER_HEADER]: '1' }),
       ...(!self.keepsAlive && { Connection: 'close' }),
     })
-    response.end(self.host)
+    if (self.behaviour === 'cuts streams' && request.url?.includes('audit')) {
+      response.flushHeaders()
+      response.socket?.end()
+    } else response.end(self.host)
   }
   const server = createServer(answer).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -177,6 +181,41 @@ t.test('the program waits for its next attempt, although no connection is open',
     'ls',
   ])
   t.ok([...alone.got, ...good.got].includes('GET /nodes'), `${code} ${stderr}`)
+})
+
+t.test('the program sends its request although no manager has a leader', async (t) => {
+  const [first, second] = [await manager(t, 'leaderless'), await manager(t, 'leaderless')]
+  const folder = configWith(t, first.host, [first.host, second.host])
+  await run([process.execPath, swarmctlProgram, '--config', folder, '--context', 'prod', 'user', 'rm', 'ci'])
+  t.equal([...first.got, ...second.got].filter((line) => line === 'DELETE /swarmd/users/ci').length, 1)
+})
+
+t.test('the program fails if nothing is left to wait for before the command has ended', async (t) => {
+  const { host } = await manager(t, 'answers')
+  const preload = join(configWith(t, host, []), 'stalls.cjs')
+  writeFileSync(
+    preload,
+    "require('node:net').Socket.prototype.connect = function () { this.connecting = true; return this }",
+  )
+  t.match(await run([process.execPath, '-r', preload, swarmctlProgram, '-H', host, 'node', 'ls']), {
+    code: 1,
+    stderr: /stopped before its end/,
+  })
+})
+
+t.test('a stream that is cut ends with one line', async (t) => {
+  const { host } = await manager(t, 'cuts streams')
+  t.match(await run([process.execPath, swarmctlProgram, '-H', host, 'audit', '-f']), {
+    code: 1,
+    stderr: /^the connection to the daemon was lost, or your rights have changed\n$/,
+  })
+})
+
+t.test('errors of TLS name their likely cause', async (t) => {
+  const told = (text: string, code: string) =>
+    connectionError('tcp://m:1', Object.assign(new Error(text), { code })).message
+  t.match(told('self-signed certificate in certificate chain', 'SELF_SIGNED_CERT_IN_CHAIN'), 'context export')
+  t.match(told('socket disconnected before secure TLS connection was established', 'ECONNRESET'), 'no manager')
 })
 
 t.test('a context that was pointed elsewhere forgets its other managers', async (t) => {

@@ -192,6 +192,7 @@ const WAITS: readonly Wait[] = [
     answers: (...work) => {
       const TLSInfo = { TrustRoot: 'new', CertIssuerSubject: 'new' }
       return {
+        'GET /swarmd/access': [],
         'GET /swarm': { Version: { Index: 1 }, Spec: {}, TLSInfo },
         'POST /swarm/update': {},
         'GET /nodes': [{ Description: { TLSInfo } }, ...Array.from({ length: left(...work) }, () => NODE)],

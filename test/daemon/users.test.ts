@@ -179,23 +179,46 @@ t.test('an export keeps the rights of a user, also after a revocation', async (t
   t.same(rightsOf('kept'), SHOP)
 })
 
-t.test('an export for an unknown name makes an admin, says so, and names a similar user', async (t) => {
-  await user('create', 'jenkins', '--role', 'deployer', '--stack', 'shop')
-  for (const typo of ['jenkisn', 'JENKINS']) {
-    const { stderr } = await admin.swarmctl('context', 'export', typo, newFile())
-    t.match(stderr, `There was no user "${typo}", so it is a new ADMIN.`)
-    t.match(
-      stderr,
-      `WARNING: did you mean "jenkins", a deployer of the stack shop? Then run: swarmctl user rm ${typo}\n`,
-    )
-    t.same(rightsOf(typo), ADMIN)
-    await user('rm', typo)
-  }
-  t.notMatch((await admin.swarmctl('context', 'export', 'margaret', newFile())).stderr, /WARNING/)
+t.test('an export for an unknown name makes an admin only while all users are admins', async (t) => {
+  const own = await peopleApi(t)
+  const exported = (name: string) => own.admin.swarmctl('context', 'export', name, newFile())
+  t.notMatch((await exported('jenkins')).stderr, /WARNING/)
+  t.match(await exported('JENKINS'), { code: 0, stderr: /it is a new ADMIN.*\nWARNING: did you mean "jenkins"/ })
+  await own.user('ops', SHOP)
+  t.match(await exported('opp'), { code: 1, stderr: /did you mean ops\?.*user create opp --role admin/ })
+  t.equal(userNamed(own.cluster.store, 'opp'), undefined)
+})
+
+t.test('an admin who is demoted gets only the stacks that are asked for', async (t) => {
+  await user('create', 'tmp', '--role', 'admin')
+  t.match(await user('update', 'tmp'), { code: 1, stderr: /nothing to change/ })
+  t.match(await user('update', '--role', 'deployer', 'tmp'), { code: 1, stderr: /--all-stacks/ })
+  const { Version, Spec } = (await admin.ask('GET', '/swarmd/users/tmp')).json as UserJson
+  const body = { ...Spec, Role: 'deployer' }
+  t.match(await admin.ask('POST', `/swarmd/users/tmp/update?version=${Version.Index}`, { body }), { status: 400 })
+  await user('update', '--role', 'deployer', '--stack', 'shop', 'tmp')
+  t.same(rightsOf('tmp'), SHOP)
+})
+
+t.test('no advice leads to the role admin', async (t) => {
+  const eve = await api.user('eve', SHOP)
+  const { message } = await eve.ask('POST', '/auth', { body: {} })
+  t.match(message, /Only admins may.*--context default login/)
+  t.notMatch(message, '--role admin')
+  t.match(await eve.swarmctl('login'), { code: 1, stderr: /--context default login/ })
+  await user('rm', 'eve')
+  t.match(await roleOf(eve), { code: 1, stderr: /no such user.*user create eve/ })
+})
+
+t.test('a rotation of the CA warns that it ends certificates', async (t) => {
+  const own = await peopleApi(t)
+  await own.exported('alice')
+  t.match(await own.admin.swarmctl('swarm', 'ca', '--rotate', '-d'), { stderr: /the rotation ends 1 certificate / })
 })
 
 t.test('nobody grants for longer than he has', async (t) => {
   const day = await api.user('day', ADMIN, '--expiry', '1d')
+  for (const name of ['heir', 'hour']) await user('create', name, '--role', 'admin')
   const refusedFile = newFile()
   t.match(await day.swarmctl('context', 'export', '--expiry', '365d', 'year', refusedFile), {
     code: 1,
@@ -234,7 +257,7 @@ t.test('case 37: the labels of the cluster revive, raise and extend no access', 
   t.match(await roleOf(gone), { code: 1, stderr: /was revoked/ })
 
   setLevel(own, 9)
-  await own.admin.swarmctl('user', 'update', '--role', 'deployer', 'day')
+  await own.admin.swarmctl('user', 'update', '--role', 'deployer', '--all-stacks', 'day')
   t.equal(await writeLabels(own.admin, () => forged), 200)
   t.same(own.cluster.store.cluster()?.spec.Labels, { own: 'label' })
   t.match(await roleOf(day), { stdout: 'deployer (all)\n' })
@@ -289,6 +312,7 @@ t.test('a context names this manager first, then the others that serve the API',
   }
   const metaOf = async (...flags: readonly string[]): Promise<unknown> => {
     const file = newFile()
+    await user('create', 'far', '--role', 'admin')
     await admin.swarmctl('context', 'export', '--renew', ...flags, 'far', file)
     return JSON.parse(await partOf(file, 'meta.json'))
   }

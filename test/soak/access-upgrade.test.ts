@@ -112,7 +112,7 @@ t.test('with the last manager the accesses become admins, and an old spec revive
   )
   t.same(await answers('alice'), SERVED)
   t.match(await laptop(...oldSwarmctl, '--context=alice', 'context', 'revoke', 'gone'), { code: 0 })
-  await cluster.swarmctl(n1, 'user', 'update', '--role=viewer', 'alice')
+  await cluster.swarmctl(n1, 'user', 'update', '--role=viewer', '--all-stacks', 'alice')
   const { Version, Spec } = await swarm()
   await cluster.api(n2, 'POST', `/swarm/update?version=${Version.Index}`, { ...Spec, Labels: oldLabels })
   t.same(await answers('gone'), REVOKED)

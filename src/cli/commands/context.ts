@@ -3,7 +3,7 @@
 
 import { closeSync, existsSync, openSync, rmSync, writeSync } from 'node:fs'
 import { ADMIN } from '../../api/people/rights.ts'
-import { rightsJson, type UserJson } from '../../api/people/user-json.ts'
+import { rightsFromJson, rightsJson, type UserJson } from '../../api/people/user-json.ts'
 import type { AccessJson, AccessRequestJson, GrantedAccessJson } from '../../api/remote-access.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { suggestions } from '../../lib/suggest.ts'
@@ -89,7 +89,9 @@ async function newAdminNotes(client: ApiClient, name: string): Promise<readonly 
   return [
     `There was no user "${name}", so it is a new ADMIN. For fewer rights: swarmctl user update --role ROLE --stack STACK ${name}`,
     ...(meant
-      ? [`WARNING: did you mean "${meant.Name}", ${rightsText(meant)}? Then run: swarmctl user rm ${name}`]
+      ? [
+          `WARNING: did you mean "${meant.Name}", ${rightsText(rightsJson(rightsFromJson(meant)))}? Then run: swarmctl user rm ${name}`,
+        ]
       : []),
   ]
 }
@@ -171,7 +173,7 @@ export const contextCommands: readonly Command[] = [
   {
     name: 'export',
     usage: '[OPTIONS] NAME [FILE|-]',
-    summary: 'Write a docker context with a certificate for a user; an unknown name becomes an admin',
+    summary: 'Write a docker context for a user; while all users are admins, an unknown name becomes one',
     examples: `  swarmctl context export alice       # writes alice.dockercontext
   docker context import prod alice.dockercontext       # on the other machine
   docker --context prod node ls
@@ -186,7 +188,7 @@ export const contextCommands: readonly Command[] = [
       {
         name: 'expiry',
         type: durationType,
-        help: 'How long the certificate is valid (m|h|d)',
+        help: 'How long the certificate is valid, at least 1m (m|h|d)',
         shownDefault: "as nodes' certificates",
       },
       { name: 'renew', type: switchType, help: 'Replace the certificate that NAME has, which ends at once' },

@@ -49,6 +49,7 @@ async function create(context: Context, flags: Flags, [name = '']: readonly stri
 }
 
 async function update(context: Context, flags: Flags, [name = '']: readonly string[]): Promise<void> {
+  if (flags.names().length === 0) throw new CliError('nothing to change: give --role, --logs or a flag for stacks')
   const { Version, Spec } = JSON.parse(await ask(context, 'GET', pathOf(name))) as UserJson
   const body = changedSpec(Spec, flags)
   await ask(context, 'POST', `${pathOf(name)}/update`, { query: { version: String(Version.Index) }, body })
@@ -100,7 +101,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
           ID: Spec.Name,
           Name: Spec.Name,
           Role: Spec.Role,
-          Stacks: stacksText(Spec),
+          Stacks: stacksText(asStored(Spec)),
           Logs: may({ role: Spec.Role, logs: Spec.Logs }, 'logs') ? 'yes' : 'no',
           Access: Certificate ? accessText(Certificate.State, Certificate.Until, nowMs) : 'no certificate',
         }),
@@ -211,7 +212,6 @@ export const userCommands: readonly Command[] = [
     ],
     operands: { min: 1, max: 1 },
     completeOperand: 'user',
-    helpWithoutFlags: true,
     run: update,
   },
   {

@@ -11,6 +11,12 @@ export class ConnectionError extends CliError {}
 export class SilenceError extends ConnectionError {}
 
 const ABSENT = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK', 'EHOSTUNREACH', 'ENOTFOUND', 'ETIMEDOUT'])
+const UNTRUSTED = new Set([
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'CERT_SIGNATURE_FAILURE',
+])
 
 /** Explains an error of the system, of TLS or of ssh to the user. */
 export function connectionError(host: string, error: unknown): ConnectionError {
@@ -34,6 +40,14 @@ function explained(host: string, error: unknown): ConnectionError {
     return new ConnectionError(
       `error during connect: ${text}.\n* Are you trying to connect with TLS to a daemon without TLS?`,
     )
+  }
+  if (UNTRUSTED.has(code)) {
+    return new ConnectionError(
+      `error during connect: ${text}\nIf the cluster's CA was rotated, you need a new context: "swarmctl context export NAME" on a manager.`,
+    )
+  }
+  if (text.includes('before secure TLS connection')) {
+    return new ConnectionError(`error during connect: ${text}\nThe machine at ${host} may be no manager any more.`)
   }
   return new ConnectionError(`error during connect: ${text}`)
 }

@@ -51,6 +51,11 @@ export async function updateUser(
     requireLevel(cluster, LEVELS.people, 'changing a user')
     const user = requireUser(view, name)
     if (user.meta.version !== version) throw outOfSequence()
+    if (user.rights.role === 'admin' && rights.stacks?.length === 0) {
+      throw refusal(
+        `${name} is an admin: name his stacks with --stack, or give --all-stacks (in the API: Stacks or AllStacks)`,
+      )
+    }
     const wallMs = context.clock.wallMs()
     const { certificate } = user
     const ownEnd = endOfAccess(view, caller)
@@ -100,7 +105,8 @@ export function userJson(view: StoreView, { name, rights, certificate, meta }: K
     Version: { Index: meta.version },
     CreatedAt: meta.createdAt,
     UpdatedAt: meta.updatedAt,
-    Spec: { Name: name, ...rightsJson(rights) },
+    // An admin has all stacks by his role. With `AllStacks`, a client that changes only the role would grant them unasked.
+    Spec: { Name: name, ...rightsJson(rights), ...(rights.role === 'admin' && { AllStacks: false }) },
     ...(certificate && {
       Certificate: {
         Until: certificate.until,

@@ -1,9 +1,13 @@
 // Refuses an action that a caller's role does not include, with a text that tells him whom to ask for what.
 
 import type { Caller } from '../../api/people/caller.ts'
+import { LOCAL_DOCKER } from '../../api/people/local-docker.ts'
 import { ACTIONS, type Action, may, type Rights } from '../../api/people/rights.ts'
 import { SOCKET_ROLE_LABEL } from '../../api/people/socket-role.ts'
 import { forbidden } from './rights-of.ts'
+
+/** It does not advise the role admin, because an admin is root on every node. */
+const ADMINS_ONLY = `Only admins may. Run login, build and push on your own machine ("${LOCAL_DOCKER} login", or set DOCKER_AUTH_CONFIG); declare containers and volumes in a stack file`
 
 /**
  * @param why begins the message, where the request does not say by itself that it needs the action
@@ -18,8 +22,6 @@ export function requireAction({ identity, as }: Caller, rights: Rights, action: 
     ? `service update --label-add ${SOCKET_ROLE_LABEL}=${role}`
     : `user update ${action === 'logs' ? '--logs' : `--role ${role}`}`
   const who = `${isService ? 'service' : 'user'} "${name}"`
-  throw forbidden(
-    'role',
-    `${why}${who} has the role ${rights.role} and may not ${verb}. An admin can allow it: swarmctl ${remedy} ${name}`,
-  )
+  const advice = role === 'admin' ? ADMINS_ONLY : `An admin can allow it: swarmctl ${remedy} ${name}`
+  throw forbidden('role', `${why}${who} has the role ${rights.role} and may not ${verb}. ${advice}`)
 }

@@ -51,6 +51,13 @@ function userRights(view: StoreView, { name, serial }: Extract<Identity, { kind:
   const again = `"swarmctl context export ${name}" on a manager makes a new one`
   const cluster = view.cluster()
   const user = userNamed(view, name)
+  // Below the level of roles, a revocation removes the user, and there is no `user create`.
+  if (!user && hasFeature(cluster, 'people')) {
+    throw forbidden(
+      'revoked',
+      `the access of "${name}" was revoked, and there is no such user: an admin must run "swarmctl user create ${name} --role ROLE --stack STACK" first, then "swarmctl context export ${name}"`,
+    )
+  }
   if (!cluster || !user?.certificate) throw forbidden('revoked', `the access of "${name}" was revoked: ${again}`)
   const { certificate } = user
   if (certificate.serial !== serial)

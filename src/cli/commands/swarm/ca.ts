@@ -1,9 +1,10 @@
 // `swarmctl swarm ca` shows the root certificate, or replaces it and waits until every node has the new one.
 
 import { createHash } from 'node:crypto'
+import type { AccessJson } from '../../../api/remote-access.ts'
 import { sleep } from '../../../lib/clock.ts'
 import type { NodeJson, SwarmJson } from '../../docker/api-types.ts'
-import type { ApiClient } from '../../docker/client.ts'
+import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../docker/standstill.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -40,6 +41,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
   if (!flags.on('rotate')) return printTrustRoot(context, await client.json<SwarmJson>('GET', '/swarm'))
   const cert = flags.changed('ca-cert') ? readPem(flags.text('ca-cert')) : ''
   const key = flags.changed('ca-key') ? readPem(flags.text('ca-key')) : ''
+  await warnOfEndingContexts(context, client)
   await updateSwarm(client, ({ Spec }) => {
     const config = changedCaConfig(Spec.CAConfig, flags, cert)
     const rotate = cert === '' && key === '' ? { ForceRotate: (config.ForceRotate ?? 0) + 1 } : {}
@@ -48,6 +50,19 @@ async function run(context: Context, flags: Flags): Promise<void> {
   if (flags.on('detach')) return
   const interrupted = await follow(context, client, flags.on('quiet'))
   if (!interrupted) printTrustRoot(context, await client.json<SwarmJson>('GET', '/swarm'))
+}
+
+async function warnOfEndingContexts(context: Context, client: ApiClient): Promise<void> {
+  // Docker's own Swarm has no such route.
+  const accesses = await client.json<readonly AccessJson[]>('GET', '/swarmd/access').catch((error: unknown) => {
+    if (error instanceof DaemonError) return []
+    throw error
+  })
+  const { length } = accesses.filter(({ State }) => State === 'valid')
+  if (length === 0) return
+  context.stderr.write(
+    `WARNING: the rotation ends ${length} ${length === 1 ? 'certificate' : 'certificates'} of users, also yours if you use one. Afterwards run "${PROGRAM} context export NAME" on a manager for each.\n`,
+  )
 }
 
 function printTrustRoot(context: Context, swarm: SwarmJson): void {
