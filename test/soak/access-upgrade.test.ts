@@ -123,6 +123,7 @@ t.test('with the last manager the accesses become admins, and an old spec revive
 
 t.test('a context that the docker CLI has imported leads swarmctl to the next manager', async (t) => {
   t.setTimeout(900_000)
+  await n1.swarmctl(['user', 'create', '--role=admin', 'bob'])
   await handOut(newSwarmctl, n1, 'bob')
   const asked = async (when: string): Promise<string> => {
     const startMs = performance.now()
