@@ -158,7 +158,10 @@ t.test('case 19, 24: an exception that is malformed or would give the node away 
         expected,
         value.slice(0, 40),
       )
-  t.match((await api.admin.swarmctl('stack', 'allow', 'shop')).stderr, 'name a network, host, port or folder')
+  t.match(
+    (await api.admin.swarmctl('stack', 'allow', 'shop')).stderr,
+    'name a network, host, port, folder, secret or config',
+  )
   t.match((await api.admin.swarmctl('stack', 'allow', '*', '--port', '80')).stderr, 'invalid stack name')
   const Ports = Array.from({ length: LIMITS.stackExceptions + 1 }, (_, at) => String(at + 1))
   t.match((await api.admin.ask('POST', '/swarmd/stacks/shop/allow', { body: { Ports } })).message, 'too many ports')

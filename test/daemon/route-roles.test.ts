@@ -198,7 +198,7 @@ function addSpares(): number {
         id: `${stack}6`,
         meta: UNSTORED,
         name: stack,
-        exceptions: { networks: [], hosts: [`${stack}.example.com`], ports: [], folders: [] },
+        exceptions: { networks: [], hosts: [`${stack}.example.com`], ports: [], folders: [], secrets: [], configs: [] },
       } as const,
     ]
   })

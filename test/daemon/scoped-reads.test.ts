@@ -243,7 +243,7 @@ t.test(
     t.same(leaksIn(changes.text, USERS.deployer), [])
     const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] }
     change('service', 'idblogservice', { spec: { ...specOf('blog'), EndpointSpec } })
-    const exceptions = { networks: [], hosts: [], ports: ['8080/tcp'], folders: [] }
+    const exceptions = { networks: [], hosts: [], ports: ['8080/tcp'], folders: [], secrets: [], configs: [] }
     create({ kind: 'stack', id: 'idshop', meta: cluster.store.cluster()!.meta, name: 'shop', exceptions })
     const clash = await plan({ ...bare, EndpointSpec })
     t.match(clash.message, "port '8080' is already in use by service '<hidden>' (<hidden>)")

@@ -42,7 +42,12 @@ const SAMPLES: { readonly [K in ObjectKind]: readonly [ObjectsByKind[K], format:
   volume: [newVolume('one', { spec: { Name: 'data', Labels: {} }, nodeId: 'n1', storage: 'plain' }), 2],
   user: [{ ...base, kind: 'user', name: 'ci', rights: { role: 'deployer', stacks: ['shop'] }, certificate }, 3],
   stack: [
-    { ...base, kind: 'stack', name: 'shop', exceptions: { networks: [], hosts: [], ports: ['80/tcp'], folders: [] } },
+    {
+      ...base,
+      kind: 'stack',
+      name: 'shop',
+      exceptions: { networks: [], hosts: [], ports: ['80/tcp'], folders: [], secrets: [], configs: [] },
+    },
     3,
   ],
   audit: [{ ...base, kind: 'audit', user: 'ci', topic: 'deploy', json: '{}' }, 3],

@@ -8,6 +8,8 @@ export interface ExceptionsJson {
   readonly Hosts?: readonly string[]
   readonly Ports?: readonly string[]
   readonly Folders?: readonly string[]
+  readonly Secrets?: readonly string[]
+  readonly Configs?: readonly string[]
 }
 
 export interface StackJson {
@@ -24,12 +26,31 @@ export const exceptionsDecoder: Decoder<ExceptionsJson> = object<ExceptionsJson>
   Hosts: texts,
   Ports: texts,
   Folders: texts,
+  Secrets: texts,
+  Configs: texts,
 })
 
-export function exceptionsOf({ Networks = [], Hosts = [], Ports = [], Folders = [] }: ExceptionsJson): Exceptions {
-  return { networks: Networks, hosts: Hosts, ports: Ports, folders: Folders }
+export function exceptionsOf({
+  Networks = [],
+  Hosts = [],
+  Ports = [],
+  Folders = [],
+  Secrets = [],
+  Configs = [],
+}: ExceptionsJson): Exceptions {
+  return { networks: Networks, hosts: Hosts, ports: Ports, folders: Folders, secrets: Secrets, configs: Configs }
 }
 
-export function stackJson(Name: string, { networks, hosts, ports, folders }: Exceptions): StackJson {
-  return { Name, Exceptions: { Networks: networks, Hosts: hosts, Ports: ports, Folders: folders } }
+export function stackJson(Name: string, { networks, hosts, ports, folders, secrets, configs }: Exceptions): StackJson {
+  return {
+    Name,
+    Exceptions: {
+      Networks: networks,
+      Hosts: hosts,
+      Ports: ports,
+      Folders: folders,
+      Secrets: secrets,
+      Configs: configs,
+    },
+  }
 }

@@ -5,7 +5,7 @@ import { hostOf, orElse } from '../http/route-values.ts'
 import { LIMITS } from '../limits.ts'
 import type { Exceptions } from './records.ts'
 
-export const NO_EXCEPTIONS: Exceptions = { networks: [], hosts: [], ports: [], folders: [] }
+export const NO_EXCEPTIONS: Exceptions = { networks: [], hosts: [], ports: [], folders: [], secrets: [], configs: [] }
 export const READ_ONLY_SUFFIX = ':ro'
 
 /** Whoever reads one of these, or a folder above it, has the node or the data of other stacks. */
@@ -51,12 +51,21 @@ const SPELLINGS: { readonly [Kind in keyof Exceptions]: (text: string) => string
     const problem = folderProblem(folder)
     return problem === undefined ? folder : refuse('folder', text, problem)
   },
+  secrets: (name) => payloadName('secret', name),
+  configs: (name) => payloadName('config', name),
 }
 
 export const EXCEPTION_KINDS = Object.keys(NO_EXCEPTIONS) as readonly (keyof Exceptions)[]
 
 export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[]): Exceptions {
-  return { networks: make('networks'), hosts: make('hosts'), ports: make('ports'), folders: make('folders') }
+  return {
+    networks: make('networks'),
+    hosts: make('hosts'),
+    ports: make('ports'),
+    folders: make('folders'),
+    secrets: make('secrets'),
+    configs: make('configs'),
+  }
 }
 
 /** @throws {CodedError} INVALID_PARAMETER */
@@ -76,6 +85,12 @@ export function allowsPorts({ ports }: Exceptions, wanted: PortRange): boolean {
   return ports
     .flatMap((text) => rangeOf(text) ?? [])
     .some(({ protocol, first, last }) => protocol === wanted.protocol && first <= wanted.first && wanted.last <= last)
+}
+
+/** Whether two ports or ranges, as exceptions spell them, have a port in common. */
+export function portsOverlap(one: string, other: string): boolean {
+  const [a, b] = [rangeOf(one), rangeOf(other)]
+  return a !== undefined && a.protocol === b?.protocol && a.first <= b.last && b.first <= a.last
 }
 
 /** The engine follows links, so no other spelling than a slash at the end counts as the same folder. */
@@ -101,6 +116,10 @@ export function folderProblem(folder: string): string | undefined {
 /** Whether those who may use `outer` could replace `inner` by a link. */
 export function undermines(outer: string, inner: string): boolean {
   return !outer.endsWith(READ_ONLY_SUFFIX) && isBelow(pathOf(inner), outer)
+}
+
+function payloadName(kind: string, name: string): string {
+  return /^[a-zA-Z0-9][\w.-]{0,254}$/.test(name) ? name : refuse(kind, name, `must be the name of a ${kind}`)
 }
 
 function pathOf(folder: string): string {

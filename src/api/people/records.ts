@@ -30,6 +30,10 @@ export interface Exceptions {
   readonly ports: readonly string[]
   /** folders of the nodes that may be bound */
   readonly folders: readonly string[]
+  /** names of secrets that services may use */
+  readonly secrets: readonly string[]
+  /** names of configs that services may use */
+  readonly configs: readonly string[]
 }
 
 export interface StackRecord {

@@ -18,6 +18,7 @@ import { isDown } from '../orchestrator/slots.ts'
 import { withHiddenValues } from '../people/hidden-values.ts'
 import { plainVolumes } from '../people/plain-volumes.ts'
 import { veiled, wholeView } from '../people/scoped-view.ts'
+import { withStoredOrder } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
@@ -121,12 +122,10 @@ export async function updateService(context: ControlContext, request: ServiceUpd
   await proposeCurrent(context, (view) => {
     const current = find(view, 'service', request.service)
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
-    const spec = accepted(
-      view,
-      withHiddenValues(request.spec, current.spec, context.rights ?? ADMIN),
-      request.spec.Name,
-      current,
-    )
+    const { rights = ADMIN } = context
+    const posted = accepted(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
+    // For an admin, the new order counts as it does in Docker.
+    const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
     if (modeName(spec.Mode) !== modeName(current.spec.Mode)) {
       throw managerRefusal('UNIMPLEMENTED', 'service mode change is not allowed')
     }

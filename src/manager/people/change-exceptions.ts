@@ -11,6 +11,7 @@ import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type ControlContext, proposeCurrent } from '../control/context.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { exceptionWarnings } from './exception-warnings.ts'
 import { breachKey, isLocking, type Scope, scopeOf } from './rules/breach.ts'
 import { serviceBreaches } from './rules/service-rules.ts'
 import { stackIn } from './rules/stack-names.ts'
@@ -29,9 +30,7 @@ export async function allow(context: ControlContext, stack: string, given: Excep
     return stored(context, stack, next)
   })
   const { view } = context
-  const Warnings = added.networks
-    .filter((name) => view.byName('network', name)?.spec.Name !== name)
-    .map((name) => `there is no network ${name} yet`)
+  const Warnings = exceptionWarnings(view, stack, added).slice(0, MAX_WARNINGS)
   return { ...stackJson(stack, scopeOf(view, stack).exceptions), Warnings }
 }
 
@@ -63,7 +62,8 @@ function requested(view: StoreView, stack: string, given: Exceptions): Exception
   requireLevel(view.cluster(), LEVELS.people, 'an exception for a stack')
   const problem = stacksProblem([stack])
   if (problem) throw refusal(problem)
-  if (EXCEPTION_KINDS.every((kind) => given[kind].length === 0)) throw refusal('name a network, host, port or folder')
+  if (EXCEPTION_KINDS.every((kind) => given[kind].length === 0))
+    throw refusal('name a network, host, port, folder, secret or config')
   return spelledExceptions(given)
 }
 

@@ -12,7 +12,7 @@ export const HIDDEN = '<hidden>'
 type Visit = (place: string, value: string, kind: 'plain' | 'credential' | 'environment') => string
 
 const CREDENTIAL_NAME =
-  /passw|passphrase|secret|token|credential|authoriz|(api|access|private)[-_.]?key|(basic|digest)_?auth(?!\.(realm|headerfield|removeheader)$)|request-?headers?\.|^traefik\..*\.plugin\./i
+  /passw|passphrase|(?<![a-z])((db|admin|root|user)?(pass|pwd?)|psk|creds?)(?![a-z])|secret|token|credential|authoriz|(api|access|private)[-_.]?key|(basic|digest)_?auth(?!\.(realm|headerfield|removeheader)$)|request-?headers?\.|^traefik\..*\.plugin\./i
 /** a password hash, a URL with a login, an assignment to a password, an HTTP credential, a rule that asks for one, or a key */
 const CREDENTIAL_VALUE =
   /\$(2[abxy]?|apr1|[156y]|argon2\w*)\$|\{S?SHA\}|:\/\/[^\s/@]{1,512}@|(pass(word|wd)?|pwd|secret|token|key)=|\b(bearer|basic) [\w+/=.-]{8}|\b(Headers?|Query)(Regexp)?\(|PRIVATE KEY-|SWM(TKN|KEY)-/i

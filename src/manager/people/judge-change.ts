@@ -74,14 +74,14 @@ export function judgeWanted(view: StoreView, asker: Asker, wanted: Wanted, store
   if (stored && stackIn(stored.spec) !== stack)
     throw forbidden(subject, stack, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
   const update = stored?.kind === 'service' && wanted.kind === 'service' ? updateOf(stored, wanted) : DEPLOYMENT
-  requireRight(asker, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields)
+  requireRight(asker, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields, !stored)
   if (update.kind === 'scale or restart') return
 
   const scope = scopeOf(view, stack ?? '')
   const breaches = breachesOf(wanted, scope)
   const before = stored && breaches.length > 0 ? breachesOf(stored, scope) : []
   const added = without(breaches, before)
-  if (added[0]) throw forbidden(subject, stack, withAllFlags(added[0], added))
+  if (added[0]) throw forbidden(subject, stack, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
   const lock = breaches.find(isLocking)
   // An admin's label may limit what locks the service, as the role of a Docker socket does.
   const losesLimit = without(before, breaches).some(({ rule }) => rule === 'label')
@@ -167,6 +167,7 @@ function requireRight(
   action: Action,
   object: Wanted | StackObject,
   fields: readonly string[] = [],
+  isNew = false,
 ): void {
   const [subject, stack] = [`${object.kind} ${object.spec.Name}`, stackIn(object.spec)]
   requireAction(
@@ -177,9 +178,19 @@ function requireRight(
   )
   if ('httpRole' in object && object.httpRole === 'proxy')
     throw forbidden(subject, stack, { rule: 'stack', does: 'is the proxy of all stacks' })
+  const own = rights.stacks ?? []
+  if (stack === undefined && isNew) {
+    const advice = `Add --label ${STACK_LABEL}=${own.length === 1 ? own[0] : 'STACK'}`
+    throw forbidden(subject, stack, { ...OUTSIDE_STACKS, advice })
+  }
   if (stack === undefined && (action === 'deploy' || !sees(rights, stack)))
     throw forbidden(subject, stack, OUTSIDE_STACKS)
-  if (!sees(rights, stack)) throw forbidden(subject, stack, { rule: 'stack', does: 'belongs to none of your stacks' })
+  if (!sees(rights, stack))
+    throw forbidden(subject, stack, {
+      rule: 'stack',
+      does: 'belongs to none of your stacks',
+      advice: `Your stacks: ${own.join(', ') || 'none'}`,
+    })
 }
 
 function ofStackKind(object: StoreObject): StackObject {

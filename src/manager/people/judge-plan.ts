@@ -17,6 +17,7 @@ import { networkSpecOf } from '../control/networks.ts'
 import type { StoreView } from '../store/types.ts'
 import { withHiddenValues } from './hidden-values.ts'
 import { type Asker, judgeRemoval, judgeWanted, type Wanted } from './judge-change.ts'
+import { isAllowable } from './rules/breach.ts'
 import { wholeView } from './scoped-view.ts'
 
 /**
@@ -26,7 +27,7 @@ import { wholeView } from './scoped-view.ts'
 export function judgePlan(view: StoreView, asker: Asker, stack: WantedStack, actions: readonly PlannedAction[]): void {
   const whole = wholeView(view)
   const wanted = wantedObjects(view, asker.rights, stack, actions)
-  for (const action of actions) {
+  const judge = (action: PlannedAction): void => {
     const { Kind, Action, ID = '' } = action
     const stored = Action === 'rotate' ? undefined : view.get(Kind, ID)
     // The client keeps a surplus network, secret or config that it cannot remove.
@@ -34,6 +35,17 @@ export function judgePlan(view: StoreView, asker: Asker, stack: WantedStack, act
     if (Action === 'create' || Action === 'update' || Action === 'rotate')
       judgeWanted(whole, asker, wanted(action), stored)
   }
+  // Other refusals come first, so that no admin grants an exception to a stack that fails anyway.
+  let allowable: Error | undefined
+  for (const action of actions) {
+    try {
+      judge(action)
+    } catch (error) {
+      if (!isAllowable(error)) throw error
+      allowable ??= error
+    }
+  }
+  if (allowable) throw allowable
 }
 
 function wantedObjects(

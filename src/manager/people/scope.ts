@@ -2,7 +2,7 @@
 
 import type { Certificate, Network, ObjectKind, ObjectsByKind, StoreObject, Volume } from '../../api/objects.ts'
 import { type Rights, sees } from '../../api/people/rights.ts'
-import type { Labels } from '../../api/spec.ts'
+import type { Annotations, Labels } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { routeTable } from '../http/route-table.ts'
 import { HOST_PREFIX, ROOT_ID } from '../http/web-certificates.ts'
@@ -21,8 +21,8 @@ const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
   task: ({ serviceId, serviceLabels }, rights, view) =>
     sees(rights, (view.get('service', serviceId)?.spec.Labels ?? serviceLabels)[STACK_LABEL]),
   network: seesNetwork,
-  secret: isLabelled,
-  config: isLabelled,
+  secret: labelledOrAllowed('secrets'),
+  config: labelledOrAllowed('configs'),
   certificate: seesCertificate,
   volume: seesVolume,
   user: () => false,
@@ -35,14 +35,19 @@ export function isVisible(view: StoreView, rights: Rights, object: StoreObject):
   return rights.role === 'admin' || (VISIBLE[object.kind] as Rule<StoreObject>)(object, rights, view)
 }
 
+function labelledOrAllowed(kind: 'networks' | 'secrets' | 'configs'): Rule<{ readonly spec: Annotations }> {
+  return (object, rights, view) =>
+    isLabelled(object, rights, view) ||
+    (rights.stacks ?? []).some((stack) =>
+      view.byName('stack', stack)?.exceptions[kind].includes(object.spec.Name ?? ''),
+    )
+}
+
 /** Tasks are shown with their networks, so a network that an admin has given to a visible service is visible too. */
 function seesNetwork(network: Network, rights: Rights, view: StoreView): boolean {
   return (
-    isLabelled(network, rights, view) ||
+    labelledOrAllowed('networks')(network, rights, view) ||
     network.spec.Ingress === true ||
-    (rights.stacks ?? []).some((stack) =>
-      view.byName('stack', stack)?.exceptions.networks.includes(network.spec.Name ?? ''),
-    ) ||
     view.servicesUsingNetwork(network.id).some((service) => isLabelled(service, rights, view))
   )
 }

@@ -3,7 +3,7 @@
 import { serviceSpecWithDefaults } from '../../api/defaults.ts'
 import type { Service } from '../../api/objects.ts'
 import { decodeLogin } from '../../api/registry-login.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
+import type { MountSpec, ServiceSpec } from '../../api/spec.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
 import { isRecord, specsEqual } from '../../api/spec-equality.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
@@ -34,17 +34,36 @@ export function updateOf(current: Service, { spec, registryAuth }: Deployed): Up
   return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
 }
 
-/** Clients post the whole spec back: some with its defaults, and the docker CLI with sorted ulimits and the image's short name and tag. */
+/** `service update` sorts the mounts. If that order were stored, scaling would replace every task, and so would the next deployment. */
+export function withStoredOrder(current: Service, spec: ServiceSpec): ServiceSpec {
+  const { TaskTemplate: task, Mode } = current.spec
+  const { Mounts, Ulimits } = task?.ContainerSpec ?? {}
+  const isAsked = !specsEqual(Mode, spec.Mode) || (task?.ForceUpdate ?? 0) !== (spec.TaskTemplate?.ForceUpdate ?? 0)
+  if (!isAsked || !(Mounts || Ulimits) || updateOf(current, { spec }).kind !== 'scale or restart') return spec
+  const ContainerSpec = { ...spec.TaskTemplate?.ContainerSpec, ...(Mounts && { Mounts }), ...(Ulimits && { Ulimits }) }
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } }
+}
+
+function byTarget(mounts: readonly MountSpec[]): readonly MountSpec[] {
+  return mounts.toSorted((a, b) => compareText(a.Target ?? '', b.Target ?? ''))
+}
+
+/** Clients post the whole spec back: some with its defaults, and the docker CLI with sorted ulimits and mounts, and the image's short name and tag. */
 function comparable(spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate = {}, Mode = {}, ...rest } = serviceSpecWithDefaults(spec)
-  const { Ulimits = [], ...container } = TaskTemplate.ContainerSpec ?? {}
+  const { Ulimits = [], Mounts = [], ...container } = TaskTemplate.ContainerSpec ?? {}
   const sorted = Ulimits.toSorted((a, b) => compareText(a.Name ?? '', b.Name ?? ''))
   return {
     ...rest,
     TaskTemplate: {
       ...TaskTemplate,
       ForceUpdate: 0,
-      ContainerSpec: { ...container, Image: spelledOut(container.Image ?? ''), Ulimits: sorted },
+      ContainerSpec: {
+        ...container,
+        Image: spelledOut(container.Image ?? ''),
+        Ulimits: sorted,
+        Mounts: byTarget(Mounts),
+      },
     },
     Mode: {
       ...Mode,

@@ -9,10 +9,12 @@ import { renderListing, row } from '../../output/listing.ts'
 import { checkStackName } from './stack-objects.ts'
 
 const FLAGS: readonly Flag[] = [
+  { name: 'config', type: listType, help: 'Config outside the stack to use and read', complete: 'config' },
   { name: 'folder', type: listType, help: 'Folder or file of the nodes to bind, read-only with ":ro" at its end' },
   { name: 'host', type: listType, help: 'Host name for routes, or "*.example.com"' },
   { name: 'network', type: listType, help: 'Network outside the stack to join', complete: 'network' },
   { name: 'port', type: listType, help: 'Port or range to publish ("8080", "53/udp", "8000-8099")' },
+  { name: 'secret', type: listType, help: 'Secret outside the stack to use', complete: 'secret' },
 ]
 
 function change(verb: 'allow' | 'disallow'): Command['run'] {
@@ -23,6 +25,8 @@ function change(verb: 'allow' | 'disallow'): Command['run'] {
       Hosts: flags.list('host'),
       Ports: flags.list('port'),
       Folders: flags.list('folder'),
+      Secrets: flags.list('secret'),
+      Configs: flags.list('config'),
     }
     const client = await context.client()
     const path = `/swarmd/stacks/${encodeURIComponent(stack)}/${verb}`
@@ -40,8 +44,15 @@ async function list(context: Context, flags: Flags, names: readonly string[]): P
 }
 
 function listing(stacks: readonly StackJson[], format: string): string {
-  const rows = stacks.flatMap(({ Name, Exceptions: { Networks, Hosts, Ports, Folders } }) =>
-    Object.entries({ network: Networks, host: Hosts, port: Ports, folder: Folders }).flatMap(([Kind, values]) =>
+  const rows = stacks.flatMap(({ Name, Exceptions: { Networks, Hosts, Ports, Folders, Secrets, Configs } }) =>
+    Object.entries({
+      network: Networks,
+      host: Hosts,
+      port: Ports,
+      folder: Folders,
+      secret: Secrets,
+      config: Configs,
+    }).flatMap(([Kind, values]) =>
       values.map((Allowed) => row('*stack.exceptionContext', { Stack: Name, Kind, Allowed })),
     ),
   )
@@ -53,7 +64,7 @@ export const exceptionCommands: readonly Command[] = [
   {
     name: 'allow',
     usage: 'OPTIONS STACK',
-    summary: 'Let the deployers of a stack use a network, host name, port or folder',
+    summary: 'Let the deployers of a stack use a network, host name, port, folder, secret or config',
     examples:
       '  swarmctl stack allow shop --network front --host shop.example.com\n  swarmctl stack allow shop --port 8080 --folder /srv/shop',
     flags: FLAGS,

@@ -41,6 +41,8 @@ export interface Breach {
   readonly detail?: unknown
   /** the flag of `swarmctl stack allow` that would permit it */
   readonly flag?: string | undefined
+  /** what the user can do without an admin, as a sentence */
+  readonly advice?: string | undefined
 }
 
 /** What the rules judge an object against. */
@@ -53,6 +55,13 @@ export interface Scope {
 
 export function scopeOf(view: StoreView, stack: string): Scope {
   return { view, stack, exceptions: view.byName('stack', stack)?.exceptions ?? NO_EXCEPTIONS }
+}
+
+const ALLOW = 'An admin can allow it: swarmctl stack allow'
+
+/** Whether an exception would end this refusal. */
+export function isAllowable(error: unknown): error is CodedError {
+  return error instanceof CodedError && error.message.includes(ALLOW)
 }
 
 export function isLocking({ rule }: Breach): boolean {
@@ -73,8 +82,8 @@ export function breachKey({ rule, does, detail }: Breach): string {
  * @param consequence what the caller therefore may not do, if that is not the breach itself
  */
 export function forbidden(subject: string, stack: string | undefined, breach: Breach, consequence = ''): CodedError {
-  const { rule, does, flag } = breach
-  const remedy = flag ? `An admin can allow it: swarmctl stack allow ${stack} ${flag}` : 'Only an admin may do that'
+  const { rule, does, flag, advice = 'Only an admin may do that' } = breach
+  const remedy = flag ? `${ALLOW} ${stack} ${flag}` : advice
   return new CodedError('FORBIDDEN', `${subject} ${does} (rule ${rule})${consequence}. ${remedy}`, {
     details: { rule },
   })

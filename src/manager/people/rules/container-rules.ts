@@ -100,9 +100,15 @@ function labelBreaches(labels: Labels, { stack }: Scope): readonly Breach[] {
 
 /** The API itself refuses an id that names nothing. */
 function ofOwnStack(kind: 'secret' | 'config'): (id: string, scope: Scope) => readonly Breach[] {
-  return (id, { view, stack }) => {
+  return (id, { view, stack, exceptions }) => {
     const spec = view.get(kind, id)?.spec
-    if (!spec || stackIn(spec) === stack) return []
-    return [{ rule: 'foreign-secret', does: `uses the ${kind} ${spec.Name}, which is not of its stack` }]
+    if (!spec || stackIn(spec) === stack || exceptions[`${kind}s`].includes(spec.Name ?? '')) return []
+    return [
+      {
+        rule: 'foreign-secret',
+        does: `uses the ${kind} ${spec.Name}, which is not of its stack`,
+        flag: `--${kind} ${spec.Name}`,
+      },
+    ]
   }
 }

@@ -1,6 +1,7 @@
 // The labels that swarmd gives a meaning. The table of settings says which role may set each.
 
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
+import { meantSetting } from '../../../api/settings/meant-setting.ts'
 import { roleFor } from '../../../api/settings/needs.ts'
 import type { Scope as SettingScope } from '../../../api/settings/setting.ts'
 import { settingOf } from '../../../api/settings/table.ts'
@@ -15,5 +16,11 @@ export function settingBreaches(scope: SettingScope, labels: Labels): readonly B
       rule: label.startsWith(CONTAINER_LABEL_PREFIX) ? 'privileges' : 'label',
       does: `has ${settingOf(scope, label) ? 'this value in the' : 'the unknown'} label ${label}`,
       detail,
+      advice: spellingAdvice(scope, label),
     }))
+}
+
+function spellingAdvice(scope: SettingScope, label: string): string | undefined {
+  const meant = settingOf(scope, label) ? undefined : meantSetting(scope, label)
+  return meant?.setting.scopes.includes(scope) ? `Did you mean ${meant.label}?` : undefined
 }

@@ -54,7 +54,10 @@ export function sharedNetworkBreaches(spec: ServiceSpec, scope: Scope): readonly
     const Aliases = attachments.flatMap((attachment) => attachment.Aliases ?? [])
     const names = namesOn(spec, { Aliases }).flatMap((name): readonly Breach[] => {
       const problem = nameProblem(name, spec, taken, scope)
-      return problem ? [{ rule: 'alias', does: `has the name ${name} ${where}, ${problem}` }] : []
+      const advice = isShortName(name, spec)
+        ? 'Rename the service in the stack file'
+        : `Use another name that begins with ${scope.stack}_`
+      return problem ? [{ rule: 'alias', does: `has the name ${name} ${where}, ${problem}`, advice }] : []
     })
     const addresses = staticAddresses(spec.Labels)
       .filter((one) => findOptional(view, 'network', one.network)?.id === network.id)

@@ -16,6 +16,7 @@ import { middlewareFinder } from '../../http/service-routes.ts'
 import type { Breach, Scope } from './breach.ts'
 import { isNeighbour } from './network-rules.ts'
 import { ownsName, stackIn } from './stack-names.ts'
+import { traefikNameBreaches } from './traefik-names.ts'
 
 /** Routers for other protocols, and servers that are not the service's tasks. */
 const BEYOND_ROUTES = /^traefik\.(tcp|udp|tls|frontend)\.|\.loadbalancer\.server\.url$/i
@@ -50,6 +51,7 @@ export function routeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[
       ? [{ rule: 'route', does: `lets the proxy ask more than ${MAX_PEERS} URLs`, detail: peers } as const]
       : peers.flatMap((step) => peerBreaches(step, spec, outside, scope))),
     ...labelSets.flatMap((labels) => traefikBreaches(labels, outside, scope)),
+    ...traefikNameBreaches(spec, services, scope),
     ...impostorBreaches(spec, outside),
   ]
 }
@@ -112,12 +114,21 @@ function hostBreaches(
 }
 
 /** A name also counts without the stack in front, as soon as the stack's own object is gone. */
-function objectBreaches(routes: readonly Route[], spec: ServiceSpec, { view, stack }: Scope): readonly Breach[] {
+function objectBreaches(
+  routes: readonly Route[],
+  spec: ServiceSpec,
+  { view, stack, exceptions }: Scope,
+): readonly Breach[] {
   return (['secret', 'config'] as const).flatMap((kind) => {
     const uses = routes.flatMap((route) => namesIn(route, kind).map((name) => ({ route, name })))
     return [...groupBy(uses, ({ name }) => name)].flatMap(([name, ofName]): readonly Breach[] => {
       const meant = [spec, {}].flatMap((user) => versionsOf(view, user, kind, name))
-      if (meant.every((object) => stackIn(object.spec) === stack)) return []
+      if (
+        meant.every(
+          (object) => stackIn(object.spec) === stack || exceptions[`${kind}s`].includes(object.spec.Name ?? ''),
+        )
+      )
+        return []
       const does = `names the ${kind} ${name} in a route, which may mean one outside its stack`
       return ofName.map(({ route }) => ({ rule: 'route', does, detail: roleOf(route, name) }))
     })
@@ -170,7 +181,12 @@ function traefikBreaches(labels: Labels, { services }: Outside, scope: Scope): r
     .filter(([name]) => defining.has(name) || usedOutside.has(name))
     .map(([name, fields]): Breach => {
       const does = `defines the middleware ${name}, whose name is in use outside its stack`
-      return { rule: 'route', does, detail: Object.fromEntries(fields) }
+      return {
+        rule: 'route',
+        does,
+        detail: Object.fromEntries(fields),
+        advice: `Use a name that begins with ${scope.stack}-`,
+      }
     })
   const borrowed = middlewaresUsed(labels)
     .filter((name) => !own.has(name) && defining.get(name)?.some(({ service }) => !isNeighbour(service, scope)))
