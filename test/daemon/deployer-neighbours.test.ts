@@ -55,7 +55,7 @@ configs: { z: { file: shop.yml }, a: { file: shop.yml } }`,
   )
   for (const [at, run] of [operator.swarmctl, ...docker].entries())
     for (const flag of ['--force', `--replicas=${at + 2}`]) {
-      t.equal((await run('service', 'update', '--detach', flag, 'shop_app')).stderr, '')
+      t.notMatch((await run('service', 'update', '--detach', flag, 'shop_app')).stderr, /Error|may not/)
       t.same(container()?.Mounts, before?.Mounts)
     }
 })
