@@ -10,8 +10,9 @@ import { ADMIN, type Rights } from '../../src/api/people/rights.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { ApiServer } from '../../src/daemon/api/api-server.ts'
 import { callerHeader } from '../../src/daemon/api/door/caller-header.ts'
+import { CURRENT_MS } from '../../src/daemon/api/door/is-current.ts'
 import { noLeader } from '../../src/daemon/api/node-state.ts'
-import { type Clock, SystemClock } from '../../src/lib/clock.ts'
+import { type Clock, SystemClock, type Timer } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { ask, open, speak } from '../support/api-client.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
@@ -443,14 +444,30 @@ t.test('case 31: an admin who is demoted loses the engine, and a request whose b
 
 t.test('case 31: a manager that is cut off serves admins, and no restricted user', async (t) => {
   const real = new SystemClock()
+  const cut = new AbortController()
+  // Only the door's waits pass, and only after the cut. On a busy machine, any other short timer would end a healthy request.
   const fast: Clock = Object.assign(stoppedClock(), {
-    setTimer: (ms: number, run: () => void) => real.setTimer(ms / 100, run),
+    setTimer: (ms: number, run: () => void) => {
+      let timer: Timer | undefined
+      const start = (): void => {
+        timer = real.setTimer(ms / 100, run)
+      }
+      if (ms <= CURRENT_MS && cut.signal.aborted) start()
+      else if (ms <= CURRENT_MS) cut.signal.addEventListener('abort', start)
+      return {
+        cancel: () => {
+          cut.signal.removeEventListener('abort', start)
+          timer?.cancel()
+        },
+      }
+    },
   })
   const { leader, follower } = await withUser(t, DEPLOYER, fast)
   setUser(leader.cluster, 'boss', ADMIN)
   const [ci, boss] = [await follower.socketOf('ci'), await follower.socketOf('boss')]
   const [exec, attached] = [await execStream(ci), await stream(boss, 'POST /containers/a/attach', UPGRADE)]
   follower.cluster.readIndex = () => Promise.reject(noLeader())
+  cut.abort()
   await exec.closed
   t.match(await ask(ci, 'GET', '/containers/json'), { status: 503, message: /cannot confirm your rights/ })
   t.equal((await ask(ci, 'GET', '/_ping')).status, 200)

@@ -179,14 +179,19 @@ t.test('an export keeps the rights of a user, also after a revocation', async (t
   t.same(rightsOf('kept'), SHOP)
 })
 
-t.test('an export for an unknown name makes an admin only while all users are admins', async (t) => {
-  const own = await peopleApi(t)
-  const exported = (name: string) => own.admin.swarmctl('context', 'export', name, newFile())
-  t.notMatch((await exported('jenkins')).stderr, /WARNING/)
-  t.match(await exported('JENKINS'), { code: 0, stderr: /it is a new ADMIN.*\nWARNING: did you mean "jenkins"/ })
-  await own.user('ops', SHOP)
-  t.match(await exported('opp'), { code: 1, stderr: /did you mean ops\?.*user create opp --role admin/ })
-  t.equal(userNamed(own.cluster.store, 'opp'), undefined)
+t.test('an export for an unknown name makes an admin, says so, and names a similar user', async (t) => {
+  await user('create', 'jenkins', '--role', 'deployer', '--stack', 'shop')
+  for (const typo of ['jenkisn', 'JENKINS']) {
+    const { stderr } = await admin.swarmctl('context', 'export', typo, newFile())
+    t.match(stderr, `There was no user "${typo}", so it is a new ADMIN.`)
+    t.match(
+      stderr,
+      `WARNING: did you mean "jenkins", a deployer of the stack shop? Then run: swarmctl user rm ${typo}\n`,
+    )
+    t.same(rightsOf(typo), ADMIN)
+    await user('rm', typo)
+  }
+  t.notMatch((await admin.swarmctl('context', 'export', 'margaret', newFile())).stderr, /WARNING/)
 })
 
 t.test('an admin who is demoted gets only the stacks that are asked for', async (t) => {

@@ -173,7 +173,7 @@ export const contextCommands: readonly Command[] = [
   {
     name: 'export',
     usage: '[OPTIONS] NAME [FILE|-]',
-    summary: 'Write a docker context for a user; while all users are admins, an unknown name becomes one',
+    summary: 'Write a docker context with a certificate for a user; an unknown name becomes an admin',
     examples: `  swarmctl context export alice       # writes alice.dockercontext
   docker context import prod alice.dockercontext       # on the other machine
   docker --context prod node ls

@@ -16,7 +16,6 @@ import {
 import { refusal } from '../../api/validation/refusal.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { didYouMean } from '../../lib/suggest.ts'
 import { createClientCertificate } from '../ca/access-certificates.ts'
 import { certLifeMs } from '../ca/create-cluster.ts'
 import { rootDigest } from '../ca/join-token.ts'
@@ -32,7 +31,7 @@ const MIN_LIFE_MS = 60_000
 const MAX_LIFE_MS = 10 * 365 * 24 * 3_600_000
 
 /**
- * Issues a user's certificate. An unknown name becomes an admin, as long as all users are admins.
+ * Issues a user's certificate. An unknown name becomes an admin.
  * @param addresses `tcp://host:port` at which the client reaches the API
  */
 export async function grantAccess(
@@ -61,10 +60,7 @@ export async function grantAccess(
   await proposeCurrent(context, (view) => {
     const current = requireCluster(view)
     before = userNamed(view, name)
-    if (!before) {
-      requireRoomForUser(view)
-      requireOnlyAdmins(view, name)
-    }
+    if (!before) requireRoomForUser(view)
     if (before?.certificate && !Renew && certificateState(current, before.certificate, wallMs) === 'valid') {
       throw new CodedError(
         'CONFLICT',
@@ -80,16 +76,6 @@ export async function grantAccess(
     NewUser: before === undefined,
     Shortened: isShortened,
   }
-}
-
-/** Where roles are in use, an unknown name is more likely a typing error than the wish for another admin. */
-function requireOnlyAdmins(view: StoreView, unknown: string): void {
-  const users = allUsers(view)
-  if (users.every(({ rights }) => rights.role === 'admin')) return
-  const names = users.map(({ name }) => name)
-  throw refusal(
-    `there is no user "${unknown}"${didYouMean(unknown, names)}. Create the user first; for an admin: swarmctl user create ${unknown} --role admin`,
-  )
 }
 
 /**
