@@ -73,6 +73,8 @@ await t.test("the names of Traefik's routers and services belong to one stack", 
     ['routers.shop-x.service', 'news@swarm'],
   ] as const)
     t.match(await create('x', { labels: { [`traefik.http.${label}`]: value } }), /Traefik's http .* begins with shop-/)
+  for (const service of ['api@internal', 'billing@file'])
+    t.match(await create('x', { labels: { 'traefik.http.routers.shop-x.service': service } }), /is of no stack/)
   t.match(await create('x', { labels: { 'traefik.http.services.shop-x.loadbalancer.server.port': '80' } }), '"ID"')
 })
 

@@ -6,6 +6,8 @@ import type { Breach, Scope } from './breach.ts'
 
 const SECTION = /^traefik\.(http|tcp|udp)\.(router|service)s\.([^.]+)\.(.*)$/
 const NAMES_SERVICE = /(^|\.)(service|fallback|(services|mirrors)\[\d+\]\.name)$/
+/** Such as `api@internal`, the dashboard with every stack's routes. `noop@internal` only serves redirects. */
+const OF_OTHER_PROVIDER = / service (?!noop@internal$).*@/
 
 export function traefikNameBreaches(
   spec: ServiceSpec,
@@ -16,9 +18,11 @@ export function traefikNameBreaches(
   if (labels.length === 0) return []
   const taken = new Set(outside.flatMap((service) => namesOf(service.spec)))
   const advice = `Use a name that begins with ${stack}-`
-  return namesOf(spec)
-    .filter((name) => taken.has(name))
-    .map((name) => ({ rule: 'route', does: `names Traefik's ${name}, which is in use outside its stack`, advice }))
+  return namesOf(spec).flatMap((name): readonly Breach[] => {
+    if (OF_OTHER_PROVIDER.test(name)) return [{ rule: 'route', does: `names Traefik's ${name}, which is of no stack` }]
+    if (!taken.has(name)) return []
+    return [{ rule: 'route', does: `names Traefik's ${name}, which is in use outside its stack`, advice }]
+  })
 }
 
 /** The routers and services that the labels define or refer to, such as "http router shop". */
@@ -37,7 +41,6 @@ function namesOf(spec: ServiceSpec): readonly string[] {
   const referred = sections
     .filter(({ field }) => NAMES_SERVICE.test(field))
     .map(({ protocol, value }) => `${protocol} service ${value.replace(/@(docker|swarm)$/, '')}`)
-    .filter((name) => !name.includes('@'))
   return [...new Set([...defined, ...defaults, ...referred])]
 }
 
