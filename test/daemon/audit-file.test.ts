@@ -144,3 +144,10 @@ t.test('a disk that refuses writes stops nothing, and the file catches up afterw
   rmSync(node.path, { recursive: true })
   t.equal(await node.ids(), 'a b c own')
 })
+
+t.test('a record that is trimmed before the first write after a start still reaches the file', async (t) => {
+  const node = new Node(t)
+  node.commit('a', 'b')
+  node.store.apply(node.store.index + 1, 0, [[{ kind: 'remove', objectKind: 'audit', id: 'a' }]])
+  t.equal(await node.ids(), 'a b')
+})

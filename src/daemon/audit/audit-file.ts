@@ -49,8 +49,10 @@ export class AuditFile {
   readonly #log: Log
   readonly #turns = new Turns()
   #source: { readonly view: StoreView; readonly stop: () => void } | undefined
-  /** undefined: the store may have any number of records that the file lacks */
-  #committed: Audit[] | undefined
+  /** They wait here even while the file is behind, because the store may be trimmed before it is read again. */
+  #committed: Audit[] = []
+  /** the store may have any number of records that the file lacks */
+  #isBehind = true
   #last: Place | undefined
   readonly #own: string[] = []
   #timer: Timer | undefined
@@ -68,7 +70,8 @@ export class AuditFile {
     if (source?.view === this.#source?.view) return
     this.#source?.stop()
     this.#source = source && { view: source.view, stop: source.subscribe((events) => this.#hear(events)) }
-    this.#committed = undefined
+    this.#committed = []
+    this.#isBehind = true
     if (source) this.#flushIn(GATHER_MS)
   }
 
@@ -93,7 +96,7 @@ export class AuditFile {
       } catch (error) {
         if (!this.#isFailing) this.#log.error({ reason: errorMessage(error) }, 'could not write the audit file')
         this.#isFailing = true
-        this.#committed = undefined
+        this.#isBehind = true
         this.#flushIn(RETRY_MS)
       }
     })
@@ -108,7 +111,8 @@ export class AuditFile {
   #hear(events: readonly StoreEvent[]): void {
     for (const event of events) {
       if (event.new?.kind !== 'audit') continue
-      if (this.#committed && this.#committed.push(event.new) > MAX_WAITING) this.#committed = undefined
+      if (this.#committed.length < MAX_WAITING) this.#committed.push(event.new)
+      else this.#isBehind = true
       this.#flushIn(GATHER_MS)
     }
   }
@@ -121,10 +125,11 @@ export class AuditFile {
     const view = this.#source?.view
     const cluster = view?.cluster()
     if (!view || !cluster || view.count('audit') === 0) return
-    const waiting = this.#committed
+    const [heard, isBehind] = [this.#committed, this.#isBehind]
     this.#committed = []
-    const records = waiting ?? view.list('audit')
-    if (!waiting) this.#last = placeOf(await this.#file.lastLine(COMMITTED_LINE)) ?? this.#last
+    this.#isBehind = false
+    const records = isBehind ? [...heard.filter(({ id }) => !view.get('audit', id)), ...view.list('audit')] : heard
+    if (isBehind) this.#last = placeOf(await this.#file.lastLine(COMMITTED_LINE)) ?? this.#last
     const fresh = unwritten(records, view, cluster, this.#last)
     const members = JSON.stringify({ Cluster: cluster.id, History: cluster.history?.id }).slice(1, -1)
     for (let at = 0; at < fresh.length; at += LINES_PER_WRITE) {
