@@ -51,7 +51,7 @@ export const LIMITS = {
   /** One answer of a registry to swarmctl. Registries accept no larger manifest. */
   registryAnswerBytes: 4 * MIB,
   /** All requests of swarmctl to a registry for one image. */
-  registryMs: 20_000,
+  registrySeconds: 20,
   /** Open requests of one user who is no admin, at one manager. A dashboard has a stream or two for each container. */
   userRequests: 2_000,
   /** Twice his requests, so that he still gets their refusal. */

@@ -92,6 +92,7 @@ await t.test('an allowed secret or config can be used, but not removed', async (
   for (const path of ['/secrets/key', '/configs/ca']) t.equal((await ci.ask('DELETE', path)).status, 403)
   t.match(await create('user', { container }), '"ID"')
   t.match((await admin.swarmctl('stack', 'disallow', 'shop', '--secret', 'key')).stderr, 'still uses the secret key')
+  t.match((await admin.swarmctl('stack', 'disallow', 'shop', '--config', 'ca')).stderr, 'still uses the config ca')
 })
 
 await t.test('a refusal says how the user can help himself, and names first what no exception allows', async (t) => {

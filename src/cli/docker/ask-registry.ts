@@ -51,14 +51,14 @@ export async function askRegistry(image: string, access: RegistryAccess, clock: 
   if (!reference) throw new CliError('this is not the name of an image in a registry')
   const { domain, path, tag, digest } = reference
   const late = new AbortController()
-  const timer = clock.setTimer(LIMITS.registryMs, () => late.abort())
+  const timer = clock.setTimer(LIMITS.registrySeconds * 1000, () => late.abort())
   try {
     const reader = new RegistryReader(domain, path, access, late.signal)
     const body = await reader.read(`manifests/${digest || tag || 'latest'}`, MANIFESTS)
     const Platforms = await platformsOf(jsonOf(body), reader)
     return { Descriptor: { digest: digest || `sha256:${createHash('sha256').update(body).digest('hex')}` }, Platforms }
   } catch (error) {
-    if (late.signal.aborted) throw new CliError(`${domain} did not answer within ${LIMITS.registryMs / 1000} s`)
+    if (late.signal.aborted) throw new CliError(`${domain} did not answer within ${LIMITS.registrySeconds} s`)
     const cause = error instanceof CliError ? error.message : `could not ask ${domain}: ${errorMessage(error)}`
     // A registry's words must not control the terminal.
     throw new CliError(cause.replace(/\p{Cc}+/gu, ' ').trim())
