@@ -1,13 +1,14 @@
 // Bad input for real processes: each mistake must cause a message with the remedy and an exit code other than 0, and change nothing. n1
 // is a cluster of one manager, n2 is in no cluster, n3 is another cluster.
 
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { callApi } from '../../lab/engine-api.ts'
 import { type LabHost, swarmdProgram } from '../../lab/lab-host.ts'
 import { readState } from '../../lab/state.ts'
+import { clusterFiles } from './support/cluster-files.ts'
 import { bareLab } from './support/fresh-cluster.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -42,7 +43,7 @@ async function everything(): Promise<unknown> {
     const list = (await get(`/${kind}`)) as readonly Readonly<Record<string, unknown>>[]
     objects[kind] = list.map(({ ID, Version, Spec }) => ({ ID, Version, Spec }))
   }
-  const disks = lab.hosts.map(({ paths }) => readdirSync(paths.swarmdData).toSorted())
+  const disks = lab.hosts.map(({ paths }) => clusterFiles(paths.swarmdData).toSorted())
   const states = await Promise.all(lab.hosts.map((host) => succeed(host, 'info', '-f', '{{.Swarm.LocalNodeState}}')))
   return { objects, swarm: await get('/swarm'), disks, states }
 }
@@ -268,10 +269,10 @@ t.test('swarmd reports a missing Docker Engine', async (t) => {
   t.match(await n2.docker(['ps'], { env }), { code: 1, stderr: says })
   t.match(await n2.docker(['run', 'busybox'], { env }), { code: 125, stderr: says })
   t.match(await n2.docker(['service', 'ls'], { env }), { code: 1, stderr: /This node is not a swarm manager/ })
-  t.strictSame(readdirSync(data), [], 'nothing was made')
+  t.strictSame(clusterFiles(data), [], 'nothing was made')
   await n2.exec(['sh', '-c', 'kill $(cat /run/lonely/swarmd.pid)'])
   t.equal((await running).code, 0)
-  t.strictSame([readdirSync(data), existsSync(socket)], [[], false], 'a clean end')
+  t.strictSame([clusterFiles(data), existsSync(socket)], [[], false], 'a clean end')
 })
 
 t.test('swarmd refuses an engine in its own Swarm mode', async (t) => {
@@ -281,5 +282,5 @@ t.test('swarmd refuses an engine in its own Swarm mode', async (t) => {
   const says = new RegExp(`part of a swarm of its own.*docker -H unix://${n2.paths.engineSocket} swarm leave --force`)
   await refused(t, { on: n2, says }, 'swarm', 'init')
   await refused(t, { on: n2, says }, 'swarm', 'join', '--token', token, `${n1.address}:2377`)
-  t.strictSame(readdirSync(n2.paths.swarmdData), [])
+  t.strictSame(clusterFiles(n2.paths.swarmdData), [])
 })

@@ -1,10 +1,11 @@
 // One machine with Docker: from nothing to a running service, through a restart, and back to nothing.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import { clusterFiles } from './support/cluster-files.ts'
 import { bareLab } from './support/fresh-cluster.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -79,7 +80,7 @@ t.test('swarmd stops and starts while its engine hangs', async (t) => {
 t.test('leave --force leaves nothing, and the machine can start a new swarm', async (t) => {
   await swarmctl('swarm', 'leave', '--force')
   t.equal(await containers(), '')
-  t.strictSame(readdirSync(host.paths.swarmdData), [])
+  t.strictSame(clusterFiles(host.paths.swarmdData), [])
   t.strictSame(await runtimeFiles(), filesBefore)
   t.equal(await swarmctl('info', '-f', '{{.Swarm.LocalNodeState}}'), 'inactive')
   t.equal((await lab.client(['curl', '-s', '-m', '2', `http://${host.address}:8080/`])).code, 7, 'nothing listens')
