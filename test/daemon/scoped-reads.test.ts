@@ -316,7 +316,7 @@ t.test(
     ] as const) {
       served.reset()
       await ask(served.socketOf('admin'), 'POST', '/services/create', { body: withImage(stored) })
-      const path = `/services/shop_api/update?version=${cluster.store.index}`
+      const path = `/services/shop_api/update?version=${cluster.store.byName('service', 'shop_api')?.meta.version}`
       const body = { ...withImage(sent), Mode: { Replicated: { Replicas: 2 } } }
       t.equal((await ask(served.socketOf('operator'), 'POST', path, { body })).status, status, `${stored} as ${sent}`)
     }
