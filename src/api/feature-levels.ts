@@ -42,6 +42,8 @@ export const LEVELS = {
   people: 9,
   /** durations such as `7d` in labels */
   days: 9,
+  /** An older leader would not carry out a release. */
+  releases: 10,
 } as const
 export type Feature = keyof typeof LEVELS
 

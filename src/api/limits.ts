@@ -29,6 +29,9 @@ export const LIMITS = {
   networkSubnets: 256,
   /** Of each kind: services, networks, secrets and configs. */
   stackObjects: 10_000,
+  /** A release names all its services in one transaction. */
+  releaseServices: 2_000,
+  releaseMessageCharacters: 500,
   /** Of each kind, for one stack: networks, hosts, ports and folders. */
   stackExceptions: 200,
   textFileBytes: 4 * MIB,

@@ -5,6 +5,7 @@ import type { DataPlaneReport } from './data-plane.ts'
 import type { HttpRole } from './http/backend-address.ts'
 import type { StoredRecord } from './people/audit.ts'
 import type { StackRecord, UserRecord } from './people/records.ts'
+import type { ReleaseRecord, RevisionRecord } from './releases/records.ts'
 import type {
   ConfigSpec,
   Driver,
@@ -171,7 +172,7 @@ export interface Service extends Base {
   /** undefined before the allocator has processed the service */
   readonly endpoint: Endpoint | undefined
   readonly updateStatus: UpdateStatus | undefined
-  readonly jobStatus: { readonly iteration: number; readonly lastExecution: string } | undefined
+  readonly jobStatus: JobStatus | undefined
   /** What a new leader has to know to continue the current update. Only the updater writes it. */
   readonly updateProgress: UpdateProgress | undefined
   /**
@@ -187,6 +188,17 @@ export interface Service extends Base {
   readonly plainVolumes?: readonly string[]
   /** Only managers set the role, so no label can turn a service into the proxy, which gets private keys. */
   readonly httpRole?: HttpRole
+  /** the last release that has written the spec; a new leader reads from it which steps are applied */
+  readonly releaseId?: string
+  /** On a job that runs a `pre_start` step: for which service and release. Such a job is no part of its stack's releases. */
+  readonly preStartOf?: { readonly service: string; readonly releaseId: string }
+}
+
+export interface JobStatus {
+  readonly iteration: number
+  readonly lastExecution: string
+  /** The iteration gets no further task, and nobody waits for it. A task that runs may finish. */
+  readonly isIdle?: true
 }
 
 /**
@@ -454,6 +466,14 @@ export interface Audit extends Base, StoredRecord {
   readonly kind: 'audit'
 }
 
+export interface Release extends Base, ReleaseRecord {
+  readonly kind: 'release'
+}
+
+export interface Revision extends Base, RevisionRecord {
+  readonly kind: 'revision'
+}
+
 /** Each kind has a row in `kinds/kinds.ts`. */
 export interface ObjectsByKind {
   readonly cluster: Cluster
@@ -468,6 +488,8 @@ export interface ObjectsByKind {
   readonly user: User
   readonly stack: Stack
   readonly audit: Audit
+  readonly release: Release
+  readonly revision: Revision
 }
 
 export type ObjectKind = keyof ObjectsByKind

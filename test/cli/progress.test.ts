@@ -1,9 +1,9 @@
 // The progress of a service, on terminals of several sizes and in a pipe.
 
 import t from 'tap'
-import { progressTracker } from '../../src/cli/commands/service/progress.ts'
+import { progressTracker } from '../../src/api/convergence/progress.ts'
+import type { ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
 import { waitForService } from '../../src/cli/commands/service/wait.ts'
-import type { ServiceJson, TaskJson } from '../../src/cli/docker/api-types.ts'
 import type { Context } from '../../src/cli/line/command.ts'
 import { ProgressDisplay } from '../../src/cli/output/progress-display.ts'
 

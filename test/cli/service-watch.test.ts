@@ -1,10 +1,10 @@
 // Decides from readings of a service's tasks when a wait ends, and with which result.
 
 import t from 'tap'
+import { ServiceWatch, type Stage, type WatchOptions } from '../../src/api/convergence/service-watch.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { latestOfSlot } from '../../src/cli/commands/service/logs.ts'
-import { ServiceWatch, type Stage, type WatchOptions } from '../../src/cli/commands/service/service-watch.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../src/cli/docker/api-types.ts'
 import { PatientReader } from '../../src/cli/docker/patient-reader.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 

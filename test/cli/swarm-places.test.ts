@@ -1,12 +1,12 @@
 // Where `swarm import` finds the data of each slot, and how it brings the slot back there in the next cluster.
 
 import t from 'tap'
+import type { NodeJson, TaskJson } from '../../src/api/docker-json.ts'
 import type { MountSpec, ServiceSpec, TaskState } from '../../src/api/spec.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { type DataTarget, planData } from '../../src/cli/commands/swarm/import/data-plan.ts'
 import { findPlaces, type PlaceSources } from '../../src/cli/commands/swarm/import/find-places.ts'
 import type { SwarmFile } from '../../src/cli/commands/swarm/import/swarm-file.ts'
-import type { NodeJson, TaskJson } from '../../src/cli/docker/api-types.ts'
 
 const DATA: MountSpec = { Type: 'volume', Source: 'data', Target: '/data' }
 const PER_SLOT: MountSpec = { ...DATA, Source: 'data-{{.Task.Slot}}' }

@@ -21,7 +21,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
-import { aConfig, aNetwork, aNode, aSecret, aService, aTask, UNSTORED } from '../support/objects.ts'
+import { aConfig, aNetwork, aNode, aRelease, aSecret, aService, aTask, UNSTORED } from '../support/objects.ts'
 
 const clock = new SystemClock()
 const random = new SeededRandom(1)
@@ -51,6 +51,8 @@ const SAMPLES: { readonly [K in ObjectKind]: readonly [ObjectsByKind[K], format:
     3,
   ],
   audit: [{ ...base, kind: 'audit', user: 'ci', topic: 'deploy', json: '{}' }, 3],
+  release: [aRelease('shop', 1, { id: 'one' }), 4],
+  revision: [{ ...base, kind: 'revision', stack: 'shop', spec: { Name: 'shop_web' }, registryAuth: '' }, 4],
 }
 
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))

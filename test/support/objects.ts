@@ -1,6 +1,17 @@
 // Creates store objects for tests, with defaults for everything that does not matter.
 
-import type { Cluster, Config, Meta, Network, Node, Secret, Service, Task, TaskStatus } from '../../src/api/objects.ts'
+import type {
+  Cluster,
+  Config,
+  Meta,
+  Network,
+  Node,
+  Release,
+  Secret,
+  Service,
+  Task,
+  TaskStatus,
+} from '../../src/api/objects.ts'
 import type { TaskState } from '../../src/api/spec.ts'
 
 export const UNSTORED: Meta = { version: 0, createdAt: '', updatedAt: '' }
@@ -83,6 +94,29 @@ export function aTask(id: string, serviceId: string, over: Partial<Task> = {}): 
     jobIteration: undefined,
     startAfter: '',
     ...over,
+  }
+}
+
+export function aRelease(stack: string, number: number, fields: Partial<Release> = {}): Release {
+  return {
+    kind: 'release',
+    id: `${stack}${number}`,
+    meta: UNSTORED,
+    stack,
+    number,
+    cause: 'deploy',
+    user: 'ci',
+    message: '',
+    revisionIds: [],
+    steps: [],
+    state: 'live',
+    reason: '',
+    endedAt: UNSTORED.updatedAt,
+    baseIndex: 0,
+    rollsBackOnFailure: false,
+    isDetached: false,
+    timeoutMs: 0,
+    ...fields,
   }
 }
 

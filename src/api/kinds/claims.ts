@@ -2,7 +2,7 @@
 // claims always matches its objects.
 
 import { holdsAddresses, ingressPorts, occupiesNode, portKey } from '../object-facts.ts'
-import type { Network, Node, Service, Task, Volume } from '../objects.ts'
+import type { Network, Node, Release, Service, Task, Volume } from '../objects.ts'
 import type { PortConfig } from '../spec.ts'
 
 export type ClaimCode =
@@ -109,4 +109,9 @@ export function clusterClaims(): readonly Claim[] {
 
 export function volumeClaims({ nodeId, spec }: Volume): readonly Claim[] {
   return [{ key: volumeKey(nodeId, spec.Name), code: 'NAME_CONFLICT', what: `volume name '${spec.Name}'` }]
+}
+
+/** Two releases that were made from the same history cannot both be stored. */
+export function releaseClaims({ stack, number }: Release): readonly Claim[] {
+  return [{ key: `release/${number}/${stack}`, code: 'NAME_CONFLICT', what: `release ${number} of stack '${stack}'` }]
 }

@@ -2,12 +2,14 @@
 // matches its objects.
 
 import type { Service, Task, Volume } from '../objects.ts'
+import { STACK_LABEL } from '../stack-plan.ts'
 import { KEPT_LABEL } from '../volumes/labels.ts'
 
-/** the index groups of a service, one for each secret, config, network and mount that it uses, and for its role in HTTP */
+/** the index groups of a service, one for each secret, config, network and mount that it uses, for its role in HTTP and its stack */
 export function serviceGroups(service: Service): readonly string[] {
   const container = service.spec.TaskTemplate?.ContainerSpec
   const networks = [...(service.spec.TaskTemplate?.Networks ?? []), ...(service.spec.Networks ?? [])]
+  const stack = service.spec.Labels?.[STACK_LABEL]
   const keys = [
     ...(container?.Secrets ?? []).map((reference) => `secret/${reference.SecretID ?? ''}`),
     ...(container?.Configs ?? []).map((reference) => `config/${reference.ConfigID ?? ''}`),
@@ -15,6 +17,7 @@ export function serviceGroups(service: Service): readonly string[] {
     ...(service.endpoint?.virtualIps ?? []).map((ip) => `network/${ip.networkId}`),
     ...(container?.Mounts ?? []).flatMap(({ Source }) => (Source ? [`mount/${Source}`] : [])),
     ...(service.httpRole ? [`http/${service.httpRole}`] : []),
+    ...(stack ? [`stack/${stack}`] : []),
   ]
   return [...new Set(keys)]
 }

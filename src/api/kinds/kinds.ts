@@ -9,6 +9,7 @@ import {
   nameClaim,
   networkClaims,
   nodeClaims,
+  releaseClaims,
   serviceClaims,
   taskClaims,
   volumeClaims,
@@ -143,6 +144,22 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     events: 'none',
     isLog: true,
     backup: { file: 'audit.jsonl', place: 12, field: 'json', isText: true },
+  },
+  release: {
+    level: LEVELS.releases,
+    format: 4,
+    groups: ({ stack }) => [stack],
+    claims: releaseClaims,
+    events: 'none',
+    backup: { file: 'releases.jsonl', place: 14, field: 'steps' },
+  },
+  revision: {
+    level: LEVELS.releases,
+    format: 4,
+    groups: ({ stack }) => [stack],
+    claims: none,
+    events: 'none',
+    backup: { file: 'revisions.jsonl', place: 13, field: 'spec' },
   },
 }
 

@@ -1,10 +1,10 @@
 // Explains why services would not run an image that was pushed to the nodes: a registry has another one with its tag, or a service is
 // pinned to another digest.
 
+import type { ServiceJson } from '../../api/docker-json.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { sleep } from '../../lib/clock.ts'
-import type { ServiceJson } from '../docker/api-types.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { displayImage, parseReference, withDefaultTag } from '../docker/reference.ts'
 import { registryAuth } from '../docker/registry-auth.ts'

@@ -1,10 +1,10 @@
 // `swarmctl info` shows the daemon's machine and the swarm in the layout of `docker info`.
 
+import type { InfoJson } from '../../api/docker-json.ts'
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import { GoStruct, type Value } from '../../lib/go-text/template/value.ts'
 import { bytesSize, humanDuration } from '../../lib/go-text/units.ts'
 import { VERSION } from '../../lib/version.ts'
-import type { InfoJson } from '../docker/api-types.ts'
 import { ownCommands } from '../docker/client.ts'
 import { ConnectionError } from '../docker/connection-error.ts'
 import { CliError } from '../line/cli-error.ts'

@@ -1,11 +1,11 @@
 // The commands of `swarmctl network`.
 
+import type { NetworkJson } from '../../api/docker-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { parseCsvRecord } from '../../lib/go-text/csv.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printTime } from '../../lib/go-text/template/value.ts'
-import type { NetworkJson } from '../docker/api-types.ts'
 import { compareVersions, DaemonError } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'

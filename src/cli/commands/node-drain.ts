@@ -2,9 +2,9 @@
 
 import { type DrainJson, type HoldJson, holdsProgress, holdsText, lastingHolds } from '../../api/retirement.ts'
 import { sleep } from '../../lib/clock.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import { DaemonError } from '../docker/client.ts'
 import { PatientReader } from '../docker/patient-reader.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../docker/standstill.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 import { PROGRAM } from '../line/program.ts'

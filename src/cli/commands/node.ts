@@ -1,12 +1,12 @@
 // The commands of `swarmctl node`.
 
 import { spaceLeftText } from '../../api/disk-pressure.ts'
+import type { InfoJson, NodeJson, TaskJson } from '../../api/docker-json.ts'
 import type { NodeSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printValue } from '../../lib/go-text/template/value.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
-import type { InfoJson, NodeJson, TaskJson } from '../docker/api-types.ts'
 import { NameResolver } from '../docker/names.ts'
 import { reference } from '../docker/node-names.ts'
 import { CliError } from '../line/cli-error.ts'

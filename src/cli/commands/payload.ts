@@ -1,12 +1,12 @@
 // The commands that `swarmctl secret` and `swarmctl config` have in common.
 
+import type { SecretJson } from '../../api/docker-json.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { GoStruct } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { readFileStart, readStreamStart } from '../../lib/read-file.ts'
-import type { SecretJson } from '../docker/api-types.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import {

@@ -1,10 +1,10 @@
 // What `swarmctl user` and `swarmctl context` have in common.
 
+import type { NodeJson } from '../../api/docker-json.ts'
 import type { AccessState, RightsJson } from '../../api/people/user-json.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
-import type { NodeJson } from '../docker/api-types.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 

@@ -3,8 +3,8 @@
 
 import { type HoldJson, holdsProgress, holdsText } from '../../api/retirement.ts'
 import { sleep } from '../../lib/clock.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { ApiClient } from '../docker/client.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../docker/standstill.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 

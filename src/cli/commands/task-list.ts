@@ -1,11 +1,11 @@
 // The table of tasks for `service ps`, `node ps` and `stack ps`.
 
+import type { TaskJson } from '../../api/docker-json.ts'
 import { publishedTexts } from '../../api/publish-addresses.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
-import type { TaskJson } from '../docker/api-types.ts'
 import type { NameResolver } from '../docker/names.ts'
 import { displayImage } from '../docker/reference.ts'
 import type { Context } from '../line/command.ts'

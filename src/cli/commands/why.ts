@@ -1,13 +1,13 @@
 // `swarmctl why` explains the state of a task, a service or a node: the managers' latest decision, what they wait for,
 // and the history.
 
+import type { ServiceJson } from '../../api/docker-json.ts'
 import type { WhyEventJson, WhyJson, WhyPlacementJson } from '../../api/why.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import { GoStruct, type Value } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { suggestionList, suggestions } from '../../lib/suggest.ts'
-import type { ServiceJson } from '../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../docker/client.ts'
 import { nodeNames, reference } from '../docker/node-names.ts'
 import { CliError } from '../line/cli-error.ts'

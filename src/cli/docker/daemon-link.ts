@@ -5,12 +5,12 @@ import { request as requestWithTls } from 'node:https'
 import { type Duplex, Readable } from 'node:stream'
 import type { Clock } from '../../lib/clock.ts'
 import { writeExactJson } from '../../lib/exact-json.ts'
+import { limitText, STANDSTILL_MS } from '../../lib/standstill.ts'
 import type { Filters } from '../line/flags.ts'
 import type { Address } from './address.ts'
 import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'
 import { type RequestTarget, requestTarget } from './dial.ts'
 import { Pulse, SILENCE_MS } from './pulse.ts'
-import { limitText, STANDSTILL_MS } from './standstill.ts'
 
 export interface RequestOptions {
   readonly query?: Readonly<Record<string, string | boolean | undefined>>

@@ -1,8 +1,8 @@
 // Tries the managers of a context in order, without waiting for one whose packets vanish (as RFC 8305 tries addresses).
 
 import { type Clock, sleep } from '../../lib/clock.ts'
+import { limitText } from '../../lib/standstill.ts'
 import { ConnectionError } from './connection-error.ts'
-import { limitText } from './standstill.ts'
 
 /** How long a manager is tried alone. */
 const HEAD_START_MS = 300

@@ -1,7 +1,7 @@
 // How users refer to nodes on the command line.
 
+import type { InfoJson, NodeJson } from '../../api/docker-json.ts'
 import { CliError } from '../line/cli-error.ts'
-import type { InfoJson, NodeJson } from './api-types.ts'
 import type { ApiClient } from './client.ts'
 
 /** Replaces `self` by the id of the node that the daemon runs on; returns any other reference unchanged. */

@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NetworkJson, SecretJson, ServiceJson } from '../docker/api-types.ts'
+import type { NetworkJson, SecretJson, ServiceJson } from '../../api/docker-json.ts'
 import { nodeNames } from '../docker/node-names.ts'
 import { CliError } from './cli-error.ts'
 import type { Command, Context } from './command.ts'

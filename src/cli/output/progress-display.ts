@@ -2,20 +2,9 @@
 // change. Lines are cut to the width of the terminal, because a wrapped line could not be overwritten. A line that has
 // scrolled off the screen is written again at the bottom.
 
+import type { ProgressLine } from '../../api/convergence/progress.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { displayWidth, ellipsis } from './table.ts'
-
-export interface ProgressLine {
-  readonly id: string
-  readonly action: string
-  readonly current?: number
-  readonly total?: number
-  /** The unit of `current` and `total`; undefined: bytes. */
-  readonly units?: string
-  readonly hideCounts?: boolean
-  /** true: a pipe gets this line too. Other lines with a progress bar are only shown on a terminal. */
-  readonly summary?: boolean
-}
 
 export interface ProgressOutput {
   write(text: string): unknown

@@ -54,6 +54,8 @@ const ENCODERS: {
   user: undefined,
   stack: undefined,
   audit: undefined,
+  release: undefined,
+  revision: undefined,
 }
 
 /** The compressed archive. bundle.json lists the parts that could not be collected. */

@@ -51,6 +51,8 @@ export function nameOf(object: ObjectsByKind[Findable]): string {
     case 'user':
     case 'stack':
       return object.name
+    case 'release':
+      return `${object.stack} ${object.number}`
     case 'task':
       return taskName(object)
     case 'node':
@@ -60,6 +62,7 @@ export function nameOf(object: ObjectsByKind[Findable]): string {
     case 'secret':
     case 'config':
     case 'volume':
+    case 'revision':
       return object.spec.Name ?? ''
   }
 }

@@ -75,6 +75,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
           JobStatus: {
             JobIteration: version(stored.jobStatus.iteration),
             LastExecution: stored.jobStatus.lastExecution,
+            ...(stored.jobStatus.isIdle && { Idle: true }),
           },
         }),
   }

@@ -2,7 +2,7 @@
 
 import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Service } from '../../api/objects.ts'
-import { ADMIN } from '../../api/people/rights.ts'
+import { ADMIN, type Rights } from '../../api/people/rights.ts'
 import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import type { ServiceMode, ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -19,7 +19,7 @@ import { withHiddenValues } from '../people/hidden-values.ts'
 import { plainVolumes } from '../people/plain-volumes.ts'
 import { veiled, wholeView } from '../people/scoped-view.ts'
 import { withStoredOrder } from '../people/update-of.ts'
-import type { StoreView } from '../store/types.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
 import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
@@ -37,7 +37,7 @@ function isJob(mode: ServiceMode | undefined): boolean {
 }
 
 /** Checks the spec of a new or updated service, and returns it in the form in which it is stored. */
-function accepted(view: StoreView, spec: ServiceSpec, name: string, current?: Service): ServiceSpec {
+export function acceptedSpec(view: StoreView, spec: ServiceSpec, name: string, current?: Service): ServiceSpec {
   validateServiceRequest(spec)
   const stored = withNetworkIds(view, storedServiceSpec(spec, name))
   validateServiceSize(stored, current?.spec)
@@ -47,6 +47,66 @@ function accepted(view: StoreView, spec: ServiceSpec, name: string, current?: Se
   requireServiceLabelLevels(view, stored, current?.spec)
   checkAddressLabels(view, stored, current)
   return stored
+}
+
+/** When a service is written, and by whose rights. */
+export interface Writer {
+  readonly wallMs: number
+  readonly rights: Rights
+}
+
+/** @param spec from `acceptedSpec` */
+export function newService({ wallMs, rights }: Writer, id: string, spec: ServiceSpec, registryAuth: string): Service {
+  const now = formatTime(wallMs)
+  return {
+    kind: 'service',
+    id,
+    meta: { version: 0, createdAt: now, updatedAt: now },
+    spec,
+    specVersion: 0,
+    previousSpec: undefined,
+    previousSpecVersion: undefined,
+    endpoint: undefined,
+    updateStatus: undefined,
+    jobStatus: isJob(spec.Mode) ? { iteration: 0, lastExecution: now } : undefined,
+    updateProgress: undefined,
+    registryAuth: paddedLogin(registryAuth),
+    previousRegistryAuth: '',
+    ...plainVolumes(rights, spec, undefined),
+  }
+}
+
+/** @throws {CodedError} if the service needs what is missing or taken */
+export function creationOf(view: StoreView, service: Service): Transaction {
+  const { spec } = service
+  const checks = referenceChecks(view, spec)
+  checkPorts(view, spec)
+  checkIngress(view, spec)
+  if (view.byName('service', spec.Name ?? ''))
+    throw managerRefusal(
+      'ALREADY_EXISTS',
+      `name conflicts with an existing object: service ${spec.Name} already exists`,
+    )
+  return [...checks, { kind: 'create', object: withRoutesChecked(view, service) }]
+}
+
+/** @throws {CodedError} if `next` needs what is missing or taken */
+export function replacementOf(view: StoreView, current: Service, next: Service): Transaction {
+  checkPorts(view, next.spec, current.id)
+  checkIngress(view, next.spec)
+  // What an admin has given the service may be hidden from the caller, who can still keep it.
+  const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
+    specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
+  return [
+    ...referenceChecks(viewOf(mountedFiles), next.spec),
+    { kind: 'update', object: withRoutesChecked(viewOf(routeLabels), next), expectedVersion: current.meta.version },
+  ]
+}
+
+/** @throws {CodedError} UNIMPLEMENTED */
+export function requireSameMode(current: Service, spec: ServiceSpec): void {
+  if (modeName(spec.Mode) !== modeName(current.spec.Mode))
+    throw managerRefusal('UNIMPLEMENTED', 'service mode change is not allowed')
 }
 
 /**
@@ -61,42 +121,12 @@ export async function createService(
   const { random, clock, objectId: id, rights = ADMIN } = context
   await proposeCurrent(context, (view) => {
     if (view.get('service', id) !== undefined) return undefined
-    const isTaken = (name: string) => view.byName('service', name) !== undefined
-    const name = spec.Name ?? randomName(random, isTaken)
-    const stored = accepted(view, withHiddenValues(spec, undefined, rights), name)
-    const checks = referenceChecks(view, stored)
-    checkPorts(view, stored)
-    checkIngress(view, stored)
-    if (isTaken(name)) {
-      throw managerRefusal('ALREADY_EXISTS', `name conflicts with an existing object: service ${name} already exists`)
-    }
-    const now = formatTime(clock.wallMs())
-    const service: Service = {
-      kind: 'service',
-      id,
-      meta: { version: 0, createdAt: now, updatedAt: now },
-      spec: stored,
-      specVersion: 0,
-      previousSpec: undefined,
-      previousSpecVersion: undefined,
-      endpoint: undefined,
-      updateStatus: undefined,
-      jobStatus: isJob(stored.Mode) ? { iteration: 0, lastExecution: now } : undefined,
-      updateProgress: undefined,
-      registryAuth: paddedLogin(registryAuth),
-      previousRegistryAuth: '',
-      ...plainVolumes(rights, stored, undefined),
-    }
-    return [...checks, { kind: 'create', object: withRoutesChecked(view, service) }]
+    const name = spec.Name ?? randomName(random, (one) => view.byName('service', one) !== undefined)
+    const stored = acceptedSpec(view, withHiddenValues(spec, undefined, rights), name)
+    return creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
   })
   const { view } = context
-  return {
-    id,
-    warnings: [
-      ...new Set([...serviceWarnings(spec), ...shownRouteWarnings(view, spec)]),
-      ...certificateWarnings(view, id),
-    ],
-  }
+  return { id, warnings: [...specWarnings(view, spec), ...certificateWarnings(view, id)] }
 }
 
 export interface ServiceUpdate {
@@ -123,12 +153,10 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     const current = find(view, 'service', request.service)
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
-    const posted = accepted(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
+    const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
     // For an admin, the new order counts as it does in Docker.
     const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
-    if (modeName(spec.Mode) !== modeName(current.spec.Mode)) {
-      throw managerRefusal('UNIMPLEMENTED', 'service mode change is not allowed')
-    }
+    requireSameMode(current, spec)
     if (spec.Name !== current.spec.Name) {
       throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     }
@@ -136,22 +164,16 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     // is outdated only if the spec has changed after it.
     if (request.version < current.specVersion || request.version > current.meta.version) throw outOfSequence()
     const rollback = request.rollback === 'previous'
-    const next = rollback ? rolledBack(context, view, current) : updated(context, current, spec, request)
+    const writer = { wallMs: context.clock.wallMs(), rights }
+    const next = rollback ? rolledBack(writer, view, current) : updatedService(writer, current, spec, request)
     if (rollback) checkContainerOptions(view, next.spec)
-    checkPorts(view, next.spec, current.id)
-    checkIngress(view, next.spec)
+    const transaction = replacementOf(view, current, next)
     id = current.id
     warnings = [
-      ...new Set([...serviceWarnings(next.spec, current.spec), ...shownRouteWarnings(view, next.spec)]),
-      ...loginWarnings(context, request, current, next),
+      ...specWarnings(view, next.spec, current.spec),
+      ...loginWarnings(rights, request.registryAuth, current, next),
     ]
-    // What an admin has given the service may be hidden from the caller, who can still keep it.
-    const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
-      specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
-    return [
-      ...referenceChecks(viewOf(mountedFiles), next.spec),
-      { kind: 'update', object: withRoutesChecked(viewOf(routeLabels), next), expectedVersion: current.meta.version },
-    ]
+    return transaction
   })
   return [...warnings, ...certificateWarnings(context.view, id)]
 }
@@ -167,20 +189,20 @@ function routeLabels({ Labels = {} }: ServiceSpec): unknown {
     .sort(([a], [b]) => compareText(a, b))
 }
 
-/** A route may use the middleware of a hidden service. */
-function shownRouteWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
-  return routeWarnings(wholeView(view), spec).map((text) => veiled(view, text))
+export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
+  // A route may use the middleware of a hidden service.
+  const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => veiled(view, text))
+  return [...new Set([...serviceWarnings(spec, before), ...ofRoutes])]
 }
 
-function loginWarnings(
-  context: ControlContext,
-  request: ServiceUpdate,
+export function loginWarnings(
+  rights: Rights,
+  registryAuth: string,
   current: Service,
   next: Service,
 ): readonly string[] {
-  const { registryAuth } = request
   if (
-    !mayKeepLogin(context, current.spec, next.spec) &&
+    !mayKeepLogin(rights, current.spec, next.spec) &&
     hasCredentials(current.registryAuth) &&
     !hasCredentials(next.registryAuth)
   )
@@ -194,7 +216,7 @@ function loginWarnings(
 }
 
 /** A stored login may be somebody else's. With another image, a deployer could send it to his own registry, or pull what it opens. */
-function mayKeepLogin({ rights = ADMIN }: ControlContext, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
+function mayKeepLogin(rights: Rights, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
   const [was, is] = [before, next].map((spec) => repositoryOfImage(spec?.TaskTemplate?.ContainerSpec?.Image ?? ''))
   return rights.role === 'admin' || was === is
 }
@@ -203,12 +225,18 @@ function modeName(mode: ServiceMode | undefined): string {
   return Object.keys(mode ?? {})[0] ?? 'Replicated'
 }
 
-function nextJob(context: ControlContext, current: Service): Service['jobStatus'] {
+function nextJob({ wallMs }: Writer, current: Service): Service['jobStatus'] {
   if (current.jobStatus === undefined) return undefined
-  return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(context.clock.wallMs()) }
+  return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
 }
 
-function updated(context: ControlContext, current: Service, spec: ServiceSpec, request: ServiceUpdate): Service {
+/** @param spec from `acceptedSpec` */
+export function updatedService(
+  writer: Writer,
+  current: Service,
+  spec: ServiceSpec,
+  request: Pick<ServiceUpdate, 'registryAuth' | 'registryAuthFrom'>,
+): Service {
   if (request.registryAuthFrom === 'previous-spec' && current.previousSpec === undefined) {
     throw refusal('service does not have a previous spec')
   }
@@ -216,7 +244,7 @@ function updated(context: ControlContext, current: Service, spec: ServiceSpec, r
     request.registryAuthFrom === 'previous-spec'
       ? [current.previousRegistryAuth, current.previousSpec]
       : [current.registryAuth, current.spec]
-  const mayKeep = [current.spec, keptFor].every((one) => mayKeepLogin(context, one, spec))
+  const mayKeep = [current.spec, keptFor].every((one) => mayKeepLogin(writer.rights, one, spec))
   return {
     ...current,
     spec,
@@ -225,14 +253,14 @@ function updated(context: ControlContext, current: Service, spec: ServiceSpec, r
     previousSpecVersion: current.specVersion,
     updateStatus: undefined,
     updateProgress: undefined,
-    jobStatus: nextJob(context, current),
+    jobStatus: nextJob(writer, current),
     registryAuth: mayKeep ? nextLogin(current, spec, request.registryAuth || kept) : paddedLogin(request.registryAuth),
     previousRegistryAuth: current.registryAuth,
-    ...plainVolumes(context.rights ?? ADMIN, spec, current),
+    ...plainVolumes(writer.rights, spec, current),
   }
 }
 
-function rolledBack(context: ControlContext, view: StoreView, current: Service): Service {
+function rolledBack(writer: Writer, view: StoreView, current: Service): Service {
   if (current.previousSpec === undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `service ${current.id} does not have a previous spec`)
   }
@@ -244,11 +272,11 @@ function rolledBack(context: ControlContext, view: StoreView, current: Service):
     previousSpecVersion: current.specVersion,
     updateStatus: {
       State: 'rollback_started',
-      StartedAt: formatTime(context.clock.wallMs()),
+      StartedAt: formatTime(writer.wallMs),
       Message: 'manually requested rollback',
     },
     updateProgress: undefined,
-    jobStatus: nextJob(context, current),
+    jobStatus: nextJob(writer, current),
     registryAuth: loginAfterRollback(current, current.previousSpec, view.tasksOfService(current.id)),
     previousRegistryAuth: current.registryAuth,
   }

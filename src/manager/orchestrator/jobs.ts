@@ -3,6 +3,7 @@
 // including nodes that join later. A new iteration of a job runs all tasks again.
 
 import type { Node, Task } from '../../api/objects.ts'
+import { compareTaskStates } from '../../api/spec.ts'
 import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -18,6 +19,14 @@ function currentTasks(plan: ServicePlan, tasks: readonly Task[]): readonly Task[
     else plan.add(...plan.stop(task, 'remove'))
   }
   return current
+}
+
+/** A task that runs may finish, because it may be a migration. No other one starts. */
+export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): void {
+  for (const task of currentTasks(plan, tasks).filter(isLive)) {
+    const mayFinish = compareTaskStates(task.status.state, 'starting') >= 0 && !isInvalidNode(plan.node(task.nodeId))
+    if (!mayFinish && task.status.state !== 'complete') plan.add(...plan.stop(task, 'shutdown'))
+  }
 }
 
 export function reconcileReplicatedJob(plan: ServicePlan, tasks: readonly Task[]): void {

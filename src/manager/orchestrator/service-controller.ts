@@ -9,7 +9,7 @@ import { serviceProblem } from '../loop/service-problem.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { reconcileGlobal } from './global.ts'
-import { reconcileGlobalJob, reconcileReplicatedJob } from './jobs.ts'
+import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob } from './jobs.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import { isGlobal, serviceKind } from './service-settings.ts'
@@ -59,6 +59,10 @@ export class ServiceController implements Controller {
     const tasks = view.tasksOfService(serviceId)
     if (!service) return removeTasks(tasks, context.nowMs)
     const plan = new ServicePlan(view, service, context)
+    if (service.jobStatus?.isIdle) {
+      reconcileIdleJob(plan, tasks)
+      return plan.decision()
+    }
     switch (serviceKind(service.spec)) {
       case 'replicated':
         reconcileReplicated(plan, tasks)

@@ -37,6 +37,8 @@ const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], right
   user: unreadable,
   stack: (stored) => stored,
   audit: unreadable,
+  release: ({ asker: _asker, ...shown }) => shown,
+  revision: (stored, rights) => ({ ...stored, spec: shownSpec(stored.spec, rights), registryAuth: '' }),
 }
 
 const COPIES = { with: new WeakMap<StoreObject, StoreObject>(), without: new WeakMap<StoreObject, StoreObject>() }

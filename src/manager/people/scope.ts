@@ -28,6 +28,8 @@ const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
   user: () => false,
   stack: ({ name }, rights) => sees(rights, name),
   audit: () => false,
+  release: ({ stack }, rights) => sees(rights, stack),
+  revision: ({ stack }, rights) => sees(rights, stack),
 }
 
 /** @param view of the whole store */

@@ -7,6 +7,8 @@ import type {
   Node,
   ObjectKind,
   ObjectsByKind,
+  Release,
+  Revision,
   Service,
   StoreObject,
   Task,
@@ -152,6 +154,18 @@ class ScopedView implements StoreView {
 
   nodesNamed(hostname: string): readonly Node[] {
     return this.#all(this.whole.nodesNamed(hostname))
+  }
+
+  servicesOfStack(stack: string): readonly Service[] {
+    return this.#all(this.whole.servicesOfStack(stack))
+  }
+
+  releasesOf(stack: string): readonly Release[] {
+    return this.#all(this.whole.releasesOf(stack))
+  }
+
+  revisionsOf(stack: string): readonly Revision[] {
+    return this.#all(this.whole.revisionsOf(stack))
   }
 
   servicesMounting(source: string): readonly Service[] {

@@ -100,6 +100,18 @@ export class Store implements StoreView {
     return this.#state.groups.node.get(hostname)
   }
 
+  servicesOfStack(stack: string): readonly ObjectsByKind['service'][] {
+    return this.#state.groups.service.get(`stack/${stack}`)
+  }
+
+  releasesOf(stack: string): readonly ObjectsByKind['release'][] {
+    return this.#state.groups.release.get(stack).toSorted((a, b) => a.number - b.number)
+  }
+
+  revisionsOf(stack: string): readonly ObjectsByKind['revision'][] {
+    return this.#state.groups.revision.get(stack)
+  }
+
   servicesMounting(source: string): readonly ObjectsByKind['service'][] {
     return this.#state.groups.service.get(`mount/${source}`)
   }

@@ -100,6 +100,10 @@ export interface StoreView {
   nodesNamed(hostname: string): readonly ObjectsByKind['node'][]
   /** services with a mount of this source, before templates are expanded */
   servicesMounting(source: string): readonly ObjectsByKind['service'][]
+  servicesOfStack(stack: string): readonly ObjectsByKind['service'][]
+  /** sorted by number */
+  releasesOf(stack: string): readonly ObjectsByKind['release'][]
+  revisionsOf(stack: string): readonly ObjectsByKind['revision'][]
   /** tasks with an attachment to the network, including tasks that have ended */
   tasksUsingNetwork(networkId: string): readonly ObjectsByKind['task'][]
   ingressNetwork(): ObjectsByKind['network'] | undefined

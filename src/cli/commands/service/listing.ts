@@ -1,10 +1,10 @@
 // The tables of `service ls` and `service ps`.
 
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { displayImage } from '../../docker/reference.ts'

@@ -1,9 +1,10 @@
 // `swarmctl service logs` prints the log lines of all tasks of a service, each with its task and node.
 
+import { newestFirst } from '../../../api/convergence/slot-state.ts'
+import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { parseTime } from '../../../lib/clock.ts'
 import { cut, parseInt64 } from '../../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../../lib/go-text/units.ts'
-import type { ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { DaemonError } from '../../docker/client.ts'
 import { NameResolver } from '../../docker/names.ts'
@@ -13,7 +14,6 @@ import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { frames, STDERR } from '../../output/frames.ts'
 import { orUndefined } from '../stack/stack-objects.ts'
-import { newestFirst } from './slot-state.ts'
 
 export async function logs(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   const client = await context.client()

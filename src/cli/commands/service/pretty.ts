@@ -1,5 +1,6 @@
 // The page of `service inspect --pretty`, with the same lines as docker's.
 
+import type { ServiceJson } from '../../../api/docker-json.ts'
 import { addressesOfOpenPort, publishedTexts } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec, UpdateConfig } from '../../../api/spec.ts'
 import { parseTime } from '../../../lib/clock.ts'
@@ -7,7 +8,6 @@ import { compareText } from '../../../lib/compare-text.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { printFloat } from '../../../lib/go-text/template/value.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
-import type { ServiceJson } from '../../docker/api-types.ts'
 import { sortedPairs } from '../../output/pretty.ts'
 
 /** `networkNames` maps network ids to names. Networks that are not in this map are not shown. */

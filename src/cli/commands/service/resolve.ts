@@ -1,7 +1,7 @@
 // Looks up the ids of the networks, secrets and configs that the user names in flags, because specs contain ids.
 
+import type { NetworkJson, SecretJson } from '../../../api/docker-json.ts'
 import type { ConfigReference, Privileges, SecretReference } from '../../../api/spec.ts'
-import type { NetworkJson, SecretJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Filters, Flags } from '../../line/flags.ts'

@@ -1,14 +1,14 @@
 // Waits until a service has converged and its tasks have stayed up for the monitor period (--update-monitor). The
 // commands `service create`, `update`, `scale` and `rollback` wait unless the user gives --detach.
 
+import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { sleep } from '../../../lib/clock.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { ServiceWatch, type WatchOptions } from './service-watch.ts'
 
 const POLL_MS = 200
 

@@ -1,10 +1,10 @@
 // Carries out the steps of a plan in order and prints each step with Docker's text.
 
+import type { SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
 import { type PlannedAction, payloadLabels, type StackPlan, withKept, withReferences } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
-import type { SecretJson, ServiceJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { ConnectionError } from '../../docker/connection-error.ts'
 import { CliError } from '../../line/cli-error.ts'

@@ -4,11 +4,11 @@
 // 2. Create or update networks, secrets, configs and services.
 // 3. When the services have converged, remove unused networks, secrets and configs.
 
+import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
 import type { StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
-import type { InfoJson, NetworkJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'

@@ -2,13 +2,13 @@
 // secrets and configs.
 
 import { createHash } from 'node:crypto'
+import type { ServiceJson } from '../../../api/docker-json.ts'
 import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
 import { didYouMean } from '../../../lib/suggest.ts'
 import { convertConfigs, convertNetworks, convertSecrets, type StackNetworks } from '../../compose/convert-objects.ts'
 import { convertService } from '../../compose/convert-service.ts'
 import type { ComposeModel } from '../../compose/model.ts'
-import type { ServiceJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'

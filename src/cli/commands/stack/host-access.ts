@@ -3,11 +3,11 @@
 
 import { allowsHostAccess } from '../../../api/cluster-settings.ts'
 import { powerfulLabel } from '../../../api/container-labels.ts'
+import type { ServiceJson } from '../../../api/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import type { Labels, SwarmSpec } from '../../../api/spec.ts'
 import type { WantedService } from '../../../api/stack-plan.ts'
-import type { ServiceJson } from '../../docker/api-types.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 

@@ -1,8 +1,8 @@
 // The tables of `stack ls`, `stack ps` and `stack services`.
 
+import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
-import type { ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'

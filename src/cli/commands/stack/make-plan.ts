@@ -2,8 +2,8 @@
 // Engine cannot make plans. In this case swarmctl reads the cluster's objects and makes the plan itself, with the same
 // code.
 
+import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, type CurrentPayload, planStack, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
-import type { NetworkJson, SecretJson, ServiceJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { orUndefined, plannedFilters, stackConfigs, stackNetworks, stackSecrets } from './stack-objects.ts'

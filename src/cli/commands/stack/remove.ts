@@ -1,14 +1,14 @@
 // `stack rm` removes services, secrets, configs and networks. Without --detach it waits until all tasks have ended, so
 // that the same stack can be deployed again at once.
 
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { drainTimeMs } from '../../../api/service-labels.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
+import { Standstill, standstillText } from '../../../lib/standstill.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import { restrictedRole } from '../../docker/restricted-role.ts'
-import { Standstill, standstillText } from '../../docker/standstill.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'

@@ -1,10 +1,10 @@
 // `swarmctl stack restore` creates the missing objects of a stack from a backup of the cluster. Existing objects stay
 // unchanged.
 
+import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import type { ObjectsByKind } from '../../../api/objects.ts'
 import type { NetworkSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import type { NetworkJson, SecretJson, ServiceJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'

@@ -1,8 +1,8 @@
 // Finds the objects of a stack by its label.
 
+import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, STACK_LABEL } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
-import type { NetworkJson, SecretJson, ServiceJson } from '../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Filters } from '../../line/flags.ts'

@@ -1,19 +1,25 @@
 // Waits until all services of a deployment have converged and their tasks have stayed up for the monitor period
 // (--update-monitor). The display has one line for each service, and the final error names the services that failed.
 
+import {
+  dependenciesIn,
+  type Look,
+  type Reading,
+  ServiceWatch,
+  type Stage,
+} from '../../../api/convergence/service-watch.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { groupBy } from '../../../lib/group-by.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
-import { dependenciesIn, type Look, type Reading, ServiceWatch, type Stage } from '../service/service-watch.ts'
 import { plannedFilters } from './stack-objects.ts'
 
 const POLL_MS = 200

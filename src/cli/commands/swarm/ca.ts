@@ -1,12 +1,12 @@
 // `swarmctl swarm ca` shows the root certificate, or replaces it and waits until every node has the new one.
 
 import { createHash } from 'node:crypto'
+import type { NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import type { AccessJson } from '../../../api/remote-access.ts'
 import { sleep } from '../../../lib/clock.ts'
-import type { NodeJson, SwarmJson } from '../../docker/api-types.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../../lib/standstill.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../docker/standstill.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
 import { type Flags, switchType } from '../../line/flags.ts'

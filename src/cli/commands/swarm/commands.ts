@@ -1,6 +1,6 @@
 // The commands of `swarmctl swarm`.
 
-import type { InfoJson, NodeJson, SwarmJson } from '../../docker/api-types.ts'
+import type { InfoJson, NodeJson, SwarmJson } from '../../../api/docker-json.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'

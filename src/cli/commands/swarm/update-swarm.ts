@@ -1,6 +1,6 @@
 // Changes the cluster's spec.
 
-import type { SwarmJson } from '../../docker/api-types.ts'
+import type { SwarmJson } from '../../../api/docker-json.ts'
 import type { ApiClient } from '../../docker/client.ts'
 
 /** `rotate` says which tokens or keys to replace: rotateWorkerToken, rotateManagerToken, rotateManagerUnlockKey. */

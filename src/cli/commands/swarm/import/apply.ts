@@ -1,10 +1,10 @@
 // `swarm import --apply` creates the objects of an import file in a cluster, in the order of their dependencies. It
 // first compares the file with the existing objects, so that a repeated import creates no duplicates.
 
+import type { InfoJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../../../../api/docker-json.ts'
 import { ANY_STACK, type PlannedAction, type StackPlan } from '../../../../api/stack-plan.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { cut, ValueError } from '../../../../lib/go-text/strconv.ts'
-import type { InfoJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../../../docker/api-types.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Context } from '../../../line/command.ts'

@@ -1,9 +1,9 @@
 // `swarmctl swarm import` moves a cluster from Docker's Swarm mode to swarmd, and back.
 
+import type { TaskJson } from '../../../../api/docker-json.ts'
 import { writeFileDurably } from '../../../../lib/durable-file.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'
-import type { TaskJson } from '../../../docker/api-types.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Command, Context } from '../../../line/command.ts'
 import { type Flags, parsed, positiveDurationType, quietFlag, switchType, textType } from '../../../line/flags.ts'

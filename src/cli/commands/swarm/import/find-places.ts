@@ -1,10 +1,10 @@
 // Finds the places of a running Swarm. Docker knows only where tasks have run; swarmd also has records of its volumes,
 // which follow the data when no task runs.
 
+import type { NodeJson, ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { parseTime } from '../../../../lib/clock.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../docker/api-types.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { hasVolumePerSlot, hostsOf, isReplicated, localData, type Places, replicasOf } from './places.ts'

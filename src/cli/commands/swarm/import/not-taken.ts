@@ -1,8 +1,8 @@
 // Lists the settings of an import file that the new cluster cannot take over, or that will differ there. Each setting
 // has one line.
 
+import type { NodeJson } from '../../../../api/docker-json.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
-import type { NodeJson } from '../../../docker/api-types.ts'
 import { constraintsOf } from './pin.ts'
 import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
 import { isPlugin } from './wanted.ts'

@@ -1,7 +1,7 @@
 // Names the containers that belong to no service and use a network of the Swarm. They lose that network when their node
 // leaves, and an import does not connect them again.
 
-import type { NodeJson, TaskJson } from '../../../docker/api-types.ts'
+import type { NodeJson, TaskJson } from '../../../../api/docker-json.ts'
 import { type ApiClient, DaemonError } from '../../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../../docker/cluster-view.ts'
 import type { SwarmFile } from './swarm-file.ts'

@@ -1,9 +1,9 @@
 // Reads the contents of secrets. The API never returns them, but containers have them as files. So running containers
 // are tried first. Secrets that no running container has are mounted into a temporary service.
 
+import type { NodeJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { SecretSpec } from '../../../../api/spec.ts'
 import { sleep } from '../../../../lib/clock.ts'
-import type { NodeJson, TaskJson } from '../../../docker/api-types.ts'
 import { type ApiClient, DaemonError } from '../../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../../docker/cluster-view.ts'
 import { CliError } from '../../../line/cli-error.ts'

@@ -1,10 +1,17 @@
 // Reads a running Swarm through its API, without changing it.
 
+import type {
+  InfoJson,
+  NetworkJson,
+  NodeJson,
+  SecretJson,
+  ServiceJson,
+  SwarmJson,
+} from '../../../../api/docker-json.ts'
 import { PROXY_SERVICE } from '../../../../api/http/route.ts'
 import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../api/spec.ts'
 import type { WantedNetwork } from '../../../../api/stack-plan.ts'
 import { groupBy } from '../../../../lib/group-by.ts'
-import type { InfoJson, NetworkJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../../../docker/api-types.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { orUndefined } from '../../stack/stack-objects.ts'

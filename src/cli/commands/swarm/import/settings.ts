@@ -1,10 +1,10 @@
 // Applies the settings of an import file to the swarm and its nodes, such as labels, roles and availability.
 
+import type { NodeJson, SwarmJson } from '../../../../api/docker-json.ts'
 import { withoutNewAccesses } from '../../../../api/remote-access.ts'
 import type { NodeSpec, SwarmSpec } from '../../../../api/spec.ts'
 import { diffSpecs } from '../../../../api/spec-diff.ts'
 import { compareText } from '../../../../lib/compare-text.ts'
-import type { NodeJson, SwarmJson } from '../../../docker/api-types.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import type { Context } from '../../../line/command.ts'
 import type { ShownAction } from '../../stack/plan-text.ts'

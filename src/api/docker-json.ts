@@ -14,7 +14,7 @@ import type {
   TaskState,
   TlsInfo,
   UpdateStatus,
-} from '../../api/spec.ts'
+} from './spec.ts'
 
 interface ObjectJson {
   readonly ID: string
@@ -39,7 +39,12 @@ export interface ServiceJson extends ObjectJson {
   }
   /** Only swarmd sends this field. See ServiceProblem in src/api/objects.ts. */
   readonly Problem?: { readonly Code: string; readonly Message: string; readonly Since?: string }
-  readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly LastExecution?: string }
+  readonly JobStatus?: {
+    readonly JobIteration?: { readonly Index?: number }
+    readonly LastExecution?: string
+    /** Only swarmd sends this field. See JobStatus in src/api/objects.ts. */
+    readonly Idle?: boolean
+  }
 }
 
 export interface TaskJson extends ObjectJson {

@@ -2,9 +2,8 @@
 // place of one replica: if its task ends, a new task takes the same slot. A tracker remembers the line number of each
 // slot between readings, and does no input or output.
 
-import { groupBy } from '../../../lib/group-by.ts'
-import type { ServiceJson, TaskJson } from '../../docker/api-types.ts'
-import type { ProgressLine } from '../../output/progress-display.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import type { ServiceJson, TaskJson } from '../docker-json.ts'
 import { hasEnded, isLive, isThere, newestFirst, runsForGood, type SlotState, slotState } from './slot-state.ts'
 
 /** Docker's order of the task states. Tasks in other states (remove, orphaned) are ignored. */
@@ -29,6 +28,18 @@ const COMPLETE = 10
 const MAX_LINES = 20
 const STATE_WIDTH = 9
 const MAX_ERROR_BYTES = 75
+
+export interface ProgressLine {
+  readonly id: string
+  readonly action: string
+  readonly current?: number
+  readonly total?: number
+  /** The unit of `current` and `total`; undefined: bytes. */
+  readonly units?: string
+  readonly hideCounts?: boolean
+  /** true: a pipe gets this line too. Other lines with a progress bar are only shown on a terminal. */
+  readonly summary?: boolean
+}
 
 export interface Reading {
   readonly service: ServiceJson

@@ -1,18 +1,16 @@
-// Decides how far a service has converged, for all commands that wait for a service. Each call of `look` takes the
+// Decides how far a service has converged, for the leader's releases and all commands that wait for a service. Each call of `look` takes the
 // current state of the service, its tasks and the nodes, and returns a stage. A ServiceWatch remembers earlier
 // readings, does no input or output, and gets the time as an argument.
 
 import { isDeepStrictEqual } from 'node:util'
-import { drainTimeMs } from '../../../api/service-labels.ts'
-import type { ServiceSpec } from '../../../api/spec.ts'
-import { updateWaitReason } from '../../../api/update-wait.ts'
-import { isVolumeWait } from '../../../api/volumes/json.ts'
-import { compareText } from '../../../lib/compare-text.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../docker/api-types.ts'
-import { STANDSTILL_MS, Standstill, standstillText } from '../../docker/standstill.ts'
-import { PROGRAM } from '../../line/program.ts'
-import type { ProgressLine } from '../../output/progress-display.ts'
-import { type ProgressTracker, progressTracker, type Step } from './progress.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../docker-json.ts'
+import { drainTimeMs } from '../service-labels.ts'
+import type { ServiceSpec } from '../spec.ts'
+import { updateWaitReason } from '../update-wait.ts'
+import { isVolumeWait } from '../volumes/json.ts'
+import { type ProgressLine, type ProgressTracker, progressTracker, type Step } from './progress.ts'
 import { FAILURES_TO_GIVE_UP, hasEnded, isLive, monitorNs, newestFirst } from './slot-state.ts'
 
 /**
@@ -87,6 +85,8 @@ export class ServiceWatch {
 
   look(reading: Reading, nowMs: number): Look {
     const { service } = reading
+    if (service.JobStatus?.Idle)
+      return { lines: [], stage: { kind: 'converged', isRolledBack: false }, isRollingBack: false }
     const { State: state, Message: message = '' } = service.UpdateStatus ?? {}
     const isRollingBack = state === 'rollback_started' || state === 'rollback_completed'
     const isNew = ({ ID }: TaskJson): boolean => !this.#before.has(ID)
@@ -103,7 +103,7 @@ export class ServiceWatch {
       // `#trouble` is empty if the rollback ended between two readings. In this case the last error of a task is the
       // reason.
       const why =
-        this.#trouble || this.#problem || `\`${PROGRAM} service ps ${service.Spec.Name ?? service.ID}\` shows why`
+        this.#trouble || this.#problem || `\`swarmctl service ps ${service.Spec.Name ?? service.ID}\` shows why`
       return end(`service update rolled back: ${why}`)
     }
     this.#tracker ??= progressTracker(service)
@@ -138,7 +138,7 @@ export class ServiceWatch {
     return {
       kind: 'failed',
       reason: `${standstillText(limitMs)}${isStarting ? '' : ', and no task is starting'}${why && `: ${why}`}`,
-      next: `The cluster keeps the change: \`${PROGRAM} why ${service.Spec.Name ?? service.ID}\` shows what it waits for`,
+      next: `The cluster keeps the change: \`swarmctl why ${service.Spec.Name ?? service.ID}\` shows what it waits for`,
     }
   }
 
@@ -190,7 +190,7 @@ export class ServiceWatch {
         return {
           kind: 'failed',
           reason: `a task ${slot.how} ${slot.times} times in a row: ${slot.reason}`,
-          next: `The cluster keeps trying: \`${PROGRAM} service ps ${ref}\` shows its tasks`,
+          next: `The cluster keeps trying: \`swarmctl service ps ${ref}\` shows its tasks`,
         }
       }
       // During an update, the wait goes on: the managers now pause, continue or roll back the update.
@@ -199,7 +199,7 @@ export class ServiceWatch {
         return {
           kind: 'failed',
           reason: `a task failed: ${slot.reason}`,
-          next: `Its restart policy does not start it again: \`${PROGRAM} service update --force ${ref}\` does`,
+          next: `Its restart policy does not start it again: \`swarmctl service update --force ${ref}\` does`,
         }
       }
     }
@@ -220,7 +220,7 @@ export class ServiceWatch {
     }
     const when = held || unplaced.startsWith('no suitable node') ? 'a node fits' : 'they can'
     const next = isUpdating
-      ? `The update goes on as soon as ${held ? when : 'its tasks can start'}; \`${PROGRAM} service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
+      ? `The update goes on as soon as ${held ? when : 'its tasks can start'}; \`swarmctl service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
       : `The tasks start as soon as ${when}`
     return { kind: 'failed', reason: unplaced, next }
   }

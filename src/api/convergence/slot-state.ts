@@ -1,9 +1,9 @@
 // Decides the state of one slot from its tasks, for all commands that wait for a service. A slot is the place of one
 // replica: if its task ends, a new task takes the same slot. In a global service, each node counts as a slot.
 
-import type { ServiceSpec } from '../../../api/spec.ts'
-import { parseTime } from '../../../lib/clock.ts'
-import type { TaskJson } from '../../docker/api-types.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { TaskJson } from '../docker-json.ts'
+import type { ServiceSpec } from '../spec.ts'
 
 /** After this many failures in a row a command stops waiting, because the next task would probably fail too. */
 export const FAILURES_TO_GIVE_UP = 3

@@ -1,6 +1,6 @@
 // Ends the wait of a command when nothing changes any more. Waits for known causes end sooner; this one is for all others.
 
-import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { formatDuration } from './go-text/fmt.ts'
 
 /** Longer than the pull of a large image, during which the cluster shows no change. */
 export const STANDSTILL_MS = 30 * 60_000

@@ -1,0 +1,90 @@
+// Requests and answers below /swarmd/stacks/{name}/releases.
+
+import type { ServiceSpec } from '../spec.ts'
+import type { ReleaseCause, ReleaseState, ReleaseStep } from './records.ts'
+
+export interface ReleaseOptions {
+  readonly Message?: string
+  readonly RollbackOnFailure?: boolean
+  /** The client will not wait for the result. */
+  readonly Detach?: boolean
+  /** 0 or absent: no limit */
+  readonly TimeoutMs?: number
+}
+
+export interface ReleasedService {
+  /** as for `POST /services/create`; its networks, secrets and configs must exist */
+  readonly Spec: ServiceSpec
+  /** as the header X-Registry-Auth */
+  readonly RegistryAuth?: string
+  /** If given, the release is refused when the service's spec has changed since this version (`PlannedAction.Version`). */
+  readonly Version?: number
+}
+
+/** `POST /swarmd/stacks/{name}/releases` */
+export interface DeployRequest extends ReleaseOptions {
+  /** Other services of the stack stay as they are, unless `Prune` is set. */
+  readonly Services: readonly ReleasedService[]
+  readonly Prune?: boolean
+}
+
+/** `POST /swarmd/stacks/{name}/rollback` */
+export interface RollbackRequest extends ReleaseOptions {
+  /** absent: the newest good release that differs from what runs */
+  readonly Number?: number
+}
+
+export interface ReleaseAnswer {
+  /**
+   * - `new`: `Release` is stored.
+   * - `unchanged`: the request asks for what `Release` is, or is about to be.
+   * - `busy`: nothing is stored, because `Release` runs and must end first. The client plans again after its end.
+   */
+  readonly Outcome: 'new' | 'unchanged' | 'busy'
+  readonly Release: ReleaseJson
+  /** by the name of the service */
+  readonly Warnings: Readonly<Record<string, readonly string[]>>
+}
+
+export interface ReleaseStepJson {
+  readonly Service: string
+  /** absent while the service does not exist */
+  readonly ServiceID?: string
+  readonly Action: ReleaseStep['action']
+  readonly State: ReleaseStep['state']
+  readonly Reason?: string
+  /** the task whose output explains the failure */
+  readonly TaskID?: string
+}
+
+export interface ReleaseServiceJson {
+  readonly Name: string
+  /** with its digest, if it was pinned */
+  readonly Image: string
+  /** names, which end with the version: `shop_key.2` */
+  readonly Secrets: readonly string[]
+  readonly Configs: readonly string[]
+  /** only with `?specs=1`; networks are named, not given by id */
+  readonly Spec?: ServiceSpec
+}
+
+/** `GET /swarmd/stacks/{name}/releases` lists them oldest first and without `Services`; `GET …/releases/{number}` gives one. */
+export interface ReleaseJson {
+  readonly ID: string
+  readonly Stack: string
+  readonly Number: number
+  readonly Cause: ReleaseCause
+  readonly Restores?: number
+  readonly User: string
+  readonly Message: string
+  readonly CreatedAt: string
+  readonly EndedAt?: string
+  /** `superseded`: it was live, and a later release exists */
+  readonly State: ReleaseState | 'superseded'
+  readonly Reason?: string
+  readonly RollbackOnFailure: boolean
+  /** the number of the release that takes this one back */
+  readonly TakenBackBy?: number
+  readonly Steps: readonly ReleaseStepJson[]
+  readonly Services?: readonly ReleaseServiceJson[]
+}

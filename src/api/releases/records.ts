@@ -1,0 +1,71 @@
+// What the store keeps about releases. A release is one state of a whole stack, with the steps that lead there. Its specs are objects of
+// their own, revisions, because one transaction cannot hold a large stack, and because most releases share most specs.
+
+import type { Caller } from '../people/caller.ts'
+import type { Rights } from '../people/rights.ts'
+import type { ServiceSpec } from '../spec.ts'
+
+/** One spec of one service. It never changes. */
+export interface RevisionRecord {
+  readonly stack: string
+  /** in the form in which a service stores it */
+  readonly spec: ServiceSpec
+  /** The X-Registry-Auth header; empty: the service keeps its login. The API never shows it. */
+  readonly registryAuth: string
+}
+
+/**
+ * - `deploy`, `rollback`: a user has asked for the release.
+ * - `take-back`: the release before it has failed.
+ * - `change`, `scale`: services were changed one by one, and the leader has recorded the result. `scale` changes only numbers of replicas.
+ * - `found`: the stack is older than its history.
+ */
+export type ReleaseCause = 'deploy' | 'rollback' | 'take-back' | 'change' | 'scale' | 'found'
+
+/** A release that was live keeps that state, so that it stays a target for rollbacks. */
+export type ReleaseState = 'running' | 'live' | 'failed' | 'overtaken'
+
+export interface ReleaseStep {
+  /** the service's full name */
+  readonly service: string
+  /** `keep`: the service has its spec already, and only has to be healthy */
+  readonly action: 'create' | 'update' | 'keep' | 'remove'
+  /** `waiting`: the service is still untouched. `applied`: it has its new spec, and its tasks follow. */
+  readonly state: 'waiting' | 'applied' | 'done' | 'failed'
+  /** The service's `pre_start` steps run before it gets its spec. */
+  readonly runsPreStart?: true
+  /** for users: what the step waits for, or why it has failed */
+  readonly reason?: string
+  /** the task whose output explains the failure */
+  readonly taskId?: string
+}
+
+export interface ReleaseRecord {
+  readonly stack: string
+  /** counts from 1 in each stack; the history may have gaps */
+  readonly number: number
+  readonly cause: ReleaseCause
+  /** for `rollback` and `take-back`: the number of the release that this one restores */
+  readonly restores?: number
+  /** empty if the cluster acted by itself, or the user is unknown */
+  readonly user: string
+  readonly message: string
+  /** For whom the leader acts, and his rights when he asked. undefined if the release changes nothing itself. */
+  readonly asker?: { readonly caller: Caller; readonly rights: Rights }
+  /** the ids of the revisions of all services of the stack, sorted by the services' names */
+  readonly revisionIds: readonly string[]
+  /** One for each service that the request names or removes, in the order of execution. */
+  readonly steps: readonly ReleaseStep[]
+  readonly state: ReleaseState
+  /** for users: why the release has failed or what has overtaken it, if no step says so */
+  readonly reason: string
+  /** RFC 3339; empty while the release runs */
+  readonly endedAt: string
+  /** the store's index when the release was made; a service with a higher `specVersion` was changed later */
+  readonly baseIndex: number
+  readonly rollsBackOnFailure: boolean
+  /** No client waits for the result. */
+  readonly isDetached: boolean
+  /** 0: the release fails only when its services stand still */
+  readonly timeoutMs: number
+}
