@@ -3,6 +3,7 @@
 import fc from 'fast-check'
 import t from 'tap'
 import {
+  branchedOff,
   captured,
   changed,
   chosen,
@@ -25,7 +26,16 @@ interface Disk {
 
 const WRITER = { serviceName: 'db', slot: 1 }
 const STILL = { name: 'data', holders: [], history: '', stillAt: '' }
-const ACTS = ['task', 'stranger', 'copy', 'copy while written', 'install', 'archive', 'choose'] as const
+const ACTS = [
+  'task',
+  'stranger',
+  'copy',
+  'copy while written',
+  'install',
+  'archive',
+  'choose',
+  'change kept copy',
+] as const
 
 const branching = (branch: string, ...replaced: readonly Lineage[]) => ({
   branch,
@@ -57,6 +67,10 @@ function play(steps: readonly (readonly [(typeof ACTS)[number], number, number])
       disks.push({ lineage: installed('data', copy.lineage, next), writes: new Set(copy.writes), isCopy: false })
     else if (act === 'archive') disks.push({ lineage: unpacked('data', next), writes: new Set([at]), isCopy: false })
     else if (act === 'choose' && other !== volume) other.lineage = chosen(other.lineage, next)
+    else if (act === 'change kept copy' && copy) {
+      const lineage = changed(branchedOff({ ...copy.lineage, stamp: `k${at}` }))
+      disks.push({ lineage, writes: new Set([...copy.writes, at]), isCopy: false })
+    }
   }
   return disks
 }

@@ -15,7 +15,7 @@ const STATE_EVERY_MS = 60_000
 export interface Lineage {
   /** the same in all data that descends from one volume */
   readonly line: string
-  /** Data begins a new branch when it becomes a volume: by a move, a recovery, an archive or a user's choice. */
+  /** Data begins a new branch when it becomes a volume: by a move, a recovery, an archive or a user's choice. So does kept data that changes. */
   readonly branch: string
   /** Rises whenever the data may have changed. 0: the branch has nothing but the data that it began with. */
   readonly state: number
@@ -43,7 +43,7 @@ export interface PastBranch {
   readonly branch: string
   /** the data has that branch's writes up to this state; -1: none of them */
   readonly state: number
-  /** the grants of that branch that were known when it was replaced */
+  /** the grants of that branch that were known when it was replaced; -1: it was not replaced */
   readonly grants: number
 }
 
@@ -84,6 +84,17 @@ export function confirmed(lineage: Lineage, history: string, at: string): Lineag
 
 export function changed(lineage: Lineage): Lineage {
   return { ...lineage, state: lineage.state + 1 }
+}
+
+/**
+ * Before kept data changes. States can be compared only while one disk raises them, and a kept copy has the branch of its original. The new
+ * branch replaces nothing that the old one did not.
+ */
+export function branchedOff(kept: Lineage): Lineage {
+  const branch = `${kept.stamp}-kept`
+  if (kept.branch === branch) return kept
+  const past = [{ branch: kept.branch, state: kept.state, grants: -1 }, ...kept.past].slice(0, MAX_PAST)
+  return { ...kept, branch, state: 1, past }
 }
 
 /**

@@ -127,6 +127,9 @@ export interface FoundCopies {
   readonly details?: readonly { readonly takenAt: string; readonly lineage?: Lineage | undefined }[] | undefined
 }
 
+/** Ends the name of a kept volume that was made of a copy. */
+export const KEPT_COPY_SUFFIX = '-copy'
+
 /** The name for replaced data, such as `shop_data.lost-20260301-120000`. */
 export function keptName(name: string, why: 'moved' | 'lost' | 'unused' | 'replaced', time: string): string {
   return `${name.slice(0, 220)}.${why}-${time.slice(0, 19).replace(/[-:]/g, '').replace('T', '-')}`

@@ -6,7 +6,7 @@ import type { VolumePruneJson } from '../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { contains, covers, type Lineage } from '../../api/volumes/lineage.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
-import type { FoundCopies, FoundVolume, Inventory } from '../../api/volumes/orders.ts'
+import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } from '../../api/volumes/orders.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
@@ -78,11 +78,19 @@ export function isRedundant(volume: Volume, answers: Answers): boolean {
   if (!own || own.isEmpty) return own !== undefined
   const { lineage } = own
   const isDescendant = (other: FoundVolume): boolean =>
-    other !== own && !other.isEmpty && other.lineage !== undefined && contains(other.lineage, lineage!)
+    other !== own && canVouch(other) && other.lineage !== undefined && contains(other.lineage, lineage!)
   return (
     lineage !== undefined &&
     [...answers.values()].some((one) => typeof one === 'object' && one.volumes.some(isDescendant))
   )
+}
+
+/**
+ * Whether other data may be deleted because this volume has its writes. A kept copy does not count: the original is the better one to keep,
+ * and an older swarmd raises the copy's state as if it were the original's.
+ */
+function canVouch({ isEmpty, name, labels }: FoundVolume): boolean {
+  return !isEmpty && !(KEPT_LABEL in labels && name.endsWith(KEPT_COPY_SUFFIX))
 }
 
 function currentState(view: StoreView, volume: Volume): ReturnType<typeof stateOf> {
@@ -221,7 +229,7 @@ function needlessCopies(
         isOriginal(at, other)
           ? covers(other.lineage, lineage)
           : other.lineage !== undefined && lineage !== undefined && contains(other.lineage, lineage)
-      if (!other.isEmpty && found.every(hasAll)) return { name, coveredBy: other.lineage }
+      if (canVouch(other) && found.every(hasAll)) return { name, coveredBy: other.lineage }
     }
   }
   return undefined

@@ -5,7 +5,7 @@ import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
-import { type Inventory, keptName } from '../../api/volumes/orders.ts'
+import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { groupBy } from '../../lib/group-by.ts'
@@ -119,7 +119,7 @@ export class Surveyor {
   ): Promise<void> {
     const { orders, clock, random } = this.#options
     const name = keptName(lineage.name, 'lost', formatTime(clock.wallMs()))
-    const volume = { id, name: `${name}-copy`, stamp: random.id() }
+    const volume = { id, name: `${name}${KEPT_COPY_SUFFIX}`, stamp: random.id() }
     const labels = { [KEPT_LABEL]: lineage.name }
     await orders.call(nodeId, { kind: 'install', volume, generation, labels, keepAs: name, isKept: true }, signal)
     await orders.call(nodeId, { kind: 'drop', id, coveredBy: lineage }, signal)

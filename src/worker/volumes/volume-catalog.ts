@@ -250,5 +250,6 @@ function plain(volume: EngineVolume): EngineVolume {
 }
 
 function marked({ Name, Labels, Mountpoint }: EngineVolume): MarkedVolume {
-  return { name: Labels?.[KEPT_LABEL] ?? Name, directory: Mountpoint }
+  const keptFrom = Labels?.[KEPT_LABEL]
+  return { name: keptFrom ?? Name, directory: Mountpoint, isKept: keptFrom !== undefined }
 }

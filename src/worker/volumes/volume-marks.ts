@@ -3,7 +3,7 @@
 
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { changed, firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
+import { branchedOff, changed, firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import type { Random } from '../../lib/random.ts'
@@ -16,6 +16,7 @@ export interface MarkedVolume {
   /** for a kept volume: the name that it is kept from */
   readonly name: string
   readonly directory: string
+  readonly isKept: boolean
 }
 
 export class VolumeMarks {
@@ -36,9 +37,12 @@ export class VolumeMarks {
     return this.update(volume, (lineage) => lineage)
   }
 
-  /** @returns the new lineage; undefined if the volume cannot have one */
+  /**
+   * @param change may be called twice, and the last result counts
+   * @returns the new lineage; undefined if the volume cannot have one
+   */
   update(
-    { name, directory }: MarkedVolume,
+    { name, directory, isKept }: MarkedVolume,
     change: (lineage: Lineage) => Lineage | Promise<Lineage>,
   ): Promise<Lineage | undefined> {
     return this.#turns.run(directory, async () => {
@@ -46,7 +50,8 @@ export class VolumeMarks {
       if (stamp === '') return undefined
       const stored = await readLineage(lineageFile(directory))
       const before = stored?.stamp === stamp ? stored : firstLineage(name, stamp)
-      const after = await change(before)
+      let after = await change(before)
+      if (isKept && after.state > before.state) after = await change(branchedOff(before))
       return after === before || (await writeLineage(lineageFile(directory), after)) ? after : undefined
     })
   }

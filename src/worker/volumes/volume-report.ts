@@ -7,7 +7,7 @@ import { type Clock, formatTime, parseTime } from '../../lib/clock.ts'
 import { bytesChangedSince, lastChangeSince } from './recent-files.ts'
 import type { CatalogVolume } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
-import type { VolumeMarks } from './volume-marks.ts'
+import type { MarkedVolume, VolumeMarks } from './volume-marks.ts'
 import { VolumeSizes } from './volume-sizes.ts'
 
 /** A file that has changed within this time probably changes during the next copy too. */
@@ -38,10 +38,10 @@ export class VolumeReport {
     const volumes: CatalogVolume[] = []
     for (const volume of found) {
       let { lineage } = volume
-      const marked = { name: lineage?.name ?? '', directory: volume.directory }
+      const marked = markedOf(volume)
       if (lineage && written.has(volume.name))
         lineage = await marks.update(marked, (own) => confirmed(own, history, at))
-      if (lineage && maxSizeAgeMs === 0 && KEPT_LABEL in volume.labels) lineage = await marks.settle(marked, at)
+      if (lineage && maxSizeAgeMs === 0 && marked.isKept) lineage = await marks.settle(marked, at)
       volumes.push({ ...volume, lineage })
     }
     return volumes
@@ -82,13 +82,18 @@ export class VolumeReport {
     return found
   }
 
-  /** A writer that ends leaves no word of when, least of all in a power cut. A user who chooses between two volumes wants to know. */
-  async #withLastWrite({ directory, lineage }: CatalogVolume, signal: AbortSignal): Promise<Lineage | undefined> {
+  /** Only the files show when a writer stopped, for example in a power cut. A user needs that time to choose between two volumes. */
+  async #withLastWrite(volume: CatalogVolume, signal: AbortSignal): Promise<Lineage | undefined> {
+    const { directory, lineage } = volume
     const lastMs = lineage && (await lastChangeSince(directory, parseTime(lineage.writtenAt) || 0, signal))
     if (!lineage || lastMs === undefined) return lineage
     const writtenAt = formatTime(Math.ceil(lastMs))
-    return this.#options.marks.update({ name: lineage.name, directory }, (own) =>
+    return this.#options.marks.update(markedOf(volume), (own) =>
       own.writtenAt < writtenAt ? { ...own, writtenAt } : own,
     )
   }
+}
+
+function markedOf({ lineage, directory, labels }: CatalogVolume): MarkedVolume {
+  return { name: lineage?.name ?? '', directory, isKept: KEPT_LABEL in labels }
 }
