@@ -55,6 +55,8 @@ export interface WantedService {
   readonly Configs: readonly ConfigReference[]
   /** whether the service keeps the pinned digest of its image if the files name the same image as before */
   readonly KeepImage: boolean
+  /** whether a replicated service keeps its present number of replicas, because the files state none */
+  readonly KeepScale?: boolean
 }
 
 export interface WantedStack {
@@ -87,7 +89,12 @@ export interface PlannedAction {
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number
   /** for services: values that the files do not set, and that the service therefore keeps */
-  readonly Kept?: { readonly ForceUpdate?: number; readonly Image?: string; readonly Platforms?: readonly Platform[] }
+  readonly Kept?: {
+    readonly ForceUpdate?: number
+    readonly Image?: string
+    readonly Platforms?: readonly Platform[]
+    readonly Replicas?: number
+  }
 }
 
 export interface StackPlan {
@@ -372,26 +379,30 @@ function planService(
 
 /**
  * The values of the existing service that the files do not set, and that therefore stay: the number of forced updates,
- * and the pinned digest if the image has not changed.
+ * the pinned digest if the image has not changed, and on request the number of replicas.
  */
-function keptOf({ Spec, KeepImage }: WantedService, current: ServiceSpec): PlannedAction['Kept'] {
+function keptOf({ Spec, KeepImage, KeepScale }: WantedService, current: ServiceSpec): PlannedAction['Kept'] {
   const image = current.TaskTemplate?.ContainerSpec?.Image
   const platforms = current.TaskTemplate?.Placement?.Platforms
   const isSameImage = Spec.Labels?.[STACK_IMAGE_LABEL] === (current.Labels?.[STACK_IMAGE_LABEL] ?? '')
   const keepsImage = KeepImage && isSameImage && image
+  const isReplicated = Object.keys(Spec.Mode ?? {}).every((mode) => mode === 'Replicated')
+  const Replicas = KeepScale && isReplicated ? current.Mode?.Replicated?.Replicas : undefined
   return {
     ...integerOf(current.TaskTemplate, 'ForceUpdate'),
     ...(keepsImage ? { Image: image } : {}),
     ...(keepsImage && platforms?.length ? { Platforms: platforms } : {}),
+    ...(Replicas === undefined ? {} : { Replicas }),
   }
 }
 
 /** Adds the result of `keptOf` to a service's spec. */
 export function withKept(spec: ServiceSpec, kept: PlannedAction['Kept']): ServiceSpec {
   const template = spec.TaskTemplate ?? {}
-  const { Image, Platforms } = kept ?? {}
+  const { Image, Platforms, Replicas } = kept ?? {}
   return {
     ...spec,
+    ...(Replicas === undefined ? {} : { Mode: { Replicated: { Replicas } } }),
     TaskTemplate: {
       ...template,
       ...integerOf(kept, 'ForceUpdate'),

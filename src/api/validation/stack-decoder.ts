@@ -31,6 +31,7 @@ const service = object<WantedService>({
   Secrets: always(list(secretReference), []),
   Configs: always(list(configReference), []),
   KeepImage: always(flag, false),
+  KeepScale: flag,
 })
 
 export const wantedStackDecoder = object<WantedStack>({
