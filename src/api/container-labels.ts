@@ -4,6 +4,7 @@ import { compareText } from '../lib/compare-text.ts'
 import type { EngineFields } from './settings/container-values.ts'
 import { CONTAINER_LABEL_PREFIX, CONTAINER_OPTIONS } from './settings/containers.ts'
 import { type Setting, validValue, valueProblem } from './settings/setting.ts'
+import { settingOf } from './settings/table.ts'
 import type { Labels } from './spec.ts'
 
 export const containerLabel = (name: string): string => `${CONTAINER_LABEL_PREFIX}${name}`
@@ -23,7 +24,7 @@ export function powerfulLabel(
   labels: Labels | undefined,
 ): { readonly label: string; readonly summary: string } | undefined {
   for (const [label, value] of Object.entries(labels ?? {})) {
-    const option = BY_LABEL.get(label)
+    const option = settingOf('service', label)
     const needs = option?.needsHostAccess
     if (option && (needs === true || needs?.(value))) return { label, summary: option.help }
   }

@@ -44,6 +44,8 @@ export const LEVELS = {
   days: 9,
   /** An older leader would not carry out a release. */
   releases: 10,
+  /** An older leader or worker would start a service without its hooks. */
+  hooks: 10,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -31,6 +31,8 @@ export const LIMITS = {
   stackObjects: 10_000,
   /** A release names all its services in one transaction. */
   releaseServices: 2_000,
+  /** Of one kind of hook, in one service. */
+  hookSteps: 20,
   releaseMessageCharacters: 500,
   /** Of each kind, for one stack: networks, hosts, ports and folders. */
   stackExceptions: 200,

@@ -4,6 +4,8 @@ import { ValueError } from '../../lib/go-text/strconv.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
 import { LEVELS } from '../feature-levels.ts'
+import { PRE_START_LABEL, parsePreStart, preStartSteps } from '../hooks/pre-start.ts'
+import { LIMITS } from '../limits.ts'
 import { ROLES } from '../people/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../people/socket-role.ts'
 import { stacksProblem } from '../people/user-json.ts'
@@ -93,6 +95,20 @@ export const SERVICE = {
     ),
     role: 'deployer',
   }),
+  preStart: row({
+    label: PRE_START_LABEL,
+    help: 'the steps that run before the service starts',
+    format: {
+      accepted: `a JSON list of at most ${LIMITS.hookSteps} objects with the keys of pre_start`,
+      examples: [],
+      parse: parsePreStart,
+    },
+    level: LEVELS.hooks,
+    role: 'deployer',
+    adminValues: { name: 'privileged steps', has: (_, text) => hasPrivilegedStep(text) },
+    needsHostAccess: hasPrivilegedStep,
+    holdsEnvironment: true,
+  }),
   publishTarget: row({
     label: `${TARGET_LABEL_PREFIX}PORT/PROTOCOL`,
     pattern: /^io\.swarmctl\.publish\.target-/,
@@ -140,6 +156,10 @@ export const SERVICE = {
     level: LEVELS.people,
     role: 'admin',
   }),
+}
+
+function hasPrivilegedStep(text: string): boolean {
+  return preStartSteps({ [PRE_START_LABEL]: text }).some(({ isPrivileged }) => isPrivileged)
 }
 
 function stacksOf(text: string): readonly string[] {

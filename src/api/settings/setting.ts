@@ -56,6 +56,8 @@ export interface Setting<T = unknown> {
   readonly adminValues?: { readonly name: string; has(value: NoInfer<T>, text: string): boolean }
   /** the values that give a container access to its node, which only a cluster with host-access=allow accepts */
   readonly needsHostAccess?: true | ((text: string) => boolean)
+  /** The value holds environment variables, so a viewer does not see it. */
+  readonly holdsEnvironment?: true
   /** It keeps clients out of a route, so the route is open if the name is mistyped. */
   readonly guards?: true
   /** Only `swarm init` accepts it. The text says how to make the change later. */

@@ -1,0 +1,26 @@
+import type { ContainerSpec } from '../spec.ts'
+import type { PreStartStep } from './pre-start.ts'
+
+/**
+ * The container of a `pre_start` step: the service's, with the step's fields and without a health check. As in Compose, the command goes
+ * to the image's entrypoint, not to the service's, and a step with an image of its own has that image's user. `privileged` is no field of a container's spec.
+ */
+export function stepContainer(service: ContainerSpec, step: PreStartStep): ContainerSpec {
+  const { Command: _entrypoint, Args: _args, User: user, Env: variables = [], ...shared } = service
+  const overridden = new Set(step.environment.map(nameOf))
+  const Env = [...variables.filter((variable) => !overridden.has(nameOf(variable))), ...step.environment]
+  const User = step.user ?? (step.image === undefined ? user : undefined)
+  return {
+    ...shared,
+    ...(step.image !== undefined && { Image: step.image }),
+    ...(step.command && { Args: step.command }),
+    ...(Env.length > 0 && { Env }),
+    ...(step.workingDir !== undefined && { Dir: step.workingDir }),
+    ...(User !== undefined && { User }),
+    Healthcheck: { Test: ['NONE'] },
+  }
+}
+
+function nameOf(variable: string): string {
+  return variable.split('=', 1)[0]!
+}
