@@ -263,6 +263,23 @@ t.test(
   },
 )
 
+t.test(
+  "another stack's volume is found by a previous spec and by a template, its port also in host mode",
+  async (t) => {
+    const api = await withExceptions(t)
+    const blog = (name: string, extra: Extra = {}): ServiceSpec => serviceOf('blog', name, extra)
+    await api.make('service', blog('earlier', volume('shop_earlier')))
+    await accepted(t, api.update(api.admin, blog('earlier')))
+    await api.make('service', blog('slots', volume('shop_slot{{.Task.Slot}}')))
+    await api.make('service', blog('host', port({ PublishedPort: 8080, PublishMode: 'host' })))
+    for (const name of ['shop_earlier', 'shop_slot1', 'shop_ear{{.Node.ID}}'])
+      await refused(t, api, 'foreign-volume', () => create(api, 'service', shop('new', volume(name))))
+    await refused(t, api, 'port', () =>
+      create(api, 'service', shop('new', port({ PublishedPort: 8080, PublishMode: 'host' }))),
+    )
+  },
+)
+
 t.test("case 28: the stack's label and the name decide, and cannot change", async (t) => {
   const api = await withExceptions(t)
   await api.make('service', shop('app'))

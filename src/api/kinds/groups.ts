@@ -1,25 +1,38 @@
 // Groups: the keys under which the store lists an object, such as all tasks of a node. They follow from the object alone, so an index always
 // matches its objects.
 
+import { portKey } from '../object-facts.ts'
 import type { Service, Task, Volume } from '../objects.ts'
+import type { MountSpec, ServiceSpec } from '../spec.ts'
 import { STACK_LABEL } from '../stack-plan.ts'
 import { KEPT_LABEL } from '../volumes/labels.ts'
 
-/** the index groups of a service, one for each secret, config, network and mount that it uses, for its role in HTTP and its stack */
-export function serviceGroups(service: Service): readonly string[] {
-  const container = service.spec.TaskTemplate?.ContainerSpec
-  const networks = [...(service.spec.TaskTemplate?.Networks ?? []), ...(service.spec.Networks ?? [])]
-  const stack = service.spec.Labels?.[STACK_LABEL]
-  const keys = [
-    ...(container?.Secrets ?? []).map((reference) => `secret/${reference.SecretID ?? ''}`),
-    ...(container?.Configs ?? []).map((reference) => `config/${reference.ConfigID ?? ''}`),
-    ...networks.map((network) => `network/${network.Target ?? ''}`),
-    ...(service.endpoint?.virtualIps ?? []).map((ip) => `network/${ip.networkId}`),
-    ...(container?.Mounts ?? []).flatMap(({ Source }) => (Source ? [`mount/${Source}`] : [])),
-    ...(service.httpRole ? [`http/${service.httpRole}`] : []),
-    ...(stack ? [`stack/${stack}`] : []),
-  ]
-  return [...new Set(keys)]
+/** the group of the services that have a template in the name of a volume */
+export const VOLUME_TEMPLATES = 'volume-templates'
+
+/** the index groups of a service: each secret, config, network, mount, volume and port that it uses, its role in HTTP and its stack */
+export function serviceGroups({ spec, previousSpec, endpoint, httpRole }: Service): readonly string[] {
+  const container = spec.TaskTemplate?.ContainerSpec
+  const keys = new Set<string>()
+  for (const { SecretID = '' } of container?.Secrets ?? []) keys.add(`secret/${SecretID}`)
+  for (const { ConfigID = '' } of container?.Configs ?? []) keys.add(`config/${ConfigID}`)
+  for (const { Target = '' } of spec.TaskTemplate?.Networks ?? []) keys.add(`network/${Target}`)
+  for (const { Target = '' } of spec.Networks ?? []) keys.add(`network/${Target}`)
+  for (const { networkId } of endpoint?.virtualIps ?? []) keys.add(`network/${networkId}`)
+  for (const { Source } of container?.Mounts ?? []) if (Source) keys.add(`mount/${Source}`)
+  for (const { Source = '' } of [...namedVolumes(spec), ...namedVolumes(previousSpec)])
+    keys.add(Source.includes('{{') ? VOLUME_TEMPLATES : `volume/${Source}`)
+  for (const { Protocol = 'tcp', PublishedPort } of [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])])
+    if (PublishedPort) keys.add(`port/${portKey(Protocol, PublishedPort)}`)
+  if (httpRole) keys.add(`http/${httpRole}`)
+  const stack = spec.Labels?.[STACK_LABEL]
+  if (stack) keys.add(`stack/${stack}`)
+  return [...keys]
+}
+
+export function namedVolumes(spec: ServiceSpec | undefined): readonly MountSpec[] {
+  const mounts = spec?.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  return mounts.filter(({ Type = 'volume', Source }) => Type === 'volume' && Source)
 }
 
 /** the index groups of a task: its service, slot, node and networks */

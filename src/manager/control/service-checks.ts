@@ -97,9 +97,8 @@ export function checkPorts(view: StoreView, spec: ServiceSpec, serviceId?: strin
     const holder = view.servicePublishing(port.Protocol ?? 'tcp', port.PublishedPort ?? 0)
     if (holder !== undefined && holder.id !== serviceId) throw portInUse(port, holder, 'an ingress port')
   }
-  if (ingress.size === 0) return
-  // The store has no index of host-mode ports, so all services are searched.
-  for (const service of view.list('service')) {
+  const rivals = wanted.flatMap((port) => view.servicesWithPort(port.Protocol ?? 'tcp', port.PublishedPort ?? 0))
+  for (const service of new Set(rivals)) {
     if (service.id === serviceId) continue
     for (const port of service.spec.EndpointSpec?.Ports ?? []) {
       if (port.PublishMode === 'host' && port.PublishedPort && ingress.has(portKey(port))) {

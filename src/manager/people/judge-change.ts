@@ -1,6 +1,7 @@
 // Decides whether a caller who is no admin may make a change. It judges the object that would be stored, so the kind of request does not
 // matter. Pure.
 
+import { namedVolumes } from '../../api/kinds/groups.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
 import type { Caller } from '../../api/people/caller.ts'
@@ -16,7 +17,6 @@ import { isPlain, isRemote } from './rules/mount-rules.ts'
 import { networkBreaches, payloadBreaches } from './rules/object-rules.ts'
 import { serviceBreaches } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
-import { namedVolumes } from './rules/volume-rules.ts'
 import { DEPLOYMENT, type Deployed, updateOf } from './update-of.ts'
 
 export interface Asker {
@@ -69,10 +69,9 @@ export function judgeChange(view: StoreView, asker: Asker, change: Change): stri
  * @throws {CodedError} as `judgeChange`
  */
 export function judgeWanted(view: StoreView, asker: Asker, wanted: Wanted, stored: StackObject | undefined): void {
-  const subject = `${wanted.kind} ${wanted.spec.Name}`
   const stack = stackIn(wanted.spec)
   if (stored && stackIn(stored.spec) !== stack)
-    throw forbidden(subject, stack, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
+    throw forbidden(wanted, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
   const update = stored?.kind === 'service' && wanted.kind === 'service' ? updateOf(stored, wanted) : DEPLOYMENT
   requireRight(asker, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields, !stored)
   if (update.kind === 'scale or restart') return
@@ -81,34 +80,32 @@ export function judgeWanted(view: StoreView, asker: Asker, wanted: Wanted, store
   const breaches = breachesOf(wanted, scope)
   const before = stored && breaches.length > 0 ? breachesOf(stored, scope) : []
   const added = without(breaches, before)
-  if (added[0]) throw forbidden(subject, stack, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
+  if (added[0]) throw forbidden(wanted, added.find(({ flag }) => !flag) ?? withAllFlags(added[0], added))
   const lock = breaches.find(isLocking)
   // An admin's label may limit what locks the service, as the role of a Docker socket does.
   const losesLimit = without(before, breaches).some(({ rule }) => rule === 'label')
   if (lock && (update.kind === 'deploy' || losesLimit))
-    throw forbidden(
-      subject,
-      stack,
-      lock,
-      update.kind === 'deploy' ? ', so a deployer may not change it' : ', and the rollback changes its settings',
-    )
+    throw forbidden(wanted, lock, {
+      consequence:
+        update.kind === 'deploy' ? ', so a deployer may not change it' : ', and the rollback changes its settings',
+    })
   if (stored?.kind === 'service') requireDriversKept(stored, wanted.spec)
   if (!stored && view.byName(wanted.kind, wanted.spec.Name ?? ''))
-    throw new CodedError('CONFLICT', `${subject}: the name is in use outside its stack`)
+    throw new CodedError('CONFLICT', `${wanted.kind} ${wanted.spec.Name}: the name is in use outside its stack`)
 }
 
 export function judgeRemoval(view: StoreView, asker: Asker, object: StackObject): void {
   requireRight(asker, 'deploy', object)
-  const [subject, stack] = [`${object.kind} ${object.spec.Name}`, stackIn(object.spec)]
+  const stack = stackIn(object.spec)
   if (object.kind === 'network' && object.spec.Ingress)
-    throw forbidden(subject, stack, { rule: 'network', does: 'is the ingress network' })
+    throw forbidden(object, { rule: 'network', does: 'is the ingress network' })
   if (object.kind === 'service') requireDriversKept(object, {})
   if (usersOf(view, object).some((user) => user !== stack))
-    throw new CodedError('FAILED_PRECONDITION', `${subject} is in use outside its stack`)
+    throw new CodedError('FAILED_PRECONDITION', `${object.kind} ${object.spec.Name} is in use outside its stack`)
 }
 
 /** The volume stays on its nodes with its options, and only the spec tells managers of them. */
-function requireDriversKept({ spec }: Service, next: ServiceSpec): void {
+function requireDriversKept({ kind, spec }: Service, next: ServiceSpec): void {
   const kept = new Set(namedVolumes(next).map(({ Source }) => Source))
   const dropped = namedVolumes(spec).find(
     ({ Source, VolumeOptions: { DriverConfig: driver } = {} }) =>
@@ -116,7 +113,7 @@ function requireDriversKept({ spec }: Service, next: ServiceSpec): void {
   )
   if (!dropped) return
   const does = `would leave the volume ${dropped.Source} behind, which has a driver or options`
-  throw forbidden(`service ${spec.Name}`, stackIn(spec), { rule: 'volume-driver', does })
+  throw forbidden({ kind, spec }, { rule: 'volume-driver', does })
 }
 
 /** The stacks of the services and containers that need the object. */
@@ -169,7 +166,7 @@ function requireRight(
   fields: readonly string[] = [],
   isNew = false,
 ): void {
-  const [subject, stack] = [`${object.kind} ${object.spec.Name}`, stackIn(object.spec)]
+  const stack = stackIn(object.spec)
   requireAction(
     caller,
     rights,
@@ -177,16 +174,15 @@ function requireRight(
     fields.length > 0 ? `the request changes ${fields.slice(0, MAX_FIELDS_NAMED).join(', ')}, but ` : '',
   )
   if ('httpRole' in object && object.httpRole === 'proxy')
-    throw forbidden(subject, stack, { rule: 'stack', does: 'is the proxy of all stacks' })
+    throw forbidden(object, { rule: 'stack', does: 'is the proxy of all stacks' })
   const own = rights.stacks ?? []
   if (stack === undefined && isNew) {
     const advice = `Add --label ${STACK_LABEL}=${own.length === 1 ? own[0] : 'STACK'}`
-    throw forbidden(subject, stack, { ...OUTSIDE_STACKS, advice })
+    throw forbidden(object, { ...OUTSIDE_STACKS, advice })
   }
-  if (stack === undefined && (action === 'deploy' || !sees(rights, stack)))
-    throw forbidden(subject, stack, OUTSIDE_STACKS)
+  if (stack === undefined && (action === 'deploy' || !sees(rights, stack))) throw forbidden(object, OUTSIDE_STACKS)
   if (!sees(rights, stack))
-    throw forbidden(subject, stack, {
+    throw forbidden(object, {
       rule: 'stack',
       does: 'belongs to none of your stacks',
       advice: `Your stacks: ${own.join(', ') || 'none'}`,

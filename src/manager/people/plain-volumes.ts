@@ -1,10 +1,10 @@
 // Managers know nothing of a volume that was made by hand or left behind with options such as `o=bind`. So they note which volumes a
 // deployer has named, and the worker looks at the engine's volume before it mounts one.
 
+import { namedVolumes } from '../../api/kinds/groups.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { namedVolumes } from './rules/volume-rules.ts'
 
 /** The field of a service that gets this spec. A source stays in it for as long as a rollback could bring its mount back. */
 export function plainVolumes(

@@ -15,6 +15,7 @@ export function requireConfined(view: StoreView, task: Task): void {
   const spec = { Name: task.serviceName, Labels: task.serviceLabels, TaskTemplate: task.spec }
   const stack = stackIn(spec)
   const breach = stack === undefined ? OUTSIDE_STACKS : serviceBreaches(spec, scopeOf(view, stack)).find(isLocking)
-  if (breach)
-    throw forbidden(`a task of ${task.serviceName}`, stack, breach, ', so a deployer may not run commands in it')
+  if (!breach) return
+  const texts = { subject: `a task of ${task.serviceName}`, consequence: ', so a deployer may not run commands in it' }
+  throw forbidden({ kind: 'service', spec }, breach, texts)
 }

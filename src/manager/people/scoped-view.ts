@@ -172,6 +172,14 @@ class ScopedView implements StoreView {
     return this.#all(this.whole.servicesMounting(source))
   }
 
+  servicesThatMayMount(volumeName: string): readonly Service[] {
+    return this.#all(this.whole.servicesThatMayMount(volumeName))
+  }
+
+  servicesWithPort(protocol: string, publishedPort: number): readonly Service[] {
+    return this.#all(this.whole.servicesWithPort(protocol, publishedPort))
+  }
+
   tasksUsingNetwork(networkId: string): readonly Task[] {
     return this.#all(this.whole.tasksUsingNetwork(networkId))
   }

@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { INGRESS_NETWORK_KEY, type NamedKind, nameKey, volumeKey } from '../../api/kinds/claims.ts'
+import { VOLUME_TEMPLATES } from '../../api/kinds/groups.ts'
 import { kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { occupiesNode, overlappingNetwork, portKey, subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus, Volume } from '../../api/objects.ts'
@@ -114,6 +115,15 @@ export class Store implements StoreView {
 
   servicesMounting(source: string): readonly ObjectsByKind['service'][] {
     return this.#state.groups.service.get(`mount/${source}`)
+  }
+
+  servicesThatMayMount(volumeName: string): readonly ObjectsByKind['service'][] {
+    const groups = this.#state.groups.service
+    return [...new Set([...groups.get(`volume/${volumeName}`), ...groups.get(VOLUME_TEMPLATES)])]
+  }
+
+  servicesWithPort(protocol: string, publishedPort: number): readonly ObjectsByKind['service'][] {
+    return this.#state.groups.service.get(`port/${portKey(protocol, publishedPort)}`)
   }
 
   servicesUsingNetwork(networkId: string): readonly ObjectsByKind['service'][] {

@@ -104,6 +104,10 @@ export interface StoreView {
   /** sorted by number */
   releasesOf(stack: string): readonly ObjectsByKind['release'][]
   revisionsOf(stack: string): readonly ObjectsByKind['revision'][]
+  /** services whose current or previous spec mounts a volume of this name, then those that name any volume by a template */
+  servicesThatMayMount(volumeName: string): readonly ObjectsByKind['service'][]
+  /** services that ask for this published port or have it, in any mode */
+  servicesWithPort(protocol: string, publishedPort: number): readonly ObjectsByKind['service'][]
   /** tasks with an attachment to the network, including tasks that have ended */
   tasksUsingNetwork(networkId: string): readonly ObjectsByKind['task'][]
   ingressNetwork(): ObjectsByKind['network'] | undefined

@@ -150,11 +150,11 @@ export class Trail {
   }
 }
 
-/** The object of a stack's plan that has broken a rule. The refusal begins with its kind and name. */
+/** The object of a stack's plan that has broken a rule. */
 function refusedObjects(error: unknown): readonly AuditedObject[] {
   if (!(error instanceof CodedError) || error.details.rule === undefined) return []
-  const [, Kind, Name] = /^(service|network|secret|config) ([\w.-]+) /.exec(error.message) ?? []
-  return Kind === undefined ? [] : [{ Kind, Name }]
+  const { kind, name } = error.details
+  return typeof kind === 'string' && typeof name === 'string' ? [{ Kind: kind, Name: name }] : []
 }
 
 function reasonOf(error: unknown): string {

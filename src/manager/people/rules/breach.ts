@@ -2,6 +2,8 @@
 
 import { NO_EXCEPTIONS } from '../../../api/people/exceptions.ts'
 import type { Exceptions } from '../../../api/people/records.ts'
+import type { Annotations } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { StoreView } from '../../store/types.ts'
 
@@ -78,13 +80,18 @@ export function breachKey({ rule, does, detail }: Breach): string {
 }
 
 /**
- * @param subject such as "service shop_web"
- * @param consequence what the caller therefore may not do, if that is not the breach itself
+ * The refusal has the rule and the object's kind and name in its details.
+ * @param options.subject default: the object, as in "service shop_web"
+ * @param options.consequence what the caller therefore may not do, if that is not the breach itself
  */
-export function forbidden(subject: string, stack: string | undefined, breach: Breach, consequence = ''): CodedError {
+export function forbidden(
+  { kind, spec }: { readonly kind: string; readonly spec: Annotations },
+  breach: Breach,
+  { subject = `${kind} ${spec.Name}`, consequence = '' } = {},
+): CodedError {
   const { rule, does, flag, advice = 'Only an admin may do that' } = breach
-  const remedy = flag ? `${ALLOW} ${stack} ${flag}` : advice
+  const remedy = flag ? `${ALLOW} ${spec.Labels?.[STACK_LABEL]} ${flag}` : advice
   return new CodedError('FORBIDDEN', `${subject} ${does} (rule ${rule})${consequence}. ${remedy}`, {
-    details: { rule },
+    details: { rule, kind, name: spec.Name },
   })
 }

@@ -3,34 +3,26 @@
 import { allowsPorts } from '../../../api/people/exceptions.ts'
 import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
-import { DYNAMIC_FIRST, DYNAMIC_LAST, portKeyOf } from '../../allocator/ports.ts'
+import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../allocator/ports.ts'
 import type { Breach, Scope } from './breach.ts'
 import { stackIn } from './stack-names.ts'
 
 export function portBreaches({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Breach[] {
-  const ports = EndpointSpec?.Ports ?? []
-  if (ports.length === 0) return []
-  const foreign = scope.view.list('service').filter(({ spec }) => stackIn(spec) !== scope.stack)
-  const taken = new Set(
-    foreign
-      .flatMap(({ spec, endpoint }) => [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])])
-      .map(portKeyOf),
-  )
   // A port that an admin has published on 127.0.0.1 is another breach than the same port on all addresses.
-  return ports.flatMap((port) =>
-    numberBreaches(port, taken, scope).map((breach) => ({
+  return (EndpointSpec?.Ports ?? []).flatMap((port) =>
+    numberBreaches(port, scope).map((breach) => ({
       ...breach,
       detail: [port.PublishMode ?? 'ingress', addressesOfPort(Labels, port)],
     })),
   )
 }
 
-function numberBreaches(port: PortConfig, taken: ReadonlySet<string>, { exceptions }: Scope): readonly Breach[] {
+function numberBreaches(port: PortConfig, { view, stack, exceptions }: Scope): readonly Breach[] {
   const { Protocol = 'tcp', PublishedPort, TargetPort } = port
   const [first, last] = PublishedPort ? [PublishedPort, PublishedPort] : [DYNAMIC_FIRST, DYNAMIC_LAST]
   const numbers = `${PublishedPort || `${first}-${last}`}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
   const does = PublishedPort ? `publishes the port ${numbers}` : `publishes its port ${TargetPort} on any free port`
-  if (PublishedPort && taken.has(portKeyOf(port)))
+  if (PublishedPort && view.servicesWithPort(Protocol, PublishedPort).some(({ spec }) => stackIn(spec) !== stack))
     return [{ rule: 'port', does: `${does}, which is in use outside its stack` }]
   if (allowsPorts(exceptions, { protocol: Protocol, first, last })) return []
   return [{ rule: 'port', does, flag: `--port ${numbers}` }]

@@ -1,6 +1,7 @@
 // Whose data a named volume holds. The engine gives a container whichever volume has the name, so the name is all that can be judged.
 
-import type { Volume } from '../../../api/objects.ts'
+import { namedVolumes } from '../../../api/kinds/groups.ts'
+import type { Service, Volume } from '../../../api/objects.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
@@ -16,26 +17,14 @@ interface Use {
   readonly pattern: NamePattern | undefined
 }
 
-export function namedVolumes({ TaskTemplate }: ServiceSpec): readonly MountSpec[] {
-  return (TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(
-    ({ Type = 'volume', Source }) => Type === 'volume' && Source,
-  )
-}
+/** A mount with a template is compared with the mounts of all services, whose patterns would cost most of the time. */
+const knownUses = new WeakMap<Service, readonly Use[]>()
 
 export function volumeBreaches(spec: ServiceSpec, scope: Scope): readonly Breach[] {
-  const own = namedVolumes(spec)
-  const specs = own.length === 0 ? [] : scope.view.list('service').flatMap((one) => [one.spec, one.previousSpec ?? {}])
-  const uses = specs.flatMap((user) =>
-    namedVolumes(user).map((mount) => ({
-      stack: stackIn(user),
-      mount,
-      pattern: namePattern(mount.Source ?? '', user),
-    })),
-  )
-  return own.flatMap((mount) => volumeBreach(mount, spec, uses, scope) ?? [])
+  return namedVolumes(spec).flatMap((mount) => volumeBreach(mount, spec, scope) ?? [])
 }
 
-function volumeBreach(mount: MountSpec, spec: ServiceSpec, uses: readonly Use[], scope: Scope): Breach | undefined {
+function volumeBreach(mount: MountSpec, spec: ServiceSpec, scope: Scope): Breach | undefined {
   const { view, stack } = scope
   const { Source = '', VolumeOptions } = mount
   const mounts = `mounts the volume ${Source}`
@@ -48,7 +37,8 @@ function volumeBreach(mount: MountSpec, spec: ServiceSpec, uses: readonly Use[],
   const records = pattern.isFixed
     ? view.volumesNamed(pattern.prefix)
     : view.list('volume').filter((volume) => pattern.matches(volume.spec.Name))
-  const namesakes = uses.filter((use) => use.pattern?.overlaps(pattern))
+  const services = pattern.isFixed ? view.servicesThatMayMount(pattern.prefix) : view.list('service')
+  const namesakes = services.flatMap(usesOf).filter((use) => use.pattern?.overlaps(pattern))
   const isForeign =
     records.some((volume) => hasForeignData(volume, stack)) ||
     namesakes.some((use) => use.stack !== stack && !isGuestReader(use.mount, stack))
@@ -60,6 +50,20 @@ function volumeBreach(mount: MountSpec, spec: ServiceSpec, uses: readonly Use[],
     return { rule: 'volume-driver', does: hadOptions }
   if (drivers.length > 0 && isPlain(VolumeOptions?.DriverConfig)) return { rule: 'remote-volume', does: hadOptions }
   return isOwnName ? undefined : { rule: 'name', does: badName }
+}
+
+function usesOf(service: Service): readonly Use[] {
+  const uses =
+    knownUses.get(service) ??
+    [service.spec, service.previousSpec ?? {}].flatMap((spec) =>
+      namedVolumes(spec).map((mount) => ({
+        stack: stackIn(spec),
+        mount,
+        pattern: namePattern(mount.Source ?? '', spec),
+      })),
+    )
+  knownUses.set(service, uses)
+  return uses
 }
 
 /** Such as the backup service of an admin. */
