@@ -395,6 +395,34 @@ t.test('a container may send from its own addresses, and from the derived one on
   t.notOk(node.kernel.chains.has(`bridge swarmctl ${chain}`))
 })
 
+t.test('a container reaches itself after an old one with its address, on a removed network, has gone', async (t) => {
+  const [old, here] = [local(6, 'removed', '10.0.1.11'), local(7, 'front', '10.0.1.11')]
+  const node = new Node(base, 1, [old])
+  const hairpins = () => [...node.kernel.set('inet swarmctl hairpin4').keys()]
+  node.run(node.rules.attach(node.store.state, here))
+  node.run(node.rules.detach(node.store.state, old.endpointId))
+  t.same(hairpins(), ['10.0.1.11 . 10.0.1.11'])
+  node.run(node.rules.detach(node.store.state, here.endpointId))
+  t.same(hairpins(), [])
+})
+
+t.test('a port that two services have for a moment leads to the one that stays, whichever goes', async (t) => {
+  const [web, api] = [
+    service('web', 'ingress', { ports: [published] }),
+    service('api', 'ingress', { ports: [published] }),
+  ]
+  for (const [gone, expected] of [
+    [web, /100\.64\.2\.20/],
+    [api, /100\.64\.2\.11/],
+  ] as const) {
+    const node = new Node(base)
+    node.change([api, endpoint('task20', 'ingress', '100.64.2.20', { serviceId: 'api' })])
+    node.change([], [gone])
+    t.equal(node.kernel.set('inet swarmctl ports4').get('tcp . 8080'), 'goto p4_tcp_8080')
+    t.match(chainOf(node, 'p4_tcp_8080')?.join(), expected)
+  }
+})
+
 t.test('a task on internal networks only cannot reach the outside, even if it publishes ports', async (t) => {
   const node = new Node([
     ...base,
@@ -685,14 +713,16 @@ t.test('after changes in any order, the tables equal those of a full load', asyn
     fc
       .record({
         task: fc.integer({ min: 1, max: 5 }),
+        // Two tasks can have one address, while the record of the old one is about to go.
+        host: fc.integer({ min: 11, max: 13 }),
         at: fc.constantFrom('front', 'back', 'ingress'),
         serving: fc.boolean(),
         encrypted: fc.boolean(),
         nodeNumber: fc.integer({ min: 1, max: 2 }),
       })
-      .map(({ task, at, ...more }) => {
+      .map(({ task, host, at, ...more }) => {
         const prefix = { front: '10.0.1', back: '10.0.2', ingress: '100.64.2' }[at]
-        return endpoint(`task${task}`, at, `${prefix}.${10 + task}`, { ...more, serviceId: task % 2 ? 'web' : 'api' })
+        return endpoint(`task${task}`, at, `${prefix}.${host}`, { ...more, serviceId: task % 2 ? 'web' : 'api' })
       }),
   )
   const step = fc.record({ set: fc.array(record, { maxLength: 4 }), removed: fc.array(record, { maxLength: 3 }) })

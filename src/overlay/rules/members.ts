@@ -57,6 +57,10 @@ export function memberElements({ family, addresses, numbers: { shard, first } }:
   return addresses.map((value, at) => ({ table: 'dataPlane', set, key: String(first + at), value }))
 }
 
+export function isMemberElement({ set }: SetElement): boolean {
+  return set.startsWith(MEMBERS_SET)
+}
+
 /**
  * The rules that choose an end point for a connection.
  * @param port of a published port: its protocol, and the port at the end point

@@ -9,6 +9,7 @@ import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'
 import { drainingFragment } from './draining.ts'
 import { additions, difference, EMPTY_FRAGMENT, type Fragment, type Scripts } from './fragment.ts'
+import { type FragmentId, FragmentMap } from './fragment-map.ts'
 import { type HostLinks, hostLinksFragment, NO_HOST_LINKS } from './host-link-rules.ts'
 import { hostPortsFragment } from './host-ports.ts'
 import { hostTable } from './host-table.ts'
@@ -41,8 +42,6 @@ export interface TaskAddresses {
   readonly bridged: readonly string[]
 }
 
-type FragmentId = string
-
 /** Lists which keys belong to an owner, for example a service's end points. */
 class Index {
   readonly #members = new Map<string, Set<string>>()
@@ -74,7 +73,7 @@ class Index {
  */
 export class RuleSet {
   readonly #options: RuleSetOptions
-  readonly #fragments = new Map<FragmentId, Fragment>()
+  readonly #fragments = new FragmentMap()
   readonly #locals = new Map<string, LocalAttachment>()
   /** Addresses on the gateway network of tasks that are about to stop, by task id. The packets of their connections are counted. */
   readonly #draining = new Map<string, readonly string[]>()
@@ -114,10 +113,10 @@ export class RuleSet {
     for (const key of this.#locals.keys()) ids.add(localId(key))
     for (const key of this.#draining.keys()) ids.add(drainId(key))
     for (const id of ids) {
-      this.#put(id, this.#derive(state, id))
+      this.#fragments.set(id, this.#derive(state, id))
       yield
     }
-    const fragments = [...this.#fragments.values()]
+    const fragments = this.#fragments.values()
     const added = yield* additions(config, fragments)
     // Connections to a container's gateway are translated too, and must stay.
     const host = [config.hostLinkAddress, config.hostLinkAddressV6]
@@ -248,19 +247,9 @@ export class RuleSet {
     return [...known, ...locals]
   }
 
-  #put(id: FragmentId, fragment: Fragment): void {
-    if (fragment.chains.size + fragment.bridgeChains.size + fragment.elements.length === 0) this.#fragments.delete(id)
-    else this.#fragments.set(id, fragment)
-  }
-
   #update(state: DesiredState, ids: Iterable<FragmentId>): RuleChange {
     if (!this.#numbers.enough) return this.full(state, [...this.#locals.values()])
-    const concerned = [...ids]
-    const before = concerned.map((id) => this.#fragments.get(id) ?? EMPTY_FRAGMENT)
-    const after = concerned.map((id) => this.#derive(state, id))
-    concerned.forEach((id, at) => {
-      this.#put(id, after[at] ?? EMPTY_FRAGMENT)
-    })
+    const { before, after } = this.#fragments.replace(new Map([...ids].map((id) => [id, this.#derive(state, id)])))
     return { ...difference(this.#options.config, before, after), flows: staleFlows(before, after) }
   }
 
@@ -381,7 +370,7 @@ export class RuleSet {
       selfNumber: state.self?.number ?? 0,
       served: this.#served,
       numbers: this.#numbers,
-      before: this.#fragments.get(serviceId(key)) ?? EMPTY_FRAGMENT,
+      before: this.#fragments.get(serviceId(key)),
     })
   }
 

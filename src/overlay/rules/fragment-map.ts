@@ -1,0 +1,69 @@
+// The fragments that are in the kernel. Several can have the same chain or element: a container that stops on a removed network has the
+// address of one on a new network, for example. The kernel has such a thing once, and must keep it until its last fragment goes.
+
+import { EMPTY_FRAGMENT, type Fragment } from './fragment.ts'
+import { isMemberElement } from './members.ts'
+
+export type FragmentId = string
+
+/** Both lists are in the order of `FragmentMap.values`, because the later of two fragments wins. */
+export interface Replacement {
+  readonly before: readonly Fragment[]
+  readonly after: readonly Fragment[]
+}
+
+export class FragmentMap {
+  readonly #byId = new Map<FragmentId, Fragment>()
+  /** by the key of a chain or element: the fragments that have it */
+  readonly #owners = new Map<string, readonly FragmentId[]>()
+
+  get(id: FragmentId): Fragment {
+    return this.#byId.get(id) ?? EMPTY_FRAGMENT
+  }
+
+  values(): readonly Fragment[] {
+    return [...this.#byId.values()]
+  }
+
+  clear(): void {
+    this.#byId.clear()
+    this.#owners.clear()
+  }
+
+  set(id: FragmentId, fragment: Fragment): void {
+    for (const key of keysOf(this.get(id))) {
+      const others = this.#ownersOf(key).filter((owner) => owner !== id)
+      if (others.length > 0) this.#owners.set(key, others)
+      else this.#owners.delete(key)
+    }
+    for (const key of keysOf(fragment)) this.#owners.set(key, [...this.#ownersOf(key), id])
+    if (fragment.chains.size + fragment.bridgeChains.size + fragment.elements.length === 0) this.#byId.delete(id)
+    else this.#byId.set(id, fragment)
+  }
+
+  /** Sets the fragments. Returns their old and new versions, together with all fragments that share a chain or element with them. */
+  replace(next: ReadonlyMap<FragmentId, Fragment>): Replacement {
+    const keys = [...next].flatMap(([id, fragment]) => [...keysOf(this.get(id)), ...keysOf(fragment)])
+    const ids = new Set([...next.keys(), ...keys.flatMap((key) => this.#ownersOf(key))])
+    const before = this.#among(ids)
+    for (const [id, fragment] of next) this.set(id, fragment)
+    return { before, after: this.#among(ids) }
+  }
+
+  #ownersOf(key: string): readonly FragmentId[] {
+    return this.#owners.get(key) ?? []
+  }
+
+  #among(ids: ReadonlySet<FragmentId>): readonly Fragment[] {
+    return [...this.#byId.keys()].filter((id) => ids.has(id)).map((id) => this.get(id))
+  }
+}
+
+/** Leaves out the members of chains: there are many, and each has a number of its own. */
+function keysOf({ chains, bridgeChains, elements }: Fragment): readonly string[] {
+  return [
+    ...chains.keys(),
+    ...bridgeChains.keys(),
+    ...elements.filter((element) => !isMemberElement(element)).map(({ table, set, key }) => `${table} ${set} ${key}`),
+  ]
+}
