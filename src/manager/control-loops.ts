@@ -22,6 +22,7 @@ import { ServiceController } from './orchestrator/service-controller.ts'
 import { StartFirstWatch } from './orchestrator/start-first-watch.ts'
 import { TaskReaper } from './orchestrator/task-reaper.ts'
 import { AccessConversion } from './people/access-conversion.ts'
+import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import type { Proposer, StoreView } from './store/types.ts'
 
@@ -62,6 +63,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new FeatureLevel(),
     new AccessConversion(),
     new AuditTrimmer(),
+    new ReleaseController(),
     ...(options.volumeKeeper ? [options.volumeKeeper] : []),
   ]
   return controllers.map((controller) => new KeyedLoop({ ...options, controller, budget }))

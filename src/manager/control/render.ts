@@ -8,6 +8,7 @@ import {
   swarmSpecWithDefaults,
 } from '../../api/defaults.ts'
 import { pressureText } from '../../api/disk-pressure.ts'
+import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
 import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
@@ -81,7 +82,11 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
   }
 }
 
-export const encodeService = encodedOnce((stored: Service) => service(stored, (spec) => spec))
+export function serviceJson(stored: Service): ServiceJson {
+  return service(stored, (spec) => spec)
+}
+
+export const encodeService = encodedOnce(serviceJson)
 export const encodeServiceWithDefaults = encodedOnce((stored: Service) => service(stored, serviceSpecWithDefaults))
 
 /** For API versions below 1.25: they expect the networks directly in the spec, not in its `TaskTemplate`. */
@@ -104,7 +109,8 @@ function withError(task: Task): { readonly Err?: string } {
   return error === '' ? {} : { Err: error }
 }
 
-const encodeBareTask = encodedOnce((stored: Task) => {
+/** Without the task's networks. */
+export function taskJson(stored: Task): TaskJson {
   const { status } = stored
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
   return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
@@ -133,7 +139,9 @@ const encodeBareTask = encodedOnce((stored: Task) => {
     ...(stored.genericResources.length === 0 ? {} : { GenericResources: stored.genericResources }),
     ...(stored.jobIteration === undefined ? {} : { JobIteration: version(stored.jobIteration) }),
   })
-})
+}
+
+const encodeBareTask = encodedOnce(taskJson)
 
 /**
  * IPAM settings in the format of Swarm's objects. Unlike in /networks, the range is called `Range`, and auxiliary

@@ -55,7 +55,7 @@ function candidates(
 }
 
 /** Whether the task was created from the service's current spec, or from an equivalent one, or stays although its placement has changed. */
-function isUpToDate(view: StoreView, task: Task): boolean {
+export function isUpToDate(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
   if (service === undefined) return false
   if (service.specVersion === task.specVersion) return true

@@ -28,10 +28,13 @@ export function updateOf(current: Service, { spec, registryAuth }: Deployed): Up
     )
   if (!isKnownLogin) return { kind: 'deploy', fields: ['the registry login'] }
   const [before, after] = [comparable(current.spec), comparable(spec)]
-  if (specsEqual(exact(before), exact(after))) return { kind: 'scale or restart', fields: [] }
-  if (current.previousSpec && specsEqual(exact(current.previousSpec), exact(spec)))
-    return { kind: 'roll back', fields: [] }
+  if (isSameSpec(before, after)) return { kind: 'scale or restart', fields: [] }
+  if (current.previousSpec && isSameSpec(current.previousSpec, spec)) return { kind: 'roll back', fields: [] }
   return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
+}
+
+export function isSameSpec(a: ServiceSpec, b: ServiceSpec): boolean {
+  return a === b || (specsEqual(a, b) && specsEqual(exact(a), exact(b)))
 }
 
 /** `service update` sorts the mounts. If that order were stored, scaling would replace every task, and so would the next deployment. */

@@ -1,0 +1,108 @@
+// Carries out a release: applies its steps, stores their progress, ends it, and takes it back if it has failed.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { Release } from '../../api/objects.ts'
+import type { ReleaseState, ReleaseStep } from '../../api/releases/records.ts'
+import { formatTime, parseTime } from '../../lib/clock.ts'
+import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import { endOfWait, endOfWatch } from '../loop/waits.ts'
+import type { StoreView } from '../store/types.ts'
+import { lastGood, releasedServices, revisionsIn } from './history.ts'
+import { inState, judgedSteps, overtakingChange, type Sight } from './judged-steps.ts'
+import { type Draft, nextTransaction, overtaken, replaced } from './new-release.ts'
+import { nextSteps } from './next-steps.ts'
+import { restoringSteps } from './release-steps.ts'
+import type { StepWatches } from './step-watches.ts'
+
+/** Progress rewrites all steps, so that of a large release is stored less often. */
+const REST_MS_PER_STEP = 1
+/** A release must fit into a transaction, beside the one that follows it. */
+const REASON_CHARACTERS = { each: 1_000, all: 100_000 }
+
+/** @param release the newest of its stack. If it has failed, it goes on as soon as its failed services have recovered. */
+export function carryOut(view: StoreView, release: Release, watches: StepWatches, context: ReconcileContext): Decision {
+  const { nowMs } = context
+  const isRunning = release.state === 'running'
+  const target = release.rollsBackOnFailure ? lastGood(view.releasesOf(release.stack)) : undefined
+  const sight: Sight = {
+    view,
+    release,
+    services: releasedServices(view, release.stack),
+    takesBack: target !== undefined,
+  }
+  const change = overtakingChange(sight)
+  if (change) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
+
+  const judged = judgedSteps(sight, watches, nowMs)
+  const next = nextSteps(sight, judged.steps, context)
+  const deadlineMs =
+    release.timeoutMs > 0 ? endOfWatch(parseTime(release.meta.createdAt), release.timeoutMs, context) : Infinity
+  const isOpen = ({ service, state }: ReleaseStep): boolean =>
+    state === 'applied' || (state === 'waiting' && !next.held.has(service))
+  const isLate = deadlineMs <= nowMs
+  const late = `not converged after ${formatDuration(release.timeoutMs * 1e6)}`
+  const steps = shortened(next.steps.map((step) => (isLate && isOpen(step) ? inState(step, 'failed', late) : step)))
+  const hasFailed = steps.some(({ state }) => state === 'failed')
+  if (hasFailed && target && isRunning)
+    return takenBack(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
+  if (next.transactions.length > 0 && !isLate) return { transactions: next.transactions }
+
+  const state = hasFailed && !(isRunning && steps.some(isOpen)) ? 'failed' : steps.every(isDone) ? 'live' : 'running'
+  if (state !== release.state) return stored(ended({ ...release, steps }, state, nowMs))
+  const lookMs = Math.min(judged.nextLookMs, deadlineMs)
+  if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
+  const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
+  return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[replaced({ ...release, steps })]] }
+}
+
+function ended(release: Release, state: ReleaseState, nowMs: number): Release {
+  const endedAt = state === 'running' ? '' : formatTime(nowMs)
+  // A release that goes on after its failure must not fail again for the same time limit.
+  return { ...release, state, endedAt, reason: '', timeoutMs: state === 'failed' ? 0 : release.timeoutMs }
+}
+
+function stored(release: Release): Decision {
+  const { stack, number, state, rollsBackOnFailure } = release
+  const reason =
+    state === 'failed' && rollsBackOnFailure ? 'the stack has no good release to return to' : release.reason
+  return {
+    transactions: [[replaced({ ...release, reason })]],
+    done: { message: 'release changed its state', fields: { stack, number, state } },
+  }
+}
+
+function takenBack(view: StoreView, failed: Release, target: Release, context: ReconcileContext): Decision {
+  const { stack, number, user, asker, isDetached } = failed
+  const draft: Draft = {
+    id: context.random.id(),
+    stack,
+    cause: 'take-back',
+    restores: target.number,
+    user,
+    ...(asker && { asker }),
+    isDetached,
+    steps: restoringSteps(view, target),
+    contents: [...revisionsIn(view, target).values()],
+  }
+  return {
+    transactions: [nextTransaction(view, draft, context, failed)],
+    done: { message: 'release is taken back', fields: { stack, number, to: target.number } },
+  }
+}
+
+function isDone({ state }: ReleaseStep): boolean {
+  return state === 'done'
+}
+
+function lookAgain(atMs: number): Decision {
+  return { transactions: [], requeueAtMs: atMs === Infinity ? undefined : atMs }
+}
+
+function shortened(steps: readonly ReleaseStep[]): readonly ReleaseStep[] {
+  const reasons = steps.filter(({ reason }) => reason !== undefined).length
+  const limit = Math.min(REASON_CHARACTERS.each, Math.floor(REASON_CHARACTERS.all / reasons))
+  return steps.map((step) =>
+    step.reason && step.reason.length > limit ? { ...step, reason: `${step.reason.slice(0, limit - 1)}…` } : step,
+  )
+}

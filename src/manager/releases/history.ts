@@ -1,0 +1,66 @@
+// Reads the history of a stack, and compares its services with it.
+
+import type { Release, Revision, Service } from '../../api/objects.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { isScoped } from '../people/scoped-view.ts'
+import { updateOf } from '../people/update-of.ts'
+import type { StoreView } from '../store/types.ts'
+
+/** A forced update is no difference, because a rollback must not restart tasks for it. */
+export type Difference = 'none' | 'scale' | 'other'
+
+const REVISIONS = new WeakMap<readonly string[], ReadonlyMap<string, Revision>>()
+const DIFFERENCES = new WeakMap<Revision, { readonly specVersion: number; readonly difference: Difference }>()
+
+/** The services that releases consist of, by name. */
+export function releasedServices(view: StoreView, stack: string): ReadonlyMap<string, Service> {
+  const services = view.servicesOfStack(stack).filter(({ preStartOf, httpRole }) => !preStartOf && httpRole !== 'proxy')
+  return new Map(services.map((service) => [service.spec.Name ?? '', service]))
+}
+
+/** By the names of their services. */
+export function revisionsIn(
+  view: StoreView,
+  { revisionIds }: Pick<Release, 'revisionIds'>,
+): ReadonlyMap<string, Revision> {
+  // What one caller sees must not reach another.
+  const cache = isScoped(view) ? undefined : REVISIONS
+  const known = cache?.get(revisionIds)
+  if (known) return known
+  const found = revisionIds.flatMap((id) => view.get('revision', id) ?? [])
+  const revisions = new Map(found.map((revision) => [revision.spec.Name ?? '', revision]))
+  cache?.set(revisionIds, revisions)
+  return revisions
+}
+
+/** The leader compares every service of a stack whenever one changes, so the result is kept. */
+export function differenceOf(service: Service, revision: Revision): Difference {
+  const known = DIFFERENCES.get(revision)
+  if (known?.specVersion === service.specVersion) return known.difference
+  const isAlike = updateOf(service, { spec: revision.spec }).kind === 'scale or restart'
+  const difference = !isAlike ? 'other' : specsEqual(service.spec.Mode, revision.spec.Mode) ? 'none' : 'scale'
+  DIFFERENCES.set(revision, { specVersion: service.specVersion, difference })
+  return difference
+}
+
+/** Whether the updater has undone the service's last update. A user's rollback leaves a previous spec. */
+export function hasRolledBackItself({ updateStatus, previousSpec }: Service): boolean {
+  return previousSpec === undefined && updateStatus?.State?.startsWith('rollback') === true
+}
+
+/** The newest release that was live. */
+export function lastGood(history: readonly Release[]): Release | undefined {
+  return history.findLast(({ state }) => state === 'live')
+}
+
+/** Whether the stack's services are exactly those of the release. */
+export function isInPlace(view: StoreView, release: Release): boolean {
+  const [services, revisions] = [releasedServices(view, release.stack), revisionsIn(view, release)]
+  return (
+    services.size === revisions.size &&
+    [...revisions].every(([name, revision]) => {
+      const service = services.get(name)
+      return service !== undefined && differenceOf(service, revision) === 'none'
+    })
+  )
+}

@@ -1,0 +1,87 @@
+// Reads from the services and their tasks how far each step of a release has come.
+
+import { dependenciesIn, type Stage } from '../../api/convergence/service-watch.ts'
+import type { Release, Service } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { hasEnded, newest } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
+import type { StepWatches } from './step-watches.ts'
+
+export interface Sight {
+  readonly view: StoreView
+  readonly release: Release
+  /** the stack's, by name */
+  readonly services: ReadonlyMap<string, Service>
+  /** whether a failure takes the release back */
+  readonly takesBack: boolean
+}
+
+export interface JudgedSteps {
+  readonly steps: readonly ReleaseStep[]
+  /** Infinity: only an event changes the result */
+  readonly nextLookMs: number
+}
+
+/** The subject of a sentence about the change from outside that keeps the release from becoming live; undefined if there is none. */
+export function overtakingChange({ view, release, services }: Sight): string | undefined {
+  const revisions = revisionsIn(view, release)
+  for (const step of release.steps) {
+    const [service, revision] = [services.get(step.service), revisions.get(step.service)]
+    if (!revision) continue
+    if (!service && (step.action !== 'create' || step.state === 'applied' || step.state === 'done'))
+      return `the removal of service ${step.service}`
+    if (!service || !isApplied(release, step, service) || hasRolledBackItself(service)) continue
+    if (differenceOf(service, revision) === 'other') return `an update of service ${step.service}`
+  }
+  return undefined
+}
+
+export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): JudgedSteps {
+  const { view, release, services } = sight
+  const isAwaited = new Map(
+    release.steps.map(({ service, state }) => [service, state === 'waiting' || state === 'applied']),
+  )
+  const failed = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
+  const look = watches.at(view, release, isAwaited, nowMs)
+  let nextLookMs = Infinity
+  const steps = release.steps.map((step): ReleaseStep => {
+    const service = services.get(step.service)
+    if (step.state === 'done') return step
+    if (step.action === 'remove') return service ? step : inState(step, 'done')
+    if (!service || !isApplied(release, step, service)) return step
+    const { stage, nextLookMs: atMs } = look(step, service)
+    if (stage.kind === 'converged') return inState(step, 'done')
+    // A failed step stays failed until its service has recovered.
+    if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
+    if (step.state === 'failed') return step
+    const reason = failureOf(stage, failed, sight.takesBack)
+    if (reason === undefined) return inState(step, 'applied')
+    const task =
+      newest(view.tasksOfService(service.id).filter((one) => hasEnded(one) && one.status.error !== '')) ??
+      newest(view.tasksOfService(service.id).filter(({ status }) => status.state === 'complete'))
+    const isOfRelease =
+      task !== undefined && (step.action === 'keep' || !release.asker || task.specVersion > release.baseIndex)
+    return { ...inState(step, 'failed', reason), ...(isOfRelease && { taskId: task.id }) }
+  })
+  return { steps, nextLookMs }
+}
+
+export function inState(
+  { reason: _reason, taskId: _task, ...step }: ReleaseStep,
+  state: ReleaseStep['state'],
+  reason?: string,
+): ReleaseStep {
+  return { ...step, state, ...(reason && { reason }) }
+}
+
+/** The service and the mark are written together, while the release is written later. */
+function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId }: Service): boolean {
+  return action === 'keep' || !asker || releaseId === id
+}
+
+function failureOf(stage: Stage, failed: ReadonlySet<string>, takesBack: boolean): string | undefined {
+  if (stage.kind === 'failed') return stage.next && !takesBack ? `${stage.reason}. ${stage.next}` : stage.reason
+  const other = stage.kind === 'coming' ? dependenciesIn(stage.why).find(({ name }) => failed.has(name)) : undefined
+  return other && `waiting for service ${other.name} ${other.what}, which failed`
+}

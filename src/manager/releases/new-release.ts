@@ -1,0 +1,109 @@
+// Builds the transactions that add a release to the history of its stack.
+
+import type { Release, Revision } from '../../api/objects.ts'
+import type { ReleaseRecord, RevisionRecord } from '../../api/releases/records.ts'
+import { formatTime, parseTime } from '../../lib/clock.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import { packChanges } from '../loop/pack-changes.ts'
+import { isSameSpec } from '../people/update-of.ts'
+import type { Change, StoreView, Transaction } from '../store/types.ts'
+
+export type Content = Pick<RevisionRecord, 'spec' | 'registryAuth'>
+
+export interface Draft
+  extends Pick<ReleaseRecord, 'stack' | 'cause' | 'user' | 'steps'>,
+    Partial<
+      Pick<
+        ReleaseRecord,
+        'restores' | 'message' | 'asker' | 'state' | 'rollsBackOnFailure' | 'isDetached' | 'timeoutMs'
+      >
+    > {
+  readonly id: string
+  /** all services of the stack */
+  readonly contents: readonly Content[]
+}
+
+/** A revision without a release is used for one only while it is this young, which is far below the age at which it is removed. */
+const FRESH_MS = 60_000
+
+/**
+ * The next transaction towards the release. A large one needs several: the first ones store only revisions, so call again until the
+ * release exists. The last one ends the release that runs.
+ * @param ended what becomes of the release that runs; by default it is overtaken
+ */
+export function nextTransaction(
+  view: StoreView,
+  draft: Draft,
+  context: Pick<ReconcileContext, 'nowMs' | 'random'>,
+  ended?: Release,
+): Transaction {
+  const { id, contents, ...fields } = draft
+  const time = formatTime(context.nowMs)
+  const meta = { version: 0, createdAt: time, updatedAt: time }
+  const history = view.releasesOf(draft.stack)
+  const usable = groupBy(usableRevisions(view, draft.stack, context.nowMs), ({ spec }) => spec.Name ?? '')
+  const creations: (readonly Change[])[] = []
+  const revisionIds = contents.toSorted(byName).map(({ spec, registryAuth }) => {
+    const known = usable
+      .get(spec.Name ?? '')
+      ?.find((one) => one.registryAuth === registryAuth && isSameSpec(one.spec, spec))
+    if (known) return known.id
+    const object: Revision = { kind: 'revision', id: context.random.id(), meta, stack: draft.stack, spec, registryAuth }
+    creations.push([{ kind: 'create', object }])
+    return object.id
+  })
+  const release: Release = {
+    kind: 'release',
+    id,
+    meta,
+    number: (history.at(-1)?.number ?? 0) + 1,
+    message: '',
+    state: 'running',
+    reason: '',
+    endedAt: draft.state === 'live' ? time : '',
+    baseIndex: view.index,
+    rollsBackOnFailure: false,
+    isDetached: false,
+    timeoutMs: 0,
+    revisionIds,
+    ...fields,
+  }
+  // While its release exists, a revision is not removed.
+  const earlier = history.map((one): Change => {
+    if (one.state !== 'running') return unchanged(one)
+    return replaced(
+      ended ?? overtaken(one, `release ${release.number}${draft.user && ` of ${draft.user}`}`, context.nowMs),
+    )
+  })
+  return packChanges([...creations, [...earlier, { kind: 'create', object: release }]])[0]!
+}
+
+/** @param by the subject of the reason: "release 3 of ci" */
+export function overtaken(release: Release, by: string, nowMs: number): Release {
+  return { ...release, state: 'overtaken', reason: `${by} has overtaken it`, endedAt: formatTime(nowMs) }
+}
+
+export function unchanged({ id, meta }: Release): Change {
+  return { kind: 'check', objectKind: 'release', id, expectedVersion: meta.version }
+}
+
+export function replaced(release: Release): Change {
+  return { kind: 'update', object: release, expectedVersion: release.meta.version }
+}
+
+export function neededRevisions(history: readonly Release[]): ReadonlySet<string> {
+  return new Set(history.flatMap(({ revisionIds }) => revisionIds))
+}
+
+function usableRevisions(view: StoreView, stack: string, nowMs: number): readonly Revision[] {
+  const needed = neededRevisions(view.releasesOf(stack))
+  return view
+    .revisionsOf(stack)
+    .filter(({ id, meta }) => needed.has(id) || Math.abs(nowMs - parseTime(meta.createdAt)) < FRESH_MS)
+}
+
+function byName(a: Content, b: Content): number {
+  return compareText(a.spec.Name ?? '', b.spec.Name ?? '')
+}

@@ -1,0 +1,69 @@
+// Decides which waiting steps of a release are applied now, and says for the others what they wait for.
+
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import type { Transaction } from '../store/types.ts'
+import { revisionsIn } from './history.ts'
+import { inState, type Sight } from './judged-steps.ts'
+import { holdersIn } from './step-order.ts'
+import { isRestoring, stepWrite } from './step-writes.ts'
+
+/** Checking a spec takes time, and the leader's other loops wait meanwhile. */
+const MAX_WRITES_PER_LOOK = 50
+
+export interface NextSteps {
+  readonly steps: readonly ReleaseStep[]
+  readonly transactions: readonly Transaction[]
+  /** the services that wait for another step */
+  readonly held: ReadonlySet<string>
+}
+
+export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context: ReconcileContext): NextSteps {
+  const { view, release, services } = sight
+  const transactions: Transaction[] = []
+  const [held, refused] = [new Set<string>(), new Set<string>()]
+  if (!judged.some(isWaiting)) return { steps: judged, transactions, held }
+  const revisions = revisionsIn(view, release)
+  const holders = holdersIn(judged, (name) => (isRestoring(release.cause) ? undefined : revisions.get(name)?.spec))
+  // Removals come first, because they free ports and routes.
+  const removes = judged.some((step) => isWaiting(step) && step.action === 'remove')
+
+  const steps = judged.map((step): ReleaseStep => {
+    if (!isWaiting(step) || (removes && step.action !== 'remove')) return step
+    const others = holders(step)
+    if (others.length > 0) {
+      held.add(step.service)
+      return inState(step, 'waiting', waitText(others))
+    }
+    if (transactions.length >= MAX_WRITES_PER_LOOK) return step
+    try {
+      transactions.push(stepWrite(view, release, step, services.get(step.service), context))
+      return step
+    } catch (error) {
+      if (!(error instanceof CodedError)) throw error
+      refused.add(step.service)
+      return inState(step, removes ? 'failed' : 'waiting', error.message.replace(/^rpc error: code = \w+ desc = /, ''))
+    }
+  })
+
+  // A step that is refused may need a port or a route that a later one gives up.
+  const isMoving = ({ service, state }: ReleaseStep): boolean =>
+    state === 'applied' || (state === 'waiting' && !held.has(service) && !refused.has(service))
+  if (held.size + transactions.length > 0 && steps.some(isMoving)) return { steps, transactions, held }
+  return {
+    steps: steps.map((step) => (refused.has(step.service) ? inState(step, 'failed', step.reason) : step)),
+    transactions,
+    held,
+  }
+}
+
+function isWaiting({ state }: ReleaseStep): boolean {
+  return state === 'waiting'
+}
+
+function waitText(holders: readonly ReleaseStep[]): string {
+  const failed = holders.find(({ state }) => state === 'failed')
+  if (failed) return `held back, because service ${failed.service} has failed`
+  return `waiting for service ${holders[0]?.service}${holders.length > 1 ? ` and ${holders.length - 1} more` : ''}`
+}

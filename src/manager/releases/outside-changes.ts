@@ -1,0 +1,65 @@
+// Finds what was changed in a stack without a release, such as by `docker stack deploy` or `service update`, and makes a release of it.
+
+import { LIMITS } from '../../api/limits.ts'
+import type { Release, Service } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import type { StoreView } from '../store/types.ts'
+import { type Difference, differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
+import type { Draft } from './new-release.ts'
+
+/** By the names of services. */
+export type OutsideChanges = ReadonlyMap<string, Exclude<Difference, 'none'> | 'create' | 'remove'>
+
+/** undefined if the newest release accounts for all services, or still runs, or if there is nothing that a release could hold. */
+export function outsideChanges(view: StoreView, stack: string): OutsideChanges | undefined {
+  const newest = view.releasesOf(stack).at(-1)
+  if (newest?.state === 'running') return undefined
+  const services = releasedServices(view, stack)
+  if (services.size === 0 || services.size > LIMITS.releaseServices) return undefined
+  if (!newest) return new Map()
+  const changes = changesSince(view, newest, services)
+  return changes.size > 0 || newest.state === 'overtaken' ? changes : undefined
+}
+
+/** A release whose steps are all applied. */
+export function recordOf(view: StoreView, stack: string, changes: OutsideChanges, id: string): Draft {
+  const services = releasedServices(view, stack)
+  const names = [...new Set([...services.keys(), ...changes.keys()])].sort(compareText)
+  const steps = names.map((service): ReleaseStep => {
+    const change = changes.get(service)
+    const action = change === 'scale' || change === 'other' ? 'update' : (change ?? 'keep')
+    return { service, action, state: action === 'remove' ? 'done' : 'applied' }
+  })
+  const isScale = changes.size > 0 && [...changes.values()].every((change) => change === 'scale')
+  const cause = view.releasesOf(stack).length === 0 ? 'found' : isScale ? 'scale' : 'change'
+  return { id, stack, cause, user: lastUser(view, stack), steps, contents: [...services.values()] }
+}
+
+function changesSince(view: StoreView, release: Release, services: ReadonlyMap<string, Service>): OutsideChanges {
+  const revisions = revisionsIn(view, release)
+  const steps = new Map(release.steps.map((step) => [step.service, step]))
+  const isOpen = (name: string): boolean => ['waiting', 'failed'].includes(steps.get(name)?.state ?? '')
+  const changes = new Map<string, Exclude<Difference, 'none'> | 'create' | 'remove'>()
+  for (const [name, service] of services) {
+    // A failed release leaves such services behind itself.
+    const isUntouched = service.specVersion <= release.baseIndex
+    if (isOpen(name) && (isUntouched || hasRolledBackItself(service))) continue
+    const revision = revisions.get(name)
+    const change = revision ? differenceOf(service, revision) : 'create'
+    if (change !== 'none') changes.set(name, change)
+  }
+  for (const name of revisions.keys()) {
+    if (!services.has(name) && !(isOpen(name) && steps.get(name)?.action === 'create')) changes.set(name, 'remove')
+  }
+  return changes
+}
+
+function lastUser(view: StoreView, stack: string): string {
+  const mention = `"Stack":${JSON.stringify(stack)},"Change":`
+  const record = wholeView(view)
+    .list('audit')
+    .findLast(({ json }) => json.includes(mention) && json.includes('{"Kind":"service"'))
+  return record?.user ?? ''
+}

@@ -1,0 +1,117 @@
+// Finds out before a release is stored what one of its steps would be refused for, so that a refused release changes nothing.
+
+import { LIMITS } from '../../api/limits.ts'
+import type { Release, Service } from '../../api/objects.ts'
+import type { ReleasedService } from '../../api/releases/json.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
+import { checkCount } from '../../api/validation/sizes.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { outOfSequence } from '../control/context.ts'
+import { referenceChecks } from '../control/service-checks.ts'
+import { acceptedSpec, requireSameMode } from '../control/services.ts'
+import { planStackDeployment } from '../control/stack-plan.ts'
+import { withHiddenValues } from '../people/hidden-values.ts'
+import { type Asker, judgeRemoval, judgeWanted } from '../people/judge-change.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import type { StoreView } from '../store/types.ts'
+import { releasedServices, revisionsIn } from './history.ts'
+
+/**
+ * @param view what the asker sees
+ * @returns the specs in the form in which services store them
+ * @throws {CodedError} with the name of the first service that is refused
+ */
+export function acceptedSpecs(
+  view: StoreView,
+  { rights }: Asker,
+  stack: string,
+  wanted: readonly ReleasedService[],
+): readonly ServiceSpec[] {
+  checkCount('services in a release', LIMITS.releaseServices, wanted.length)
+  const services = releasedServices(view, stack)
+  const names = new Set<string>()
+  return wanted.map(({ Spec, Version }, at) => {
+    const name = Spec.Name ?? ''
+    if (name === '') throw invalidArgument(`Services[${at}]: a name is required`)
+    const current = services.get(name)
+    return naming(current, name, () => {
+      if (names.has(name.toLowerCase())) throw invalidArgument('the release has it twice')
+      names.add(name.toLowerCase())
+      if (Spec.Labels?.[STACK_LABEL] !== stack) throw invalidArgument(`it needs the label ${STACK_LABEL}=${stack}`)
+      if (!current && view.byName('service', name))
+        throw managerRefusal('ALREADY_EXISTS', `name conflicts with an existing object: service ${name} already exists`)
+      if (Version !== undefined && (!current || Version < current.specVersion)) throw outOfSequence()
+      const spec = acceptedSpec(view, withHiddenValues(Spec, current?.spec, rights), name, current)
+      if (current) requireSameMode(current, spec)
+      return spec
+    })
+  })
+}
+
+/** @throws {CodedError} FAILED_PRECONDITION if somebody has removed a network, secret or config of the release */
+export function requireRestorable(view: StoreView, release: Release): void {
+  for (const [name, { spec }] of revisionsIn(view, release)) {
+    const { Networks = [], ContainerSpec: { Secrets = [], Configs = [] } = {} } = spec.TaskTemplate ?? {}
+    const [missing] = [
+      ...Secrets.filter(({ SecretID = '' }) => !view.get('secret', SecretID)).map(
+        ({ SecretName }) => `the secret ${SecretName}`,
+      ),
+      ...Configs.filter(({ ConfigID = '' }) => !view.get('config', ConfigID)).map(
+        ({ ConfigName }) => `the config ${ConfigName}`,
+      ),
+      ...Networks.filter(
+        ({ Target = '' }) => !['host', 'none', 'bridge'].includes(Target) && !view.get('network', Target),
+      ).map(() => 'a network'),
+    ]
+    if (missing)
+      throw new CodedError(
+        'FAILED_PRECONDITION',
+        `release ${release.number} cannot be restored: its service ${name} needs ${missing} that was removed. Deploy its files again`,
+      )
+  }
+}
+
+/** Checks the rules for the asker, and the ports and routes of all steps together. @throws {CodedError} */
+export function checkSteps(
+  view: StoreView,
+  asker: Asker,
+  stack: string,
+  steps: readonly ReleaseStep[],
+  specs: readonly ServiceSpec[],
+): void {
+  const whole = wholeView(view)
+  const services = releasedServices(whole, stack)
+  const byName = new Map(specs.map((spec) => [spec.Name, spec]))
+  const isRestricted = asker.rights.role !== 'admin'
+  for (const { service: name, action } of steps.filter((step) => step.action !== 'keep')) {
+    const [current, spec] = [services.get(name), byName.get(name)]
+    if (action === 'remove' && current && isRestricted) judgeRemoval(whole, asker, current)
+    if (!spec) continue
+    naming(current, name, () => {
+      referenceChecks(current ? whole : view, spec)
+      if (current) requireSameMode(current, spec)
+    })
+    if (isRestricted) judgeWanted(whole, asker, { kind: 'service', spec }, current)
+  }
+  planStackDeployment(view, stack, {
+    Networks: [],
+    Secrets: [],
+    Configs: [],
+    Services: specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false })),
+    Prune: steps.some(({ action }) => action === 'remove'),
+  })
+}
+
+/** With the words of Docker's client. */
+function naming<T>(current: Service | undefined, name: string, check: () => T): T {
+  try {
+    return check()
+  } catch (error) {
+    if (!(error instanceof CodedError)) throw error
+    const message = `failed to ${current ? 'update' : 'create'} service ${name}: ${error.message}`
+    throw new CodedError(error.code, message, { details: { ...error.details, service: name }, cause: error })
+  }
+}

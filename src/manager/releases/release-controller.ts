@@ -1,0 +1,115 @@
+// Carries out the newest release of each stack, records what was changed without one, and keeps the history short. The keys are names of
+// stacks.
+
+import { hasFeature } from '../../api/feature-levels.ts'
+import type { StoreObject } from '../../api/objects.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+import { carryOut } from './carry-out.ts'
+import { nextTransaction } from './new-release.ts'
+import { outsideChanges, recordOf } from './outside-changes.ts'
+import { StepWatches } from './step-watches.ts'
+import { trimHistory } from './trim-history.ts'
+
+/** `docker stack deploy` changes one service after the other, and all of them are one release. */
+const QUIET_MS = 2_000
+const MAX_UNRECORDED_MS = 30_000
+
+interface Unrecorded {
+  readonly sinceMs: number
+  /** undefined: a change has come since the last look */
+  quietSinceMs: number | undefined
+}
+
+export class ReleaseController implements Controller {
+  readonly name = 'releases'
+  readonly #watches = new Map<string, StepWatches>()
+  readonly #unrecorded = new Map<string, Unrecorded>()
+
+  start(view: StoreView): Iterable<string> {
+    this.#watches.clear()
+    this.#unrecorded.clear()
+    return allStacks(view)
+  }
+
+  *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
+    if (next?.kind === 'cluster') {
+      if (old?.kind !== 'cluster' || old.featureLevel !== next.featureLevel) yield* allStacks(view)
+      return
+    }
+    const object = next ?? old
+    const stack = stackOf(object)
+    if (object?.kind === 'task') {
+      if (stack && this.#watches.get(stack)?.touch(object.serviceId)) yield stack
+      return
+    }
+    const before = stackOf(old)
+    if (before && before !== stack) yield before
+    if (!stack) return
+    if (object?.kind === 'service') {
+      this.#watches.get(stack)?.touch(object.id)
+      const unrecorded = this.#unrecorded.get(stack)
+      const isSameSpec = old?.kind === 'service' && next?.kind === 'service' && old.specVersion === next.specVersion
+      if (unrecorded && !isSameSpec) unrecorded.quietSinceMs = undefined
+    }
+    yield stack
+  }
+
+  reconcile(view: StoreView, stack: string, context: ReconcileContext): Decision {
+    if (!hasFeature(view.cluster(), 'releases')) return NOTHING
+    const parts = [
+      () => this.#record(view, stack, context),
+      () => this.#carryOut(view, stack, context),
+      () => trimHistory(view, stack, context.nowMs),
+    ]
+    let requeueAtMs: number | undefined
+    // Each part needs the history as the one before has left it.
+    for (const part of parts) {
+      const decision = part()
+      if (decision.transactions.length > 0) return decision
+      if (decision.requeueAtMs !== undefined) requeueAtMs = Math.min(requeueAtMs ?? Infinity, decision.requeueAtMs)
+    }
+    return { transactions: [], requeueAtMs }
+  }
+
+  #carryOut(view: StoreView, stack: string, context: ReconcileContext): Decision {
+    const newest = view.releasesOf(stack).at(-1)
+    // A change from outside ends the hope that a failed release recovers.
+    const mayRecover = newest?.state === 'failed' && !this.#unrecorded.has(stack)
+    if (!newest || (newest.state !== 'running' && !mayRecover)) {
+      this.#watches.delete(stack)
+      return NOTHING
+    }
+    const known = this.#watches.get(stack)
+    const watches = known?.releaseId === newest.id ? known : new StepWatches(newest.id)
+    this.#watches.set(stack, watches)
+    return carryOut(view, newest, watches, context)
+  }
+
+  #record(view: StoreView, stack: string, context: ReconcileContext): Decision {
+    const { nowMs, random } = context
+    const changes = outsideChanges(view, stack)
+    if (!changes) {
+      this.#unrecorded.delete(stack)
+      return NOTHING
+    }
+    const unrecorded = this.#unrecorded.get(stack) ?? { sinceMs: nowMs, quietSinceMs: nowMs }
+    this.#unrecorded.set(stack, unrecorded)
+    unrecorded.quietSinceMs = Math.min(nowMs, unrecorded.quietSinceMs ?? nowMs)
+    const dueMs = Math.min(unrecorded.quietSinceMs + QUIET_MS, unrecorded.sinceMs + MAX_UNRECORDED_MS)
+    if (dueMs > nowMs) return { transactions: [], requeueAtMs: dueMs }
+    return { transactions: [nextTransaction(view, recordOf(view, stack, changes, random.id()), context)] }
+  }
+}
+
+function allStacks(view: StoreView): ReadonlySet<string> {
+  const objects = [...view.list('service'), ...view.list('release'), ...view.list('revision')]
+  return new Set(objects.flatMap((object) => stackOf(object) || []))
+}
+
+function stackOf(object: StoreObject | undefined): string | undefined {
+  if (object?.kind === 'service') return object.spec.Labels?.[STACK_LABEL]
+  if (object?.kind === 'task') return object.serviceLabels[STACK_LABEL]
+  return object?.kind === 'release' || object?.kind === 'revision' ? object.stack : undefined
+}

@@ -1,0 +1,74 @@
+// Decides what a release does with each service. The plan and the deployment both ask here, so they cannot differ.
+
+import type { Release, Service } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { isJob } from '../orchestrator/service-settings.ts'
+import { isPaused } from '../orchestrator/update-run.ts'
+import { isSameSpec } from '../people/update-of.ts'
+import type { StoreView } from '../store/types.ts'
+import { differenceOf, releasedServices, revisionsIn } from './history.ts'
+
+export interface PlannedSteps {
+  /** An `update` to the same spec runs a job again, or tries a service again whose update has failed. */
+  readonly steps: readonly ReleaseStep[]
+  /** false: the deployment makes no release, and all steps are `keep` */
+  readonly makesRelease: boolean
+}
+
+/** @param specs in the form in which services store them */
+export function plannedSteps(
+  view: StoreView,
+  stack: string,
+  specs: readonly ServiceSpec[],
+  prune: boolean,
+): PlannedSteps {
+  const services = releasedServices(view, stack)
+  const newest = view.releasesOf(stack).at(-1)
+  const failed = failedIn(newest)
+  const own = specs.map((spec): ReleaseStep => {
+    const name = spec.Name ?? ''
+    const service = services.get(name)
+    if (!service) return step(name, 'create')
+    const isRetried = failed.has(name) || isPaused(service.updateStatus?.State)
+    return step(name, isRetried || !isSameSpec(service.spec, spec) ? 'update' : 'keep')
+  })
+  const removals = prune ? surplus(services, own) : []
+  const isUnfinished = newest?.state === 'failed' || newest?.steps.some(({ state }) => state === 'waiting')
+  if (!isUnfinished && [...removals, ...own].every(({ action }) => action === 'keep'))
+    return { steps: own, makesRelease: false }
+  const withJobs = own.map((one, at) =>
+    one.action === 'keep' && isJob(specs[at]!) ? step(one.service, 'update') : one,
+  )
+  return { steps: [...removals, ...withJobs], makesRelease: true }
+}
+
+/** The steps from the present services back to an earlier release. */
+export function restoringSteps(view: StoreView, target: Release): readonly ReleaseStep[] {
+  const services = releasedServices(view, target.stack)
+  const own = [...revisionsIn(view, target)].map(([name, revision]): ReleaseStep => {
+    const service = services.get(name)
+    if (!service) return step(name, 'create')
+    if (differenceOf(service, revision) !== 'none' || isPaused(service.updateStatus?.State)) return step(name, 'update')
+    // No job runs again, so the outcome of its last run does not count.
+    return isJob(service.spec) ? { ...step(name, 'keep'), state: 'done' } : step(name, 'keep')
+  })
+  return [...surplus(services, own), ...own]
+}
+
+function step(service: string, action: ReleaseStep['action']): ReleaseStep {
+  return { service, action, state: action === 'keep' ? 'applied' : 'waiting' }
+}
+
+function failedIn(release: Release | undefined): ReadonlySet<string> {
+  return new Set(release?.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
+}
+
+function surplus(services: ReadonlyMap<string, Service>, wanted: readonly ReleaseStep[]): readonly ReleaseStep[] {
+  const names = new Set(wanted.map(({ service }) => service))
+  return [...services.keys()]
+    .filter((name) => !names.has(name))
+    .sort(compareText)
+    .map((name) => step(name, 'remove'))
+}

@@ -1,0 +1,36 @@
+// Decides which steps of a release wait for others (depends_on). The scheduler holds only a service's first tasks, and only until a
+// dependency runs in any version. In a release, a service must also wait for the dependency's new version.
+
+import { dependenciesOf } from '../../api/depends-on.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { strongComponents } from '../../lib/strong-components.ts'
+
+/** @returns a function that gives the steps for which a step waits */
+export function holdersIn(
+  steps: readonly ReleaseStep[],
+  specOf: (service: string) => ServiceSpec | undefined,
+): (step: ReleaseStep) => readonly ReleaseStep[] {
+  const byName = new Map(steps.filter(({ action }) => action !== 'remove').map((step) => [step.service, step]))
+  const needs = (step: ReleaseStep): readonly ReleaseStep[] =>
+    dependenciesOf(specOf(step.service)?.Labels).flatMap(({ service }) => byName.get(service) ?? [])
+  const circles = strongComponents(byName.values(), needs)
+  const known = new Map<ReleaseStep, readonly ReleaseStep[]>()
+
+  const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
+    // In a circle, nothing would ever begin.
+    if (circles.get(step) === circles.get(other)) return []
+    if (other.action === 'keep') return holders(other)
+    if (other.state === 'done') return []
+    const isComing =
+      other.state === 'applied' || (other.state === 'waiting' && !other.runsPreStart && holders(other).length === 0)
+    // The scheduler orders new services among themselves, without the wait for a monitor period.
+    return step.action === 'create' && other.action === 'create' && isComing ? [] : [other]
+  }
+  const holders = (step: ReleaseStep): readonly ReleaseStep[] => {
+    const found = known.get(step) ?? [...new Set(needs(step).flatMap((other) => heldBy(step, other)))]
+    known.set(step, found)
+    return found
+  }
+  return holders
+}

@@ -1,0 +1,119 @@
+// Judges the services of releases as a waiting swarmctl does, with the same code and texts. A new leader begins to watch anew, which can
+// only delay a verdict.
+
+import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
+import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
+import type { Release, Service } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { serviceJson, taskJson } from '../control/render.ts'
+import { isUpToDate } from '../control/tasks.ts'
+import type { StoreView } from '../store/types.ts'
+import { differenceOf, revisionsIn } from './history.ts'
+
+/** Some limits of a watch pass without an event. */
+const LOOK_MS = 1_000
+/** A longer time between two looks is a stall of the leader or a jump of its clock, and does not count. */
+const MAX_GAP_MS = 5_000
+/** A look reads all tasks, so a large service is not read again after each of their events. */
+const REST_MS_PER_TASK = 0.5
+
+interface Watched {
+  readonly watch: ServiceWatch
+  stage: Stage
+  elapsedMs: number
+  lookedAtMs: number
+  restsUntilMs: number
+  nextLookMs: number
+}
+
+/** The watches of one release. */
+export class StepWatches {
+  readonly releaseId: string
+  /** by the ids of services */
+  readonly #watched = new Map<string, Watched>()
+
+  constructor(releaseId: string) {
+    this.releaseId = releaseId
+  }
+
+  /** Notes that the service or one of its tasks has changed. @returns whether it is watched */
+  touch(serviceId: string): boolean {
+    const watched = this.#watched.get(serviceId)
+    if (watched) watched.nextLookMs = Math.min(watched.nextLookMs, watched.restsUntilMs)
+    return watched !== undefined
+  }
+
+  /** @returns a function that judges one step at this moment, and says when to ask again without an event */
+  at(
+    view: StoreView,
+    release: Release,
+    isAwaited: ReadonlyMap<string, boolean>,
+    nowMs: number,
+  ): (step: ReleaseStep, service: Service) => { readonly stage: Stage; readonly nextLookMs: number } {
+    let nodes: readonly NodeJson[] | undefined
+    return (step, service) => {
+      const watched = this.#watched.get(service.id) ?? this.#begin(view, release, step, service, nowMs)
+      if (nowMs >= watched.lookedAtMs && nowMs < watched.nextLookMs) return watched
+      nodes ??= nodesOf(view)
+      const tasks = tasksOf(view, service)
+      watched.elapsedMs += Math.min(MAX_GAP_MS, Math.max(0, nowMs - watched.lookedAtMs))
+      const { stage } = watched.watch.look(
+        { service: serviceJson(service), tasks, nodes, isAwaited },
+        watched.elapsedMs,
+      )
+      watched.stage = stage
+      watched.lookedAtMs = nowMs
+      watched.restsUntilMs = nowMs + Math.floor(tasks.length * REST_MS_PER_TASK)
+      watched.nextLookMs = nowMs + Math.min(LOOK_MS, (stage.kind === 'verifying' && stage.leftMs) || LOOK_MS)
+      return watched
+    }
+  }
+
+  #begin(
+    view: StoreView,
+    release: Release,
+    { action, service: name }: ReleaseStep,
+    service: Service,
+    nowMs: number,
+  ): Watched {
+    const revision = revisionsIn(view, release).get(name)
+    const isOnSpec = revision !== undefined && differenceOf(service, revision) !== 'other'
+    const watch = new ServiceWatch({
+      isNew: action === 'create',
+      before: action === 'keep' ? serviceJson(service).Spec : undefined,
+      rollbackWanted: isOnSpec && service.updateStatus?.State?.startsWith('rollback') === true,
+      hasDeadline: release.timeoutMs > 0,
+    })
+    const stage: Stage = { kind: 'coming', why: '' }
+    const watched = { watch, stage, elapsedMs: 0, lookedAtMs: nowMs, restsUntilMs: nowMs, nextLookMs: nowMs }
+    this.#watched.set(service.id, watched)
+    return watched
+  }
+}
+
+/** Whether the service runs as its spec says, and no update is under way. */
+export function isSteady(view: StoreView, service: Service): boolean {
+  const json = serviceJson(service)
+  const watch = new ServiceWatch({ before: json.Spec, rollbackWanted: true })
+  return (
+    watch.look({ service: json, tasks: tasksOf(view, service), nodes: nodesOf(view) }, 0).stage.kind === 'converged'
+  )
+}
+
+function tasksOf(view: StoreView, { id }: Service): readonly TaskJson[] {
+  return view
+    .tasksOfService(id)
+    .filter((task) => isUpToDate(view, task))
+    .map(taskJson)
+}
+
+function nodesOf(view: StoreView): readonly NodeJson[] {
+  return view
+    .list('node')
+    .map(({ id, spec, description, status }) => ({
+      ID: id,
+      Spec: spec,
+      Description: description,
+      Status: { State: status.state },
+    }))
+}

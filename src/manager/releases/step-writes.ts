@@ -1,0 +1,118 @@
+// Builds the transaction with which a step gives a service its spec, or removes it. The leader acts for the user who asked for the
+// release, so the step passes the same checks and rules as that user's own request would.
+
+import type { Release, Revision, Service } from '../../api/objects.ts'
+import { ADMIN, type Rights } from '../../api/people/rights.ts'
+import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { formatTime } from '../../lib/clock.ts'
+import { assert } from '../../lib/errors.ts'
+import { integerOf } from '../../lib/exact-json.ts'
+import {
+  acceptedSpec,
+  creationOf,
+  newService,
+  replacementOf,
+  requireSameMode,
+  updatedService,
+  type Writer,
+} from '../control/services.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import { loginAfterRollback } from '../orchestrator/next-login.ts'
+import { judgeChange } from '../people/judge-change.ts'
+import { rightsOf } from '../people/rights-of.ts'
+import { visibleView } from '../people/scoped-view.ts'
+import { isSameSpec } from '../people/update-of.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
+import { differenceOf, revisionsIn } from './history.ts'
+import { unchanged } from './new-release.ts'
+
+/**
+ * @param current the service of this name in the stack
+ * @throws {CodedError} as a request to create, update or remove the service
+ */
+export function stepWrite(
+  view: StoreView,
+  release: Release,
+  step: ReleaseStep,
+  current: Service | undefined,
+  context: ReconcileContext,
+): Transaction {
+  const rights = actingRights(view, release, context.nowMs)
+  const writer = { wallMs: context.nowMs, rights }
+  const revision = revisionsIn(view, release).get(step.service)
+  const seen = visibleView(view, rights)
+  let transaction: Transaction
+  if (!revision) {
+    assert(current !== undefined && step.action === 'remove', 'only a removal has no revision')
+    transaction = [{ kind: 'remove', objectKind: 'service', id: current.id, expectedVersion: current.meta.version }]
+  } else if (current) {
+    const next = isRestoring(release.cause)
+      ? restored(view, writer, release, current, revision)
+      : redeployed(writer, current, revision.spec, revision.registryAuth)
+    acceptedSpec(view, next.spec, step.service, current)
+    requireSameMode(current, next.spec)
+    transaction = replacementOf(seen, current, { ...next, releaseId: release.id })
+  } else {
+    const spec = acceptedSpec(view, revision.spec, step.service)
+    const created = newService(writer, context.random.id(), spec, revision.registryAuth)
+    transaction = creationOf(seen, {
+      ...(isRestoring(release.cause) ? withoutRun(created) : created),
+      releaseId: release.id,
+    })
+  }
+  if (release.asker && rights.role !== 'admin')
+    for (const change of transaction) judgeChange(view, { caller: release.asker.caller, rights }, change)
+  // An overtaken release must change nothing more.
+  return [unchanged(release), ...transaction]
+}
+
+/**
+ * A take-back has the rights of the moment of the request. So the release of a user who loses his rights fails, and is still taken back.
+ * @throws {CodedError} FORBIDDEN if the user has no access any more
+ */
+export function actingRights(view: StoreView, { asker, cause }: Release, wallMs: number): Rights {
+  if (!asker) return ADMIN
+  return rightsFor(cause, cause === 'take-back' ? asker.rights : rightsOf(view, asker.caller, wallMs))
+}
+
+/** An operator may roll back, which is a deployment of specs that a deployer could write. */
+export function rightsFor(cause: ReleaseCause, rights: Rights): Rights {
+  return isRestoring(cause) && rights.role === 'operator' ? { ...rights, role: 'deployer' } : rights
+}
+
+export function isRestoring(cause: ReleaseCause): boolean {
+  return cause === 'rollback' || cause === 'take-back'
+}
+
+/** With the same spec, the previous one stays, so that a rollback still leads somewhere. */
+export function redeployed(writer: Writer, current: Service, spec: ServiceSpec, registryAuth: string): Service {
+  const next = updatedService(writer, current, spec, { registryAuth, registryAuthFrom: '' })
+  const { previousSpec, previousSpecVersion, previousRegistryAuth } = current
+  if (!previousSpec || !isSameSpec(current.spec, spec)) return next
+  return { ...next, previousSpec, previousSpecVersion, previousRegistryAuth }
+}
+
+function restored(view: StoreView, writer: Writer, { cause }: Release, current: Service, revision: Revision): Service {
+  const { Mode, TaskTemplate: { ForceUpdate: _forced, ...template } = {} } = revision.spec
+  const spec: ServiceSpec =
+    differenceOf(current, revision) === 'other'
+      ? { ...revision.spec, TaskTemplate: { ...template, ...integerOf(current.spec.TaskTemplate, 'ForceUpdate') } }
+      : { ...current.spec, ...(Mode && { Mode }) }
+  const offered = { ...current, previousRegistryAuth: revision.registryAuth }
+  const login = loginAfterRollback(offered, spec, view.tasksOfService(current.id))
+  const next = withoutRun({ ...redeployed(writer, current, spec, login), jobStatus: current.jobStatus })
+  if (cause !== 'take-back') return next
+  // Without `rollback_config`, a rollback would stop tasks first, although the service's updates lose no request.
+  const updateStatus: Service['updateStatus'] =
+    spec.RollbackConfig && !next.jobStatus
+      ? { State: 'rollback_started', StartedAt: formatTime(writer.wallMs), Message: 'its release was taken back' }
+      : undefined
+  // If this update fails too, it must not roll back to the spec that has failed.
+  return { ...next, previousSpec: undefined, previousSpecVersion: undefined, previousRegistryAuth: '', updateStatus }
+}
+
+/** An old migration must not run again. */
+function withoutRun(service: Service): Service {
+  return service.jobStatus ? { ...service, jobStatus: { ...service.jobStatus, isIdle: true } } : service
+}

@@ -1,0 +1,61 @@
+// Decides which releases and revisions of a stack are removed.
+
+import type { Release } from '../../api/objects.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { Decision } from '../loop/controller.ts'
+import { packChanges } from '../loop/pack-changes.ts'
+import { endOfWait } from '../loop/waits.ts'
+import type { Change, StoreView } from '../store/types.ts'
+import { lastGood } from './history.ts'
+import { neededRevisions } from './new-release.ts'
+
+export const KEPT_RELEASES = 10
+/** Until then, a revision without a release may be for one that is about to be stored. */
+const ORPHAN_MS = 600_000
+/** A client has this long to read how a release has ended that left no service. */
+const LAST_READ_MS = 60_000
+
+export function trimHistory(view: StoreView, stack: string, nowMs: number): Decision {
+  const history = view.releasesOf(stack)
+  if (isOfRemovedStack(view, history)) {
+    const dueMs = endOfWait(parseTime(history.at(-1)!.endedAt), LAST_READ_MS, nowMs)
+    return dueMs > nowMs ? { transactions: [], requeueAtMs: dueMs } : { transactions: [history.map(removalOf)] }
+  }
+  const surplus = surplusReleases(history)
+  if (surplus.length > 0) return { transactions: packChanges(surplus.map((release) => [removalOf(release)])) }
+  const needed = neededRevisions(history)
+  const removals: (readonly Change[])[] = []
+  let requeueAtMs: number | undefined
+  for (const { id, meta } of view.revisionsOf(stack)) {
+    if (needed.has(id)) continue
+    const dueMs = endOfWait(parseTime(meta.createdAt), ORPHAN_MS, nowMs)
+    if (dueMs <= nowMs) removals.push([{ kind: 'remove', objectKind: 'revision', id }])
+    else requeueAtMs = Math.min(requeueAtMs ?? dueMs, dueMs)
+  }
+  return { transactions: packChanges(removals), requeueAtMs }
+}
+
+/** A new stack of the same name must not return to such a history. */
+export function isOfRemovedStack(view: StoreView, history: readonly Release[]): boolean {
+  const newest = history.at(-1)
+  return newest !== undefined && newest.state !== 'running' && view.servicesOfStack(newest.stack).length === 0
+}
+
+export function removalOf({ id, meta }: Release): Change {
+  return { kind: 'remove', objectKind: 'release', id, expectedVersion: meta.version }
+}
+
+/** The last good release stays even if ten have failed since. */
+export function surplusReleases(history: readonly Release[]): readonly Release[] {
+  const kept = history.filter((release, at) => !isAbsorbed(release, history[at + 1])).slice(-KEPT_RELEASES)
+  const good = lastGood(history)
+  return history.filter((release) => release !== good && !kept.includes(release))
+}
+
+/** An autoscaler, or a slow `docker stack deploy`, would otherwise push all deployments out of the history. */
+function isAbsorbed({ cause, state, user }: Release, next: Release | undefined): boolean {
+  if (cause === 'scale') return next?.cause === 'scale' && (next.state === 'live' || state !== 'live')
+  return (
+    (cause === 'change' || cause === 'found') && state === 'overtaken' && next?.cause === 'change' && next.user === user
+  )
+}
