@@ -43,14 +43,18 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
     } catch (error) {
       if (!(error instanceof CodedError)) throw error
       refused.add(step.service)
-      return inState(step, removes ? 'failed' : 'waiting', error.message.replace(/^rpc error: code = \w+ desc = /, ''))
+      return inState(
+        step,
+        removes || error.code === 'FORBIDDEN' ? 'failed' : 'waiting',
+        error.message.replace(/^rpc error: code = \w+ desc = /, ''),
+      )
     }
   })
 
-  // A step that is refused may need a port or a route that a later one gives up.
+  // A step that is refused may need a port or a route that another one is about to give up.
   const isMoving = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !held.has(service) && !refused.has(service))
-  if (held.size + transactions.length > 0 && steps.some(isMoving)) return { steps, transactions, held }
+  if (steps.some(isMoving)) return { steps, transactions, held }
   return {
     steps: steps.map((step) => (refused.has(step.service) ? inState(step, 'failed', step.reason) : step)),
     transactions,

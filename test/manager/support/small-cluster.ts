@@ -66,10 +66,10 @@ class Log implements Proposer {
 /**
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
  * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
- * stop).
+ * stop). Where the API checks the name, `-` stands for `=`.
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
-  const parts = image.split(':').map((part) => part.split('='))
+  const parts = image.split(':').map((part) => part.split(/[=-]/))
   return Object.fromEntries(parts.map(([name = '', value]) => [name, value === undefined ? 1 : Number(value)]))
 }
 

@@ -1,0 +1,311 @@
+// The leader carries out releases, takes them back, records changes from outside, and keeps the history short.
+
+import t from 'tap'
+import type { Release } from '../../src/api/objects.ts'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { removeService } from '../../src/manager/control/services.ts'
+import { removeHistory } from '../../src/manager/releases/store-release.ts'
+import { aNetwork, aSecret } from '../support/objects.ts'
+import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
+import { imageOf } from './support/small-cluster.ts'
+
+const pair = (web: string, worker: string) => [shopService('web', web), shopService('worker', worker)]
+const migrated = (migration: string, web: string) => [
+  shopJob('migrate', migration),
+  shopService('web', web, after('migrate:completed')),
+]
+const stepsOf = ({ steps }: Release) => steps.map(({ service, action, state }) => `${service} ${action} ${state}`)
+const TAKES_BACK = { RollbackOnFailure: true }
+
+t.test('a release is live when all its services run, and the same deployment again writes nothing', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(pair('ok:v1', 'ok:v1'))
+  const second = await shop.deploy(pair('ok:v2', 'ok:v1'), { Message: 'two' })
+  t.same(stepsOf(second), ['web update done', 'worker keep done'])
+  t.same(shop.cluster.running(shop.service('web').id).map(imageOf), ['ok:v2', 'ok:v2'])
+  await shop.pass(10_000)
+  const { index } = shop.cluster.store
+  t.match(await shop.submit(pair('ok:v2', 'ok:v1')), { outcome: 'unchanged', release: { number: 2, message: 'two' } })
+  await shop.pass(10_000)
+  t.equal(shop.cluster.store.index, index)
+  t.equal(shop.cluster.store.count('revision'), 3, 'releases share the spec of the worker')
+})
+
+t.test('a new login is no release, restarts nothing and keeps the previous spec', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok:v1')])
+  await shop.deploy([shopService('web', 'ok:v2')])
+  const tasks = shop.taskIds('web')
+  const RegistryAuth = Buffer.from('{"username":"ci","password":"new"}').toString('base64')
+  await shop.submit([], { Services: [{ Spec: shopService('web', 'ok:v2'), RegistryAuth }] })
+  await shop.pass(10_000)
+  t.match(shop.service('web'), {
+    registryAuth: RegistryAuth,
+    previousSpec: { TaskTemplate: { ContainerSpec: { Image: 'ok:v1' } } },
+  })
+  t.same(shop.taskIds('web'), tasks)
+  t.equal(shop.history.length, 2)
+})
+
+t.test('a failure takes all services back, and removes those that the release has added', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([...pair('ok:v1', 'ok:v1'), shopService('old', 'ok')])
+  const failed = await shop.deploy([...pair('ok:v2', 'broken'), shopService('new', 'ok')], {
+    ...TAKES_BACK,
+    Prune: true,
+  })
+  const worker = failed.steps.find(({ service }) => service === 'worker')
+  t.match(worker, { state: 'failed', reason: /^service update paused: update paused due to failure/ })
+  t.equal(imageOf(shop.cluster.store.get('task', worker?.taskId ?? '')!), 'broken')
+  await shop.untilRelease(3)
+  await shop.pass(10_000)
+  t.same(shop.summary, ['1 deploy live', '2 deploy failed', '3 take-back live'])
+  t.same(shop.images, { old: 'ok', web: 'ok:v1', worker: 'ok:v1' })
+  t.same(shop.cluster.running(shop.service('worker').id).map(imageOf), ['ok:v1', 'ok:v1'])
+})
+
+t.test('a first release that fails has nothing to return to, and says so', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  t.match(await shop.deploy(pair('ok', 'broken'), TAKES_BACK), {
+    state: 'failed',
+    reason: 'no good release to return to',
+  })
+  t.same(shop.images, { web: 'ok', worker: 'broken' })
+})
+
+t.test('a failed migration holds back what depends on it, and no old migration runs in the take-back', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(migrated('exit-3000', 'ok:v1'))
+  const tasks = shop.taskIds('web')
+  const failed = await shop.deploy(migrated('crash-3000', 'ok:v2'))
+  t.match(failed.steps[1], { state: 'waiting', reason: 'held back, because service migrate has failed' })
+  await shop.pass(60_000)
+  t.equal(shop.history.length, 2, 'what a failed release leaves behind is no change from outside')
+
+  await shop.deploy(migrated('crash-3000', 'ok:v2'), TAKES_BACK)
+  const runs = shop.taskIds('migrate')
+  t.equal((await shop.untilRelease(4)).state, 'live')
+  await shop.pass(60_000)
+  t.same(shop.images, { migrate: 'exit-3000', web: 'ok:v1' })
+  t.same([shop.taskIds('web'), shop.taskIds('migrate')], [tasks, runs])
+})
+
+t.test(
+  'an update waits for the new version of a dependency, also through an unchanged service and for a new one',
+  async (t) => {
+    const shop = await ReleasedStack.start(t)
+    const stack = (version: string) => [
+      shopService('api', 'ok', after('db:started')),
+      shopService('db', `start-9000:${version}`),
+      shopService('web', `ok:${version}`, after('api:started')),
+      shopService('ping', `ok:${version}`, after('pong:started')),
+      shopService('pong', `ok:${version}`, after('ping:started')),
+    ]
+    await shop.deploy(stack('v1'))
+    const { release } = await shop.submit([...stack('v2'), shopService('new', 'ok', after('db:healthy'))])
+    await shop.pass(15_000)
+    t.same(shop.images, { api: 'ok', db: 'start-9000:v2', web: 'ok:v1', ping: 'ok:v2', pong: 'ok:v2' })
+    t.equal((await shop.endOf(release)).state, 'live')
+    t.match(shop.images, { web: 'ok:v2', new: 'ok' })
+  },
+)
+
+t.test('a failed release goes on when its service recovers', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok:v1')])
+  t.equal(
+    (await shop.deploy([shopService('db', 'missing'), shopService('web', 'ok:v2', after('db:started'))])).state,
+    'failed',
+  )
+  shop.cluster.push('missing')
+  await shop.cluster.until(() => shop.history.at(-1)?.state === 'live', 'the recovery')
+  t.same(shop.images, { db: 'missing', web: 'ok:v2' })
+})
+
+t.test('the same files again try a failed service again, with a true result', async (t) => {
+  for (const FailureAction of ['pause', 'rollback'] as const) {
+    const shop = await ReleasedStack.start(t)
+    const web = (image: string) => [shopService('web', image, { UpdateConfig: { Parallelism: 1, FailureAction } })]
+    await shop.deploy(web('ok'))
+    t.equal((await shop.deploy(web('missing'))).state, 'failed')
+    t.equal((await shop.deploy(web('missing'))).state, 'failed')
+    shop.cluster.push('missing')
+    t.equal((await shop.deploy(web('missing'))).state, 'live')
+    t.equal(shop.service('web').previousSpec?.TaskTemplate?.ContainerSpec?.Image, 'ok')
+    t.equal(shop.history.length, 4)
+  }
+})
+
+t.test('a release fails at its time limit', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok')])
+  const failed = await shop.deploy([shopService('web', 'start-100000')], { ...TAKES_BACK, TimeoutMs: 20_000 })
+  t.match(failed.steps, [{ state: 'failed', reason: 'not converged after 20s' }])
+  t.equal((await shop.untilRelease(3)).state, 'live')
+})
+
+t.test('of two deployments at once, the later one overtakes, joins or waits', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(pair('ok:v1', 'ok:v1'))
+  const { release } = await shop.submit(pair('ok:a', 'ok:a'))
+  t.match(await shop.submit(pair('ok:a', 'ok:a')), { outcome: 'unchanged', release: { id: release.id } })
+  t.match(await shop.submit([shopService('web', 'ok:b')]), { outcome: 'busy', release: { id: release.id } })
+  t.equal((await shop.deploy(pair('ok:b', 'ok:a'))).state, 'live')
+  t.match(await shop.endOf(release), { state: 'overtaken', reason: 'release 3 of machine:root has overtaken it' })
+  t.same(shop.images, { web: 'ok:b', worker: 'ok:a' })
+})
+
+t.test('a service update overtakes a release, and a scale does not', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(pair('ok:v1', 'ok:v1'))
+  const { id } = shop.service('web')
+  const second = await shop.submit(pair('ok:v2', 'ok:v2'))
+  await shop.pass(1_000)
+  await shop.cluster.scale(id, 3)
+  t.equal((await shop.endOf(second.release)).state, 'live')
+  await shop.untilRelease(3)
+  await shop.submit(pair('ok:v3', 'ok:v3'))
+  await shop.pass(1_000)
+  await shop.cluster.setImage(id, 'ok:hand')
+  await shop.untilRelease(5)
+  t.same(shop.summary.slice(2), ['3 scale live', '4 deploy overtaken', '5 change live'])
+})
+
+t.test(
+  'a stack from before releases gets its first one without a restart, and changes by hand can be rolled back',
+  async (t) => {
+    const shop = await ReleasedStack.start(t)
+    for (const spec of pair('ok:v1', 'ok:v1')) await shop.cluster.create(spec.Name!, spec)
+    await shop.cluster.untilRunning('worker', 2)
+    const tasks = shop.taskIds('worker')
+    await shop.untilRelease(1)
+    await shop.cluster.setImage('web', 'ok:v2')
+    await shop.cluster.create('extra', shopService('extra', 'ok'))
+    t.same(stepsOf(await shop.untilRelease(2)), ['extra create done', 'web update done', 'worker keep done'])
+    t.match(await shop.rollBack(), { state: 'live', restores: 1 })
+    t.same(shop.images, { web: 'ok:v1', worker: 'ok:v1' })
+    t.same(shop.taskIds('worker'), tasks)
+    t.same(shop.summary, ['1 found live', '2 change live', '3 rollback live'])
+  },
+)
+
+t.test('a deployment right after a change by hand returns to that change', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(pair('ok:v1', 'ok:v1'))
+  await shop.cluster.scale(shop.service('web').id, 3)
+  await shop.cluster.untilRunning(shop.service('web').id, 3)
+  await shop.deploy(pair('broken', 'ok:v1'), TAKES_BACK)
+  t.match(await shop.untilRelease(4), { state: 'live', restores: 2 })
+  t.equal(shop.cluster.running(shop.service('web').id).length, 3)
+})
+
+t.test('a rollback restarts no service that was only forced to update since', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(pair('ok:v1', 'ok:v1'))
+  await shop.deploy(pair('ok:v2', 'ok:v1'))
+  await shop.cluster.force(shop.service('worker').id)
+  await shop.cluster.untilUpdate(shop.service('worker').id, 'completed')
+  const tasks = shop.taskIds('worker')
+  t.match(await shop.rollBack(), { state: 'live', number: 3 })
+  t.same(shop.taskIds('worker'), tasks)
+})
+
+t.test('ten releases and the last good one are kept, and scaling pushes none out', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok')])
+  for (let replicas = 3; replicas <= 6; replicas++) {
+    await shop.cluster.scale(shop.service('web').id, replicas)
+    await shop.untilRelease(replicas - 1)
+  }
+  await shop.pass(1_000)
+  t.same(shop.summary, ['1 deploy live', '5 scale live'])
+  for (let at = 0; at < 12; at++) await shop.deploy([shopService('web', `broken:${at}`)])
+  await shop.pass(700_000)
+  t.same(
+    shop.history.map(({ number }) => number),
+    [5, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17],
+  )
+  t.equal(shop.cluster.store.count('revision'), 11)
+  t.match(await shop.rollBack(), { state: 'live', restores: 5 })
+})
+
+t.test('the history goes with the stack, and a release that ran creates nothing more', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('db', 'ok')])
+  await shop.submit([shopService('db', 'start-9000'), shopService('web', 'ok', after('db:started'))])
+  await shop.pass(1_000)
+  await shop.request((context) => removeService(context, 'db'))
+  await shop.pass(700_000)
+  const { store } = shop.cluster
+  t.same([store.count('service'), store.count('release'), store.count('revision')], [0, 0, 0])
+
+  await shop.submit(migrated('exit-3000', 'ok'))
+  await shop.request((context) => removeHistory(context, 'shop'))
+  t.equal(shop.history.length, 0)
+})
+
+t.test('a refused release changes nothing, and names the service', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.cluster.write([{ kind: 'create', object: aSecret('key') }])
+  const file = { Name: 'key', UID: '0', GID: '0', Mode: 0o444 }
+  const withSecret = (SecretID: string): ServiceSpec => ({
+    TaskTemplate: { ContainerSpec: { Secrets: [{ SecretID, SecretName: 'key', File: file }] } },
+  })
+  await shop.deploy([shopService('web', 'ok', withSecret('key'))])
+  await shop.deploy([shopService('web', 'ok')])
+  await shop.cluster.write([{ kind: 'remove', objectKind: 'secret', id: 'key' }])
+  await shop.pass(10_000)
+  const { index } = shop.cluster.store
+  const refused = (spec: ServiceSpec, text: RegExp) => t.rejects(shop.submit([shopService('a', 'ok'), spec]), text)
+  await refused(shopService('web', 'ok', withSecret('gone')), /failed to update service web: .*secret not found: key/)
+  await refused(shopService('web', 'ok', { Mode: { Global: {} } }), /failed to update service web: .*mode change/)
+  await refused(shopService('A', 'ok'), /failed to create service A: .*the release has it twice/)
+  await refused({ ...shopService('b', 'ok'), Labels: {} }, /it needs the label com.docker.stack.namespace=shop/)
+  await t.rejects(shop.rollBack(), /release 1 cannot be restored: its service web needs the secret key/)
+  await t.rejects(shop.rollBack({ Number: 9 }), /the stack has no release 9. It has: 1, 2/)
+  t.equal(shop.cluster.store.index, index)
+})
+
+t.test('a port passes from one service to another in one release, and back', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.cluster.write([
+    { kind: 'create', object: aNetwork('ingress', { spec: { Name: 'ingress', Ingress: true } }) },
+  ])
+  const port = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80 }] } }
+  await shop.deploy([shopService('a', 'ok', port), shopService('b', 'ok')])
+  t.equal((await shop.deploy([shopService('a', 'ok'), shopService('b', 'ok', port)])).state, 'live')
+  t.equal((await shop.rollBack()).state, 'live')
+  t.equal(shop.cluster.store.servicePublishing('tcp', 80)?.spec.Name, 'a')
+})
+
+t.test('a stack that needs several transactions is deployed and recorded', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const Mode = { Replicated: { Replicas: 0 } }
+  const specs = Array.from({ length: 250 }, (_, at) => shopService(`s${at}`, 'ok', { Mode }))
+  t.equal((await shop.deploy(specs)).state, 'live')
+  for (const { id } of shop.cluster.store.list('service')) await shop.cluster.setImage(id, 'ok:v2')
+  t.match(await shop.untilRelease(2), { state: 'live', revisionIds: { length: 250 } })
+})
+
+t.test('an election at any moment neither repeats a migration nor changes the result', async (t) => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const shop = await ReleasedStack.start(t, seed)
+    await shop.deploy([...migrated('exit-500', 'ok:v1'), shopService('worker', 'ok:v1')])
+    const worker = shopService('worker', 'broken', after('web:started'))
+    await shop.submit([...migrated('exit-500:v2', 'ok:v2'), worker], TAKES_BACK)
+    for (let election = 0; election < 8; election++) {
+      await shop.pass(1 + ((seed * 397 * (election + 1)) % 2_000))
+      shop.cluster.elect()
+    }
+    await shop.untilRelease(3)
+    t.same(
+      [shop.summary, shop.images, shop.service('migrate').jobStatus?.iteration],
+      [
+        ['1 deploy live', '2 deploy failed', '3 take-back live'],
+        { migrate: 'exit-500', web: 'ok:v1', worker: 'ok:v1' },
+        1,
+      ],
+      `seed ${seed}`,
+    )
+  }
+})
