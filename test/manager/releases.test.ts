@@ -6,6 +6,7 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { removeService } from '../../src/manager/control/services.ts'
 import { removeHistory } from '../../src/manager/releases/store-release.ts'
 import { aNetwork, aSecret } from '../support/objects.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
 
@@ -288,7 +289,7 @@ t.test('a stack that needs several transactions is deployed and recorded', async
 })
 
 t.test('an election at any moment neither repeats a migration nor changes the result', async (t) => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= quickOrFull(3, 50); seed++) {
     const shop = await ReleasedStack.start(t, seed)
     await shop.deploy([...migrated('exit-500', 'ok:v1'), shopService('worker', 'ok:v1')])
     const worker = shopService('worker', 'broken', after('web:started'))

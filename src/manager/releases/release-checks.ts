@@ -51,7 +51,7 @@ export function acceptedSpecs(
   })
 }
 
-/** @throws {CodedError} FAILED_PRECONDITION if somebody has removed a network, secret or config of the release */
+/** @throws {CodedError} FAILED_PRECONDITION if somebody has removed a network, secret or config of the release, or taken a port */
 export function requireRestorable(view: StoreView, release: Release): void {
   for (const [name, { spec }] of revisionsIn(view, release)) {
     const { Networks = [], ContainerSpec: { Secrets = [], Configs = [] } = {} } = spec.TaskTemplate ?? {}
@@ -66,15 +66,22 @@ export function requireRestorable(view: StoreView, release: Release): void {
         ({ Target = '' }) => !['host', 'none', 'bridge'].includes(Target) && !view.get('network', Target),
       ).map(() => 'a network'),
     ]
-    if (missing)
-      throw new CodedError(
+    const refusal = (need: string): CodedError =>
+      new CodedError(
         'FAILED_PRECONDITION',
-        `release ${release.number} cannot be restored: its service ${name} needs ${missing} that was removed. Deploy its files again`,
+        `release ${release.number} cannot be restored: its service ${name} needs ${need}`,
       )
+    if (missing) throw refusal(`${missing} that was removed. Deploy its files again`)
+    // Within the stack, ports may change hands in any order.
+    for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
+      const holder = view.servicePublishing(Protocol, PublishedPort)
+      if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)
+        throw refusal(`the port ${PublishedPort}, which a service outside the stack publishes now`)
+    }
   }
 }
 
-/** Checks the rules for the asker, and the ports and routes of all steps together. @throws {CodedError} */
+/** Checks each step by itself, with the rules for the asker. @throws {CodedError} */
 export function checkSteps(
   view: StoreView,
   asker: Asker,
@@ -96,12 +103,16 @@ export function checkSteps(
     })
     if (isRestricted) judgeWanted(whole, asker, { kind: 'service', spec }, current)
   }
+}
+
+/** Checks the ports and routes of all steps together, as the plan does. @throws {CodedError} */
+export function checkTogether(view: StoreView, stack: string, specs: readonly ServiceSpec[], Prune: boolean): void {
   planStackDeployment(view, stack, {
     Networks: [],
     Secrets: [],
     Configs: [],
     Services: specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false })),
-    Prune: steps.some(({ action }) => action === 'remove'),
+    Prune,
   })
 }
 

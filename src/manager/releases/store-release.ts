@@ -21,7 +21,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { isInPlace, releasedServices, revisionsIn } from './history.ts'
 import { type Content, type Draft, nextTransaction } from './new-release.ts'
 import { outsideChanges, recordOf } from './outside-changes.ts'
-import { acceptedSpecs, checkSteps, requireRestorable } from './release-checks.ts'
+import { acceptedSpecs, checkSteps, checkTogether, requireRestorable } from './release-checks.ts'
 import { plannedSteps, restoringSteps } from './release-steps.ts'
 import { isSteady } from './step-watches.ts'
 import { redeployed, rightsFor } from './step-writes.ts'
@@ -52,6 +52,7 @@ export async function deployRelease(
   const specs = acceptedSpecs(view, asker, stack, request.Services)
   if (specs.length === 0) throw invalidArgument('a release needs a service')
   checkSteps(view, asker, stack, plannedSteps(view, stack, specs, prune).steps, specs)
+  checkTogether(view, stack, specs, prune)
 
   const services = releasedServices(view, stack)
   const warnings = new Map<string, readonly string[]>()
