@@ -34,6 +34,8 @@ export const LIMITS = {
   /** Of one kind of hook, in one service. */
   hookSteps: 20,
   releaseMessageCharacters: 500,
+  /** A registry login in a release: as much as fits into the headers of a request. */
+  loginCharacters: 16 * KIB,
   /** Of each kind, for one stack: networks, hosts, ports and folders. */
   stackExceptions: 200,
   textFileBytes: 4 * MIB,

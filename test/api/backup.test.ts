@@ -80,7 +80,7 @@ t.test('a truncated, modified or unrelated file is refused as damaged', async (t
 })
 
 t.test('a backup with a newer format is refused with the remedy', async (t) => {
-  const later = Buffer.from(JSON.stringify({ format: 4, version: '9.0.0' }))
+  const later = Buffer.from(JSON.stringify({ format: 5, version: '9.0.0' }))
   t.throws(() => parseManifest(later), { code: 'BACKUP_NEWER', message: /written by version 9\.0\.0.*install a newer/ })
 })
 

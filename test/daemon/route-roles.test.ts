@@ -13,9 +13,9 @@ import type { RequestName } from '../../src/daemon/api/door/request-name.ts'
 import { shownSpec } from '../../src/manager/people/hidden-values.ts'
 import { type Answer, ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
-import { aConfig, aNetwork, aSecret, aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
+import { aConfig, aNetwork, aRelease, aSecret, aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
 import { type Manager, serveRoles, USERS, type UserName } from '../support/served-roles.ts'
-import { leaksIn } from '../support/two-stacks.ts'
+import { CREDENTIAL, ENVIRONMENT, leaksIn } from '../support/two-stacks.ts'
 
 type Stack = 'shop' | 'blog' | 'gone'
 
@@ -36,6 +36,8 @@ interface Open {
   readonly namesStack?: true
   /** The body names the object. */
   readonly isInBody?: true
+  /** the status for another stack, if it is neither 403 nor 404 */
+  readonly absent?: number
   readonly reachesEngine?: true
   /** for an answer that is no success, although the user was let in */
   readonly status?: number
@@ -54,6 +56,7 @@ const wanted = (stack: Stack) => ({
   Services: [{ Spec: plain(stack, 'new'), Secrets: [], Configs: [] }],
 })
 const payload = (stack: Stack) => ({ ...ofStack(stack, 'new'), Data: 'eA==' })
+const REASON = `port 80 is in use by service blog_web: username=ann%${CREDENTIAL} ${ENVIRONMENT}`
 const LOGS = '?stdout=1'
 /** the version of the objects in `addSpares` */
 const VERSION = '?version=VERSION'
@@ -113,6 +116,16 @@ const OPEN: Readonly<Record<string, Open>> = {
   'GET /swarmd/volumes': { to: EVERYBODY, query: '?refresh=1', lists: 'idSTACKvolume' },
   'GET /swarmd/volumes/{id}': { to: EVERYBODY, id: 'idSTACKvolume' },
   'POST /swarmd/stacks/{id}/plan': { to: DEPLOYERS, id: 'STACK', body: wanted, namesStack: true },
+  'GET /swarmd/stacks/{id}/releases': { to: EVERYBODY, id: 'STACK', absent: 200 },
+  'GET /swarmd/stacks/{id}/releases/{number}': { to: EVERYBODY, id: 'STACK', query: '?specs=1' },
+  'POST /swarmd/stacks/{id}/releases': {
+    to: DEPLOYERS,
+    id: 'STACK',
+    body: (stack) => ({ Services: [{ Spec: plain(stack, 'new') }] }),
+    namesStack: true,
+  },
+  'DELETE /swarmd/stacks/{id}/releases': { to: DEPLOYERS, id: 'STACK', absent: 204 },
+  'POST /swarmd/stacks/{id}/rollback': { to: OPERATORS, id: 'STACK', body: () => ({ Number: 1 }) },
   'POST /swarmd/plan': { to: DEPLOYERS, body: wanted, namesStack: true },
   'GET /swarmd/rebalance': { to: EVERYBODY, query: '?service=STACK_web' },
   'POST /swarmd/rebalance': {
@@ -193,6 +206,23 @@ function addSpares(): number {
       aSecret(`${stack}3`, { spec }),
       aConfig(`${stack}4`, { spec }),
       aNetwork(`${stack}5`, { spec }),
+      ...[cluster.store.byName('service', `${stack}_web`)!.spec, service].map(
+        (one, at) =>
+          ({
+            kind: 'revision',
+            id: `${stack}r${at}`,
+            meta: UNSTORED,
+            stack,
+            spec: one,
+            registryAuth: CREDENTIAL,
+          }) as const,
+      ),
+      aRelease(stack, 1, {
+        revisionIds: [`${stack}r0`, `${stack}r1`],
+        state: 'failed',
+        reason: `service ${stack}_web: ${REASON}`,
+        steps: [{ service: `${stack}_web`, action: 'update', state: 'failed', reason: REASON }],
+      }),
       {
         kind: 'stack',
         id: `${stack}6`,
@@ -228,7 +258,9 @@ interface Result extends Answer {
 async function attempt(key: string, user: UserName, manager: Manager, stack: Stack): Promise<Result> {
   const { id = 'any', query = '', body } = OPEN[key] ?? {}
   const [method = '', path = ''] = key.split(' ')
-  const url = `${path.replace('{id}', id)}${query}`.replaceAll('STACK', stack).replace('VERSION', String(version))
+  const url = `${path.replace('{id}', id).replace('{number}', '1')}${query}`
+    .replaceAll('STACK', stack)
+    .replace('VERSION', String(version))
   const before = stored()
   const answer = await ask(served.socketOf(user, manager), method, url, { agent, body: body?.(stack, USERS[user]) })
   const after = stored()
@@ -265,7 +297,8 @@ async function* faultsOf(key: string, user: UserName, manager: Manager): AsyncIt
     return
   }
   const absent = await attempt(key, user, manager, 'gone')
-  if (other.status !== (open.namesStack ? 403 : 404)) yield `gets ${other.status} for another stack: ${other.message}`
+  if (other.status !== (open.absent ?? (open.namesStack ? 403 : 404)))
+    yield `gets ${other.status} for another stack: ${other.message}`
   if (other.text !== absent.text.replaceAll('gone', 'blog'))
     yield `tells hidden from absent: ${other.text} and ${absent.text}`
   yield* harm(other)

@@ -130,12 +130,12 @@ t.test('users and stacks have unique names, in which case matters', async (t) =>
   }
 })
 
-t.test('docker events tell nothing of users, exceptions and audit records', async (t) => {
+t.test('docker events tell nothing of users, exceptions, audit records and revisions', async (t) => {
   const { store, create } = manager()
   const types: unknown[] = []
   store.subscribe((events) => types.push(...events.flatMap((event) => clusterEvent(store, event, 0)?.type ?? [])))
   for (const kind of OBJECT_KINDS) await create(SAMPLES[kind][0])
-  t.same(types, ['node', 'service', 'network', 'secret', 'config', 'certificate'])
+  t.same(types, ['node', 'service', 'network', 'secret', 'config', 'certificate', 'release'])
 })
 
 t.test('older data has the hash, snapshot and backup files that managers of feature level 8 give it', async (t) => {

@@ -25,8 +25,8 @@ export interface Kind<T> {
   groups(object: T): readonly string[]
   /** what no other object may have at the same time */
   claims(object: T): readonly Claim[]
-  /** What `docker events` reports: every change, or only what happens to a volume's data. */
-  readonly events: 'none' | 'changes' | 'data'
+  /** What `docker events` reports: every change, what happens to a volume's data, or the start and end of a release. */
+  readonly events: 'none' | 'changes' | 'data' | 'progress'
   /**
    * The objects never change, no decision depends on their content, and every write creates one. So the store saves the time for sorting
    * and hashing them: it lists them in the order of their arrival, and the state's hash covers only their versions.
@@ -150,7 +150,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     format: 4,
     groups: ({ stack }) => [stack],
     claims: releaseClaims,
-    events: 'none',
+    events: 'progress',
     backup: { file: 'releases.jsonl', place: 14, field: 'steps' },
   },
   revision: {

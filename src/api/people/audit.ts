@@ -1,6 +1,7 @@
 // A record of the audit log: who asked for what, and how it ended. It names objects and fields, and holds only values that cannot be secrets.
 
 import { escapeUnits } from '../../lib/escape-units.ts'
+import type { ReleaseCause } from '../releases/records.ts'
 import type { Identity } from './caller.ts'
 import type { Action } from './rights.ts'
 
@@ -22,6 +23,8 @@ export interface AuditRecord {
   readonly Request: string
   /** the program of an exec, without its arguments */
   readonly Program?: string | undefined
+  /** The leader has made the change as a step of this release, which the request had stored. */
+  readonly Release?: { readonly Number: number; readonly Cause: ReleaseCause } | undefined
   readonly Objects: readonly AuditedObject[]
   /** number of objects that did not fit into the record */
   readonly MoreObjects?: number | undefined
@@ -38,6 +41,8 @@ export interface AuditedObject {
   readonly Name?: string | undefined
   readonly Stack?: string | undefined
   readonly Change?: 'create' | 'update' | 'remove' | undefined
+  /** instead of `Change`: what a new release is going to do with a service */
+  readonly Planned?: AuditedObject['Change']
   /** paths of the changed fields */
   readonly Fields?: readonly string[] | undefined
   /** new values of the few fields that cannot hold a secret; see manager/audit/new-values.ts */
@@ -79,6 +84,11 @@ export function userName({ kind, name }: Identity): string {
 
 export function isRead({ Request }: Pick<AuditRecord, 'Request'>): boolean {
   return Request.startsWith('GET ') || Request.startsWith('HEAD ')
+}
+
+/** Whether the record's updates return to earlier specs. */
+export function isRollback({ Request, Release }: Pick<AuditRecord, 'Request' | 'Release'>): boolean {
+  return Release ? Release.Cause !== 'deploy' : Request.includes('rollback=previous')
 }
 
 /** `Image` for `TaskTemplate.ContainerSpec.Image` */

@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { wordOf } from '../../api/http/route-values.ts'
-import { type AuditedObject, type AuditLine, OUTCOMES, shortPath } from '../../api/people/audit.ts'
+import { type AuditedObject, type AuditLine, isRollback, OUTCOMES, shortPath } from '../../api/people/audit.ts'
 import { printable } from '../../lib/escape-units.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
@@ -73,17 +73,33 @@ function cellsOf(line: AuditLine): string[] {
   return cells.map((cell) => printable(cell).replace(/\s+/g, ' ') || '-')
 }
 
-function what({ Request, Program, Objects, MoreObjects = 0, Reason, Count }: AuditLine): string {
+function what(line: AuditLine): string {
+  const { Request, Release, Program, Objects, MoreObjects = 0, Reason, Count } = line
+  if (Objects[0]?.Kind === 'release' && Objects[0].Change === 'create' && Reason === undefined) return releaseText(line)
   const changes = Objects.filter(({ Change }) => Change !== undefined)
   const task = Objects.find(({ Kind }) => Kind === 'task')
-  const verb = Request.includes('rollback=previous') ? 'roll back' : undefined
-  const texts = changes.map((object) => changeText(object, verb))
+  const texts = changes.map((object) =>
+    changeText(object, isRollback(line) && object.Change === 'update' ? 'roll back' : ''),
+  )
   const change = some(texts, SHOWN.objects, MoreObjects, '; ')
   const exec = Program === undefined ? '' : `exec ${Program} in ${(task ?? Objects[0])?.Name ?? Objects[0]?.ID}`
   const named = task ?? Objects.find(({ Name }) => Name && !Request.split(/[/?]/).includes(Name))
   const request = named ? `${Request} (${named.Kind} ${named.Name})` : Request
   const repeated = Count === undefined ? '' : ` (${Count} more ${Count === 1 ? 'time' : 'times'})`
-  return `${change || exec || request}${Reason === undefined ? '' : `: ${Reason}`}${repeated}`
+  const step = Release ? ` in release ${Release.Number}` : ''
+  return `${change || exec || request}${step}${Reason === undefined ? '' : `: ${Reason}`}${repeated}`
+}
+
+/** `release shop 12 (rollback to 10): update service shop_web (Image=web:4)` */
+function releaseText({ Objects: [release, ...services], MoreObjects = 0 }: AuditLine): string {
+  const { cause, restores } = release?.Values ?? {}
+  const steps = some(
+    services.map((service) => changeText(service, service.Planned)),
+    SHOWN.objects,
+    MoreObjects,
+    '; ',
+  )
+  return `release ${release?.Name} (${cause}${restores ? ` to ${restores}` : ''})${steps && `: ${steps}`}`
 }
 
 function changeText(object: AuditedObject, verb = ''): string {

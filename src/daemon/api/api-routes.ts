@@ -11,6 +11,7 @@ import { networkRoutes } from './cluster/network-routes.ts'
 import { nodeStreamRoutes } from './cluster/node-stream-routes.ts'
 import { configRoutes, nodeRoutes, secretRoutes } from './cluster/object-routes.ts'
 import { rebalanceRoutes } from './cluster/rebalance-routes.ts'
+import { releaseRoutes } from './cluster/release-routes.ts'
 import { restoreRoutes } from './cluster/restore-routes.ts'
 import { retirementRoutes } from './cluster/retirement-routes.ts'
 import { serviceRoutes } from './cluster/service-routes.ts'
@@ -48,6 +49,7 @@ export function apiRoutes(
     ...imagePushRoutes(server),
     ...nodeStreamRoutes(server),
     ...stackRoutes(),
+    ...releaseRoutes(server),
     ...exceptionRoutes(server),
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),

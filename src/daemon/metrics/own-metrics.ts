@@ -9,6 +9,7 @@ import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
 import { each, type Metric, one, type Reading, type Scrape } from './metric.ts'
 import { readinessOf } from './readiness.ts'
+import { RELEASE_METRICS } from './release-metrics.ts'
 import { ROUTE_METRICS } from './route-metrics.ts'
 import { VOLUME_METRICS } from './volume-metrics.ts'
 
@@ -408,4 +409,5 @@ export const OWN_METRICS: readonly Metric[] = [
   ...ROUTE_METRICS,
   ...WRITES,
   ...VOLUME_METRICS,
+  ...RELEASE_METRICS,
 ]

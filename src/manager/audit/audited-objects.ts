@@ -1,10 +1,10 @@
 // Describes stored objects and their changes for the audit log.
 
-import type { StoreObject, Task } from '../../api/objects.ts'
+import type { Release, Revision, Service, StoreObject, Task } from '../../api/objects.ts'
 import type { AuditedObject } from '../../api/people/audit.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { findOptional, nameOf } from '../control/lookup.ts'
-import type { StoreView, Transaction } from '../store/types.ts'
+import type { Change, StoreView, Transaction } from '../store/types.ts'
 import { changedFields } from './changed-fields.ts'
 import { newValues } from './new-values.ts'
 
@@ -14,7 +14,10 @@ const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'vol
 export function changedObjects(view: StoreView, transaction: Transaction): readonly AuditedObject[] {
   const objects: AuditedObject[] = []
   for (const change of transaction) {
-    if (change.kind === 'create')
+    if (isBookkeeping(change)) continue
+    if (change.kind === 'create' && change.object.kind === 'release')
+      objects.push(...releaseObjects(view, change.object, transaction))
+    else if (change.kind === 'create')
       objects.push(withValues(auditedObject(view, change.object, 'create'), undefined, change.object))
     else if (change.kind === 'update') {
       const old = view.get(change.object.kind, change.object.id)
@@ -36,6 +39,32 @@ export function changedObjects(view: StoreView, transaction: Transaction): reado
     }
   }
   return objects.sort((a, b) => Number(a.Kind === 'task') - Number(b.Kind === 'task'))
+}
+
+/** What a request stores on the way to its release: specs, the record of earlier changes, and the end of the release that it overtakes. */
+export function isBookkeeping(change: Change): boolean {
+  if (change.kind !== 'create' && change.kind !== 'update') return false
+  const { object } = change
+  return object.kind === 'revision' || (object.kind === 'release' && (change.kind === 'update' || !object.asker))
+}
+
+function releaseObjects(view: StoreView, release: Release, transaction: Transaction): readonly AuditedObject[] {
+  const { stack, cause, restores, revisionIds, steps } = release
+  const revisions: readonly Revision[] = [
+    ...revisionIds.flatMap((id) => view.get('revision', id) ?? []),
+    ...transaction.flatMap((one) => (one.kind === 'create' && one.object.kind === 'revision' ? [one.object] : [])),
+  ]
+  const specs = new Map(revisions.map(({ spec }) => [spec.Name, spec]))
+  const planned = steps.flatMap(({ service: Name, action: Planned }): readonly AuditedObject[] => {
+    if (Planned === 'keep') return []
+    const [current, spec] = [view.byName('service', Name), specs.get(Name)]
+    const object = { Kind: 'service', Name, Stack: stack, Planned }
+    if (!current || !spec) return [object]
+    const next: Service = { ...current, spec }
+    return [withValues({ ...object, Fields: changedFields(current, next) }, current, next)]
+  })
+  const Values = { cause, ...(restores !== undefined && { restores: String(restores) }) }
+  return [{ ...auditedObject(view, release, 'create'), Values }, ...planned]
 }
 
 /** Adds what the store knows about an object that a client has named: its id, name and stack, and for a container its task. */
@@ -84,6 +113,7 @@ function auditedObject(view: StoreView, object: StoreObject, Change?: AuditedObj
 
 function stackOf(view: StoreView, object: StoreObject): string | undefined {
   if (object.kind === 'stack') return object.name
+  if (object.kind === 'release') return object.stack
   if (object.kind === 'task') return view.get('service', object.serviceId)?.spec.Labels?.[STACK_LABEL]
   return 'spec' in object ? object.spec.Labels?.[STACK_LABEL] : undefined
 }

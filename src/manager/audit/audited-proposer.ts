@@ -14,7 +14,7 @@ import type { Caller } from '../../api/people/caller.ts'
 import type { Action } from '../../api/people/rights.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import type { Change, Proposer, StoreView } from '../store/types.ts'
-import { changedObjects } from './audited-objects.ts'
+import { changedObjects, isBookkeeping } from './audited-objects.ts'
 
 export interface AuditedRequest {
   /** the same in every attempt; letters and digits */
@@ -49,6 +49,8 @@ export function auditedProposer(
   }
   return {
     propose: async (transaction) => {
+      if (transaction.some(isBookkeeping) && transaction.every((one) => one.kind === 'check' || isBookkeeping(one)))
+        return proposer.propose(transaction)
       const done = doneRecord(request, changedObjects(view, transaction), clock.wallMs())
       const record = { id: freeId(), ...storedRecord(done) }
       const isStored = hasFeature(view.cluster(), 'people')

@@ -1,8 +1,8 @@
 // Changes of the store in the format of `docker events`: scope swarm; type service, node, secret, config or network;
-// action create, update or remove; with the old and new values that Docker names. The type certificate is our own.
+// action create, update or remove; with the old and new values that Docker names. The types certificate and release are our own.
 
 import { kindOf } from '../../api/kinds/kinds.ts'
-import type { Certificate, Node, ObjectKind, Service, StoreObject, Volume } from '../../api/objects.ts'
+import type { Certificate, Node, ObjectKind, Release, Service, StoreObject, Volume } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { choicesAmong } from '../volumes/choice-texts.ts'
@@ -12,7 +12,7 @@ import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
   readonly type: ObjectKind | 'container'
-  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover' | 'diverge' | 'problem' | 'start' | 'die'
+  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover' | 'diverge' | 'problem' | 'start' | 'die' | 'end'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
   readonly wallMs: number
@@ -26,6 +26,8 @@ export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number):
   if (events === 'none') return undefined
   if (events === 'data')
     return event.old?.kind === 'volume' && object.kind === 'volume' ? volumeEvent(view, event.old, object) : undefined
+  if (object.kind === 'release')
+    return event.new && releaseEvent(event.old?.kind === 'release' ? event.old : undefined, object)
   const time = event.kind === 'create' ? object.meta.createdAt : object.meta.updatedAt
   const stored = event.kind === 'remove' ? nowMs : parseTime(time)
   return {
@@ -38,8 +40,29 @@ export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number):
 }
 
 /** A change through a machine's own socket has no user, so its event stays as in Docker. */
-function userOf({ user }: StoreEvent): ClusterEvent['attributes'] {
-  return user === undefined || user.startsWith('machine:') ? {} : { user }
+function userOf({ user }: Pick<StoreEvent, 'user'>): ClusterEvent['attributes'] {
+  return !user || user.startsWith('machine:') ? {} : { user }
+}
+
+/** A release ends a second time if it has failed and recovers. */
+function releaseEvent(old: Release | undefined, next: Release): ClusterEvent | undefined {
+  const { id, stack, number, cause, state, steps, meta } = next
+  if (old?.state === state) return undefined
+  const failed = steps.filter((step) => step.state === 'failed').map(({ service }) => service)
+  return {
+    type: 'release',
+    action: state === 'running' ? 'start' : 'end',
+    id,
+    attributes: {
+      cause,
+      ...(failed.length > 0 && { failed: failed.join(' ') }),
+      name: stack,
+      number: String(number),
+      state,
+      ...userOf(next),
+    },
+    wallMs: parseTime(meta.updatedAt),
+  }
 }
 
 /** Engines report the creation and removal of volumes themselves, so only a change of node and new trouble are events of the cluster. */

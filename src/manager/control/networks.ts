@@ -19,6 +19,7 @@ import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/typ
 import { requireCluster } from './cluster.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
 import { equalsOne, type Filters, hasLabels } from './filters.ts'
+import { objectsOf, releaseAwaiting, specsOfReleases } from './release-needs.ts'
 
 export function networkSpecOf(body: NetworkCreateBody): NetworkSpec {
   return {
@@ -183,6 +184,8 @@ function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<str
   if (task !== undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `network ${network.id} is in use by task ${task.id}`)
   }
+  const release = releaseAwaiting(view, network.id)
+  if (release) throw managerRefusal('FAILED_PRECONDITION', `network ${network.id} is in use by ${release}`)
 }
 
 export interface PruneOptions {
@@ -196,7 +199,7 @@ export interface PruneOptions {
 export const PRUNE_FILTERS = ['until', 'label', 'label!']
 
 /**
- * Removes unused networks. The ingress network stays, because it can only be removed by name.
+ * Removes unused networks. The ingress network stays, because it can only be removed by name, and so do the networks of kept releases.
  * @returns names of the removed networks
  */
 export async function pruneNetworks(
@@ -204,11 +207,12 @@ export async function pruneNetworks(
   { filters, untilMs, stopped }: PruneOptions,
 ): Promise<readonly string[]> {
   const removed: string[] = []
+  const needed = objectsOf(specsOfReleases(context.view))
   for (const network of context.view.list('network')) {
     const { Name: name = '', Labels: labels, Ingress: ingress } = network.spec
     const isYoung = untilMs !== undefined && parseTime(network.meta.createdAt) > untilMs
     const excluded = filters.has('label!') && hasLabels(filters, 'label!', labels)
-    if (ingress || isYoung || excluded || !hasLabels(filters, 'label', labels)) continue
+    if (ingress || needed.has(network.id) || isYoung || excluded || !hasLabels(filters, 'label', labels)) continue
     try {
       await removeNetwork(context, network.id, stopped)
       removed.push(name)

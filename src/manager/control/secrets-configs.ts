@@ -11,6 +11,7 @@ import type { StoreView } from '../store/types.ts'
 import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
+import { releaseAwaiting } from './release-needs.ts'
 import { servicesRoutingWith } from './route-checks.ts'
 
 type Kind = 'secret' | 'config'
@@ -72,6 +73,8 @@ export async function removeUnused(context: ControlContext, kind: Kind, input: s
     }
     const label = acmeLabelUsing(view, object)
     if (label) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by the cluster label ${label}`)
+    const release = releaseAwaiting(view, object.id)
+    if (release) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by ${release}`)
     return [{ kind: 'remove', objectKind: kind, id: object.id }]
   })
 }

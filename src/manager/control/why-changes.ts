@@ -1,6 +1,6 @@
 // The part of the history in `swarmctl why` that comes from the audit log: who has changed the service or the node.
 
-import { type AuditRecord, shortPath } from '../../api/people/audit.ts'
+import { type AuditRecord, isRollback, shortPath } from '../../api/people/audit.ts'
 import type { WhyEventJson } from '../../api/why.ts'
 import { printable } from '../../lib/escape-units.ts'
 import { compareRecords } from '../audit/surplus.ts'
@@ -21,13 +21,14 @@ export function changeEvents(view: StoreView, subject: WhySubject, limit: number
   // A task shows only the last change before its creation.
   const newest = records.sort(compareRecords).slice(subject.kind === 'task' ? -1 : -limit)
   return newest.flatMap(({ json }) => {
-    const { Time, User, As, Request, Objects } = JSON.parse(json) as AuditRecord
+    const record = JSON.parse(json) as AuditRecord
+    const { Time, User, As, Release, Objects } = record
     const { Change, Fields = [], MoreFields = 0 } = Objects.find(({ ID }) => ID === id) ?? {}
     if (Change === undefined) return []
-    const verb = Change === 'create' ? 'created' : Request.includes('rollback=previous') ? 'rolled back' : 'changed'
+    const verb = Change === 'create' ? 'created' : isRollback(record) ? 'rolled back' : 'changed'
     const more = Math.max(0, Fields.length - MAX_FIELDS) + MoreFields
     const fields = [...Fields.slice(0, MAX_FIELDS).map(shortPath), ...(more > 0 ? [`${more} more`] : [])]
-    const What = `${verb} the ${kind}${fields.length > 0 ? `: ${fields.join(', ')}` : ''}`
+    const What = `${verb} the ${kind}${Release ? ` in release ${Release.Number}` : ''}${fields.length > 0 ? `: ${fields.join(', ')}` : ''}`
     return [
       { Time, By: `user ${User}${As === undefined ? '' : ` as ${As}`}`, Task: '', TaskID: '', What: printable(What) },
     ]

@@ -32,14 +32,18 @@ function estimatedBytes(change: Change): number {
 /**
  * Packs `units`, which are groups of changes that must be applied together. Keeps the order and never splits a unit. A unit that is too
  * large for an entry becomes a transaction of its own, which the proposer refuses.
+ * @param maxChanges lower than the default, if something adds changes later
  */
-export function packChanges(units: Iterable<readonly Change[]>): readonly Transaction[] {
+export function packChanges(
+  units: Iterable<readonly Change[]>,
+  maxChanges: number = MAX_CHANGES_PER_ENTRY,
+): readonly Transaction[] {
   const transactions: Change[][] = []
   let current: Change[] = []
   let bytes = 0
   for (const unit of units) {
     const unitBytes = unit.reduce((sum, change) => sum + estimatedBytes(change), 0)
-    if (current.length > 0 && (current.length + unit.length > MAX_CHANGES_PER_ENTRY || bytes + unitBytes > MAX_BYTES)) {
+    if (current.length > 0 && (current.length + unit.length > maxChanges || bytes + unitBytes > MAX_BYTES)) {
       transactions.push(current)
       current = []
       bytes = 0

@@ -3,7 +3,7 @@
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import { isAttachment } from '../../api/object-facts.ts'
-import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
+import type { Config, Network, Release, Revision, Secret, Service, StoreObject } from '../../api/objects.ts'
 import type { Caller } from '../../api/people/caller.ts'
 import { type Action, type Rights, sees } from '../../api/people/rights.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
@@ -11,6 +11,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { servicesRoutingWith } from '../control/route-checks.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { judgeHistory } from './judge-history.ts'
 import { requireAction } from './require-action.ts'
 import { type Breach, breachKey, forbidden, isLocking, type Scope, scopeOf } from './rules/breach.ts'
 import { isPlain, isRemote } from './rules/mount-rules.ts'
@@ -24,7 +25,7 @@ export interface Asker {
   readonly rights: Rights
 }
 
-/** The kinds that stacks consist of. Only admins change objects of other kinds. */
+/** The kinds that stacks consist of. Apart from a stack's history, only admins change objects of other kinds. */
 type StackObject = Service | Network | Secret | Config
 
 /** As much of an object as the rules read. */
@@ -47,6 +48,10 @@ export function judgeChange(view: StoreView, asker: Asker, change: Change): stri
       return undefined
     case 'create':
     case 'update': {
+      if (isOfHistory(change.object)) {
+        judgeHistory(view, asker, change.kind, change.object)
+        return change.object.stack
+      }
       const object = ofStackKind(change.object)
       const stored = change.kind === 'update' ? view.get(object.kind, object.id) : undefined
       judgeWanted(view, asker, object, stored)
@@ -55,6 +60,10 @@ export function judgeChange(view: StoreView, asker: Asker, change: Change): stri
     case 'remove': {
       const stored = view.get(change.objectKind, change.id)
       if (!stored) throw new CodedError('NOT_FOUND', `${change.objectKind} ${change.id} not found`)
+      if (isOfHistory(stored)) {
+        judgeHistory(view, asker, change.kind, stored)
+        return stored.stack
+      }
       const object = ofStackKind(stored)
       judgeRemoval(view, asker, object)
       return stackIn(object.spec)
@@ -187,6 +196,10 @@ function requireRight(
       does: 'belongs to none of your stacks',
       advice: `Your stacks: ${own.join(', ') || 'none'}`,
     })
+}
+
+function isOfHistory(object: StoreObject): object is Release | Revision {
+  return object.kind === 'release' || object.kind === 'revision'
 }
 
 function ofStackKind(object: StoreObject): StackObject {

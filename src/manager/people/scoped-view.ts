@@ -20,6 +20,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import { redacted } from './redacted.ts'
 import { isVisible, seesClaim } from './scope.ts'
+import { withShownReasons } from './shown-release.ts'
 import { withoutValues } from './shown-texts.ts'
 import { veil } from './veil.ts'
 
@@ -233,6 +234,7 @@ class ScopedView implements StoreView {
 
 /** Removes what a visible object says about hidden ones. Most say nothing and stay the same object, whose JSON is cached. */
 function withoutOthers(view: StoreView, rights: Rights, object: StoreObject): StoreObject {
+  if (object.kind === 'release') return withShownReasons(view, rights, object)
   if (rights.stacks === undefined) return object
   const shown = (text: string): string => veil(view, rights, text)
   const withShown = <T extends { readonly message: string }>(one: T): T => ({ ...one, message: shown(one.message) })

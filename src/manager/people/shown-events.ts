@@ -23,8 +23,9 @@ export function ownedEvent(view: StoreView, event: ClusterEvent, object: StoreOb
       : 'spec' in object
         ? object.spec.Labels
         : undefined
+  const stack = object.kind === 'release' ? object.stack : labels?.[STACK_LABEL]
   // The spread stands last, because V8 makes a new hidden class each time it adds a field to the copy of a leading spread.
-  return { owner: { kind: object.kind, id: object.id, stack: labels?.[STACK_LABEL] }, ...event }
+  return { owner: { kind: object.kind, id: object.id, stack }, ...event }
 }
 
 /**

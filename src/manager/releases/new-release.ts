@@ -8,7 +8,7 @@ import { groupBy } from '../../lib/group-by.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { isSameSpec } from '../people/update-of.ts'
-import type { Change, StoreView, Transaction } from '../store/types.ts'
+import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction } from '../store/types.ts'
 
 export type Content = Pick<RevisionRecord, 'spec' | 'registryAuth'>
 
@@ -27,6 +27,8 @@ export interface Draft
 
 /** A revision without a release is used for one only while it is this young, which is far below the age at which it is removed. */
 const FRESH_MS = 60_000
+/** Leaves room for the checks of a caller's rights and of his stack's exceptions. */
+const MAX_CHANGES = MAX_CHANGES_PER_ENTRY - 10
 
 /**
  * The next transaction towards the release. A large one needs several: the first ones store only revisions, so call again until the
@@ -77,7 +79,7 @@ export function nextTransaction(
       ended ?? overtaken(one, `release ${release.number}${draft.user && ` of ${draft.user}`}`, context.nowMs),
     )
   })
-  return packChanges([...creations, [...earlier, { kind: 'create', object: release }]])[0]!
+  return packChanges([...creations, [...earlier, { kind: 'create', object: release }]], MAX_CHANGES)[0]!
 }
 
 /** @param by the subject of the reason: "release 3 of ci" */

@@ -8,6 +8,7 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { assert } from '../../lib/errors.ts'
 import { integerOf } from '../../lib/exact-json.ts'
+import { withStepRecord } from '../audit/step-record.ts'
 import {
   acceptedSpec,
   creationOf,
@@ -64,7 +65,7 @@ export function stepWrite(
   if (release.asker && rights.role !== 'admin')
     for (const change of transaction) judgeChange(view, { caller: release.asker.caller, rights }, change)
   // An overtaken release must change nothing more.
-  return [unchanged(release), ...transaction]
+  return withStepRecord(view, release, [unchanged(release), ...transaction], context)
 }
 
 /**

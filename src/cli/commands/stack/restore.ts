@@ -21,7 +21,7 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
   const { objects } = await openBackup(context, flags, flags.text('from'))
   const all = <K extends Kind>(kind: K) => objects.flatMap((object) => (object.kind === kind ? [object as Of<K>] : []))
   const ofStack = ({ spec }: Of<Kind>) => spec.Labels?.[STACK_LABEL] === stack
-  const services = all('service').filter(ofStack)
+  const services = all('service').filter((service) => ofStack(service) && !service.preStartOf)
   const used = new Set(services.flatMap(({ spec }) => usedBy(spec)))
   const wanted = <K extends Exclude<Kind, 'service'>>(kind: K) =>
     all(kind).filter((object) => ofStack(object) || used.has(object.id))

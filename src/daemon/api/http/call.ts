@@ -283,7 +283,10 @@ export async function writeChunk(call: Pick<Call, 'response' | 'signal'>, chunk:
 /** Whether the request can be repeated without harm: it only reads, or the id of the object that it creates or removes is known. */
 export function isRepeatable(call: Pick<Call, 'method' | 'path' | 'removal'>): boolean {
   if (call.method === 'DELETE') return call.removal.id !== undefined
-  return call.method === 'GET' || (call.method === 'POST' && call.path.endsWith('/create'))
+  return (
+    call.method === 'GET' ||
+    (call.method === 'POST' && /\/create$|^\/swarmd\/stacks\/[^/]+\/(releases|rollback)$/.test(call.path))
+  )
 }
 
 /** Whether the error means that nothing was applied, so that the request can be sent to the current leader again. */

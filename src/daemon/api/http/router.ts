@@ -51,7 +51,7 @@ export class Router {
     for (const route of routes) {
       let node = this.#root
       for (const part of route.path.slice(1).split('/')) {
-        if (part === '{id}') {
+        if (part.startsWith('{')) {
           node.any ??= newNode()
           node = node.any
           continue
@@ -64,7 +64,7 @@ export class Router {
     }
   }
 
-  /** A fixed segment has priority over `{id}`: /services/create does not match /services/{id}. */
+  /** A fixed segment has priority over `{id}`: /services/create does not match /services/{id}. The handler reads a second placeholder itself. */
   match(method: string, path: string): Match | undefined {
     const parts = path.slice(1).split('/')
     return walk(this.#root, parts, 0, '', method)
@@ -84,7 +84,7 @@ function walk(node: Node, parts: readonly string[], at: number, id: string, meth
   const child = node.children.get(part)
   const fixed = child === undefined ? undefined : walk(child, parts, at + 1, id, method)
   if (fixed !== undefined || node.any === undefined || part === '') return fixed
-  return walk(node.any, parts, at + 1, decodePart(part), method)
+  return walk(node.any, parts, at + 1, id || decodePart(part), method)
 }
 
 /** Text with an invalid escape stays as it is. */

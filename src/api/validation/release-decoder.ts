@@ -1,0 +1,47 @@
+// Decodes requests to deploy a stack and to roll it back.
+
+import { printable } from '../../lib/escape-units.ts'
+import { LIMITS } from '../limits.ts'
+import type { DeployRequest, ReleasedService, RollbackRequest } from '../releases/json.ts'
+import { always, type Decoder, flag, list, malformed, object, pointer, taskCount, text } from './decode.ts'
+import { serviceSpecDecoder } from './service-decoder.ts'
+import { checkCount } from './sizes.ts'
+
+/** Pipelines pass the message of a commit, so its lines become one. */
+const message: Decoder<string> = (value, path) => {
+  const line = text(value, path)?.replace(/\s+/g, ' ').trim() ?? ''
+  checkCount('characters in the message', LIMITS.releaseMessageCharacters, Array.from(line).length)
+  return printable(line) || undefined
+}
+
+/** It becomes a header of requests to engines. */
+const login: Decoder<string> = (value, path) => {
+  const header = text(value, path) ?? ''
+  checkCount('characters in a registry login', LIMITS.loginCharacters, header.length)
+  if (!/^[\w+/=-]*$/.test(header)) throw malformed(path, 'expected base64')
+  return header || undefined
+}
+
+const service = object<ReleasedService>({
+  Spec: always(serviceSpecDecoder, {}),
+  RegistryAuth: login,
+  Version: taskCount,
+})
+
+const services: Decoder<readonly ReleasedService[]> = (value, path) => {
+  if (Array.isArray(value)) checkCount('services in a release', LIMITS.releaseServices, value.length)
+  return list(service)(value, path)
+}
+
+const OPTIONS = { Message: message, RollbackOnFailure: flag, Detach: flag, TimeoutMs: taskCount }
+
+export const deployDecoder: Decoder<DeployRequest> = object<DeployRequest>({
+  ...OPTIONS,
+  Services: always(services, []),
+  Prune: flag,
+})
+
+export const rollbackDecoder: Decoder<RollbackRequest> = object<RollbackRequest>({
+  ...OPTIONS,
+  Number: pointer(taskCount, 0),
+})

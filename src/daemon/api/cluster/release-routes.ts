@@ -1,0 +1,102 @@
+// `/swarmd/stacks/{name}/releases` and `/swarmd/stacks/{name}/rollback`: deploys a stack, takes it back, and shows its history.
+
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { LIMITS } from '../../../api/limits.ts'
+import type { ReleaseAnswer } from '../../../api/releases/json.ts'
+import { deployDecoder, rollbackDecoder } from '../../../api/validation/release-decoder.ts'
+import { checkCount } from '../../../api/validation/sizes.ts'
+import { historyJson, releaseJson } from '../../../manager/control/release-json.ts'
+import { readingView } from '../../../manager/people/scoped-view.ts'
+import {
+  deployRelease,
+  removeHistory,
+  rollBackRelease,
+  type StoredRelease,
+} from '../../../manager/releases/store-release.ts'
+import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'
+import { decodePart, type Route } from '../http/router.ts'
+import type { ManagerState } from '../node-state.ts'
+import { controlOf, type ServerContext } from '../server-context.ts'
+import { specForVersion } from './spec-versions.ts'
+
+type ClusterRoute = Extract<Route, { readonly place: 'manager' | 'leader' }>
+
+const RELEASES = '/swarmd/stacks/{id}/releases'
+
+export function releaseRoutes(server: ServerContext): readonly Route[] {
+  const routes: readonly ClusterRoute[] = [
+    {
+      place: 'manager',
+      method: 'GET',
+      path: RELEASES,
+      action: 'read',
+      object: 'stack',
+      handle: async (call, { view }) => sendJson(call, 200, historyJson(view, call.id)),
+    },
+    {
+      place: 'manager',
+      method: 'GET',
+      path: `${RELEASES}/{number}`,
+      action: 'read',
+      object: 'stack',
+      handle: async (call, { view }) => {
+        const number = decodePart(call.path.slice(call.path.lastIndexOf('/') + 1))
+        sendJson(call, 200, releaseJson(view, call.id, number, booleanParameter(call, 'specs')))
+      },
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: RELEASES,
+      action: 'deploy',
+      object: 'stack',
+      handle: async (call, state) => {
+        const request = decodeJson(call, deployDecoder)
+        const Services = request.Services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
+        const context = controlOf(server, state, call)
+        answer(call, state, await deployRelease(context, call.caller, call.id, { ...request, Services }))
+      },
+    },
+    {
+      place: 'leader',
+      method: 'POST',
+      path: '/swarmd/stacks/{id}/rollback',
+      action: 'operate',
+      object: 'stack',
+      handle: async (call, state) => {
+        const request = decodeJson(call, rollbackDecoder)
+        answer(call, state, await rollBackRelease(controlOf(server, state, call), call.caller, call.id, request))
+      },
+    },
+    {
+      place: 'leader',
+      method: 'DELETE',
+      path: RELEASES,
+      action: 'deploy',
+      object: 'stack',
+      handle: async (call, state) => {
+        await removeHistory(controlOf(server, state, call), call.id)
+        sendEmpty(call, 204)
+      },
+    },
+  ]
+  return routes.map(checked)
+}
+
+function checked(route: ClusterRoute): ClusterRoute {
+  return {
+    ...route,
+    handle: async (call, state) => {
+      requireLevel(state.view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
+      checkCount("characters in a stack's name", LIMITS.stackNameCharacters, call.id.length)
+      await route.handle(call, state)
+    },
+  }
+}
+
+function answer(call: Call, { view }: ManagerState, stored: StoredRelease): void {
+  const { outcome, release, warnings } = stored
+  const Release = releaseJson(readingView(view), call.id, String(release.number))
+  const Warnings = Object.fromEntries([...warnings].filter(([, texts]) => texts.length > 0))
+  sendJson(call, outcome === 'new' ? 201 : 200, { Outcome: outcome, Release, Warnings } satisfies ReleaseAnswer)
+}

@@ -1,0 +1,30 @@
+// The leader changes the services of a release after the request has ended, and perhaps not all of them. So each of these writes has a
+// record of its own, in the name of the user who asked for the release.
+
+import type { Release } from '../../api/objects.ts'
+import { storedRecord } from '../../api/people/audit.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
+import { changedObjects } from './audited-objects.ts'
+import { creationOf, doneRecord } from './audited-proposer.ts'
+
+/** Adds the record to the transaction of a step. */
+export function withStepRecord(
+  view: StoreView,
+  { stack, number, cause, asker }: Release,
+  transaction: Transaction,
+  { nowMs, random }: Pick<ReconcileContext, 'nowMs' | 'random'>,
+): Transaction {
+  if (!asker) return transaction
+  const isRollback = cause === 'rollback'
+  const request = {
+    caller: asker.caller,
+    action: isRollback ? 'operate' : 'deploy',
+    request: `POST /swarmd/stacks/${encodeURIComponent(stack)}/${isRollback ? 'rollback' : 'releases'}`,
+  } as const
+  const record = {
+    ...doneRecord(request, changedObjects(view, transaction), nowMs),
+    Release: { Number: number, Cause: cause },
+  }
+  return [...transaction, creationOf({ id: random.id(), ...storedRecord(record) })]
+}

@@ -1,0 +1,89 @@
+// Finds releases, and renders them for the API.
+
+import type { Release, Revision } from '../../api/objects.ts'
+import type { ReleaseJson, ReleaseServiceJson, ReleaseStepJson } from '../../api/releases/json.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { refusal } from '../../api/validation/refusal.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { StoreView } from '../store/types.ts'
+
+/** The stack's releases, oldest first and without their services. */
+export function historyJson(view: StoreView, stack: string): readonly ReleaseJson[] {
+  const history = view.releasesOf(stack)
+  return history.map((release, at) => outline(view, release, history[at + 1]))
+}
+
+/**
+ * @param input a number, or `latest`
+ * @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT
+ */
+export function releaseJson(view: StoreView, stack: string, input: string, withSpecs = false): ReleaseJson {
+  if (!/^(latest|\d{1,15})$/.test(input))
+    throw refusal(`invalid release ${JSON.stringify(input)}: must be a number or latest`)
+  const history = view.releasesOf(stack)
+  const at = input === 'latest' ? history.length - 1 : history.findIndex(({ number }) => number === Number(input))
+  const release = history[at]
+  if (!release) {
+    const kept = history.map(({ number }) => number).join(', ')
+    const problem = kept ? `has no release ${input}: it has ${kept}` : 'has no releases'
+    throw new CodedError('NO_SUCH_OBJECT', `stack ${stack} ${problem}`)
+  }
+  const revisions = release.revisionIds.flatMap((id) => view.get('revision', id) ?? [])
+  const Services = revisions.map((revision) => serviceJson(view, revision, withSpecs))
+  return { ...outline(view, release, history[at + 1]), Services }
+}
+
+function outline(view: StoreView, release: Release, next: Release | undefined): ReleaseJson {
+  const { id, stack, number, cause, restores, user, message, meta, endedAt, state, reason } = release
+  const isTakenBack = next?.cause === 'take-back' && next.number === number + 1
+  return {
+    ID: id,
+    Stack: stack,
+    Number: number,
+    Cause: cause,
+    ...(restores !== undefined && { Restores: restores }),
+    User: user,
+    Message: message,
+    CreatedAt: meta.createdAt,
+    ...(endedAt && { EndedAt: endedAt }),
+    State: state === 'live' && next ? 'superseded' : state,
+    ...(reason && { Reason: reason }),
+    RollbackOnFailure: release.rollsBackOnFailure,
+    ...(isTakenBack && { TakenBackBy: next.number }),
+    Steps: release.steps.map((step) => stepJson(view, stack, step)),
+  }
+}
+
+function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseStepJson {
+  const service = view.byName('service', step.service)
+  return {
+    Service: step.service,
+    ...(service?.spec.Labels?.[STACK_LABEL] === stack && { ServiceID: service.id }),
+    Action: step.action,
+    State: step.state,
+    ...(step.reason && { Reason: step.reason }),
+    ...(step.taskId && { TaskID: step.taskId }),
+  }
+}
+
+function serviceJson(view: StoreView, { spec }: Revision, withSpec: boolean): ReleaseServiceJson {
+  const { Image = '', Secrets = [], Configs = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
+  return {
+    Name: spec.Name ?? '',
+    Image,
+    Secrets: [...new Set(Secrets.map(({ SecretName = '' }) => SecretName))],
+    Configs: [...new Set(Configs.map(({ ConfigName = '' }) => ConfigName))],
+    ...(withSpec && { Spec: withNetworkNames(view, spec) }),
+  }
+}
+
+/** A network that was removed keeps its id. */
+function withNetworkNames(view: StoreView, spec: ServiceSpec): ServiceSpec {
+  const Networks = spec.TaskTemplate?.Networks?.map(({ Target = '', ...attachment }) => ({
+    Target: view.get('network', Target)?.spec.Name ?? Target,
+    ...attachment,
+  }))
+  return Networks ? { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } } : spec
+}

@@ -1,0 +1,75 @@
+// Decides which writes to a stack's history a caller who is no admin may make. The leader judges the services of a release again when it
+// applies each step, with the rights of the release's asker. So what matters here is that nobody stores a release in another's name.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { Release, Revision } from '../../api/objects.ts'
+import { type Action, covers, may, sees } from '../../api/people/rights.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { StoreView } from '../store/types.ts'
+import type { Asker } from './judge-change.ts'
+import { requireAction } from './require-action.ts'
+import { forbidden } from './rules/breach.ts'
+import { stackIn } from './rules/stack-names.ts'
+
+/**
+ * @param view the whole store
+ * @param object the new object; for a removal, the stored one
+ * @throws {CodedError} FORBIDDEN
+ */
+export function judgeHistory(
+  view: StoreView,
+  asker: Asker,
+  change: 'create' | 'update' | 'remove',
+  object: Release | Revision,
+): void {
+  const { caller, rights } = asker
+  const action: Action = change === 'remove' || (change === 'create' && isDeployment(object)) ? 'deploy' : 'operate'
+  requireAction(caller, rights, action)
+  if (!sees(rights, object.stack)) {
+    const advice = `Your stacks: ${rights.stacks?.join(', ') || 'none'}`
+    const stack = { kind: 'stack', spec: { Name: object.stack } }
+    throw forbidden(stack, { rule: 'stack', does: 'is none of your stacks', advice })
+  }
+  const isAllowed =
+    object.kind === 'revision'
+      ? change === 'create' && mayAddRevision(view, asker, object)
+      : change === 'remove' || (change === 'create' ? mayAddRelease(view, asker, object) : onlyOvertakes(view, object))
+  if (!isAllowed)
+    throw new CodedError('FORBIDDEN', `only the leader may ${change} such a ${object.kind}`, {
+      details: { rule: 'role' },
+    })
+}
+
+function isDeployment(object: Release | Revision): boolean {
+  return object.kind === 'release' && object.cause === 'deploy'
+}
+
+/** An operator brings no spec of his own. His request only records the ones that run, before it replaces them. */
+function mayAddRevision(view: StoreView, { rights }: Asker, { stack, spec }: Revision): boolean {
+  if (stackIn(spec) !== stack) return false
+  return may(rights, 'deploy') || isDeepStrictEqual(view.byName('service', spec.Name ?? '')?.spec, spec)
+}
+
+function mayAddRelease(view: StoreView, { caller, rights }: Asker, release: Release): boolean {
+  const { stack, cause, asker, steps, revisionIds, rollsBackOnFailure } = release
+  // The revisions that the store does not have yet are created by the same transaction.
+  if (revisionIds.some((id) => (view.get('revision', id)?.stack ?? stack) !== stack)) return false
+  switch (cause) {
+    case 'deploy':
+    case 'rollback':
+      return asker !== undefined && isDeepStrictEqual(asker.caller, caller) && covers(rights, asker.rights)
+    case 'change':
+    case 'scale':
+    case 'found':
+      // Without an asker, the leader would act as an admin, so such a release must leave nothing to do.
+      return asker === undefined && !rollsBackOnFailure && steps.every(({ state }) => state !== 'waiting')
+    case 'take-back':
+      return false
+  }
+}
+
+function onlyOvertakes(view: StoreView, next: Release): boolean {
+  const stored = view.get('release', next.id)
+  const { reason, endedAt } = next
+  return stored?.state === 'running' && isDeepStrictEqual(next, { ...stored, state: 'overtaken', reason, endedAt })
+}
