@@ -185,3 +185,18 @@ t.test('an operator cannot confirm a guess: the right value is refused like a wr
       message: 'the role operator may not set environment variable "DB": that needs the role deployer',
     })
 })
+
+t.test('the steps of pre_start hold variables, so only a deployer reads them', async (t) => {
+  const Labels = { [STACK_LABEL]: 'shop', 'io.swarmctl.pre-start': '[{"environment":{"DB":"pg://a:CANARYstep@db"}}]' }
+  const plain = { ...Labels, 'io.swarmctl.pre-start': '[{"environment":{"DB":"CANARYstep"}}]' }
+  for (const labels of [Labels, plain]) {
+    const spec = { Name: 'shop_app', Labels: labels }
+    const store = storeWith(aService('app', { spec }), aTask('apptask', 'app', { serviceLabels: labels }))
+    const read = (rights: Rights): number =>
+      [scopedView(store, rights).get('service', 'app'), scopedView(store, rights).get('task', 'apptask')].filter(
+        (object) => JSON.stringify(object).includes('CANARYstep'),
+      ).length
+    t.same([read(VIEWER), read(OPERATOR), read(DEPLOYER)], [0, 0, 2])
+    t.same(withHiddenValues(shownSpec(spec, OPERATOR), spec, OPERATOR), spec, 'a scale keeps the steps')
+  }
+})

@@ -48,6 +48,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.networks': (node) => namesToMap(node, (at) => scalarNode(null, at)),
   'services.*.ports': (node, { size }) =>
     node.kind === 'list' ? { ...node, items: node.items.flatMap((item) => ports(item, size)) } : node,
+  'services.*.pre_start': (node) => eachItem(node, withEnvironmentMap),
   'services.*.secrets': (node) => eachItem(node, fileReference),
   'services.*.security_opt': (node, { directory }) => eachItem(node, (item) => profilePath(item, directory)),
   'services.*.sysctls': pairsToMap,
@@ -145,6 +146,12 @@ function pairsToMap(node: Node): Node {
     return [at < 0 ? pair : pair.slice(0, at), { keyAt: item.at, node: value }]
   })
   return { kind: 'map', entries: new Map(entries), at: node.at }
+}
+
+function withEnvironmentMap(step: Node): Node {
+  const entry = step.kind === 'map' ? step.entries.get('environment') : undefined
+  if (step.kind !== 'map' || !entry) return step
+  return { ...step, entries: new Map(step.entries).set('environment', { ...entry, node: pairsToMap(entry.node) }) }
 }
 
 function namesToMap(node: Node, value: (at: Position) => Node): Node {

@@ -43,6 +43,7 @@ import type {
   VolumeMountModel,
 } from './model.ts'
 import { ComposeError, type MapNode, type Node, place } from './node.ts'
+import { loadPreStart } from './pre-start.ts'
 
 /** @throws {ComposeError} */
 export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
@@ -105,6 +106,7 @@ export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
     pids_limit: number(map, 'pids_limit'),
     platform: text(map, 'platform'),
     ports: itemsIn(map, 'ports')?.map(port),
+    pre_start: loadPreStart(map, options),
     privileged: bool(map, 'privileged'),
     profiles: texts(map, 'profiles'),
     pull_policy: text(map, 'pull_policy'),

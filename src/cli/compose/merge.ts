@@ -4,6 +4,7 @@
 // `!override` replaces the whole value, and `!reset` removes it.
 
 import { field, isNull, type MapNode, type Node, scalarText } from './node.ts'
+import { identity } from './validate.ts'
 
 /**
  * Merges `over` into `base`. The result keeps the tags `!reset` and `!override`, because it may still be merged with
@@ -96,6 +97,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   'services.*.healthcheck.test': replace,
   'services.*.logging': mergeLogging,
   'services.*.ports': mergePorts,
+  'services.*.pre_start': mergeSteps,
   'services.*.volumes': byKey((item) => textAt(item, 'target')),
   'services.*.secrets': fileTarget,
   'services.*.configs': fileTarget,
@@ -140,6 +142,13 @@ const NAMED = new Set(['services', 'networks', 'volumes', 'secrets', 'configs'])
 
 function pattern(path: readonly string[]): string {
   return path.map((key, i) => ((i === 1 && NAMED.has(path[0]!)) || path[i - 1] === 'ulimits' ? '*' : key)).join('.')
+}
+
+/** As in Compose, a step that both files have runs once. */
+function mergeSteps(base: Node, over: Node): Node {
+  if (base.kind !== 'list' || over.kind !== 'list') return over
+  const known = new Set(base.items.map(identity))
+  return { ...over, items: [...base.items, ...over.items.filter((item) => !known.has(identity(item)))] }
 }
 
 /** A later `disable` removes an earlier test, and a later test removes an earlier `disable`. */

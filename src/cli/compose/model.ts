@@ -152,6 +152,17 @@ export interface UlimitModel {
   readonly hard?: number
 }
 
+export interface PreStartModel {
+  readonly command?: Texts
+  readonly image?: string
+  readonly user?: string
+  readonly privileged?: boolean
+  readonly working_dir?: string
+  readonly environment?: Environment
+  readonly per_replica?: boolean
+  readonly 'x-timeout'?: string
+}
+
 export interface ServiceModel {
   readonly annotations?: Dictionary
   readonly blkio_config?: BlkioModel
@@ -216,6 +227,7 @@ export interface ServiceModel {
   readonly pids_limit?: number
   readonly platform?: string
   readonly ports?: readonly PortModel[]
+  readonly pre_start?: readonly PreStartModel[]
   readonly privileged?: boolean
   readonly profiles?: Texts
   readonly pull_policy?: string

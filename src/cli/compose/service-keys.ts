@@ -23,6 +23,7 @@ import {
   uniqueTexts,
   whatever,
 } from './key-types.ts'
+import { preStartKey } from './pre-start.ts'
 import {
   applied,
   choice,
@@ -362,9 +363,7 @@ export const serviceShape: MapShape = map(
     platform: applied(text, 'as constraints on node.platform.os and node.platform.arch'),
     ports: list(port, true),
     post_start: refused(NO_HOOKS),
-    pre_start: refused(
-      'no step runs before a task starts; make it a job that the service waits for (depends_on, service_completed_successfully)',
-    ),
+    pre_start: preStartKey,
     pre_stop: refused(NO_HOOKS),
     privileged: applied(bool, HOST),
     profiles: applied(uniqueTexts, 'the service is deployed where one of them is active (--profile, COMPOSE_PROFILES)'),

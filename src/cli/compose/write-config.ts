@@ -45,7 +45,7 @@ function anything(value: unknown): YamlValue {
 
 /** Keys of the Compose Specification that docker's loader does not know. SERVICE explains the `!`. */
 const BEYOND_DOCKER =
-  'annotations blkio_config cgroup cpu_count! cpu_percent! cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares! cpus cpuset device_cgroup_rules dns_opt gpus group_add mem_limit mem_reservation mem_swappiness! memswap_limit oom_kill_disable pids_limit! platform profiles pull_policy runtime scale! storage_opt uts'
+  'annotations blkio_config cgroup cpu_count! cpu_percent! cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares! cpus cpuset device_cgroup_rules dns_opt gpus group_add mem_limit mem_reservation mem_swappiness! memswap_limit oom_kill_disable pids_limit! platform pre_start profiles pull_policy runtime scale! storage_opt uts'
 
 /**
  * The keys of a service in the order in which they are written. A key with `!` is written even if its value is 0, false
@@ -67,6 +67,7 @@ const NESTED: Readonly<Record<string, string>> = {
   placement: 'constraints preferences max_replicas_per_node',
   preferences: 'spread',
   healthcheck: 'test timeout! interval! retries! start_period! start_interval! disable',
+  pre_start: 'command image user privileged working_dir environment per_replica x-timeout',
   logging: 'driver options',
   ports: 'mode host_ip target published protocol',
   volumes: 'type source target read_only consistency bind! volume! image! tmpfs! cluster!',

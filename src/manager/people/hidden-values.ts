@@ -2,6 +2,7 @@
 // walk through a spec hides values and puts them back.
 
 import { hasRole, type Rights } from '../../api/people/rights.ts'
+import { settingOf } from '../../api/settings/table.ts'
 import type { Driver, Labels, MountSpec, NetworkAttachmentConfig, ServiceSpec, TaskSpec } from '../../api/spec.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -31,6 +32,10 @@ export function shownSpec(spec: ServiceSpec, rights: Rights): ServiceSpec {
 
 export function shownTaskSpec(spec: TaskSpec, rights: Rights): TaskSpec {
   return inTask(spec, hiding(rights))
+}
+
+export function shownServiceLabels(labels: Labels, rights: Rights): Labels {
+  return inServiceLabels(labels, hiding(rights))
 }
 
 export function shownLabels(labels: Labels): Labels {
@@ -87,7 +92,7 @@ function inService(spec: ServiceSpec, visit: Visit): ServiceSpec {
   const { Labels: labels, TaskTemplate: task, Networks: networks } = spec
   return {
     ...spec,
-    ...(labels && { Labels: inLabels('label', labels, visit) }),
+    ...(labels && { Labels: inServiceLabels(labels, visit) }),
     ...(task && { TaskTemplate: inTask(task, visit) }),
     ...(networks && { Networks: networks.map((network) => inAttachment(network, visit)) }),
   }
@@ -144,6 +149,15 @@ function inAttachment(network: NetworkAttachmentConfig, visit: Visit): NetworkAt
 
 function inDriver(place: string, driver: Driver, visit: Visit): Driver {
   return driver.Options ? { ...driver, Options: inOptions(place, driver.Options, visit) } : driver
+}
+
+function inServiceLabels(labels: Labels, visit: Visit): Labels {
+  const entries = Object.entries(labels).flatMap(([name, value]): [string, string][] =>
+    settingOf('service', name)?.holdsEnvironment
+      ? [[name, visit(`label ${JSON.stringify(name)}`, value, 'environment')]]
+      : Object.entries(inLabels('label', { [name]: value }, visit)),
+  )
+  return Object.fromEntries(entries)
 }
 
 function inLabels(place: string, labels: Labels, visit: Visit): Labels {

@@ -20,7 +20,14 @@ import { CLUSTER } from '../../api/settings/cluster.ts'
 import type { Annotations } from '../../api/spec.ts'
 import { BINDS_LABEL, VOLUMES_LABEL, WAIT_LABEL } from '../../api/volumes/labels.ts'
 import { assert } from '../../lib/errors.ts'
-import { seesEnvironment, shownDriver, shownLabels, shownSpec, shownTaskSpec } from './hidden-values.ts'
+import {
+  seesEnvironment,
+  shownDriver,
+  shownLabels,
+  shownServiceLabels,
+  shownSpec,
+  shownTaskSpec,
+} from './hidden-values.ts'
 import { shownOrderText, withoutValues } from './shown-texts.ts'
 
 /** Of the rights, a rule may depend only on `seesEnvironment`, because the copies are cached by that. */
@@ -116,7 +123,7 @@ function task(stored: Task, rights: Rights): Task {
   return {
     ...stored,
     spec: shownTaskSpec(spec, rights),
-    serviceLabels: shownLabels(serviceLabels),
+    serviceLabels: shownServiceLabels(serviceLabels, rights),
     status: { ...status, error: shown(status.error) },
     ...(origin?.detail && { origin: { ...origin, detail: shown(origin.detail) } }),
     ...(logDriver && { logDriver: shownDriver(logDriver) }),

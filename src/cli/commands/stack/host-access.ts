@@ -52,8 +52,11 @@ export function refuseLostAccess(wanted: readonly WantedService[], current: read
   )
 }
 
+/** A privileged hook stays, so the cluster refuses the service: it must not start without its hooks. */
 function harmless(labels: Labels): { readonly labels: Labels; readonly names: readonly string[] } {
-  const powerful = Object.entries(labels).filter(([label, value]) => powerfulLabel({ [label]: value }))
+  const powerful = Object.entries(labels).filter(
+    ([label, value]) => label.startsWith(CONTAINER_LABEL_PREFIX) && powerfulLabel({ [label]: value }),
+  )
   const gone = new Set(powerful.map(([label]) => label))
   return {
     labels: Object.fromEntries(Object.entries(labels).filter(([label]) => !gone.has(label))),
