@@ -46,6 +46,8 @@ export const LEVELS = {
   releases: 10,
   /** An older leader or worker would start a service without its hooks. */
   hooks: 10,
+  /** An older worker would make a file of such a secret. */
+  secretVariables: 10,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -144,6 +144,8 @@ export interface Node extends Base {
    * `absent`. After its return, the value is the time of the return (RFC 3339), until the rebalancing starts.
    */
   readonly rebalanceDue?: string
+  /** the feature level of the node's swarmd, if it is below that of the leader with which the node has registered */
+  readonly olderLevel?: number
 }
 
 export interface VirtualIp {

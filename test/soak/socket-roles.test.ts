@@ -149,9 +149,9 @@ t.test('case 39: a link to the engine’s socket rejects the task', LONG, async 
   await swarmctl('service', 'rm', 'linked')
 })
 
-t.test('case 39: an older worker rejects the task, and a new one answers only ping and version', LONG, async (t) => {
+t.test('case 39: an older worker gets no such task, and a new one answers only ping and version', LONG, async (t) => {
   await probe('far', n2, `--label=${ROLE}=viewer`, '--label=io.swarmctl.restart.max-delay=0s')
-  await rejected('far', 'upgrade-swarmd-on-this-node')
+  await rejected('far', `swarmd too old for ${ROLE} on 1 node`)
   t.equal((await n2.docker(['ps', '-aq', '--filter=name=far'])).stdout, '')
   await n2.restartSwarmd({})
   const container = await containerOf('far', n2)

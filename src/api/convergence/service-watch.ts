@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { compareText } from '../../lib/compare-text.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../docker-json.ts'
+import { hookTimeMs } from '../hooks/task-hooks.ts'
 import { drainTimeMs } from '../service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
 import { updateWaitReason } from '../update-wait.ts'
@@ -278,7 +279,12 @@ function plannedPauseMs(service: ServiceJson): number {
   const { RestartPolicy, ContainerSpec } = spec.TaskTemplate ?? {}
   const { StartPeriod = 0, Interval = 0, Retries = 0 } = ContainerSpec?.Healthcheck ?? {}
   const startNs = (RestartPolicy?.Delay ?? 0) + StartPeriod + Interval * Retries
-  return (Delay + Math.max(Monitor, monitorNs(spec)) + startNs) / 1e6 + graceMs(service) + drainTimeMs(spec.Labels)
+  return (
+    (Delay + Math.max(Monitor, monitorNs(spec)) + startNs) / 1e6 +
+    graceMs(service) +
+    drainTimeMs(spec.Labels) +
+    hookTimeMs(spec.Labels)
+  )
 }
 
 /** Nodes that keep their tasks as they are. */

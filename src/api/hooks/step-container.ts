@@ -1,3 +1,4 @@
+import { variableOf } from '../secret-variables.ts'
 import type { ContainerSpec } from '../spec.ts'
 import type { PreStartStep } from './pre-start.ts'
 
@@ -9,12 +10,14 @@ export function stepContainer(service: ContainerSpec, step: PreStartStep): Conta
   const { Command: _entrypoint, Args: _args, User: user, Env: variables = [], ...shared } = service
   const overridden = new Set(step.environment.map(nameOf))
   const Env = [...variables.filter((variable) => !overridden.has(nameOf(variable))), ...step.environment]
+  const Secrets = service.Secrets?.filter((secret) => !overridden.has(variableOf(secret) ?? ''))
   const User = step.user ?? (step.image === undefined ? user : undefined)
   return {
     ...shared,
     ...(step.image !== undefined && { Image: step.image }),
     ...(step.command && { Args: step.command }),
     ...(Env.length > 0 && { Env }),
+    ...(Secrets && { Secrets }),
     ...(step.workingDir !== undefined && { Dir: step.workingDir }),
     ...(User !== undefined && { User }),
     Healthcheck: { Test: ['NONE'] },

@@ -5,6 +5,13 @@ import { durationMs } from '../../lib/go-text/units.ts'
 import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
 import { LEVELS } from '../feature-levels.ts'
 import { PRE_START_LABEL, parsePreStart, preStartSteps } from '../hooks/pre-start.ts'
+import {
+  COMMAND_HOOKS,
+  type CommandHook,
+  type CommandPhase,
+  commandHooks,
+  parseCommandHooks,
+} from '../hooks/task-hooks.ts'
 import { LIMITS } from '../limits.ts'
 import { ROLES } from '../people/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../people/socket-role.ts'
@@ -12,7 +19,7 @@ import { stacksProblem } from '../people/user-json.ts'
 import { MAX_ADDRESSES, PUBLISH_LABEL_PREFIX, publishProblem, TARGET_LABEL_PREFIX } from '../publish-addresses.ts'
 import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
 import { formatOf, oneOf } from './formats.ts'
-import { type Format, rowMaker } from './setting.ts'
+import { type Format, rowMaker, type Setting } from './setting.ts'
 
 const MAX_DRAIN_MS = 3_600_000
 
@@ -109,6 +116,8 @@ export const SERVICE = {
     needsHostAccess: hasPrivilegedStep,
     holdsEnvironment: true,
   }),
+  postStart: hookRow('post_start', 'the commands that run in each task before it counts as running'),
+  preStop: hookRow('pre_stop', 'the commands that run in each task before its stop signal'),
   publishTarget: row({
     label: `${TARGET_LABEL_PREFIX}PORT/PROTOCOL`,
     pattern: /^io\.swarmctl\.publish\.target-/,
@@ -160,6 +169,26 @@ export const SERVICE = {
 
 function hasPrivilegedStep(text: string): boolean {
   return preStartSteps({ [PRE_START_LABEL]: text }).some(({ isPrivileged }) => isPrivileged)
+}
+
+function hookRow(phase: CommandPhase, help: string): Setting<readonly CommandHook[]> {
+  const { label } = COMMAND_HOOKS[phase]
+  const isPrivileged = (text: string): boolean =>
+    commandHooks(phase, { [label]: text }).some((hook) => hook.isPrivileged)
+  return row({
+    label,
+    help,
+    format: {
+      accepted: `a command for /bin/sh, or a JSON list of at most ${LIMITS.hookSteps} objects with the keys of ${phase}`,
+      examples: [],
+      parse: (text) => parseCommandHooks(phase, text),
+    },
+    level: LEVELS.hooks,
+    role: 'deployer',
+    adminValues: { name: 'privileged commands', has: (_, text) => isPrivileged(text) },
+    needsHostAccess: isPrivileged,
+    holdsEnvironment: true,
+  })
 }
 
 function stacksOf(text: string): readonly string[] {

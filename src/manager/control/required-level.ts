@@ -1,7 +1,8 @@
 // Refuses a setting while a manager is too old for it. Only new and changed labels count, so that a stored label never blocks a command.
 
-import { requireLevel } from '../../api/feature-levels.ts'
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster } from '../../api/objects.ts'
+import { hasSecretVariables } from '../../api/secret-variables.ts'
 import { labelsOfService, levelFor, type ScopedLabels } from '../../api/settings/needs.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
@@ -14,7 +15,13 @@ export function requireClusterLabelLevels(cluster: Cluster, labels: Labels = {})
 /** @throws {CodedError} FAILED_PRECONDITION */
 export function requireServiceLabelLevels(view: StoreView, wanted: ServiceSpec, stored?: ServiceSpec): void {
   const cluster = view.cluster()
-  if (cluster) requireLevels(cluster, labelsOfService(wanted), stored ? labelsOfService(stored) : [])
+  if (!cluster) return
+  requireLevels(cluster, labelsOfService(wanted), stored ? labelsOfService(stored) : [])
+  if (
+    hasSecretVariables(wanted.TaskTemplate?.ContainerSpec) &&
+    !hasSecretVariables(stored?.TaskTemplate?.ContainerSpec)
+  )
+    requireLevel(cluster, LEVELS.secretVariables, 'a secret as a variable')
 }
 
 function requireLevels(cluster: Cluster, wanted: readonly ScopedLabels[], stored: readonly ScopedLabels[]): void {

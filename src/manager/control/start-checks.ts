@@ -3,7 +3,8 @@
 
 import { constants } from 'node:os'
 import { LIMITS } from '../../api/limits.ts'
-import type { ContainerSpec, MountSpec, ServiceSpec } from '../../api/spec.ts'
+import { variableOf, variableTargetProblem, variableValueProblem } from '../../api/secret-variables.ts'
+import type { ContainerSpec, MountSpec, SecretReference, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { isVolumeName } from '../../api/volumes/mounts.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
@@ -24,12 +25,21 @@ export function checkStart(view: StoreView, spec: ServiceSpec, before: ServiceSp
 
 function problemsOf(view: StoreView, spec: ServiceSpec): readonly string[] {
   const container = spec.TaskTemplate?.ContainerSpec ?? {}
-  const { StopSignal, Mounts = [] } = container
+  const { StopSignal, Mounts = [], Secrets = [] } = container
   return [
     ...(StopSignal && !isSignal(StopSignal) ? [`invalid stop signal ${quote(StopSignal)}`] : []),
     ...Mounts.flatMap((mount) => [targetProblem(mount) ?? [], sourceProblem(view, mount) ?? []].flat()),
     ...sizeProblems(view, container),
+    ...Secrets.flatMap((reference) => variableProblem(view, reference) ?? []),
   ]
+}
+
+/** Only the worker knows the value of a secret with a driver or a template. */
+function variableProblem(view: StoreView, reference: SecretReference): string | undefined {
+  const variable = variableOf(reference)
+  if (variable === undefined) return variableTargetProblem(reference)
+  const { Name = '', Data, Templating } = view.get('secret', reference.SecretID ?? '')?.spec ?? {}
+  return Data && !Templating?.Name ? variableValueProblem(Name, variable, Buffer.from(Data, 'base64')) : undefined
 }
 
 function isSignal(text: string): boolean {

@@ -5,11 +5,10 @@ import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
-import { hasSocketRole } from '../../api/people/socket-checks.ts'
-import { SOCKET_ROLE_LABEL } from '../../api/people/socket-role.ts'
 import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
+import { workerNeed } from '../../api/worker-needs.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
@@ -76,15 +75,16 @@ function withoutAddressed(assigned: Assigned, featureLevel: number): Assigned {
 }
 
 /**
- * An older worker would give a task with a role the socket of an admin. So it gets a mount that no engine can make, and whose path tells
- * the user why the task is rejected.
+ * The scheduler keeps a task from a worker that is too old for it, but the worker may have been downgraded since. Such a task gets a mount
+ * that no engine can make, and whose path tells the user why the task is rejected.
  */
-function refusingUnknownRole(assigned: Assigned, featureLevel: number): Assigned {
-  if (assigned.kind !== 'task' || featureLevel >= LEVELS.people) return assigned
+function refusingIfTooOld(assigned: Assigned, featureLevel: number): Assigned {
+  if (assigned.kind !== 'task') return assigned
   const { task } = assigned
-  if (!hasSocketRole(task.serviceLabels)) return assigned
+  const need = workerNeed(task)
+  if (!need || featureLevel >= need.level) return assigned
   const container = task.spec.ContainerSpec
-  const Source = `/proc/upgrade-swarmd-on-this-node-for-${SOCKET_ROLE_LABEL}`
+  const Source = `/proc/upgrade-swarmd-on-this-node-for-${need.what.replaceAll(' ', '-')}`
   const Mounts = [...(container?.Mounts ?? []), { Type: 'bind' as const, Source, Target: '/refused' }]
   return { kind: 'task', task: { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } } }
 }
@@ -184,7 +184,7 @@ export class AssignmentSet {
     const loaded = load(view, this.#secrets, key)
     if (!loaded || this.#sent.get(text)?.version === loaded.version) return
     this.#sent.set(text, { key, version: loaded.version })
-    set.push(refusingUnknownRole(withoutAddressed(loaded.assigned, this.#featureLevel), this.#featureLevel))
+    set.push(refusingIfTooOld(withoutAddressed(loaded.assigned, this.#featureLevel), this.#featureLevel))
   }
 
   /** Stores what a task needs now, and returns the keys that it does not need any more. */

@@ -297,7 +297,7 @@ export class Dispatcher {
     const address = hello.address || hostOf(connection.remoteAddress)
     const readySince = formatTime(clock.wallMs())
     this.#write(scope, nodeId, (current) => ({
-      ...withDataPath(this.#view, current, hello.dataPath),
+      ...withDataPath(this.#view, withLevel(current, hello.featureLevel), hello.dataPath),
       description: hello.description,
       status: { state: 'ready', message: '', address },
       dataPathAddress: hello.dataPathAddress,
@@ -552,4 +552,8 @@ export function redirect(connection: Connection, leader: ManagerAddress | undefi
   const message = { kind: 'redirect', leader, managers: managerAddresses(view) } as const
   connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
   connection.close(SESSION_CLOSE.leadershipLost, 'this manager is not the leader')
+}
+
+function withLevel({ olderLevel: _before, ...node }: Node, featureLevel: number): Node {
+  return featureLevel < OWN_FEATURE_LEVEL ? { ...node, olderLevel: featureLevel } : node
 }

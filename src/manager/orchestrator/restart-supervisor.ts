@@ -1,6 +1,7 @@
 // Restarts tasks: replaces tasks that have ended or lost their node, starts the successors when their delay is over, and resets the failure
 // count of tasks that run well.
 
+import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Task } from '../../api/objects.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
@@ -169,11 +170,12 @@ function isStopping(plan: ServicePlan, task: Task): boolean {
 }
 
 /**
- * Returns when the successor starts at the latest. After the predecessors' drain time and grace period, and some time to kill them, the
+ * Returns when the successor starts at the latest. After the predecessors' drain time, pre_stop and grace period, and some time to kill them, the
  * successor starts even if no worker has reported their end.
  */
 export function startsAtLatestMs(successor: Task, predecessors: readonly Task[]): number {
-  const stopMs = (task: Task) => drainTimeMs(task.serviceLabels) + stopGraceMs(task.spec)
+  const stopMs = (task: Task) =>
+    drainTimeMs(task.serviceLabels) + hookTimeMs(task.serviceLabels, ['pre_stop']) + stopGraceMs(task.spec)
   return parseTime(successor.meta.createdAt) + Math.max(0, ...predecessors.map(stopMs)) + KILL_TIMEOUT_MS
 }
 

@@ -1,6 +1,7 @@
 // Decides whether a task is out of date, because the service's spec has changed in a relevant way since the task was created.
 
 import { sameContainerOptions } from '../../api/container-labels.ts'
+import { sameTaskHooks } from '../../api/hooks/task-hooks.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { sameHostAddresses } from '../../api/publish-addresses.ts'
@@ -28,7 +29,7 @@ export class DirtyTasks {
 
   /**
    * Returns whether the task is out of date. A task is up to date in three cases: its spec version is current; its task spec, endpoint
-   * spec, container options and host-mode addresses are the same as the service's; or only the placement has changed and the task's node
+   * spec, container options, hooks and host-mode addresses are the same as the service's; or only the placement has changed and the task's node
    * still meets the constraints. A task that may have an admin's socket against its service's role is never up to date.
    */
   has(task: Task, node: Node | undefined): boolean {
@@ -59,6 +60,7 @@ function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
   // The proxy cannot reach a task from before the service's first route.
   if (httpRole && !task.httpRole) return 'other'
   if (!sameContainerOptions(spec.Labels, task.serviceLabels)) return 'other'
+  if (!sameTaskHooks(spec.Labels, task.serviceLabels)) return 'other'
   // A running container keeps its socket. Which role that socket has is read at each request.
   if (hasSocketRole(spec.Labels) !== hasSocketRole(task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'

@@ -1,5 +1,6 @@
 // Takes hidden values out of texts that may quote them: the errors of engines, templates, hooks and ACME orders.
 
+import { BEFORE_HOOK_OUTPUT } from '../../api/hooks/task-hooks.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { HIDDEN, hiddenValues, seesEnvironment } from './hidden-values.ts'
@@ -16,6 +17,8 @@ export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): 
   for (const value of hiddenValues(spec, rights))
     if (value.length >= TELLING_LENGTH) shown = shown.replaceAll(value, HIDDEN)
   shown = shown.replace(/(the copy hook in [^:]*): .*/s, `$1: ${HIDDEN}`)
+  const output = seesEnvironment(rights) ? -1 : shown.indexOf(BEFORE_HOOK_OUTPUT)
+  if (output >= 0) shown = `${shown.slice(0, output)}${BEFORE_HOOK_OUTPUT}${HIDDEN}`
   // The engine repeats mount options in another order.
   return shown.replace(/\b(pass(?:word|wd)?|secret|token)=[^\s,]+/gi, `$1=${HIDDEN}`)
 }

@@ -3,6 +3,7 @@
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { MountSpec, NodeDescription } from '../../api/spec.ts'
+import { workerNeed } from '../../api/worker-needs.ts'
 import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from './architecture.ts'
 import { constraintsOf, nodeMeets, unmetConstraint } from './constraint.ts'
@@ -189,6 +190,17 @@ function encryption(task: Task, isEncrypted: (networkId: string) => boolean): Fi
   }
 }
 
+function version(task: Task): Filter | undefined {
+  const need = workerNeed(task)
+  if (!need) return undefined
+  return {
+    check: ({ node }) => (node.olderLevel ?? need.level) >= need.level,
+    ...onNodes(`swarmd too old for ${need.what}`),
+    detail: ({ node }) => `it has feature level ${node.olderLevel} and needs ${need.level}: upgrade its swarmd`,
+    dependsOnTasks: false,
+  }
+}
+
 /** The filters for a task of a slot that may have a home, where disk pressure does not refuse it. */
 export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   return filtersFor(
@@ -212,6 +224,7 @@ export function filtersFor(
     maxReplicas(task),
     networks(task),
     encryption(task, isEncrypted),
+    version(task),
   ]
   return [ready, diskPressureFilter(isHome), ...optional.filter((filter) => filter !== undefined)]
 }

@@ -9,6 +9,7 @@ import { ExposedPorts, withExposedPorts } from './exposed-ports.ts'
 import { namesOf } from './network-names.ts'
 import type { NetworkParts } from './network-parts.ts'
 import { type NetworkNames, networkIdsOf, shownContainer } from './network-view.ts'
+import { withoutSecretValues } from './without-secret-values.ts'
 
 export function containerRoutes(server: ServerContext): readonly Route[] {
   const exposed = new ExposedPorts(server.engine)
@@ -106,7 +107,7 @@ async function inspect(server: ServerContext, call: Call): Promise<void> {
   const answer = await server.engine.get(`${path}${call.search}`)
   const container = answer.status === 200 ? asObject(parseJson(answer.body)) : {}
   const names = await namesOf(server, call, networkIdsOf(container))
-  const named = shownContainer(container, names)
+  const named = withoutSecretValues(shownContainer(container, names))
   const isExposed = asObject(container.State).Running === true && isOnCluster(container, names)
   const shown = isExposed ? withExposedPorts(named) : named
   // If nothing has changed, the engine's own text is sent, because JSON.parse would round large numbers.

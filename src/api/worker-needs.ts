@@ -1,0 +1,22 @@
+// What a task needs of its worker's version. An older worker would run the task without it, and say nothing.
+
+import { LEVELS } from './feature-levels.ts'
+import { taskHookLabel } from './hooks/task-hooks.ts'
+import type { Task } from './objects.ts'
+import { hasSocketRole } from './people/socket-checks.ts'
+import { SOCKET_ROLE_LABEL } from './people/socket-role.ts'
+import { hasSecretVariables } from './secret-variables.ts'
+
+export interface WorkerNeed {
+  readonly level: number
+  /** a label, or the feature in words */
+  readonly what: string
+}
+
+/** The need with the highest level; undefined if every worker can run the task. */
+export function workerNeed({ spec, serviceLabels }: Pick<Task, 'spec' | 'serviceLabels'>): WorkerNeed | undefined {
+  const hook = taskHookLabel(serviceLabels)
+  if (hook !== undefined) return { level: LEVELS.hooks, what: hook }
+  if (hasSecretVariables(spec.ContainerSpec)) return { level: LEVELS.secretVariables, what: 'secrets as variables' }
+  return hasSocketRole(serviceLabels) ? { level: LEVELS.people, what: SOCKET_ROLE_LABEL } : undefined
+}
