@@ -135,7 +135,10 @@ t.test('every row has a key of a schema', async (t) => {
   compare(specification, specification, fileShape, '', known)
   const beyond = rows(fileShape, '').map(([path]) => path)
   t.same(
-    beyond.filter((path) => !known.has(path) && !BEYOND.has(path.replace(/(?<=pre_start)\..*/, ''))),
+    beyond.filter(
+      (path) =>
+        !known.has(path) && !path.startsWith('x-swarmctl') && !BEYOND.has(path.replace(/(?<=pre_start)\..*/, '')),
+    ),
     [],
   )
 })

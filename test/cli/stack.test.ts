@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { Service, Task } from '../../src/api/objects.ts'
 import type { TaskState, UpdateStatus } from '../../src/api/spec.ts'
@@ -60,6 +61,12 @@ function setUpdateStatus({ cluster }: Served, service: Service, status: UpdateSt
   cluster.apply([{ kind: 'update', object: { ...service, updateStatus }, expectedVersion: service.meta.version }])
 }
 
+function withoutReleases({ cluster }: Served): void {
+  const stored = cluster.store.cluster()!
+  const object = { ...stored, featureLevel: LEVELS.releases - 1 }
+  cluster.apply([{ kind: 'update', object, expectedVersion: stored.meta.version }])
+}
+
 const WEB = 'services:\n  web: {image: nginx:1, deploy: {update_config: {monitor: 1ms}}}\n'
 
 t.test('a stack is deployed in docker’s order, and a second deployment changes nothing', async (t) => {
@@ -82,7 +89,7 @@ configs: {c: {file: s.txt}}
     first.stdout,
     [
       ...['Creating network st_back', 'Creating network st_front', 'Creating secret st_s', 'Creating config st_c'],
-      ...['Creating service st_api', 'Creating service st_web', ''],
+      ...['Creating service st_api', 'Creating service st_web', 'Release 1 of stack st is under way', ''],
     ].join('\n'),
   )
   const web = served.service('st_web')
@@ -90,7 +97,7 @@ configs: {c: {file: s.txt}}
   const second = await deploy()
   t.equal(
     second.stdout,
-    `Updating service st_api (id: ${served.service('st_api').id})\nUpdating service st_web (id: ${web.id})\n`,
+    `Updating service st_api (id: ${served.service('st_api').id})\nUpdating service st_web (id: ${web.id})\nStack st is unchanged since release 1\nRelease 1 of stack st is under way\n`,
   )
   t.same(served.service('st_web').spec, web.spec, 'no task will be restarted')
 })
@@ -330,7 +337,10 @@ secrets: {s: {file: ${served.folder}/s.txt}, unused: {file: ${served.folder}/s.t
   const deploy = (...words: readonly string[]) =>
     served.stack(['deploy', '-d', '--resolve-image', 'never', '-c', '-', ...words], text)
   const ran = await deploy('st', 'a')
-  t.equal(ran.stdout, 'Creating network st_n\nCreating secret st_s\nCreating service st_a\n')
+  t.equal(
+    ran.stdout,
+    'Creating network st_n\nCreating secret st_s\nCreating service st_a\nRelease 1 of stack st is under way\n',
+  )
   t.match(await deploy('st', 'bb'), {
     exitCode: 1,
     stderr: 'no such service in the Compose file: bb (did you mean b?)\n',
@@ -338,12 +348,13 @@ secrets: {s: {file: ${served.folder}/s.txt}, unused: {file: ${served.folder}/s.t
   t.match(await deploy('--prune', 'st', 'a'), { exitCode: 1, stderr: /^--prune cannot be combined with names/ })
 })
 
-/** Deploys and waits. `meanwhile` acts as the cluster after the service is created. */
+/** Deploys without a release and waits. `meanwhile` acts as the cluster after the service is created. */
 async function deployAndWait(
   served: Served,
   flags: readonly string[],
   meanwhile: (service: Service) => void,
 ): Promise<Ran> {
+  withoutReleases(served)
   const words = ['deploy', '--resolve-image', 'never', ...flags, '-c', '-', 'st']
   const ran = served.stack(words, WEB)
   await new Promise<void>((resolve) => {
@@ -608,8 +619,17 @@ t.test('a deployment that is refused halfway removes what it has created', async
   t.match(overlap, { exitCode: 1, stdout: /Removing network st_m\n$/, stderr: /^failed to create network st_n/ })
   t.same(objectsOf(served), before)
   const objects = 'networks: {i: {external: true, name: ingress}}\nconfigs: {c: {content: a}}'
-  const late = await served.deploy(`services: {a: {image: x, configs: [c]}, b: {image: x, networks: [i]}}\n${objects}`)
-  t.match(late, { exitCode: 1, stdout: /Removing service st_a\nRemoving config st_c\nRemoving network st_default\n$/ })
+  const late = () => served.deploy(`services: {a: {image: x, configs: [c]}, b: {image: x, networks: [i]}}\n${objects}`)
+  t.match(await late(), {
+    exitCode: 1,
+    stdout: /Creating config st_c\nRemoving config st_c\nRemoving network st_default\n$/,
+    stderr: /failed to create service st_b/,
+  })
+  withoutReleases(served)
+  t.match(await late(), {
+    exitCode: 1,
+    stdout: /Removing service st_a\nRemoving config st_c\nRemoving network st_default\n$/,
+  })
   t.same(
     objectsOf(served).filter((name) => name?.startsWith('st_')),
     [],

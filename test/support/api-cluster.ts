@@ -20,6 +20,7 @@ import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import type { ExternalSigner } from '../../src/manager/ca/external-ca.ts'
 import type { VolumeLoops } from '../../src/manager/control/volume-upkeep.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
+import { ReleaseController } from '../../src/manager/releases/release-controller.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
@@ -47,6 +48,8 @@ export class ApiCluster implements ClusterAccess {
   /** runs before each proposal is applied, to simulate another client */
   beforeApply: () => void = () => {}
   probes: (nodeId: string, request: ProbeRequest) => Promise<ProbeAnswer> = async () => ({ results: [] })
+  /** whether services get their specs as soon as a release is stored; nothing judges them later */
+  appliesReleases = true
   /** the managers' answer, if this node is a worker */
   ownHolds: () => Promise<readonly HoldJson[]> = async () => []
   ownProgress: () => Promise<readonly HoldJson[]> = async () => []
@@ -109,6 +112,19 @@ export class ApiCluster implements ClusterAccess {
     return this.store.index
   }
 
+  #applyReleases(transaction: Transaction): void {
+    for (const change of transaction) {
+      if (change.kind !== 'create' || change.object.kind !== 'release' || !change.object.asker) continue
+      const controller = new ReleaseController()
+      for (;;) {
+        const context = { nowMs: this.#wallMs + 1000, random: this.random }
+        const { transactions } = controller.reconcile(this.store, change.object.stack, context)
+        if (transactions.length === 0) break
+        for (const each of transactions) this.apply(each)
+      }
+    }
+  }
+
   /** Adds the ingress network, which init creates in a real cluster, for services with published ports. */
   addIngress(): void {
     const cluster = this.store.cluster()
@@ -129,7 +145,9 @@ export class ApiCluster implements ClusterAccess {
         propose: async (transaction) => {
           this.proposed.push(transaction)
           this.beforeApply()
-          return this.apply(transaction)
+          const index = this.apply(transaction)
+          if (this.appliesReleases) this.#applyReleases(transaction)
+          return index
         },
       },
       subscribe: (listener) => this.store.subscribe(listener),

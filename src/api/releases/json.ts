@@ -4,6 +4,8 @@ import type { ServiceSpec } from '../spec.ts'
 import type { ReleaseCause, ReleaseState, ReleaseStep } from './records.ts'
 
 export interface ReleaseOptions {
+  /** Any random text. A client that has lost the answer sends it again, and gets the release that its first request has stored. */
+  readonly RequestID?: string
   readonly Message?: string
   readonly RollbackOnFailure?: boolean
   /** The client will not wait for the result. */

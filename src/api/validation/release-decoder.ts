@@ -33,7 +33,7 @@ const services: Decoder<readonly ReleasedService[]> = (value, path) => {
   return list(service)(value, path)
 }
 
-const OPTIONS = { Message: message, RollbackOnFailure: flag, Detach: flag, TimeoutMs: taskCount }
+const OPTIONS = { RequestID: text, Message: message, RollbackOnFailure: flag, Detach: flag, TimeoutMs: taskCount }
 
 export const deployDecoder: Decoder<DeployRequest> = object<DeployRequest>({
   ...OPTIONS,

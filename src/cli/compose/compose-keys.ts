@@ -1,6 +1,7 @@
 // The table of keys in a Compose file. The keys of a service are in service-keys.ts.
 
 import { bool, driverOptions, extensible, NAME, nullable, pairs, text, textOrList } from './key-types.ts'
+import { SETTINGS_KEY } from './release-settings.ts'
 import { serviceShape } from './service-keys.ts'
 import { applied, choice, dict, list, type MapShape, map, refused, unheeded } from './shape.ts'
 
@@ -106,6 +107,10 @@ export const fileShape: MapShape = map(
     volumes: dict(topVolume, NAME, true),
     secrets: dict(secret, NAME, true),
     configs: dict(config, NAME, true),
+    [SETTINGS_KEY]: applied(
+      map({ rollback_on_failure: bool, keep_scale: bool }, nullable),
+      'settings of [releases](releases.md#deploy)',
+    ),
     models: refused('a cluster runs no models; run a server of models as a service'),
   },
   extensible,

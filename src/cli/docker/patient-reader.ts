@@ -8,18 +8,22 @@ import { ConnectionError, SilenceError } from './connection-error.ts'
 const PATIENCE_MS = 15_000
 /** A daemon that takes longer for a read has stood still. */
 const SLOW_READ_MS = 5_000
+/** not implemented, and no room */
+const LASTING: ReadonlySet<number> = new Set([501, 507])
 
 /**
  * Reads fail while the managers elect a leader, or while the daemon restarts. `read` then returns undefined. It throws
- * only if reads have failed for 15 seconds.
+ * only if reads have failed for `patienceMs`.
  */
 export class PatientReader {
   readonly #clock: Clock
+  readonly #patienceMs: number
   #silentSinceMs: number | undefined
   #stalledMs = 0
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, patienceMs: number = PATIENCE_MS) {
     this.#clock = clock
+    this.#patienceMs = patienceMs
   }
 
   /** Leaves out the daemon's stalls, in which the cluster could make no progress. */
@@ -36,12 +40,15 @@ export class PatientReader {
       this.#silentSinceMs = undefined
       return answer
     } catch (error) {
-      if (error instanceof SilenceError) throw error
-      const isTemporary = error instanceof ConnectionError || (error instanceof DaemonError && error.status >= 500)
       const nowMs = this.#clock.nowMs()
       this.#silentSinceMs ??= nowMs
-      if (!isTemporary || nowMs - this.#silentSinceMs > PATIENCE_MS) throw error
+      if (!isTemporary(error) || nowMs - this.#silentSinceMs > this.#patienceMs) throw error
       return undefined
     }
   }
+}
+
+function isTemporary(error: unknown): boolean {
+  if (error instanceof DaemonError) return error.status >= 500 && !LASTING.has(error.status)
+  return error instanceof ConnectionError && !(error instanceof SilenceError)
 }

@@ -4,6 +4,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NetworkJson, SecretJson, ServiceJson } from '../../api/docker-json.ts'
+import type { ReleaseJson } from '../../api/releases/json.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { nodeNames } from '../docker/node-names.ts'
 import { CliError } from './cli-error.ts'
 import type { Command, Context } from './command.ts'
@@ -26,14 +28,15 @@ export async function complete(words: readonly string[], makeContext: (globals: 
   const root = read(words.slice(0, -1), globalFlags, true)
   const context = makeContext(new Flags(root.values))
   const current = words.at(-1) ?? ''
-  const candidates = await candidatesFor(root, current, (kind) => objectNames(kind, context))
+  const candidates = await candidatesFor(root, current, (kind, first) => objectNames(kind, first, context))
   return candidates
     .filter(({ value }) => value.startsWith(current))
     .map(({ value, help }) => (help === undefined ? `${value}\n` : `${value}\t${help.split('\n')[0]}\n`))
     .join('')
 }
 
-type Names = (kind: ObjectKind) => Promise<readonly Candidate[]>
+/** `first` is the command's first operand, if the user has typed it. */
+type Names = (kind: ObjectKind, first?: string) => Promise<readonly Candidate[]>
 
 async function candidatesFor(root: UnfinishedLine, current: string, names: Names): Promise<readonly Candidate[]> {
   const [first, ...rest] = root.operands
@@ -134,13 +137,17 @@ async function operandCandidates(
   const { max } = command.operands
   if (max !== undefined && line.operands.length >= max) return []
   const kinds = [command.completeOperand].flat()
-  const found = (await Promise.all(kinds.map(names))).flat()
+  const found = (await Promise.all(kinds.map((kind) => names(kind, line.operands[0])))).flat()
   const fresh = found.filter(({ value }) => !line.operands.includes(value))
   return command.name === 'scale' ? fresh.map(({ value }) => ({ value: `${value}=` })) : fresh
 }
 
 /** Returns no names if the daemon cannot be reached, because an error message would disturb the user's prompt. */
-async function objectNames(kind: ObjectKind, context: Context): Promise<readonly Candidate[]> {
+async function objectNames(
+  kind: ObjectKind,
+  first: string | undefined,
+  context: Context,
+): Promise<readonly Candidate[]> {
   if (kind === 'context') return contextNames(context.config.directory)
   try {
     const client = await context.client()
@@ -150,6 +157,14 @@ async function objectNames(kind: ObjectKind, context: Context): Promise<readonly
     if (kind === 'network') {
       const networks = await client.json<NetworkJson[]>('GET', '/networks')
       return networks.map(({ Name }) => ({ value: Name }))
+    }
+    if (kind === 'release' && first !== undefined) {
+      const releases = await client.json<ReleaseJson[]>('GET', `/swarmd/stacks/${encodeURIComponent(first)}/releases`)
+      return releases.map((release) => ({ value: String(release.Number), help: release.State }))
+    }
+    if (kind === 'release' || kind === 'stack') {
+      const services = await client.json<ServiceJson[]>('GET', '/services')
+      return [...new Set(services.flatMap(({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? []))].map((value) => ({ value }))
     }
     const path = kind === 'user' ? '/swarmd/users' : `/${kind}s`
     const objects = await client.json<(ServiceJson | SecretJson)[]>('GET', path)

@@ -31,7 +31,8 @@ export interface Flag {
   readonly complete?: readonly string[] | ObjectKind | LabelChoice
 }
 
-export type ObjectKind = 'node' | 'service' | 'secret' | 'config' | 'network' | 'context' | 'user'
+/** `release`: a stack, and after it the numbers of its releases */
+export type ObjectKind = 'node' | 'service' | 'secret' | 'config' | 'network' | 'context' | 'user' | 'stack' | 'release'
 
 /** The settings of a scope, as `NAME=VALUE` or only by name. */
 export interface LabelChoice {

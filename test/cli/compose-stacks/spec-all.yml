@@ -1,4 +1,5 @@
 name: everything
+x-swarmctl: {rollback_on_failure: false, keep_scale: true}
 services:
   app:
     image: a

@@ -3,14 +3,22 @@
 import { writeConfig } from '../../compose/write-config.ts'
 import type { Command } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
-import { filterFlag, formatFlag, positiveDurationType, quietFlag, switchType, textType } from '../../line/flags.ts'
+import { filterFlag, formatFlag, quietFlag, switchType, textType } from '../../line/flags.ts'
 import { openFlags } from '../backup-file.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
 import { deployStack, showPlan } from './deploy.ts'
 import { exceptionCommands } from './exceptions.ts'
 import { listStackServices, listStacks, listStackTasks } from './listings.ts'
+import { releaseCommands } from './release/commands.ts'
+import { detachFlag, messageFlag, timeoutFlag } from './release/release-flags.ts'
 import { removeStacks } from './remove.ts'
 import { restoreStack } from './restore.ts'
+
+const keepScaleFlag: Flag = {
+  name: 'keep-scale',
+  type: switchType,
+  help: 'Keep the number of replicas of services for which the files state none',
+}
 
 const pruneFlag: Flag = {
   name: 'prune',
@@ -42,6 +50,7 @@ const registryAuthFlag: Flag = {
 
 export const stackCommands: readonly Command[] = [
   ...exceptionCommands,
+  ...releaseCommands,
   {
     name: 'config',
     usage: '[OPTIONS]',
@@ -71,17 +80,15 @@ export const stackCommands: readonly Command[] = [
     summary: 'Deploy a new stack or update an existing stack',
     examples: `  swarmctl stack deploy -c compose.yml web
   swarmctl stack deploy -c base.yml -c production.yml --prune web
+  swarmctl stack deploy -c compose.yml --rollback-on-failure -m "new search" web
   swarmctl stack deploy -c compose.yml web api      # its service api alone
   swarmctl stack plan -c compose.yml -o plan.json web    # look first,
   swarmctl stack deploy --plan plan.json          # then do just that`,
     flags: [
       ...composeFlags,
-      {
-        name: 'detach',
-        short: 'd',
-        type: switchType,
-        help: 'Exit immediately instead of waiting for the stack services to converge',
-      },
+      detachFlag,
+      keepScaleFlag,
+      messageFlag,
       {
         name: 'plan',
         type: textType,
@@ -90,13 +97,13 @@ export const stackCommands: readonly Command[] = [
       pruneFlag,
       quietFlag('Suppress progress output'),
       resolveImageFlag,
-      strictFlag,
       {
-        name: 'timeout',
-        type: positiveDurationType,
-        help: 'Give up waiting after this time; the deployment goes on (0 = wait as long as it takes)',
-        shownDefault: '0s',
+        name: 'rollback-on-failure',
+        type: switchType,
+        help: 'Return all services to the last good release if one fails, or at the timeout',
       },
+      strictFlag,
+      timeoutFlag,
       registryAuthFlag,
     ],
     operands: { min: 0, max: undefined },
@@ -129,6 +136,7 @@ export const stackCommands: readonly Command[] = [
         shownDefault: '"text"',
         complete: ['text', 'json'],
       },
+      keepScaleFlag,
       { name: 'out', short: 'o', type: textType, help: 'Keep the plan in this file, for "stack deploy --plan"' },
       pruneFlag,
       quietFlag('Print nothing: the exit code says whether there is something to do'),
@@ -152,6 +160,7 @@ export const stackCommands: readonly Command[] = [
       quietFlag('Only display task IDs'),
     ],
     operands: { min: 1, max: 1 },
+    completeOperand: 'stack',
     run: listStackTasks,
   },
   {
@@ -181,6 +190,7 @@ export const stackCommands: readonly Command[] = [
       },
     ],
     operands: { min: 1, max: undefined },
+    completeOperand: 'stack',
     run: removeStacks,
   },
   {
@@ -190,6 +200,7 @@ export const stackCommands: readonly Command[] = [
     examples: '  swarmctl stack services shop',
     flags: [filterFlag, formatFlag, quietFlag('Only display IDs')],
     operands: { min: 1, max: 1 },
+    completeOperand: 'stack',
     run: listStackServices,
   },
 ]

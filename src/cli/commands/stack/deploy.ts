@@ -1,14 +1,12 @@
-// `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment has docker's
-// order:
-// 1. Remove the services that the files no longer have (--prune).
-// 2. Create or update networks, secrets, configs and services.
-// 3. When the services have converged, remove unused networks, secrets and configs.
+// `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment is a release, which the
+// leader carries out. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
 import type { StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
+import { releaseSetting } from '../../compose/release-settings.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { restrictedRole } from '../../docker/restricted-role.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -21,13 +19,13 @@ import { type DesiredStack, desiredStack, type ImageChoice, pinImages, wantedSta
 import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
 import { readPlan, requireUnmoved, withContents, writePlan } from './plan-file.ts'
-import { hasChanges, planText } from './plan-text.ts'
+import { CHANGES_EXIT_CODE, hasChanges, planText } from './plan-text.ts'
+import { deployRelease, type ReleaseChoice } from './release/deploy-release.ts'
+import { releaseFlags } from './release/release-flags.ts'
+import { releasesFor } from './release/releases-for.ts'
 import { renameWarnings, writtenVolumes } from './renamed-writers.ts'
 import { checkStackName, orUndefined, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
-
-/** The exit code of `stack plan` if the plan has changes, the same as of `terraform plan -detailed-exitcode`. */
-const CHANGES_EXIT_CODE = 2
 
 interface Prepared {
   readonly stack: string
@@ -37,6 +35,7 @@ interface Prepared {
 }
 
 export async function deployStack(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  const asked = releaseFlags(flags)
   const client = await context.client()
   const file = flags.maybe('plan')
   const prepared =
@@ -44,19 +43,19 @@ export async function deployStack(context: Context, flags: Flags, operands: read
       ? await prepare(context, client, flags, operands)
       : await asPlanned(context, client, flags, operands, file)
   const { stack, desired, plan, warnings } = prepared
-  for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
-  const deployed = await carryOut(context, client, desired, plan, {
+  const choice: ReleaseChoice = {
+    ...asked,
+    rollsBackOnFailure: switchOr(flags, 'rollback-on-failure', desired.rollsBackOnFailure),
+    isPlanFixed: file !== undefined,
     sendAuth: flags.on('with-registry-auth'),
-    takesBack: true,
     told: new Set(plan.Warnings),
     warnings,
-  })
-  if (!flags.on('detach')) {
-    await waitForServices(context, stack, deployed, {
-      quiet: flags.on('quiet'),
-      timeoutMs: (flags.duration('timeout') ?? 0) / 1e6,
-    })
   }
+  const releases = await releasesFor(context, prepared, choice)
+  for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
+  if (releases) return await deployRelease(context, releases, prepared, choice)
+  const deployed = await carryOut(context, client, desired, plan, { ...choice, takesBack: true })
+  if (!choice.detach) await waitForServices(context, stack, deployed, choice)
   await removeSurplus(context, client, plan)
 }
 
@@ -65,7 +64,9 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
   if (format !== 'text' && format !== 'json')
     throw new CliError(`invalid format ${quote(format)}: must be text or json`)
   const client = await context.client()
-  const { desired, plan, warnings } = await prepare(context, client, flags, operands)
+  const prepared = await prepare(context, client, flags, operands)
+  const { desired, plan, warnings } = prepared
+  await releasesFor(context, prepared, { message: '', rollsBackOnFailure: desired.rollsBackOnFailure === true })
   for (const warning of [...(plan.Warnings ?? []), ...warnings.values()]) context.stderr.write(`${warning}\n`)
   const out = flags.maybe('out')
   if (out !== undefined) writePlan(out, { desired, plan })
@@ -92,7 +93,8 @@ async function prepare(
   checkImages(model)
   const choice = imageChoice(flags)
   if (only.length > 0 && flags.on('prune')) throw new CliError('--prune cannot be combined with names of services')
-  const asked = desiredStack(stack, model, { only, prune: flags.on('prune') })
+  const keepsScale = switchOr(flags, 'keep-scale', releaseSetting(model, 'keep_scale'))
+  const asked = desiredStack(stack, model, { only, prune: flags.on('prune'), keepsScale })
   const info = await requireManager(client)
   const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
   if (warning !== undefined) {
@@ -131,7 +133,9 @@ async function asPlanned(
     throw new CliError(`the plan is for stack ${stack}: leave out ${operands.join(' ')}`)
   }
   const forFiles = flags.changed('compose-file') ? [] : ['env-file']
-  for (const name of [...forFiles, 'prune', 'resolve-image', 'strict'].filter((each) => flags.changed(each))) {
+  for (const name of [...forFiles, 'keep-scale', 'prune', 'resolve-image', 'strict'].filter((each) =>
+    flags.changed(each),
+  )) {
     throw new CliError(`--${name} cannot be combined with --plan, because the plan is already made`)
   }
   await requireManager(client)
@@ -142,6 +146,11 @@ async function asPlanned(
     : undefined
   const secrets = await withContents({ desired: kept.desired, plan }, given)
   return { stack, desired: { ...kept.desired, secrets }, plan, warnings: new Map() }
+}
+
+/** A flag overrides the setting of the files, also as `--flag=false`. */
+function switchOr(flags: Flags, name: string, setting: boolean | undefined): boolean {
+  return flags.changed(name) ? flags.on(name) : setting === true
 }
 
 function imageChoice(flags: Flags): ImageChoice {

@@ -9,6 +9,7 @@ import { didYouMean } from '../../../lib/suggest.ts'
 import { convertConfigs, convertNetworks, convertSecrets, type StackNetworks } from '../../compose/convert-objects.ts'
 import { convertService } from '../../compose/convert-service.ts'
 import type { ComposeModel } from '../../compose/model.ts'
+import { releaseSetting } from '../../compose/release-settings.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -22,6 +23,8 @@ export interface DesiredStack {
   /** Sorted by name. */
   readonly services: readonly WantedService[]
   readonly prune: boolean
+  /** as the files say */
+  readonly rollsBackOnFailure?: boolean
 }
 
 /**
@@ -31,7 +34,11 @@ export interface DesiredStack {
 export function desiredStack(
   stack: string,
   compose: ComposeModel,
-  { only, prune }: { readonly only: readonly string[]; readonly prune: boolean },
+  {
+    only,
+    prune,
+    keepsScale = false,
+  }: { readonly only: readonly string[]; readonly prune: boolean; readonly keepsScale?: boolean },
 ): DesiredStack {
   const model = only.length === 0 ? compose : { ...compose, services: chosen(compose, only) }
   const networks = convertNetworks(stack, model)
@@ -39,7 +46,8 @@ export function desiredStack(
   const configs = convertConfigs(stack, model)
   const services = [...model.services.keys()].sort().map((name): WantedService => {
     const { spec, secrets, configs } = convertService(stack, name, model.services.get(name)!, model)
-    return { Spec: spec, Secrets: secrets, Configs: configs, KeepImage: true }
+    const isKept = keepsScale && spec.Mode?.Replicated !== undefined && spec.Mode.Replicated.Replicas === undefined
+    return { Spec: spec, Secrets: secrets, Configs: configs, KeepImage: true, ...(isKept && { KeepScale: true }) }
   })
   const secretNames = new Set(services.flatMap(({ Secrets }) => Secrets.map(({ SecretName }) => SecretName)))
   const configNames = new Set(services.flatMap(({ Configs }) => Configs.map(({ ConfigName }) => ConfigName)))
@@ -51,6 +59,7 @@ export function desiredStack(
     configs: configs.filter(isWanted(configNames)),
     services,
     prune,
+    ...(releaseSetting(compose, 'rollback_on_failure') && { rollsBackOnFailure: true }),
   }
 }
 

@@ -1,7 +1,11 @@
 // Prints a plan: one line for each object, with its changes below.
 
+import type { FieldChange } from '../../../api/spec-diff.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
+
+/** The exit code if there are changes, the same as of `terraform plan -detailed-exitcode`. */
+export const CHANGES_EXIT_CODE = 2
 
 const SIGNS: Readonly<Record<PlannedAction['Action'], string>> = {
   create: '+',
@@ -31,18 +35,20 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
   const width = Math.max(0, ...shown.map(({ Kind, Name }) => Kind.length + 1 + Name.length))
   const lines = shown.flatMap((action) => [
     `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remark(action)}`.trimEnd(),
-    ...action.Changes.flatMap(({ Path, ...change }) => {
-      const [before, after] = [
-        'Before' in change ? value(change.Before) : '',
-        'After' in change ? value(change.After) : '',
-      ]
-      if (before === '') return [`    + ${Path}: ${after}`]
-      return after === '' ? [`    - ${Path}: ${before}`] : [`    ~ ${Path}: ${before} → ${after}`]
-    }),
+    ...changeLines(action.Changes),
   ])
   const head = `${subject}${plan.StoreVersion === undefined ? '' : `, planned against state ${plan.StoreVersion} of the cluster`}`
   if (lines.length === 0) return `${head}: nothing to do.\n`
   return `${head}\n\n${lines.join('\n')}\n\n${summary(plan)}\n`
+}
+
+export function changeLines(changes: readonly FieldChange[]): readonly string[] {
+  return changes.map(({ Path, ...change }) => {
+    const before = 'Before' in change ? value(change.Before) : ''
+    const after = 'After' in change ? value(change.After) : ''
+    if (before === '') return `    + ${Path}: ${after}`
+    return after === '' ? `    - ${Path}: ${before}` : `    ~ ${Path}: ${before} → ${after}`
+  })
 }
 
 function remark({ Kind, Action, From, Tasks = 0 }: ShownAction): string {

@@ -13,6 +13,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
+import { StackReleases } from './release/stack-releases.ts'
 import {
   checkStackName,
   plannedFilters,
@@ -51,6 +52,8 @@ export interface Removal {
 
 /** Removes all objects of the stack and prints errors. @returns false if an object could not be removed */
 async function removeStack(context: Context, client: ApiClient, stack: string, wait: boolean): Promise<boolean> {
+  // First, because a running release would create services again.
+  await new StackReleases(client, context.clock, stack).remove()
   const services = await stackServices(client, stack)
   const networks = (await stackNetworks(client, stack)).map(
     ({ Id, Name }): Removal => ({ kind: 'network', id: Id, name: Name }),

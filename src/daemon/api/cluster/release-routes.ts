@@ -1,10 +1,13 @@
 // `/swarmd/stacks/{name}/releases` and `/swarmd/stacks/{name}/rollback`: deploys a stack, takes it back, and shows its history.
 
+import { createHash } from 'node:crypto'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import type { ReleaseAnswer } from '../../../api/releases/json.ts'
+import { holderOf } from '../../../api/people/caller.ts'
+import type { ReleaseAnswer, ReleaseOptions } from '../../../api/releases/json.ts'
 import { deployDecoder, rollbackDecoder } from '../../../api/validation/release-decoder.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
+import type { ControlContext } from '../../../manager/control/context.ts'
 import { historyJson, releaseJson } from '../../../manager/control/release-json.ts'
 import { readingView } from '../../../manager/people/scoped-view.ts'
 import {
@@ -53,7 +56,7 @@ export function releaseRoutes(server: ServerContext): readonly Route[] {
       handle: async (call, state) => {
         const request = decodeJson(call, deployDecoder)
         const Services = request.Services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
-        const context = controlOf(server, state, call)
+        const context = repeatable(controlOf(server, state, call), call, request)
         answer(call, state, await deployRelease(context, call.caller, call.id, { ...request, Services }))
       },
     },
@@ -65,7 +68,8 @@ export function releaseRoutes(server: ServerContext): readonly Route[] {
       object: 'stack',
       handle: async (call, state) => {
         const request = decodeJson(call, rollbackDecoder)
-        answer(call, state, await rollBackRelease(controlOf(server, state, call), call.caller, call.id, request))
+        const context = repeatable(controlOf(server, state, call), call, request)
+        answer(call, state, await rollBackRelease(context, call.caller, call.id, request))
       },
     },
     {
@@ -92,6 +96,17 @@ function checked(route: ClusterRoute): ClusterRoute {
       await route.handle(call, state)
     },
   }
+}
+
+/** Gives each repetition of a request the same id for its release. The hash keeps a client from choosing the id of another object. */
+function repeatable(
+  context: ControlContext,
+  { caller, id: stack }: Call,
+  { RequestID }: ReleaseOptions,
+): ControlContext {
+  if (!RequestID) return context
+  const hash = createHash('sha256').update(JSON.stringify([holderOf(caller), stack, RequestID]))
+  return { ...context, objectId: hash.digest('hex').slice(0, context.objectId.length) }
 }
 
 function answer(call: Call, { view }: ManagerState, stored: StoredRelease): void {

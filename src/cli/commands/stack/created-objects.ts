@@ -1,0 +1,124 @@
+// Creates the networks, secrets and configs of a plan with Docker's texts, and removes them again if the deployment is refused.
+
+import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
+import { type PlannedAction, payloadLabels, type StackPlan } from '../../../api/stack-plan.ts'
+import { sleep } from '../../../lib/clock.ts'
+import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { ConnectionError } from '../../docker/connection-error.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Context } from '../../line/command.ts'
+import type { DesiredStack } from './desired-stack.ts'
+import { type Removal, tryToRemove } from './remove.ts'
+
+const UNUSED_ATTEMPTS = 50
+const UNUSED_POLL_MS = 200
+
+/** What one deployment has created. It knows the objects by id, because another deployment may use the same names. */
+export class CreatedObjects {
+  readonly #context: Context
+  readonly #client: ApiClient
+  readonly #objects: Removal[] = []
+
+  constructor(context: Context, client: ApiClient) {
+    this.#context = context
+    this.#client = client
+  }
+
+  get all(): readonly Removal[] {
+    return this.#objects
+  }
+
+  add(object: Removal): void {
+    this.#objects.push(object)
+  }
+
+  /** Carries out the plan's steps for networks, secrets and configs, except removals. */
+  async create(desired: DesiredStack, { Actions }: StackPlan): Promise<void> {
+    for (const action of Actions) {
+      if (action.Action === 'remove' || action.Action === 'none') continue
+      if (action.Kind === 'network') await this.#network(desired, action)
+      else if (action.Kind !== 'service') await this.#payload(desired, action.Kind, action)
+    }
+  }
+
+  /**
+   * Removes the objects, newest first. Those that a service uses stay.
+   * @param whyKept gives the reason to keep an object, or undefined
+   */
+  async remove(whyKept: (object: Removal) => string | undefined): Promise<void> {
+    for (const object of this.#objects.toReversed()) {
+      const error = whyKept(object) ?? (await this.#removeOnceUnused(object))
+      if (error === undefined) this.#context.stdout.write(`Removing ${object.kind} ${object.name}\n`)
+      else this.#context.stderr.write(`Keeping ${object.kind} ${object.name}: ${error}\n`)
+    }
+  }
+
+  /** The tasks of a removed service use its networks until the managers have stopped them. */
+  async #removeOnceUnused(object: Removal): Promise<string | undefined> {
+    for (let attempt = 1; ; attempt++) {
+      const error = await tryToRemove(this.#client, object)
+      if (!error?.includes('is in use by task') || attempt === UNUSED_ATTEMPTS) return error
+      await sleep(this.#context.clock, UNUSED_POLL_MS)
+    }
+  }
+
+  async #network(desired: DesiredStack, { Action, Name: name, Changes }: PlannedAction): Promise<void> {
+    if (Action === 'keep') {
+      const fields = Changes.map(({ Path }) => Path).join(', ')
+      this.#context.stderr.write(
+        `network ${name} differs from the Compose file (${fields}) and stays as it is: networks cannot be changed. Remove the stack and deploy it again, or give the network another name.\n`,
+      )
+    }
+    if (Action !== 'create') return
+    this.#context.stdout.write(`Creating network ${name}\n`)
+    const body = desired.networks.own.find(({ Name }) => Name === name)
+    const { Id } = await naming(
+      `failed to create network ${name}`,
+      this.#client.json<{ Id: string }>('POST', '/networks/create', { body }),
+    )
+    this.add({ kind: 'network', id: Id, name })
+  }
+
+  async #payload(desired: DesiredStack, kind: 'secret' | 'config', action: PlannedAction): Promise<void> {
+    const { Name: name } = action
+    const specs: readonly (SecretSpec | ConfigSpec)[] = kind === 'secret' ? desired.secrets : desired.configs
+    const spec = specs.find(({ Name }) => Name === action.Base)
+    if (!spec) throw new Error(`the plan has a ${kind} ${name} that nobody wants`)
+    const body = { ...spec, Name: name, Labels: payloadLabels({ ...spec, Name: spec.Name ?? '' }, name) }
+    if (action.Action === 'update') {
+      const query = { version: String(action.Version ?? 0) }
+      const path = `/${kind}s/${encodeURIComponent(action.ID ?? '')}/update`
+      await naming(`failed to update ${kind} ${name}`, this.#client.text('POST', path, { query, body })).catch(
+        (error: unknown) => {
+          if (!(error instanceof CliError) || !error.message.includes('only updates to Labels are allowed')) throw error
+          throw new CliError(
+            `${error.message}\nThe content of a ${kind} cannot change. Give the new content a new name in the Compose file ("name: ${name}_2" under the ${kind}, say), and deploy again: services that use it are updated.`,
+          )
+        },
+      )
+      return
+    }
+    const instead = action.Action === 'rotate' ? ` (in place of ${action.From}, whose contents differ)` : ''
+    this.#context.stdout.write(`Creating ${kind} ${name}${instead}\n`)
+    const { ID } = await naming(
+      `failed to create ${kind} ${name}`,
+      this.#client.json<{ ID: string }>('POST', `/${kind}s/create`, { body }),
+    )
+    this.add({ kind, id: ID, name })
+  }
+}
+
+/** After a lost connection, nobody knows what the daemon has done. */
+export function isRefusal(error: unknown): error is CliError {
+  return error instanceof CliError && !(error instanceof ConnectionError)
+}
+
+/** Puts `what` before the daemon's refusal. */
+export async function naming<T>(what: string, answer: Promise<T>): Promise<T> {
+  try {
+    return await answer
+  } catch (error) {
+    if (error instanceof DaemonError) throw new CliError(`${what}: ${error.message}`)
+    throw error
+  }
+}

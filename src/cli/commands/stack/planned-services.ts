@@ -1,0 +1,115 @@
+// Makes the final spec of each service of a plan: with the values that it keeps, and with the ids of its secrets and configs.
+
+import type { SecretJson } from '../../../api/docker-json.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { type PlannedAction, type StackPlan, withKept, withReferences } from '../../../api/stack-plan.ts'
+import type { ApiClient } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Context } from '../../line/command.ts'
+import { authOf, type DesiredStack } from './desired-stack.ts'
+import type { Removal } from './remove.ts'
+
+export interface PlannedService {
+  readonly action: PlannedAction
+  readonly spec: ServiceSpec
+  /** the header X-Registry-Auth, or '' */
+  readonly auth: string
+}
+
+export interface ServiceOptions {
+  readonly sendAuth: boolean
+  /** The warning for each service, by service name. It is printed after the service is created or updated. */
+  readonly warnings: ReadonlyMap<string, string>
+  /** The plan's warnings, if the user has seen them. The daemon repeats them for each service. */
+  readonly told?: ReadonlySet<string>
+}
+
+/** @param created the objects that were created for this plan */
+export async function plannedServices(
+  context: Context,
+  desired: DesiredStack,
+  plan: StackPlan,
+  created: readonly Removal[],
+  sendAuth: boolean,
+): Promise<readonly PlannedService[]> {
+  const client = await context.client()
+  const secretNames = desired.services.flatMap(({ Secrets }) => Secrets.map(({ SecretName = '' }) => SecretName))
+  const configNames = desired.services.flatMap(({ Configs }) => Configs.map(({ ConfigName = '' }) => ConfigName))
+  const objects = {
+    secret: await objectsByName(client, 'secret', plan, created, secretNames),
+    config: await objectsByName(client, 'config', plan, created, configNames),
+  }
+  const wantedByName = new Map(desired.services.map((wanted) => [wanted.Spec.Name, wanted]))
+  const services: PlannedService[] = []
+  for (const action of plan.Actions) {
+    if (action.Kind !== 'service' || action.Action === 'remove') continue
+    const wanted = wantedByName.get(action.Name)
+    if (!wanted) throw new Error(`the plan has a service ${action.Name} that nobody wants`)
+    const reference = (kind: 'secret' | 'config', name = ''): Found => {
+      const found = objects[kind].get(name)
+      if (!found) throw new CliError(`service ${action.Name}: ${kind} not found: ${name}`)
+      return found
+    }
+    const spec = withReferences(withKept(wanted.Spec, action.Kept), {
+      secrets: wanted.Secrets.map((each) => {
+        const { name, id } = reference('secret', each.SecretName)
+        return { ...each, SecretName: name, SecretID: id }
+      }),
+      configs: wanted.Configs.map((each) => {
+        const { name, id } = reference('config', each.ConfigName)
+        return { ...each, ConfigName: name, ConfigID: id }
+      }),
+    })
+    services.push({ action, spec, auth: sendAuth ? await authOf(context, wanted) : '' })
+  }
+  return services
+}
+
+/** Docker's line for a service. Without an id, the service is new. */
+export function serviceLine(name: string, id: string | undefined): string {
+  return id === undefined ? `Creating service ${name}\n` : `Updating service ${name} (id: ${id})\n`
+}
+
+/** Prints the daemon's warnings about a service, and swarmctl's own. */
+export function warnOfService(
+  context: Context,
+  name: string,
+  texts: readonly string[] | null | undefined,
+  { warnings, told }: Omit<ServiceOptions, 'sendAuth'>,
+): void {
+  const own = warnings.get(name)
+  const news = (texts ?? []).filter((text) => !told?.has(`service ${name}: ${text}`))
+  for (const text of [...news, ...(own === undefined ? [] : [own])]) context.stderr.write(`${text}\n`)
+}
+
+interface Found {
+  readonly name: string
+  readonly id: string
+}
+
+/**
+ * The secrets or configs by their names in the files: "st_key" may find "st_key.2". Only external ones are looked up by name, because
+ * another deployment may have given a name of this stack to other contents.
+ */
+async function objectsByName(
+  client: ApiClient,
+  kind: 'secret' | 'config',
+  { Actions }: StackPlan,
+  created: readonly Removal[],
+  used: readonly string[],
+): Promise<ReadonlyMap<string, Found>> {
+  const found = new Map<string, Found>()
+  for (const { Kind, Base, Name: name, ID } of Actions) {
+    if (Kind !== kind || Base === undefined) continue
+    const id = ID ?? created.findLast((object) => object.kind === kind && object.name === name)?.id
+    if (id !== undefined) found.set(Base, { name, id })
+  }
+  const external = new Set(used.filter((name) => !found.has(name)))
+  if (external.size === 0) return found
+  const filters = { name: Object.fromEntries([...external].map((name) => [name, true as const])) }
+  for (const { ID: id, Spec } of await client.json<SecretJson[]>('GET', `/${kind}s`, { filters })) {
+    const { Name: name = '' } = Spec
+    if (external.has(name)) found.set(name, { name, id })
+  }
+  return found
+}

@@ -1,0 +1,134 @@
+// Waits for a stored release and tells its result. The command succeeds only if this very release is live.
+
+import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
+import { compareText } from '../../../../lib/compare-text.ts'
+import { printable } from '../../../../lib/escape-units.ts'
+import { shortMessage } from '../../../../lib/short-message.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import type { Context } from '../../../line/command.ts'
+import { PROGRAM } from '../../../line/program.ts'
+import { stackServices } from '../stack-objects.ts'
+import { backgroundText, lateLines, waitForServices } from '../wait.ts'
+import { lastLines } from './last-lines.ts'
+import { migrationNote } from './migration-note.ts'
+import type { ReleaseFlags } from './release-flags.ts'
+import type { ReleaseWatch, Watched } from './release-watch.ts'
+import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts'
+
+/** The shell's code for a program that SIGINT has ended. */
+const INTERRUPTED_EXIT_CODE = 130
+/** One cause often fails many services. */
+const MOST_LOGS = 3
+
+export interface Awaiting extends ReleaseFlags {
+  readonly releases: StackReleases
+  readonly watch: ReleaseWatch
+}
+
+/**
+ * @param asked the services that the command is about
+ * @returns false after Ctrl-C on a terminal
+ * @throws {CliError} unless the release is live, or with `detach` under way
+ */
+export async function awaitRelease(
+  context: Context,
+  { Outcome, Release: release }: ReleaseAnswer,
+  asked: (service: string) => boolean,
+  options: Awaiting,
+): Promise<boolean> {
+  if (Outcome === 'new') return await awaitStored(context, release, options)
+  context.stdout.write(`Stack ${release.Stack} is unchanged since release ${release.Number}\n`)
+  const isUnderWay = release.State === 'running' && ['deploy', 'rollback', 'take-back'].includes(release.Cause)
+  return await (isUnderWay ? awaitStored(context, release, options) : awaitUnchanged(context, release, asked, options))
+}
+
+async function awaitStored(context: Context, stored: ReleaseJson, options: Awaiting): Promise<boolean> {
+  const { watch, detach } = options
+  const watched = detach ? { release: await watch.untilApplied(stored), open: [] } : await watch.follow(stored)
+  const { release } = watched
+  if (isLive(release)) {
+    context.stdout.write(`${titleOf(release)} is live\n`)
+    return true
+  }
+  if (release.State === 'running' && detach) {
+    const waiting = release.Steps.filter(({ State }) => State === 'waiting')
+    const lines = waiting.map(({ Service, Reason = '' }) => `${Service}: ${printable(Reason)}\n`)
+    context.stdout.write(`${lines.join('')}${titleOf(release)} is under way\n`)
+    return true
+  }
+  if (release.State === 'running' && context.interrupted().aborted) {
+    if (!options.quiet) context.stdout.write(`${backgroundText(release.Stack)}\n`)
+    requirePerson(context, `${titleOf(release)} is not live yet`)
+    return false
+  }
+  const failure = await failureText(context, watched, options.timeoutMs)
+  if (release.TakenBackBy === undefined) throw new CliError(failure)
+  context.stderr.write(`${shortMessage(failure)}\n`)
+  throw new CliError(await followTakeBack(context, release.TakenBackBy, options))
+}
+
+/** The services may have failed since their release. */
+async function awaitUnchanged(
+  context: Context,
+  release: ReleaseJson,
+  isAwaited: (service: string) => boolean,
+  choice: ReleaseFlags,
+): Promise<boolean> {
+  if (choice.detach) return true
+  const services = await stackServices(await context.client(), release.Stack)
+  const deployed = services
+    .map(({ ID, Spec }) => ({ id: ID, name: Spec.Name ?? '', before: Spec }))
+    .filter(({ name }) => isAwaited(name))
+    .sort((a, b) => compareText(a.name, b.name))
+  await waitForServices(context, release.Stack, deployed, choice)
+  if (!context.interrupted().aborted) return true
+  requirePerson(context, `The services of stack ${release.Stack} have not converged yet`)
+  return false
+}
+
+/** A person who presses Ctrl-C knows that he has not waited. A cancelled pipeline would take exit code 0 for a live release. */
+function requirePerson(context: Context, message: string): void {
+  if (!context.stdout.isTTY || context.environment.CI) throw new CliError(message, INTERRUPTED_EXIT_CODE)
+}
+
+async function followTakeBack(context: Context, number: number, options: Awaiting): Promise<string> {
+  const { releases, watch, detach } = options
+  const stored = await watch.find(number)
+  if (!stored) return `Release ${number}, which takes it back, is gone.`
+  const target = `release ${stored.Restores ?? 0}`
+  context.stdout.write(`Taking it back: release ${number} restores ${target}\n`)
+  const note = await migrationNote(releases, stored)
+  const watched = detach ? { release: stored, open: [] } : await watch.follow(stored)
+  const { release } = watched
+  if (isLive(release)) return [`Stack ${release.Stack} has returned to ${target}.`, ...note].join('\n')
+  if (release.State === 'running') return [`The return to ${target} goes on in the background.`, ...note].join('\n')
+  const end = `The return to ${target} has ${release.State === 'failed' ? 'failed too' : 'not ended'}: \`${PROGRAM} stack ps ${release.Stack}\` shows what runs.`
+  return [await failureText(context, watched, 0), end, ...note].join('\n')
+}
+
+async function failureText(context: Context, { release, open }: Watched, timeoutMs: number): Promise<string> {
+  const { State, Steps } = release
+  const reason = release.Reason ? `: ${printable(release.Reason)}` : ''
+  const failed = Steps.filter((step) => step.State === 'failed')
+  const hasTimedOut = timeoutMs > 0 && (State === 'running' || failed.some(isLate)) && open.length > 0
+  const logged = failed.filter(({ TaskID }) => TaskID).slice(0, MOST_LOGS)
+  const logs = await Promise.all(
+    logged.map(async ({ Service, TaskID = '' }) => {
+      const lines = await lastLines(context, TaskID)
+      const head = `Last lines of the failed task of ${Service} (${TaskID.slice(0, 12)}):`
+      return lines.length === 0 ? [] : [head, ...lines.map((line) => `  | ${line}`)]
+    }),
+  )
+  const held = Steps.filter((step) => step.State === 'waiting').map(({ Service }) => Service)
+  const goesOn = hasTimedOut && failed.every(isLate) && !release.RollbackOnFailure
+  const end = State === 'overtaken' ? 'is not live' : State === 'running' || goesOn ? 'is not live yet' : 'has failed'
+  return [
+    ...failed
+      .filter((step) => !(hasTimedOut && isLate(step)))
+      .map(({ Service, Reason = 'failed' }) => `${Service}: ${printable(Reason)}`),
+    ...(hasTimedOut ? lateLines(timeoutMs, open) : []),
+    ...logs.flat(),
+    ...(held.length > 0 && State === 'failed' ? [`Held back, and unchanged: ${held.join(', ')}`] : []),
+    `${titleOf(release)} ${end}${reason}`,
+  ].join('\n')
+}

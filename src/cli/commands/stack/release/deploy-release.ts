@@ -1,0 +1,182 @@
+// Deploys a plan as a release. swarmctl creates networks, secrets and configs, which change nothing that runs. The leader does the rest.
+
+import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
+import type { BaseObject, StackPlan } from '../../../../api/stack-plan.ts'
+import { compareText } from '../../../../lib/compare-text.ts'
+import type { ApiClient } from '../../../docker/client.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import type { Context } from '../../../line/command.ts'
+import { removeSurplus } from '../carry-out.ts'
+import { CreatedObjects, isRefusal } from '../created-objects.ts'
+import { type DesiredStack, wantedStack } from '../desired-stack.ts'
+import { makePlan } from '../make-plan.ts'
+import { plannedServices, type ServiceOptions, serviceLine, warnOfService } from '../planned-services.ts'
+import type { Removal } from '../remove.ts'
+import { awaitRelease } from './await-release.ts'
+import type { ReleaseFlags } from './release-flags.ts'
+import { ReleaseWatch } from './release-watch.ts'
+import type { StackReleases } from './stack-releases.ts'
+
+/** Each collision is another deployment's progress, so a few attempts are enough for many at once. */
+const MOST_PLANS = 10
+
+export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
+  readonly rollsBackOnFailure: boolean
+  /** The plan is from a file, and no other may take its place. */
+  readonly isPlanFixed: boolean
+}
+
+export async function deployRelease(
+  context: Context,
+  releases: StackReleases,
+  { desired, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
+  choice: ReleaseChoice,
+): Promise<void> {
+  const client = await context.client()
+  const watch = new ReleaseWatch(context, releases, choice)
+  const deployment = new Deployment({ context, client, releases, watch, desired, choice }, plan)
+  const answer = await deployment.store()
+  deployment.announce(answer)
+  const names = new Set(desired.services.map(({ Spec }) => Spec.Name))
+  if (await awaitRelease(context, answer, (name) => names.has(name), { ...choice, releases, watch }))
+    await deployment.cleanUp()
+}
+
+interface Parts {
+  readonly context: Context
+  readonly client: ApiClient
+  readonly releases: StackReleases
+  readonly watch: ReleaseWatch
+  readonly desired: DesiredStack
+  readonly choice: ReleaseChoice
+}
+
+class Deployment {
+  readonly #parts: Parts
+  readonly #created: CreatedObjects
+  #plan: StackPlan
+  #hasObjects = false
+
+  constructor(parts: Parts, plan: StackPlan) {
+    this.#parts = parts
+    this.#plan = plan
+    this.#created = new CreatedObjects(parts.context, parts.client)
+  }
+
+  /** Creates the objects and stores the release. A refused deployment removes what it has created. */
+  async store(): Promise<ReleaseAnswer> {
+    const { watch, choice } = this.#parts
+    try {
+      return await watch.whenFree(async (isRepeated) => {
+        if (isRepeated && !choice.isPlanFixed) this.#adopt(await this.#planAgain())
+        return await this.#askDespiteOthers()
+      })
+    } catch (error) {
+      if (isRefusal(error)) await this.#removeCreated()
+      throw error
+    }
+  }
+
+  /** Prints Docker's line and the warnings for each service. */
+  announce({ Outcome, Release: { Steps }, Warnings }: ReleaseAnswer): void {
+    const { context, choice } = this.#parts
+    const removed = Outcome === 'new' ? Steps.filter(({ Action }) => Action === 'remove') : []
+    for (const name of removed.map(({ Service }) => Service).sort(compareText))
+      context.stdout.write(`Removing service ${name}\n`)
+    for (const { Kind, Name, Action, ID } of this.#plan.Actions) {
+      if (Kind !== 'service' || Action === 'remove') continue
+      context.stdout.write(serviceLine(Name, ID))
+      warnOfService(context, Name, Object.hasOwn(Warnings, Name) ? Warnings[Name] : [], choice)
+    }
+  }
+
+  /**
+   * Removes the networks, secrets and configs that neither a service nor a kept release needs now. Objects that are newer than the
+   * deployment's plan stay, because another deployment is about to use them.
+   */
+  async cleanUp(): Promise<void> {
+    const { context, client, choice } = this.#parts
+    const { Base, Actions } = this.#plan
+    const actions = new Map(Actions.map(({ ID, Action }) => [ID, Action]))
+    const mayGo = ({ Kind, ID }: BaseObject): boolean =>
+      Kind !== 'service' && (actions.get(ID) === 'remove' || (!actions.has(ID) && !choice.isPlanFixed))
+    const ids = new Set(Base.filter(mayGo).map(({ ID }) => ID))
+    if (ids.size === 0) return
+    try {
+      const now = await this.#planAgain()
+      await removeSurplus(context, client, { Actions: now.Actions.filter(({ ID = '' }) => ids.has(ID)) })
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      context.stderr.write(`Keeping unused networks, secrets and configs for now: ${error.message}\n`)
+    }
+  }
+
+  /** Another deployment may create or remove the same objects. Its own refusals look the same, so only a new plan tells them apart. */
+  async #askDespiteOthers(): Promise<ReleaseAnswer> {
+    for (let plans = 1; ; plans++) {
+      try {
+        return await this.#ask()
+      } catch (error) {
+        if (!isRefusal(error) || this.#parts.choice.isPlanFixed || plans === MOST_PLANS) throw error
+        const next = await this.#planAgain().catch((second: unknown) => {
+          throw second instanceof CliError ? error : second
+        })
+        if (!hasMoved(this.#plan, next, this.#created.all)) throw error
+        this.#parts.context.stdout.write(`Stack ${next.Stack} has changed meanwhile: planning again\n`)
+        this.#adopt(next)
+      }
+    }
+  }
+
+  async #ask(): Promise<ReleaseAnswer> {
+    const { context, releases, watch, desired, choice } = this.#parts
+    if (!this.#hasObjects) await this.#created.create(desired, this.#plan)
+    this.#hasObjects = true
+    const services = await plannedServices(context, desired, this.#plan, this.#created.all, choice.sendAuth)
+    return await releases.deploy({
+      Services: services.map(({ spec, auth, action: { Version } }) => ({
+        Spec: spec,
+        ...(auth !== '' && { RegistryAuth: auth }),
+        ...(choice.isPlanFixed && Version !== undefined && { Version }),
+      })),
+      Prune: desired.prune,
+      Message: choice.message,
+      RollbackOnFailure: choice.rollsBackOnFailure,
+      Detach: choice.detach,
+      TimeoutMs: watch.timeoutMs,
+    })
+  }
+
+  #planAgain(): Promise<StackPlan> {
+    return makePlan(this.#parts.client, this.#plan.Stack, wantedStack(this.#parts.desired))
+  }
+
+  #adopt(plan: StackPlan): void {
+    this.#plan = plan
+    this.#hasObjects = false
+  }
+
+  /** The services of another deployment's release may still wait for their specs, so they do not protect the objects yet. */
+  async #removeCreated(): Promise<void> {
+    if (this.#created.all.length === 0) return
+    const running = (await this.#parts.releases.list()).find(({ State }) => State === 'running')
+    await this.#created.remove(() => running && `release ${running.Number} may need it`)
+  }
+}
+
+/** Whether somebody else has created, relabelled or removed an object between the two plans. */
+function hasMoved(before: StackPlan, after: StackPlan, created: readonly Removal[]): boolean {
+  const isObject = ({ Kind }: BaseObject): boolean => Kind !== 'service'
+  const now = new Set(after.Base.filter(isObject).map(({ ID }) => ID))
+  const planned = before.Base.filter(isObject).map(({ ID }) => ID)
+  const isCreatedNow = ({ kind, name }: Removal): boolean =>
+    before.Actions.some(({ Kind, Name, ID }) => Kind === kind && Name === name && ID === undefined)
+  const known = new Set([...planned, ...created.filter(isCreatedNow).map(({ id }) => id)])
+  const isRelabelled = before.Actions.some(
+    ({ Kind, Action, ID, Version }) =>
+      Kind !== 'service' &&
+      Action === 'update' &&
+      after.Base.some((each) => each.ID === ID && each.Version !== Version),
+  )
+  return isRelabelled || now.size !== known.size || [...now].some((id) => !known.has(id))
+}

@@ -1,0 +1,144 @@
+// `stack history`, `stack inspect` and `stack diff`.
+
+import type { ReleaseJson } from '../../../../api/releases/json.ts'
+import { diffSpecs } from '../../../../api/spec-diff.ts'
+import { parseTime } from '../../../../lib/clock.ts'
+import { compareText } from '../../../../lib/compare-text.ts'
+import { printable } from '../../../../lib/escape-units.ts'
+import { writeExactJson } from '../../../../lib/exact-json.ts'
+import { quote } from '../../../../lib/go-text/fmt.ts'
+import { humanDuration } from '../../../../lib/go-text/units.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import type { Context } from '../../../line/command.ts'
+import type { Flags } from '../../../line/flags.ts'
+import { inspect } from '../../../output/inspect.ts'
+import { renderListing, row } from '../../../output/listing.ts'
+import { bool, int, list, pointer, string, strings, struct, time } from '../../../output/shapes/shape.ts'
+import { serviceSpecShape } from '../../../output/shapes/swarm.ts'
+import { CHANGES_EXIT_CODE, changeLines } from '../plan-text.ts'
+import { checkStackName } from '../stack-objects.ts'
+import { StackReleases } from './stack-releases.ts'
+
+const releaseShape = struct('swarmd.Release', {
+  ...{ ID: string, Stack: string, Number: int, Cause: string, 'Restores?': int, User: string, Message: string },
+  ...{ CreatedAt: time, 'EndedAt?': pointer(time), State: string, 'Reason?': string },
+  ...{ RollbackOnFailure: bool, 'TakenBackBy?': int },
+  Steps: list(
+    struct('swarmd.ReleaseStep', {
+      ...{ Service: string, 'ServiceID?': string, Action: string, State: string, 'Reason?': string, 'TaskID?': string },
+    }),
+  ),
+  Services: list(
+    struct('swarmd.ReleaseService', {
+      ...{ Name: string, Image: string, Secrets: strings, Configs: strings, 'Spec?': pointer(serviceSpecShape) },
+    }),
+  ),
+})
+
+export interface History {
+  readonly releases: StackReleases
+  /** oldest first, never empty */
+  readonly kept: readonly ReleaseJson[]
+}
+
+/** @throws {CliError} if the stack has no release */
+export async function readHistory(context: Context, stack: string): Promise<History> {
+  checkStackName(stack)
+  const releases = new StackReleases(await context.client(), context.clock, stack)
+  const kept = await releases.list()
+  if (kept.length === 0) throw new CliError(`no releases found in stack: ${stack}`)
+  return { releases, kept }
+}
+
+/** Reads "12", "v12" or "#12". @throws {CliError} unless the history has this release */
+export function keptNumber({ releases: { stack }, kept }: History, text: string): number {
+  const digits = /^[v#]?(\d{1,15})$/.exec(text.trim())?.[1]
+  if (digits === undefined) throw new CliError(`invalid release ${quote(text)}: must be a number of "stack history"`)
+  const numbers = kept.map((release) => release.Number)
+  if (numbers.includes(Number(digits))) return Number(digits)
+  throw new CliError(`stack ${stack} has no release ${Number(digits)}: it keeps ${numbers.join(', ')}`)
+}
+
+export async function listHistory(context: Context, flags: Flags, [stack = '']: readonly string[]): Promise<void> {
+  const { kept } = await readHistory(context, stack)
+  const rows = kept.map((release) =>
+    row('*stack.releaseContext', {
+      Number: String(release.Number),
+      State: release.State,
+      Cause: release.Restores === undefined ? release.Cause : `${release.Cause} to ${release.Restores}`,
+      CreatedAt: release.CreatedAt,
+      CreatedSince: `${humanDuration(context.clock.wallMs() - parseTime(release.CreatedAt))} ago`,
+      User: printable(release.User),
+      Message: printable(release.Message),
+      Reason: printable(reasonOf(release)),
+    }),
+  )
+  const format = flags.text('format') || 'table'
+  context.stdout.write(
+    renderListing({
+      format: format === 'table' && flags.on('quiet') ? '{{.Number}}' : format,
+      quiet: false,
+      table: '{{.Number}}\t{{.State}}\t{{.Cause}}\t{{.CreatedSince}}\t{{.User}}\t{{.Message}}',
+      headers: {
+        ...{ Number: 'RELEASE', State: 'STATE', Cause: 'CAUSE', CreatedAt: 'CREATED AT', CreatedSince: 'CREATED' },
+        ...{ User: 'USER', Message: 'MESSAGE', Reason: 'REASON' },
+      },
+      rows,
+    }),
+  )
+}
+
+function reasonOf({ Reason = '', Steps }: ReleaseJson): string {
+  const failed = Steps.find(({ State }) => State === 'failed')
+  return failed ? `${failed.Service}: ${failed.Reason ?? ''}` : Reason
+}
+
+export async function inspectRelease(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  const [stack = '', ...given] = operands
+  const history = await readHistory(context, stack)
+  await inspect(context, {
+    refs: given.length > 0 ? given : [String(history.kept.at(-1)?.Number)],
+    format: flags.text('format'),
+    shape: releaseShape,
+    layout: 'daemon',
+    fetch: async (ref) => writeExactJson(await whole(history, keptNumber(history, ref), flags.on('specs'))),
+  })
+}
+
+export async function diffReleases(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  const [stack = '', ...rest] = operands
+  const given = rest.flatMap((text) => text.split(/\.{2,3}/))
+  if (/^\d+$/.test(stack) && given.length === 1 && !(await hasHistory(context, stack)))
+    throw new CliError(`name the stack first: ${context.commandPath} STACK ${operands.join(' ')}`)
+  if (given.length > 2) throw new CliError('name two releases at most')
+  const history = await readHistory(context, stack)
+  const numbers = history.kept.map((release) => release.Number)
+  const [from = numbers.at(-2), to = numbers.at(-1)] = given.map((text) => keptNumber(history, text))
+  if (from === undefined || to === undefined) throw new CliError(`stack ${stack} has only one release`)
+  const lines = differences(await whole(history, from, true), await whole(history, to, true))
+  const head = `Stack ${stack}, from release ${from} to release ${to}`
+  if (!flags.on('quiet'))
+    context.stdout.write(lines.length === 0 ? `${head}: no difference.\n` : `${head}\n\n${lines.join('\n')}\n`)
+  if (lines.length > 0) throw new CliError('', CHANGES_EXIT_CODE)
+}
+
+async function hasHistory(context: Context, stack: string): Promise<boolean> {
+  return (await new StackReleases(await context.client(), context.clock, stack).list()).length > 0
+}
+
+async function whole({ releases }: History, number: number, withSpecs: boolean): Promise<ReleaseJson> {
+  const release = await releases.get(number, { withSpecs })
+  if (!release) throw new CliError(`stack ${releases.stack} has no release ${number}`)
+  return release
+}
+
+function differences(from: ReleaseJson, to: ReleaseJson): readonly string[] {
+  const specsOf = ({ Services = [] }: ReleaseJson) => new Map(Services.map(({ Name, Spec }) => [Name, Spec]))
+  const [before, after] = [specsOf(from), specsOf(to)]
+  return [...new Set([...before.keys(), ...after.keys()])].sort(compareText).flatMap((name) => {
+    if (!before.has(name)) return [`+ service ${name}`]
+    if (!after.has(name)) return [`- service ${name}`]
+    const changes = changeLines(diffSpecs(before.get(name), after.get(name)))
+    return changes.length === 0 ? [] : [`~ service ${name}`, ...changes]
+  })
+}

@@ -1,0 +1,47 @@
+// The flags that `stack deploy` and `stack rollback` share.
+
+import { LIMITS } from '../../../../api/limits.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import type { Flag } from '../../../line/flag.ts'
+import { type Flags, positiveDurationType, switchType, textType } from '../../../line/flags.ts'
+import type { WaitOptions } from '../wait.ts'
+
+export const detachFlag: Flag = {
+  name: 'detach',
+  short: 'd',
+  type: switchType,
+  help: 'Exit immediately instead of waiting for the stack services to converge',
+}
+
+export const messageFlag: Flag = {
+  name: 'message',
+  short: 'm',
+  type: textType,
+  help: 'Describe the release in "stack history"',
+}
+
+export const timeoutFlag: Flag = {
+  name: 'timeout',
+  type: positiveDurationType,
+  help: 'Give up waiting after this time; the deployment goes on (0 = wait as long as it takes)',
+  shownDefault: '0s',
+}
+
+export interface ReleaseFlags extends WaitOptions {
+  readonly detach: boolean
+  readonly message: string
+}
+
+/** @throws {CliError} */
+export function releaseFlags(flags: Flags): ReleaseFlags {
+  // A commit's message has several lines, and the history shows one.
+  const message = flags.text('message').trim().replace(/\s+/g, ' ')
+  const most = LIMITS.releaseMessageCharacters
+  if (message.length > most) throw new CliError(`--message is too long: ${message.length} characters, ${most} at most`)
+  return {
+    detach: flags.on('detach'),
+    quiet: flags.on('quiet'),
+    timeoutMs: (flags.duration('timeout') ?? 0) / 1e6,
+    message,
+  }
+}

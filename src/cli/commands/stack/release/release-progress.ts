@@ -1,0 +1,60 @@
+// One line for each service of a release. The leader judges the services; swarmctl only adds the numbers of their tasks.
+
+import type { ServiceJson } from '../../../../api/docker-json.ts'
+import type { ReleaseJson, ReleaseStepJson } from '../../../../api/releases/json.ts'
+import { compareText } from '../../../../lib/compare-text.ts'
+import { printable } from '../../../../lib/escape-units.ts'
+import { ServiceWait, type StackReading } from '../service-wait.ts'
+import { isLate } from './stack-releases.ts'
+
+export interface StepLine {
+  readonly name: string
+  readonly line: string
+  readonly isOpen: boolean
+}
+
+export class ReleaseProgress {
+  readonly #waits = new Map<string, ServiceWait>()
+  readonly #lines = new Map<string, StepLine>()
+
+  /** Sorted by the services' names. */
+  get lines(): readonly StepLine[] {
+    return [...this.#lines.values()].sort((a, b) => compareText(a.name, b.name))
+  }
+
+  /** @param reading must be newer than `release`, so that an applied step finds its spec */
+  read({ Steps, State }: ReleaseJson, reading: StackReading, nowMs: number): void {
+    const services = new Map([...reading.services.values()].map((service) => [service.Spec.Name, service]))
+    for (const stored of Steps) {
+      const step = isLate(stored) ? { ...stored, State: 'applied' as const } : stored
+      const { Service: name } = step
+      const isOpen = step.State === 'waiting' || step.State === 'applied'
+      const isSettled = !isOpen && this.#lines.get(name)?.isOpen === false
+      // The services belong to the next release by now.
+      if (step.Action === 'remove' || isSettled || (isOpen && State === 'overtaken')) continue
+      const line = this.#line(step, services.get(name), reading, nowMs)
+      if (line !== undefined) this.#lines.set(name, { name, line, isOpen })
+    }
+  }
+
+  #line(
+    step: ReleaseStepJson,
+    service: ServiceJson | undefined,
+    { tasks, nodes }: StackReading,
+    nowMs: number,
+  ): string | undefined {
+    const { Service: name, State } = step
+    const reason = step.Reason && printable(step.Reason)
+    if (State === 'waiting') return reason
+    if (!service) return reason ?? 'service was removed'
+    const before = { create: undefined, keep: service.Spec, remove: undefined, update: service.PreviousSpec }[
+      step.Action
+    ]
+    const wait = this.#waits.get(name) ?? new ServiceWait({ id: service.ID, name, before }, true)
+    this.#waits.set(name, wait)
+    wait.read(service, { tasks: tasks.get(service.ID) ?? [], nodes }, nowMs)
+    if (State === 'done') return wait.finalLine
+    if (State === 'failed') return wait.stage.kind === 'failed' && reason?.startsWith(wait.line) ? wait.line : reason
+    return wait.isOpen ? wait.line : this.#lines.get(name)?.line
+  }
+}

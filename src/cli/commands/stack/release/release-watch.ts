@@ -1,0 +1,142 @@
+// Waits for releases. The leader carries them out and judges them, so this class only reads.
+
+import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
+import { sleep } from '../../../../lib/clock.ts'
+import { formatDuration } from '../../../../lib/go-text/fmt.ts'
+import { Standstill, standstillText } from '../../../../lib/standstill.ts'
+import { PatientReader } from '../../../docker/patient-reader.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import type { Context } from '../../../line/command.ts'
+import { PROGRAM } from '../../../line/program.ts'
+import { ProgressDisplay } from '../../../output/progress-display.ts'
+import { readStack } from '../service-wait.ts'
+import { POLL_MS, type WaitOptions } from '../wait.ts'
+import { ReleaseProgress, type StepLine } from './release-progress.ts'
+import { RELEASE_PATIENCE_MS, type StackReleases, titleOf } from './stack-releases.ts'
+
+/** The leader applies a free step at once, so a detached command looks often. */
+const APPLIED_POLL_MS = 25
+
+export interface Watched {
+  /** It still runs if the user has pressed Ctrl-C, or the timeout has passed. */
+  readonly release: ReleaseJson
+  /** the services that have neither converged nor failed */
+  readonly open: readonly StepLine[]
+}
+
+export class ReleaseWatch {
+  readonly #context: Context
+  readonly #releases: StackReleases
+  readonly #options: WaitOptions
+  readonly #reader: PatientReader
+  /** the time spent in the wait for other releases */
+  #queuedMs = 0
+
+  constructor(context: Context, releases: StackReleases, options: WaitOptions) {
+    this.#context = context
+    this.#releases = releases
+    this.#options = options
+    this.#reader = new PatientReader(context.clock, RELEASE_PATIENCE_MS)
+  }
+
+  /** What is left of the timeout. 0: there is none. */
+  get timeoutMs(): number {
+    const { timeoutMs } = this.#options
+    return timeoutMs > 0 ? Math.max(1, Math.ceil(timeoutMs - this.#queuedMs)) : 0
+  }
+
+  /**
+   * Asks until the stack is not busy with another release.
+   * @param ask is called again after each such release has ended
+   * @throws {CliError} at the timeout
+   */
+  async whenFree(ask: (isRepeated: boolean) => Promise<ReleaseAnswer>): Promise<ReleaseAnswer> {
+    for (let isRepeated = false; ; isRepeated = true) {
+      const answer = await ask(isRepeated)
+      if (answer.Outcome !== 'busy') return answer
+      await this.#untilEnded(answer.Release)
+    }
+  }
+
+  /** Waits for an answer if the managers have none now. undefined: the history does not have the release. */
+  async find(number: number): Promise<ReleaseJson | undefined> {
+    for (;;) {
+      const answer = await this.#reader.read(async () => ({ release: await this.#releases.get(number) }))
+      if (answer) return answer.release
+      await sleep(this.#context.clock, POLL_MS)
+    }
+  }
+
+  /** Returns when the leader has applied each step that nothing holds. */
+  async untilApplied(first: ReleaseJson): Promise<ReleaseJson> {
+    const standstill = new Standstill()
+    for (let release = first; ; ) {
+      const due = release.Steps.filter(({ State, Reason }) => State === 'waiting' && !Reason).length
+      if (release.State !== 'running' || due === 0) return release
+      if (standstill.lastedMs(String(due), this.#reader.nowMs()) >= RELEASE_PATIENCE_MS)
+        throw new CliError(`${titleOf(release)} is stored, but ${standstillText(RELEASE_PATIENCE_MS)}`)
+      await sleep(this.#context.clock, APPLIED_POLL_MS)
+      release = (await this.#read(release, () => this.#current(first))) ?? release
+    }
+  }
+
+  /** Shows the progress until the release ends. */
+  async follow(first: ReleaseJson): Promise<Watched> {
+    const { clock, stdout } = this.#context
+    const client = await this.#context.client()
+    const display = this.#options.quiet ? undefined : new ProgressDisplay(stdout)
+    const progress = new ReleaseProgress()
+    const interrupted = this.#context.interrupted()
+    // At the timeout the leader takes such a release back, and the user wants to know the result.
+    const isAwaited = first.RollbackOnFailure || first.Cause === 'take-back'
+    const endMs = this.timeoutMs > 0 && !isAwaited ? clock.nowMs() + this.timeoutMs : Number.POSITIVE_INFINITY
+    for (let release = first; ; ) {
+      release = (await this.#read(release, () => this.#current(first))) ?? release
+      const reading = await this.#read(release, () => readStack(client, first.Stack))
+      if (reading) progress.read(release, reading, this.#reader.nowMs())
+      const { lines } = progress
+      for (const { name, line } of lines) display?.update({ id: name, action: line })
+      const watched = { release, open: lines.filter(({ isOpen }) => isOpen) }
+      if (release.State !== 'running' || clock.nowMs() >= endMs) return watched
+      await sleep(clock, POLL_MS, interrupted)
+      if (interrupted.aborted) return watched
+    }
+  }
+
+  async #untilEnded(other: ReleaseJson): Promise<void> {
+    const { clock, stdout } = this.#context
+    const { timeoutMs } = this.#options
+    stdout.write(`${titleOf(other)} is still running: waiting for its end\n`)
+    const startMs = clock.nowMs() - this.#queuedMs
+    for (;;) {
+      await sleep(clock, POLL_MS)
+      const hasEnded = (await this.find(other.Number))?.State !== 'running'
+      this.#queuedMs = clock.nowMs() - startMs
+      if (timeoutMs > 0 && this.#queuedMs >= timeoutMs) {
+        const waited = formatDuration(timeoutMs * 1e6)
+        throw new CliError(`${titleOf(other)} has not ended within ${waited}, so no service was changed`)
+      }
+      if (hasEnded) return
+    }
+  }
+
+  /** A stack that is removed and deployed again counts from 1, so the number alone is not enough. */
+  async #current(release: ReleaseJson): Promise<ReleaseJson> {
+    const current = await this.#releases.get(release.Number)
+    if (current?.ID === release.ID) return current
+    throw new GoneError(`${titleOf(release)} is gone: the stack was removed, or newer releases have taken its place`)
+  }
+
+  async #read<T>(release: ReleaseJson, work: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await this.#reader.read(work)
+    } catch (error) {
+      if (!(error instanceof CliError) || error instanceof GoneError) throw error
+      throw new CliError(
+        `${error.message}\n${titleOf(release)} goes on without this command: \`${PROGRAM} stack history ${release.Stack}\` shows its result.`,
+      )
+    }
+  }
+}
+
+class GoneError extends CliError {}

@@ -1,0 +1,37 @@
+// Decides whether a deployment is a release, and refuses one that needs a release and cannot have it.
+
+import { releaseSteps } from '../../../../api/hooks/pre-start.ts'
+import { LIMITS } from '../../../../api/limits.ts'
+import type { StackPlan } from '../../../../api/stack-plan.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import type { Context } from '../../../line/command.ts'
+import type { DesiredStack } from '../desired-stack.ts'
+import { NEEDS_RELEASES, StackReleases } from './stack-releases.ts'
+
+/**
+ * @returns undefined if swarmctl must send the requests itself
+ * @throws {CliError}
+ */
+export async function releasesFor(
+  context: Context,
+  { desired: { services }, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
+  { message, rollsBackOnFailure }: { readonly message: string; readonly rollsBackOnFailure: boolean },
+): Promise<StackReleases | undefined> {
+  const releases = new StackReleases(await context.client(), context.clock, plan.Stack)
+  const isSwarmd = plan.StoreVersion !== undefined
+  const areKept = isSwarmd && (await releases.areKept())
+  const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
+  const count = new Set([...others, ...services.map(({ Spec }) => Spec.Name)]).size
+  if (areKept && count > 0 && count <= LIMITS.releaseServices) return releases
+  const hooked = services.find(({ Spec }) => releaseSteps(Spec.Labels).length > 0)
+  const needs = [
+    ...(rollsBackOnFailure && count > 0 ? ['rollback on failure'] : []),
+    ...(message !== '' && count > 0 ? ['--message'] : []),
+    ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
+    // An older swarmd plans without this field, and would reset the scale.
+    ...(isSwarmd && !areKept && services.some(({ KeepScale }) => KeepScale) ? ['keeping the scale'] : []),
+  ]
+  if (needs.length === 0) return undefined
+  const lack = areKept ? `a stack of at most ${LIMITS.releaseServices} services` : NEEDS_RELEASES
+  throw new CliError(`${needs.join(' and ')} ${needs.length === 1 ? 'needs' : 'need'} ${lack}. Nothing was changed.`)
+}

@@ -1,0 +1,34 @@
+// `stack rollback` makes a new release with the specs of an earlier one.
+
+import type { Context } from '../../../line/command.ts'
+import type { Flags } from '../../../line/flags.ts'
+import { serviceLine, warnOfService } from '../planned-services.ts'
+import { awaitRelease } from './await-release.ts'
+import { keptNumber, readHistory } from './history.ts'
+import { migrationNote } from './migration-note.ts'
+import { releaseFlags } from './release-flags.ts'
+import { ReleaseWatch } from './release-watch.ts'
+
+export async function rollBackStack(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  const [stack = '', target] = operands
+  const choice = releaseFlags(flags)
+  const history = await readHistory(context, stack)
+  const { releases } = history
+  const asked = { ...(target !== undefined && { Number: keptNumber(history, target) }), Message: choice.message }
+  const watch = new ReleaseWatch(context, releases, choice)
+  const answer = await watch.whenFree(() =>
+    releases.rollBack({ ...asked, Detach: choice.detach, TimeoutMs: watch.timeoutMs }),
+  )
+  const { Outcome, Release: release, Warnings } = answer
+  if (Outcome === 'new') {
+    context.stdout.write(`Rolling back: release ${release.Number} restores release ${release.Restores ?? 0}\n`)
+    for (const { Service, ServiceID, Action } of release.Steps) {
+      if (Action === 'remove') context.stdout.write(`Removing service ${Service}\n`)
+      else if (Action !== 'keep')
+        context.stdout.write(serviceLine(Service, Action === 'create' ? undefined : ServiceID))
+    }
+    for (const [name, texts] of Object.entries(Warnings)) warnOfService(context, name, texts, { warnings: new Map() })
+    for (const line of await migrationNote(releases, release)) context.stderr.write(`${line}\n`)
+  }
+  await awaitRelease(context, answer, () => true, { ...choice, releases, watch })
+}

@@ -1,0 +1,111 @@
+// The requests for the releases of one stack.
+
+import { LEVELS } from '../../../../api/feature-levels.ts'
+import type {
+  DeployRequest,
+  ReleaseAnswer,
+  ReleaseJson,
+  ReleaseStepJson,
+  RollbackRequest,
+} from '../../../../api/releases/json.ts'
+import { type Clock, sleep } from '../../../../lib/clock.ts'
+import { SystemRandom } from '../../../../lib/random.ts'
+import { type ApiClient, DaemonError } from '../../../docker/client.ts'
+import { ConnectionError } from '../../../docker/connection-error.ts'
+import { PatientReader } from '../../../docker/patient-reader.ts'
+import { CliError } from '../../../line/cli-error.ts'
+import { PROGRAM } from '../../../line/program.ts'
+import { orUndefined } from '../stack-objects.ts'
+
+/** Long enough for the restart of a manager. The release goes on meanwhile. */
+export const RELEASE_PATIENCE_MS = 60_000
+const REPEAT_MS = 200
+/** An older swarmd refuses an unknown path to everyone but admins. A new one answers 501 while another manager is older. */
+const NO_RELEASES: ReadonlySet<number> = new Set([403, 404, 501])
+
+export const NEEDS_RELEASES: string = `a cluster of swarmd whose managers all have feature level ${LEVELS.releases}`
+
+export class StackReleases {
+  readonly stack: string
+  readonly #client: ApiClient
+  readonly #clock: Clock
+  readonly #path: string
+
+  constructor(client: ApiClient, clock: Clock, stack: string) {
+    this.stack = stack
+    this.#client = client
+    this.#clock = clock
+    this.#path = `/swarmd/stacks/${encodeURIComponent(stack)}`
+  }
+
+  async areKept(): Promise<boolean> {
+    return await this.#succeeds('GET')
+  }
+
+  /** Ends the history, and with it a running release. @returns false if the daemon keeps none, or refuses */
+  async remove(): Promise<boolean> {
+    return await this.#succeeds('DELETE')
+  }
+
+  /** Oldest first. */
+  async list(): Promise<readonly ReleaseJson[]> {
+    const releases = await orUndefined(this.#client.json<ReleaseJson[]>('GET', `${this.#path}/releases`))
+    if (!releases) throw new CliError(`this daemon keeps no releases: they need ${NEEDS_RELEASES}`)
+    return releases
+  }
+
+  /** undefined: the history does not have it */
+  get(number: number, { withSpecs = false }: { readonly withSpecs?: boolean } = {}): Promise<ReleaseJson | undefined> {
+    const query = { specs: withSpecs ? '1' : undefined }
+    return orUndefined(this.#client.json<ReleaseJson>('GET', `${this.#path}/releases/${number}`, { query }))
+  }
+
+  deploy(request: DeployRequest): Promise<ReleaseAnswer> {
+    return this.#ask('releases', request)
+  }
+
+  rollBack(request: RollbackRequest): Promise<ReleaseAnswer> {
+    return this.#ask('rollback', request)
+  }
+
+  /**
+   * Repeats the request until it has an answer. The leader knows a repetition by its id.
+   * @throws {ConnectionError} if it stays unknown whether the release is stored
+   */
+  async #ask(what: string, request: DeployRequest | RollbackRequest): Promise<ReleaseAnswer> {
+    const body = { ...request, RequestID: new SystemRandom().id() }
+    const reader = new PatientReader(this.#clock, RELEASE_PATIENCE_MS)
+    try {
+      for (;;) {
+        const answer = await reader.read(() =>
+          this.#client.json<ReleaseAnswer>('POST', `${this.#path}/${what}`, { body }),
+        )
+        if (answer) return answer
+        await sleep(this.#clock, REPEAT_MS)
+      }
+    } catch (error) {
+      if (!(error instanceof ConnectionError || (error instanceof DaemonError && error.status === 503))) throw error
+      throw new ConnectionError(
+        `${error.message}\nThe cluster may have stored the release: \`${PROGRAM} stack history ${this.stack}\` shows it.`,
+      )
+    }
+  }
+
+  async #succeeds(method: string): Promise<boolean> {
+    try {
+      await this.#client.text(method, `${this.#path}/releases`)
+      return true
+    } catch (error) {
+      if (error instanceof DaemonError && NO_RELEASES.has(error.status)) return false
+      throw error
+    }
+  }
+}
+
+export const isLive = ({ State }: ReleaseJson): boolean => State === 'live' || State === 'superseded'
+
+/** The leader fails the steps that are open at the timeout. */
+export const isLate = ({ Reason = '' }: ReleaseStepJson): boolean => Reason.startsWith('not converged after ')
+
+/** "Release 4 of stack shop" */
+export const titleOf = ({ Number: number, Stack }: ReleaseJson): string => `Release ${number} of stack ${Stack}`

@@ -1,0 +1,115 @@
+// swarmd's API before a leader's real loops, for swarmctl in this process. Containers behave as their image's name says (SmallCluster).
+// The time is virtual, and passes only while a request waits for a write or all commands sleep, so no result depends on the machine.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { PassThrough, Readable } from 'node:stream'
+import type { Environment } from '../../src/cli/line/flag.ts'
+import { run } from '../../src/cli/run.ts'
+import { ApiServer } from '../../src/daemon/api/api-server.ts'
+import { type Clock, SystemClock } from '../../src/lib/clock.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
+import type { Transaction } from '../../src/manager/store/types.ts'
+import type { Ran } from '../cli/compose-run.ts'
+import { SmallCluster } from '../manager/support/small-cluster.ts'
+import { standInEngine } from './api-client.ts'
+import { ApiCluster } from './api-cluster.ts'
+
+/** Longer timers of swarmctl are limits for requests, which do not take virtual time. */
+const LONGEST_SLEEP_MS = 1_000
+
+export interface RunOptions {
+  readonly stdin?: string
+  readonly environment?: Environment
+  readonly isTTY?: boolean
+  /** is called with all output so far, whenever the command sleeps; the command goes on when it has resolved */
+  readonly meanwhile?: (stdout: string) => Promise<unknown> | undefined
+}
+
+export class ServedCluster {
+  readonly folder: string = mkdtempSync(join(tmpdir(), 'swarmd-cluster-'))
+  readonly socket: string = join(this.folder, 'swarmd.sock')
+  readonly access: ApiCluster = new ApiCluster()
+  readonly cluster: SmallCluster
+  /** runs before each write of a request */
+  beforeWrite: (transaction: Transaction) => Promise<unknown> | undefined = () => undefined
+  #turn: Promise<unknown> = Promise.resolve()
+
+  private constructor(cluster: SmallCluster) {
+    this.cluster = cluster
+  }
+
+  static async start(
+    test: { teardown(handler: () => Promise<void>): void },
+    featureLevel: number = OWN_FEATURE_LEVEL,
+  ): Promise<ServedCluster> {
+    const served = new ServedCluster(await SmallCluster.start({ nodes: 1, cluster: { featureLevel } }))
+    const { access, cluster, folder } = served
+    const propose = async (transaction: Transaction): Promise<number> => {
+      await served.beforeWrite(transaction)
+      return await served.#inTurn(() => cluster.write(transaction))
+    }
+    access.store = cluster.store
+    access.become({ nodeId: 'n1', proposer: { propose } })
+    const engine = await standInEngine(join(folder, 'engine.sock'))
+    const real = new SystemClock()
+    const server = new ApiServer({
+      cluster: access,
+      engine: { kind: 'unix', path: engine.path },
+      clock: { nowMs: () => real.nowMs(), wallMs: () => cluster.clock.wallMs(), setTimer: real.setTimer.bind(real) },
+      random: access.random,
+      log: silentLog,
+      version: '1.2.3',
+    })
+    await server.listen({ kind: 'unix', path: served.socket })
+    test.teardown(async () => {
+      await server.close()
+      await engine.close()
+      await cluster.stop()
+      rmSync(folder, { recursive: true })
+    })
+    return served
+  }
+
+  pass(durationMs: number): Promise<void> {
+    return this.#inTurn(() => this.cluster.clock.advance(durationMs))
+  }
+
+  async swarmctl(words: readonly string[], options: RunOptions = {}): Promise<Ran> {
+    const texts = { stdout: '', stderr: '' }
+    const output = (name: keyof typeof texts): PassThrough =>
+      new PassThrough().on('data', (chunk: Buffer) => {
+        texts[name] += chunk.toString()
+      })
+    const virtual = this.cluster.clock
+    const clock: Clock = {
+      nowMs: () => virtual.nowMs(),
+      wallMs: () => virtual.wallMs(),
+      setTimer: (delayMs, fire) => {
+        const timer = new AbortController()
+        const sleep = async (): Promise<void> => {
+          await this.pass(delayMs)
+          await options.meanwhile?.(texts.stdout)
+          if (!timer.signal.aborted) fire()
+        }
+        if (delayMs <= LONGEST_SLEEP_MS) void sleep()
+        return { cancel: () => timer.abort() }
+      },
+    }
+    const environment = { HOME: this.folder, DOCKER_HOST: `unix://${this.socket}`, ...options.environment }
+    const stdin = Readable.from([Buffer.from(options.stdin ?? '')])
+    const stdout = Object.assign(output('stdout'), { isTTY: options.isTTY ?? false })
+    const exitCode = await run(words, environment, { stdin, stdout, stderr: output('stderr'), clock })
+    await virtual.settle()
+    return { exitCode, ...texts }
+  }
+
+  /** Only one caller may drive the virtual clock at a time. */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#turn.then(work)
+    this.#turn = result.catch(() => {})
+    return result
+  }
+}
