@@ -2,6 +2,7 @@
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
 
 import type { DataPlaneReport } from './data-plane.ts'
+import type { StandsFor, StepJob } from './hooks/step-job.ts'
 import type { HttpRole } from './http/backend-address.ts'
 import type { StoredRecord } from './people/audit.ts'
 import type { StackRecord, UserRecord } from './people/records.ts'
@@ -192,8 +193,8 @@ export interface Service extends Base {
   readonly httpRole?: HttpRole
   /** the last release that has written the spec; a new leader reads from it which steps are applied */
   readonly releaseId?: string
-  /** On a job that runs a `pre_start` step: for which service and release. Such a job is no part of its stack's releases. */
-  readonly preStartOf?: { readonly service: string; readonly releaseId: string }
+  /** Set on a job that runs a `pre_start` step. Such a job is no part of its stack's releases. */
+  readonly preStartOf?: StepJob
 }
 
 export interface JobStatus {
@@ -331,6 +332,8 @@ export interface Task extends Base {
   readonly failures?: number
   /** The leader that created the task knew the role in `serviceLabels`. An older leader lets such a task have an admin's socket. */
   readonly hasRoleSocket?: true
+  /** set on the task of a `pre_start` step */
+  readonly standsFor?: StandsFor
   /** why the task was created */
   readonly origin?: TaskOrigin
   /**

@@ -29,10 +29,11 @@ export interface TemplateNode {
 }
 
 export function templateContext(task: Task, node: TemplateNode): TemplateContext {
+  const { serviceId, serviceName, serviceLabels, slot } = task.standsFor ?? task
   return {
-    service: { id: task.serviceId, name: task.serviceName, labels: task.serviceLabels },
+    service: { id: serviceId, name: serviceName, labels: serviceLabels },
     node,
-    task: { id: task.id, name: taskName(task), slot: task.slot > 0 ? String(task.slot) : node.id },
+    task: { id: task.id, name: taskName(task), slot: slot > 0 ? String(slot) : node.id },
   }
 }
 

@@ -14,7 +14,12 @@ export interface WorkerNeed {
 }
 
 /** The need with the highest level; undefined if every worker can run the task. */
-export function workerNeed({ spec, serviceLabels }: Pick<Task, 'spec' | 'serviceLabels'>): WorkerNeed | undefined {
+export function workerNeed({
+  spec,
+  serviceLabels,
+  standsFor,
+}: Pick<Task, 'spec' | 'serviceLabels' | 'standsFor'>): WorkerNeed | undefined {
+  if (standsFor) return { level: LEVELS.hooks, what: 'pre_start' }
   const hook = taskHookLabel(serviceLabels)
   if (hook !== undefined) return { level: LEVELS.hooks, what: hook }
   if (hasSecretVariables(spec.ContainerSpec)) return { level: LEVELS.secretVariables, what: 'secrets as variables' }

@@ -1,5 +1,5 @@
 import { variableOf } from '../secret-variables.ts'
-import type { ContainerSpec } from '../spec.ts'
+import type { ContainerSpec, MountSpec } from '../spec.ts'
 import type { PreStartStep } from './pre-start.ts'
 
 /**
@@ -15,6 +15,7 @@ export function stepContainer(service: ContainerSpec, step: PreStartStep): Conta
   return {
     ...shared,
     ...(step.image !== undefined && { Image: step.image }),
+    ...(step.image !== undefined && service.Mounts && { Mounts: service.Mounts.map(unfilled) }),
     ...(step.command && { Args: step.command }),
     ...(Env.length > 0 && { Env }),
     ...(Secrets && { Secrets }),
@@ -22,6 +23,11 @@ export function stepContainer(service: ContainerSpec, step: PreStartStep): Conta
     ...(User !== undefined && { User }),
     Healthcheck: { Test: ['NONE'] },
   }
+}
+
+/** The engine would fill the service's new volume with the files of the step's image. */
+function unfilled(mount: MountSpec): MountSpec {
+  return mount.Type === 'volume' ? { ...mount, VolumeOptions: { ...mount.VolumeOptions, NoCopy: true } } : mount
 }
 
 function nameOf(variable: string): string {

@@ -34,6 +34,8 @@ export interface ReleaseStep {
   readonly state: 'waiting' | 'applied' | 'done' | 'failed'
   /** The service's `pre_start` steps run before it gets its spec. */
   readonly runsPreStart?: true
+  /** The job of the last of them that has begun. If somebody removes that job, its step must not begin again. */
+  readonly preStartJobId?: string
   /** for users: what the step waits for, or why it has failed */
   readonly reason?: string
   /** the task whose output explains the failure */

@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { parseTime } from '../../lib/clock.ts'
+import { inItsSlot, type StandsFor } from '../hooks/step-job.ts'
 
 /** Data whose relation lies further back counts as diverged, which is the safe answer. */
 const MAX_PAST = 32
@@ -62,10 +63,15 @@ export function branchOf(name: string, stamp: string): string {
 /** Before a task's container starts. The task of a global service is no slot's: the scheduler has not chosen its node. */
 export function granted(
   lineage: Lineage,
-  task: { readonly serviceName: string; readonly slot: number; readonly placement?: unknown },
+  task: {
+    readonly serviceName: string
+    readonly slot: number
+    readonly placement?: unknown
+    readonly standsFor?: StandsFor
+  },
   at: string,
 ): Lineage {
-  const { serviceName, slot, placement } = task
+  const { serviceName, slot, placement } = inItsSlot(task)
   const others = lineage.writers.filter((one) => one.service !== serviceName || one.slot !== slot)
   const writers = [...(slot > 0 || placement ? [{ service: serviceName, slot }] : []), ...others].slice(0, MAX_WRITERS)
   return { ...changed(lineage), grants: lineage.grants + 1, writers, writtenAt: at }

@@ -1,6 +1,7 @@
 // Finds the mounts of a slot that keep data on a node.
 
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
+import type { StandsFor } from '../hooks/step-job.ts'
 import type { Driver, Labels, MountSpec, TaskSpec } from '../spec.ts'
 import { expandText } from '../task-template.ts'
 import type { VolumeStorage } from './record.ts'
@@ -12,6 +13,7 @@ export interface SlotSpec {
   readonly serviceName: string
   readonly serviceLabels: Labels
   readonly slot: number
+  readonly standsFor?: StandsFor
 }
 
 export interface DataMount {
@@ -64,7 +66,7 @@ function dataMount(
   if ((Type !== 'volume' && Type !== 'bind') || PASSING_NAME.test(Source)) return undefined
   const driver = VolumeOptions?.DriverConfig
   const storage = Type === 'bind' ? 'fixed' : storageOf(driver)
-  const name = expandedName(Source, slot)
+  const name = expandedName(Source, slot.standsFor ?? slot)
   if (storage === 'shared' || name === '') return undefined
   // A volume with `o: bind` is a directory of the host, which may well lie on a network file system.
   const isBind = Type === 'bind' || /(^|,)r?bind(,|$)/.test(driver?.Options?.o ?? '')
@@ -72,7 +74,7 @@ function dataMount(
   return { name, source: Source, storage, isBind, writes: !ReadOnly, isPerSlot, labels: VolumeOptions?.Labels ?? {} }
 }
 
-function expandedName(source: string, { serviceId, serviceName, serviceLabels, slot }: SlotSpec): string {
+function expandedName(source: string, { serviceId, serviceName, serviceLabels, slot }: StandsFor): string {
   try {
     return expandText(source, {
       service: { id: serviceId, name: serviceName, labels: serviceLabels },

@@ -9,6 +9,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
 import { replicas, updateSettings } from '../orchestrator/service-settings.ts'
+import { stepVolumeWarnings } from './pre-start-warnings.ts'
 
 /** Docker's default, if neither the spec nor the image sets an interval. */
 const DEFAULT_INTERVAL_NS = 30e9
@@ -48,7 +49,7 @@ function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined):
 function allWarnings(spec: ServiceSpec): readonly string[] {
   const { TaskTemplate, UpdateConfig, RollbackConfig } = spec
   const horizonMs = healthHorizonMs(TaskTemplate?.ContainerSpec?.Healthcheck)
-  const always = [...loopbackWarnings(spec), ...overlapWarning(spec)]
+  const always = [...loopbackWarnings(spec), ...overlapWarning(spec), ...stepVolumeWarnings(spec)]
   if (horizonMs === undefined) return always
   return [
     ...always,

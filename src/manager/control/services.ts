@@ -1,12 +1,13 @@
 // Creates, updates, rolls back, removes and lists services.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
+import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import type { Service } from '../../api/objects.ts'
 import { ADMIN, type Rights } from '../../api/people/rights.ts'
 import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import type { ServiceMode, ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import { repositoryOfImage } from '../../api/validation/image-reference.ts'
+import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
 import { validateServiceSize } from '../../api/validation/sizes.ts'
@@ -25,6 +26,7 @@ import { checkContainerOptions } from './container-options.ts'
 import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
+import { skippedStepsWarning } from './pre-start-warnings.ts'
 import { randomName } from './random-name.ts'
 import { requireServiceLabelLevels } from './required-level.ts'
 import { routeWarnings, withRoutesChecked } from './route-checks.ts'
@@ -126,7 +128,7 @@ export async function createService(
     return creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
   })
   const { view } = context
-  return { id, warnings: [...specWarnings(view, spec), ...certificateWarnings(view, id)] }
+  return { id, warnings: [...specWarnings(view, spec), ...skippedStepsWarning(spec), ...certificateWarnings(view, id)] }
 }
 
 export interface ServiceUpdate {
@@ -151,6 +153,8 @@ export async function updateService(context: ControlContext, request: ServiceUpd
   let id = ''
   await proposeCurrent(context, (view) => {
     const current = find(view, 'service', request.service)
+    if (current.preStartOf)
+      throw invalidArgument(`${current.spec.Name} runs a pre_start step, which only a release repeats`)
     if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
     const { rights = ADMIN } = context
     const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
@@ -172,6 +176,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     warnings = [
       ...specWarnings(view, next.spec, current.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
+      ...(rollback ? [] : skippedStepsWarning(spec, current)),
     ]
     return transaction
   })
@@ -217,8 +222,15 @@ export function loginWarnings(
 
 /** A stored login may be somebody else's. With another image, a deployer could send it to his own registry, or pull what it opens. */
 function mayKeepLogin(rights: Rights, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
-  const [was, is] = [before, next].map((spec) => repositoryOfImage(spec?.TaskTemplate?.ContainerSpec?.Image ?? ''))
-  return rights.role === 'admin' || was === is
+  const [was, is] = [repositoriesOf(before ?? {}), repositoriesOf(next)]
+  return rights.role === 'admin' || (was[0] === is[0] && is.every((repository) => was.includes(repository)))
+}
+
+/** The service's own first, then those of the steps that get its login. */
+function repositoriesOf({ TaskTemplate, Labels }: ServiceSpec): readonly string[] {
+  const own = TaskTemplate?.ContainerSpec?.Image ?? ''
+  const ofSteps = preStartSteps(Labels).flatMap(({ image }) => image ?? [])
+  return [own, ...ofSteps.filter((image) => registryOfImage(image) === registryOfImage(own))].map(repositoryOfImage)
 }
 
 function modeName(mode: ServiceMode | undefined): string {

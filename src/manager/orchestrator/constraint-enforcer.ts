@@ -31,7 +31,8 @@ export class ConstraintEnforcer implements Controller {
     const node = view.get('node', nodeId)
     // Only active nodes are checked: the orchestrator empties drained nodes, and paused nodes keep their tasks.
     if (!node || (node.spec.Availability ?? 'active') !== 'active') return NOTHING
-    const tasks = view.tasksOfNode(nodeId).filter(isPlaced)
+    // A `pre_start` step must not stop halfway.
+    const tasks = view.tasksOfNode(nodeId).filter((task) => isPlaced(task) && !task.standsFor)
     const units = misplaced(node, tasks, view).map((task): readonly Change[] => {
       if (task.attachments.length > 0) {
         const object = { ...task, desiredState: 'shutdown' } as const

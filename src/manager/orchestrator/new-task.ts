@@ -54,6 +54,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     origin: detail === undefined ? origin : { ...origin, detail },
     ...(failures > 0 ? { failures } : {}),
     ...(service.httpRole && { httpRole: service.httpRole }),
+    ...(service.preStartOf && { standsFor: service.preStartOf.standsFor }),
     ...(service.plainVolumes && { plainVolumes: service.plainVolumes }),
     ...(hasSocketRole(spec.Labels) && { hasRoleSocket: true }),
     ...(logDriver ? { logDriver } : {}),

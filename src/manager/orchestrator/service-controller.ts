@@ -14,6 +14,7 @@ import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import { isGlobal, serviceKind } from './service-settings.ts'
 import { hasEnded, isInvalidNode, isLive } from './slots.ts'
+import { reconcileStepJob } from './step-job.ts'
 
 const MAX_REMOVALS_PER_LOOK = 1_000
 
@@ -59,6 +60,10 @@ export class ServiceController implements Controller {
     const tasks = view.tasksOfService(serviceId)
     if (!service) return removeTasks(tasks, context.nowMs)
     const plan = new ServicePlan(view, service, context)
+    if (service.preStartOf) {
+      reconcileStepJob(plan, service.preStartOf, tasks)
+      return plan.decision()
+    }
     if (service.jobStatus?.isIdle) {
       reconcileIdleJob(plan, tasks)
       return plan.decision()

@@ -1,6 +1,7 @@
 // Takes from a visible object what a restricted caller must not read. What changes is a copy, so the caches of render.ts, which are
 // keyed by object, never give one role the text of another.
 
+import type { StandsFor } from '../../api/hooks/step-job.ts'
 import type {
   Certificate,
   Cluster,
@@ -103,7 +104,7 @@ function node(stored: Node): Node {
 }
 
 function service(stored: Service, rights: Rights): Service {
-  const { spec, previousSpec, problem, rebalance, updateStatus } = stored
+  const { spec, previousSpec, problem, rebalance, updateStatus, preStartOf } = stored
   const shown = (text: string): string => withoutValues(text, spec, rights)
   return {
     ...stored,
@@ -111,6 +112,7 @@ function service(stored: Service, rights: Rights): Service {
     previousSpec: previousSpec && shownSpec(previousSpec, rights),
     registryAuth: '',
     previousRegistryAuth: '',
+    ...(preStartOf && { preStartOf: { ...preStartOf, standsFor: shownReplica(preStartOf.standsFor) } }),
     ...(updateStatus?.Message && { updateStatus: { ...updateStatus, Message: shown(updateStatus.Message) } }),
     ...(problem && { problem: { ...problem, message: shown(problem.message) } }),
     ...(rebalance && { rebalance: { ...rebalance, message: shown(rebalance.message) } }),
@@ -118,16 +120,21 @@ function service(stored: Service, rights: Rights): Service {
 }
 
 function task(stored: Task, rights: Rights): Task {
-  const { spec, serviceLabels, status, origin, logDriver } = stored
+  const { spec, serviceLabels, status, origin, logDriver, standsFor } = stored
   const shown = (text: string): string => withoutValues(text, { Labels: serviceLabels, TaskTemplate: spec }, rights)
   return {
     ...stored,
     spec: shownTaskSpec(spec, rights),
     serviceLabels: shownServiceLabels(serviceLabels, rights),
+    ...(standsFor && { standsFor: shownReplica(standsFor) }),
     status: { ...status, error: shown(status.error) },
     ...(origin?.detail && { origin: { ...origin, detail: shown(origin.detail) } }),
     ...(logDriver && { logDriver: shownDriver(logDriver) }),
   }
+}
+
+function shownReplica(replica: StandsFor): StandsFor {
+  return { ...replica, serviceLabels: shownLabels(replica.serviceLabels) }
 }
 
 function network(stored: Network): Network {

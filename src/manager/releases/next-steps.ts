@@ -6,6 +6,8 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import type { Transaction } from '../store/types.ts'
 import { revisionsIn } from './history.ts'
 import { inState, type Sight } from './judged-steps.ts'
+import { preStartOf } from './pre-start.ts'
+import { stepJobCreation } from './pre-start-job.ts'
 import { holdersIn } from './step-order.ts'
 import { isRestoring, stepWrite } from './step-writes.ts'
 
@@ -36,9 +38,15 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
       held.add(step.service)
       return inState(step, 'waiting', waitText(others))
     }
+    const current = services.get(step.service)
+    const hooks = preStartOf(view, release, step, current)
+    if (hooks.kind === 'waiting' || hooks.kind === 'failed')
+      return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
     if (transactions.length >= MAX_WRITES_PER_LOOK) return step
     try {
-      transactions.push(stepWrite(view, release, step, services.get(step.service), context))
+      // No hook runs for a spec that would be refused afterwards.
+      const write = stepWrite(view, release, step, current, context)
+      transactions.push(hooks.kind === 'next' ? stepJobCreation(view, hooks.run, context.nowMs) : write)
       return step
     } catch (error) {
       if (!(error instanceof CodedError)) throw error

@@ -18,6 +18,7 @@ import { type Asker, judgeRemoval, judgeWanted } from '../people/judge-change.ts
 import { wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { releasedServices, revisionsIn } from './history.ts'
+import { checkPreStart } from './pre-start-checks.ts'
 
 /**
  * @param view what the asker sees
@@ -93,13 +94,14 @@ export function checkSteps(
   const services = releasedServices(whole, stack)
   const byName = new Map(specs.map((spec) => [spec.Name, spec]))
   const isRestricted = asker.rights.role !== 'admin'
-  for (const { service: name, action } of steps.filter((step) => step.action !== 'keep')) {
+  for (const { service: name, action, runsPreStart } of steps.filter((step) => step.action !== 'keep')) {
     const [current, spec] = [services.get(name), byName.get(name)]
     if (action === 'remove' && current && isRestricted) judgeRemoval(whole, asker, current)
     if (!spec) continue
     naming(current, name, () => {
       referenceChecks(current ? whole : view, spec)
       if (current) requireSameMode(current, spec)
+      if (runsPreStart) checkPreStart(whole, spec, current)
     })
     if (isRestricted) judgeWanted(whole, asker, { kind: 'service', spec }, current)
   }

@@ -5,10 +5,12 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import { isDown } from '../orchestrator/slots.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { carryOut } from './carry-out.ts'
 import { nextTransaction } from './new-release.ts'
 import { outsideChanges, recordOf } from './outside-changes.ts'
+import { removeLeftovers } from './pre-start-leftovers.ts'
 import { StepWatches } from './step-watches.ts'
 import { trimHistory } from './trim-history.ts'
 
@@ -38,10 +40,14 @@ export class ReleaseController implements Controller {
       if (old?.kind !== 'cluster' || old.featureLevel !== next.featureLevel) yield* allStacks(view)
       return
     }
+    if (old?.kind === 'node' && isDown(old) !== isDown(view.get('node', old.id))) {
+      for (const task of view.tasksOfNode(old.id)) if (task.standsFor) yield stackOf(task) ?? ''
+      return
+    }
     const object = next ?? old
     const stack = stackOf(object)
     if (object?.kind === 'task') {
-      if (stack && this.#watches.get(stack)?.touch(object.serviceId)) yield stack
+      if (stack && (object.standsFor || this.#watches.get(stack)?.touch(object.serviceId))) yield stack
       return
     }
     const before = stackOf(old)
@@ -60,6 +66,7 @@ export class ReleaseController implements Controller {
     if (!hasFeature(view.cluster(), 'releases')) return NOTHING
     const parts = [
       () => this.#record(view, stack, context),
+      () => removeLeftovers(view, stack),
       () => this.#carryOut(view, stack, context),
       () => trimHistory(view, stack, context.nowMs),
     ]

@@ -24,8 +24,8 @@ export function holdersIn(
     if (other.state === 'done') return []
     const isComing =
       other.state === 'applied' || (other.state === 'waiting' && !other.runsPreStart && holders(other).length === 0)
-    // The scheduler orders new services among themselves, without the wait for a monitor period.
-    return step.action === 'create' && other.action === 'create' && isComing ? [] : [other]
+    // The scheduler orders new services among themselves, without the wait for a monitor period. It would count against a hook's time.
+    return step.action === 'create' && !step.runsPreStart && other.action === 'create' && isComing ? [] : [other]
   }
   const holders = (step: ReleaseStep): readonly ReleaseStep[] => {
     const found = known.get(step) ?? [...new Set(needs(step).flatMap((other) => heldBy(step, other)))]

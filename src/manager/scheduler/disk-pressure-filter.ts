@@ -20,7 +20,8 @@ export function diskPressureFilter(isHome: (nodeId: string) => boolean) {
 
 /** Whether the node has a volume of the task's slot, or had the slot's last task. */
 export function isHomeOf(view: StoreView, task: Task, nodeId: string): boolean {
-  if (view.volumesOfSlot(task.serviceName, task.slot).some((volume) => volume.nodeId === nodeId)) return true
+  const { serviceName, slot: number } = task.standsFor ?? task
+  if (view.volumesOfSlot(serviceName, number).some((volume) => volume.nodeId === nodeId)) return true
   const slot = task.slot > 0 ? view.tasksOfSlot(task.serviceId, task.slot) : view.tasksOfNode(nodeId)
   return newest(slot.filter((one) => one.serviceId === task.serviceId && wasAssigned(one)))?.nodeId === nodeId
 }

@@ -1,6 +1,8 @@
 // A task goes only to a node that has the data that it must find (volumes/slot-data.ts), and waits while that data is out of reach, in doubt,
 // or still being written by a task that stops. A slot without data goes anywhere.
 
+import { releaseSteps } from '../../api/hooks/pre-start.ts'
+import { inItsSlot } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
 import { isLive, mayRun } from '../orchestrator/slots.ts'
@@ -17,6 +19,7 @@ import {
   mountSettings,
   stays,
   trackedMounts,
+  volumeOfSlot,
 } from '../volumes/volume-users.ts'
 import { ambiguityText, unheardText } from '../volumes/wait-texts.ts'
 import { nodeInfoOf } from './cluster-map.ts'
@@ -40,7 +43,8 @@ interface Tie {
  * undefined if the task has no local data.
  * @param others the task's other filters
  */
-export function volumeFilter(view: StoreView, task: Task, others: readonly Filter[]): VolumeFilter | undefined {
+export function volumeFilter(view: StoreView, given: Task, others: readonly Filter[]): VolumeFilter | undefined {
+  const task = inItsSlot(given)
   const mounts = trackedMounts(view, task)
   if (mounts.length === 0) return undefined
   const closed = new Set(mounts.flatMap(({ name }) => closedFor(view, name)))
@@ -56,6 +60,9 @@ export function volumeFilter(view: StoreView, task: Task, others: readonly Filte
     } else if (data.kind === 'own')
       ties.push({ volume: data.volume, nodeIds: nodesFor(view, task, mount, data.volume, others) })
     else if (data.kind === 'found') ties.push({ volume: data.volumes[0], nodeIds: usableNodes(view, data.volumes) })
+    // A task that may go anywhere still looks for what its `pre_start` steps have written.
+    else if (releaseSteps(task.serviceLabels).length > 0)
+      preferredNodeId ??= volumeOfSlot(view, task, mount.name)?.nodeId
   }
   ties.sort(
     (a, b) => a.nodeIds.length - b.nodeIds.length || Number(isLost(view, b.volume)) - Number(isLost(view, a.volume)),

@@ -2,6 +2,7 @@
 // volume that the cluster does not know.
 
 import { isDeepStrictEqual } from 'node:util'
+import { inItsSlot } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import type { DataMount } from '../../api/volumes/mounts.ts'
@@ -61,7 +62,8 @@ export function unchanged({ id, meta }: Volume): Change {
   return { kind: 'check', objectKind: 'volume', id, expectedVersion: meta.version }
 }
 
-export function bindVolumes(view: StoreView, task: Task, nodeId: string, context: ReconcileContext): Binding {
+export function bindVolumes(view: StoreView, given: Task, nodeId: string, context: ReconcileContext): Binding {
+  const task = inItsSlot(given)
   const mounts = trackedMounts(view, task)
   const bound = mounts.map((mount) => bindMount(view, task, nodeId, mount, context))
   const written = mounts.flatMap((mount) =>
@@ -94,7 +96,8 @@ export function bindVolumes(view: StoreView, task: Task, nodeId: string, context
  * Gives a waiting task's slot its claims on the data that it has found, such as that of a renamed service. Copies, drains and the checks of
  * `node rm` go by claims.
  */
-export function claimFoundData(view: StoreView, task: Task): Pick<Binding, 'changes' | 'places'> {
+export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'changes' | 'places'> {
+  const task = inItsSlot(given)
   const volumes = (hasLastingSlot(view, task) ? trackedMounts(view, task) : []).flatMap((mount) => {
     const data = slotData(view, task, mount)
     return mount.writes && data.kind === 'found' ? [data.volumes[0]] : []
@@ -111,7 +114,8 @@ export function claimFoundData(view: StoreView, task: Task): Pick<Binding, 'chan
 }
 
 function newClaim(task: Task, since: string): VolumeSlot {
-  return { service: task.serviceName, serviceId: task.serviceId, slot: task.slot, stack: stackOf(task), since }
+  const { serviceId } = task.standsFor ?? task
+  return { service: task.serviceName, serviceId, slot: task.slot, stack: stackOf(task), since }
 }
 
 /** A slot that finds data is as senior as that data. */

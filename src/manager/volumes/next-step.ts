@@ -73,6 +73,10 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   const reason = reasonToAbandon(view, group, move)
   if (reason) return write(abandonMove(view, group, move, reason, context.nowMs))
   if (isDown(view.get('node', move.toNodeId)) || (move.phase === 'copying' && isUnreported(group))) return REST
+  // A move replaces the tasks that use the volumes, but a `pre_start` step must neither stop halfway nor run twice.
+  const hasStep = (id: string): boolean =>
+    !isDown(view.get('node', id)) && tasksMounting(view, id, namesOf(group)).some(({ standsFor }) => standsFor)
+  if (move.phase !== 'copying' && [nodeId, move.toNodeId].some(hasStep)) return REST
   // A reader on the new node would keep the directory that the move replaces.
   const onTarget = move.phase === 'installing' ? tasksMounting(view, move.toNodeId, namesOf(group)) : []
   const reader = onTarget.find((task) => isLive(task) && view.get('service', task.serviceId))

@@ -97,7 +97,7 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
     return { kind: 'found', volumes: [best], passedOver: lineageOf(best)?.writers.length ? passedOver : undefined }
   }
   const service = view.get('service', task.serviceId)
-  if (service && hasLastingSlot(view, task) && (mount.isPerSlot || replicas(service.spec) === 1))
+  if (service && hasLastingSlot(view, task) && (mount.isPerSlot || task.standsFor || replicas(service.spec) === 1))
     return { kind: 'ambiguous', volumes: [best, ...rest] }
   return { kind: 'none', preferredNodeId: best.nodeId, passedOver: rest[0] }
 }

@@ -37,9 +37,11 @@ export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMou
 /** Whether the service's slots return to this mount's data. */
 export function stays(view: StoreView, serviceId: string, mount: DataMount, volume?: Volume): boolean {
   const cluster = view.cluster()
-  const own = view.get('service', serviceId)?.spec.Labels
+  const service = view.get('service', serviceId)
+  // On an empty volume, a `pre_start` step would succeed without doing its work.
+  if (service?.preStartOf && !mount.isBind) return true
   return (
-    labelledToStay(mount.isBind, labelsOf(mount, volume), own, cluster?.spec.Labels) ??
+    labelledToStay(mount.isBind, labelsOf(mount, volume), service?.spec.Labels, cluster?.spec.Labels) ??
     (!mount.isBind && cluster?.volumesStay === true)
   )
 }
@@ -49,8 +51,12 @@ function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
   return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})
 }
 
-/** Only replicated services have slots that last. A global task has its node already, and a job's slots end with it. */
+/**
+ * Only replicated services have slots that last. A global task has its node already, and a job's slots end with it. The task of a
+ * `pre_start` step has a slot above 0 only while it is seen `inItsSlot`.
+ */
 export function hasLastingSlot(view: StoreView, task: Task): boolean {
+  if (task.standsFor) return task.slot > 0
   const service = view.get('service', task.serviceId)
   return service !== undefined && serviceKind(service.spec) === 'replicated'
 }

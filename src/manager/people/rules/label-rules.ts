@@ -1,5 +1,6 @@
 // The labels that swarmd gives a meaning. The table of settings says which role may set each.
 
+import { powerfulLabel } from '../../../api/container-labels.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { meantSetting } from '../../../api/settings/meant-setting.ts'
 import { roleFor } from '../../../api/settings/needs.ts'
@@ -13,7 +14,7 @@ export function settingBreaches(scope: SettingScope, labels: Labels): readonly B
   return Object.entries(labels)
     .filter(([label, text]) => roleFor(scope, label, text) === 'admin')
     .map(([label, detail]) => ({
-      rule: label.startsWith(CONTAINER_LABEL_PREFIX) ? 'privileges' : 'label',
+      rule: label.startsWith(CONTAINER_LABEL_PREFIX) || powerfulLabel({ [label]: detail }) ? 'privileges' : 'label',
       does: `has ${settingOf(scope, label) ? 'this value in the' : 'the unknown'} label ${label}`,
       detail,
       advice: spellingAdvice(scope, label),

@@ -1,0 +1,44 @@
+// Warnings about `pre_start` steps that will not run, or not on all of the service's data.
+
+import { PRE_START_LABEL, releaseSteps } from '../../api/hooks/pre-start.ts'
+import type { Service } from '../../api/objects.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
+import { replicas } from '../orchestrator/service-settings.ts'
+import { updateOf } from '../people/update-of.ts'
+
+/**
+ * Whether a deployment of the spec runs steps first.
+ * @param current undefined if the service is new
+ */
+export function runsPreStart(spec: ServiceSpec, current?: Service): boolean {
+  return releaseSteps(spec.Labels).length > 0 && (!current || updateOf(current, { spec }).kind !== 'scale or restart')
+}
+
+/** For a request that writes a service without a release. */
+export function skippedStepsWarning(spec: ServiceSpec, current?: Service): readonly string[] {
+  if (!runsPreStart(spec, current)) return []
+  return [
+    `the steps in ${PRE_START_LABEL} do not run, except those with per_replica: only "swarmctl stack deploy" runs them`,
+  ]
+}
+
+export function stepVolumeWarnings(spec: ServiceSpec): readonly string[] {
+  const { Name = '', Labels = {}, TaskTemplate = {}, Mode } = spec
+  if (releaseSteps(Labels).length === 0 || !Mode?.Replicated) return []
+  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
+  const written = dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)
+  const [sole, unsaid] = ['1', undefined].map((value) => written.find(({ labels }) => labels[WRITERS_LABEL] === value))
+  const advice = 'with per_replica: true, a step runs in each new task'
+  if (sole)
+    return [
+      `the volume ${sole.source} allows one writer, so pre_start of ${Name} can run only while it has no task; ${advice}`,
+    ]
+  if (written[0] && replicas(spec) > 1)
+    return [`pre_start of ${Name} runs on the volume ${written[0].source} of one replica only; ${advice}`]
+  if (!unsaid) return []
+  return [
+    `in an update, pre_start of ${Name} writes to the volume ${unsaid.source} while the old task runs; ${advice}, and the volume's label ${WRITERS_LABEL}=any ends this warning`,
+  ]
+}

@@ -1,0 +1,122 @@
+// Makes the job that runs one `pre_start` step. It has what the service's tasks have, but nothing that would bring it traffic.
+
+import { createHash } from 'node:crypto'
+import { containerLabel } from '../../api/container-labels.ts'
+import { storedServiceSpec } from '../../api/defaults.ts'
+import { DEPENDS_ON_LABEL, type Dependency, dependsOnText } from '../../api/depends-on.ts'
+import type { PreStartStep } from '../../api/hooks/pre-start.ts'
+import { stepContainer } from '../../api/hooks/step-container.ts'
+import type { StandsFor } from '../../api/hooks/step-job.ts'
+import { stepLogin } from '../../api/hooks/step-login.ts'
+import type { Release, Revision, Service } from '../../api/objects.ts'
+import { SETTING_PREFIX } from '../../api/settings/setting.ts'
+import type { Labels, MountSpec, ServiceSpec, TaskSpec } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { creationOf, newService, type Writer } from '../control/services.ts'
+import { serviceKind } from '../orchestrator/service-settings.ts'
+import { isLive } from '../orchestrator/slots.ts'
+import { plainVolumes } from '../people/plain-volumes.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
+import { slotsWithData } from '../volumes/seniority.ts'
+import { unchanged } from './new-release.ts'
+import { actingRights } from './step-writes.ts'
+
+const MAX_NAME = 63
+const ID_DIGITS = 25
+const NAME_DIGITS = 8
+/** The settings that say what a container gets and where its data is. Other programs' labels may announce the service, so none is kept. */
+const KEPT_SETTING = /^io\.swarmctl\.(container\.(?!privileged$|mac-address$)|docker-socket\.|pull-policy$|binds$)/
+
+export interface StepRun {
+  readonly release: Release
+  readonly revision: Revision
+  readonly step: PreStartStep
+  /** undefined: the release creates the service */
+  readonly current: Service | undefined
+  /** what the job's task waits for */
+  readonly dependencies: readonly Dependency[]
+}
+
+/** Every leader derives the same id, so the store refuses a second job for a step. */
+export function stepJobId(releaseId: string, service: string, number: number): string {
+  const hash = createHash('sha256').update(`${releaseId} ${service} ${number}`).digest('hex')
+  return BigInt(`0x${hash}`).toString(36).slice(-ID_DIGITS)
+}
+
+/** @throws {CodedError} as a request to create a service */
+export function stepJobCreation(view: StoreView, run: StepRun, wallMs: number): Transaction {
+  const writer = { wallMs, rights: actingRights(view, run.release, wallMs) }
+  return [unchanged(run.release), ...creationOf(view, stepJob(view, writer, run))]
+}
+
+function stepJob(view: StoreView, writer: Writer, run: StepRun): Service {
+  const { release, revision, step, current } = run
+  const { Name: service = '', TaskTemplate: task = {}, Labels: labels = {} } = revision.spec
+  const id = stepJobId(release.id, service, step.number)
+  const suffix = `-pre-start-${step.number}-${id.slice(0, NAME_DIGITS)}`
+  const name = service.slice(0, MAX_NAME - suffix.length).replace(/[-_]+$/, '') + suffix
+  const spec: ServiceSpec = {
+    Labels: jobLabels(run),
+    TaskTemplate: jobTask(task, step, release.stack),
+    Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+    EndpointSpec: { Mode: 'dnsrr' },
+  }
+  const standsFor: StandsFor = {
+    serviceId: current?.id ?? id,
+    serviceName: service,
+    serviceLabels: labelsWhere(labels, (label) => !label.startsWith(SETTING_PREFIX)),
+    slot: serviceKind(revision.spec) === 'replicated' ? firstReplica(view, current) : 0,
+  }
+  const login = stepLogin(step, task.ContainerSpec?.Image ?? '', revision.registryAuth)
+  const { plainVolumes: _all, ...job } = newService(writer, id, storedServiceSpec(spec, name), login)
+  return {
+    ...job,
+    ...plainVolumes(writer.rights, revision.spec, current),
+    preStartOf: { service, releaseId: release.id, number: step.number, timeoutMs: step.timeoutMs, standsFor },
+  }
+}
+
+/** The replica with the oldest data, which is the last that a scale down removes. */
+function firstReplica(view: StoreView, service: Service | undefined): number {
+  if (!service) return 1
+  const filled = new Set(view.tasksOfService(service.id).flatMap((task) => (isLive(task) ? task.slot : [])))
+  const senior = slotsWithData(view, service)
+  const [lowest] = [...filled].sort((a, b) => a - b)
+  return senior.find((slot) => filled.has(slot)) ?? lowest ?? senior[0] ?? 1
+}
+
+function jobLabels({ release, revision, step, dependencies }: StepRun): Labels {
+  return {
+    ...labelsWhere(revision.spec.Labels ?? {}, (label) => KEPT_SETTING.test(label)),
+    ...(step.isPrivileged && { [containerLabel('privileged')]: 'true' }),
+    ...(dependencies.length > 0 && { [DEPENDS_ON_LABEL]: dependsOnText(dependencies) }),
+    [STACK_LABEL]: release.stack,
+  }
+}
+
+/** The job reserves nothing, because the task that it precedes may have taken all room on the node with the data. */
+function jobTask(task: TaskSpec, step: PreStartStep, stack: string): TaskSpec {
+  const { Hostname: _announced, Mounts, ...container } = stepContainer(task.ContainerSpec ?? {}, step)
+  const { Reservations: _reserved, ...resources } = task.Resources ?? {}
+  const { Constraints, Platforms } = task.Placement ?? {}
+  return {
+    ContainerSpec: { ...container, Labels: { [STACK_LABEL]: stack }, ...(Mounts && { Mounts: Mounts.map(jobMount) }) },
+    Resources: resources,
+    RestartPolicy: { Condition: 'none' },
+    Placement: { ...(Constraints && { Constraints }), ...(Platforms && step.image === undefined && { Platforms }) },
+    ...(task.Networks && {
+      Networks: task.Networks.map(({ Aliases: _aliases, Addresses: _addresses, ...network }) => network),
+    }),
+    ...(task.LogDriver && { LogDriver: task.LogDriver }),
+  }
+}
+
+/** Nobody would use or remove a volume that is named after the step's task. */
+function jobMount(mount: MountSpec): MountSpec {
+  const { Source = '', ...anonymous } = mount
+  return mount.Type === 'volume' && /\{\{.*\.Task\.(ID|Name)\b/.test(Source) ? anonymous : mount
+}
+
+function labelsWhere(labels: Labels, isKept: (label: string) => boolean): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([label]) => isKept(label)))
+}

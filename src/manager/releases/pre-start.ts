@@ -1,0 +1,108 @@
+// Decides what comes next for a service whose `pre_start` steps run before it gets its spec. The jobs in the store are the progress.
+
+import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
+import { releaseSteps } from '../../api/hooks/pre-start.ts'
+import type { Release, Service, Task } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { hasEnded, isDown, isLive, mayRun } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
+import { revisionsIn } from './history.ts'
+import { type StepRun, stepJobId } from './pre-start-job.ts'
+
+export type PreStart =
+  /** The service may get its spec. */
+  { readonly kind: 'passed' } | { readonly kind: 'next'; readonly run: StepRun } | Unfinished
+
+interface Unfinished {
+  readonly kind: 'waiting' | 'failed'
+  readonly reason: string
+  readonly ids?: Pick<ReleaseStep, 'preStartJobId' | 'taskId'>
+}
+
+const PASSED: PreStart = { kind: 'passed' }
+const UNKNOWN = 'so its outcome is unknown'
+
+/** @param step a waiting one that nothing else holds */
+export function preStartOf(
+  view: StoreView,
+  release: Release,
+  step: ReleaseStep,
+  current: Service | undefined,
+): PreStart {
+  const revision = revisionsIn(view, release).get(step.service)
+  if (release.cause !== 'deploy' || !revision) return PASSED
+  const earlier = earlierRun(view, release, step.service)
+  if (earlier) return { kind: 'waiting', reason: earlier }
+  const hooks = step.runsPreStart ? releaseSteps(revision.spec.Labels) : []
+  const ids = hooks.map(({ number }) => stepJobId(release.id, step.service, number))
+  // A job begins only when the one before it has succeeded, so a user may remove that one.
+  const at = ids.findLastIndex((id) => id === step.preStartJobId || view.get('service', id))
+  const outcome = at < 0 ? undefined : outcomeOf(view, ids[at]!)
+  if (outcome) return { ...outcome, reason: `pre_start step ${hooks[at]!.number} ${outcome.reason}` }
+  const next = hooks[at + 1]
+  if (!next) return PASSED
+  const dependencies = openDependencies(view, release, step.service)
+  return { kind: 'next', run: { release, revision, step: next, current, dependencies } }
+}
+
+/** undefined if the step has succeeded */
+function outcomeOf(view: StoreView, jobId: string): Unfinished | undefined {
+  const job = view.get('service', jobId)
+  const [task] = view.tasksOfService(jobId)
+  const waiting = (reason: string): Unfinished => ({ kind: 'waiting', reason, ids: { preStartJobId: jobId } })
+  const failed = (reason: string): Unfinished => ({ kind: 'failed', reason, ids: task ? { taskId: task.id } : {} })
+  if (!job?.preStartOf) return failed(`was removed, ${UNKNOWN}`)
+  const { hasTask, late, timeoutMs } = job.preStartOf
+  if (!task) return hasTask ? failed(`has lost its task, ${UNKNOWN}`) : waiting('is starting')
+  const { state, error, message } = task.status
+  // A program may answer the signal to stop with exit code 0.
+  if (state === 'complete' && isLive(task)) return undefined
+  if (state === 'orphaned' || isCutOff(view, task))
+    return failed(`has lost its node ${nodeName(view, task.nodeId)}, ${UNKNOWN}`)
+  const limit = `within ${formatDuration(timeoutMs * 1e6)} (x-timeout)`
+  if (late) return failed(late.obstacle ? `could not start ${limit}: ${late.obstacle}` : `has not ended ${limit}`)
+  if (hasEnded(task)) return failed(`has failed: ${error || message}`)
+  if (state === 'running') return waiting(`runs as ${job.spec.Name}`)
+  return waiting(error ? `cannot start yet: ${error}` : 'is starting')
+}
+
+function isCutOff(view: StoreView, task: Task): boolean {
+  return mayRun(task) && isDown(view.get('node', task.nodeId))
+}
+
+/** Why the service waits for a step of an earlier release; undefined if none may still run. */
+function earlierRun(view: StoreView, release: Release, service: string): string | undefined {
+  for (const job of view.servicesOfStack(release.stack)) {
+    if (job.preStartOf?.service !== service || job.preStartOf.releaseId === release.id) continue
+    const [task] = view.tasksOfService(job.id)
+    if (task && hasEnded(task)) continue
+    const state =
+      task && isCutOff(view, task) ? `may still run on the lost node ${nodeName(view, task.nodeId)}` : 'still runs'
+    return `a pre_start step of an earlier release ${state}; \`swarmctl service rm ${job.spec.Name}\` ends it`
+  }
+  // The task of a removed job needs time to stop.
+  const isStopping = removedJobIds(view, release, service)
+    .flatMap((id) => view.tasksOfService(id))
+    .some((task) => mayRun(task) && !isCutOff(view, task))
+  return isStopping ? 'a pre_start step of an earlier release is stopping' : undefined
+}
+
+function removedJobIds(view: StoreView, release: Release, service: string): readonly string[] {
+  return view.releasesOf(release.stack).flatMap((other) => {
+    const steps = other.id === release.id ? [] : releaseSteps(revisionsIn(view, other).get(service)?.spec.Labels)
+    return steps.map(({ number }) => stepJobId(other.id, service, number))
+  })
+}
+
+/** Leaves out the services that wait for this one in turn, because nothing would ever begin. */
+function openDependencies(view: StoreView, release: Release, service: string): readonly Dependency[] {
+  const revisions = revisionsIn(view, release)
+  const needs = (name: string): readonly Dependency[] => dependenciesOf(revisions.get(name)?.spec.Labels)
+  return needs(service).filter((dependency) => {
+    const reached = new Set([dependency.service])
+    for (const name of reached) for (const other of needs(name)) reached.add(other.service)
+    return !reached.has(service)
+  })
+}
