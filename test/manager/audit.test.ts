@@ -13,7 +13,7 @@ import {
   doneRecord,
 } from '../../src/manager/audit/audited-proposer.ts'
 import { changedFields } from '../../src/manager/audit/changed-fields.ts'
-import { surplus } from '../../src/manager/audit/surplus.ts'
+import { Shares } from '../../src/manager/audit/surplus.ts'
 import { makesStoreGrow } from '../../src/manager/growth.ts'
 import { encodeTransaction } from '../../src/manager/store/entry.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
@@ -35,7 +35,7 @@ const creation = (name: string): Change => ({ kind: 'create', object: aService(n
 
 function records(count: number, user: string, topic = 'deploy', bytes = 300): readonly Audit[] {
   return Array.from({ length: count }, (_, at) => {
-    const meta = { version: count - at, createdAt: '', updatedAt: '' }
+    const meta = { version: at + 1, createdAt: '', updatedAt: '' }
     return { kind: 'audit', id: `${user}.${topic}.${at}`, meta, user, topic, json: 'x'.repeat(bytes) }
   })
 }
@@ -153,7 +153,7 @@ t.test('a full log gives up the oldest records of the largest shares', async (t)
     ...services,
     ...records(100, 'big', 'deploy', 2000),
   ]
-  const gone = new Set(surplus(all, 100))
+  const gone = new Set(new Shares(all).surplus(all, 100))
   const kept = all.filter((record) => !gone.has(record))
   const versions = (prefix: string): readonly number[] =>
     kept.filter(({ id }) => id.startsWith(prefix)).map(({ meta }) => meta.version)
@@ -163,7 +163,7 @@ t.test('a full log gives up the oldest records of the largest shares', async (t)
     [20, 20, 20, 5],
   )
   t.equal(Math.min(...versions('ci.deploy')), 981)
-  t.same(surplus(kept, 100), [])
+  t.same(new Shares(kept).surplus(kept, 100), [])
 })
 
 t.test('the trimmer has no work until the log is over its limit', async (t) => {

@@ -5,7 +5,7 @@ import { settingValue } from '../../api/settings/setting.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { surplus, weightOf, weightOfAll } from './surplus.ts'
+import { Shares } from './surplus.ts'
 
 const KEPT_PART = 0.9
 const LOG: readonly string[] = ['log']
@@ -13,11 +13,12 @@ const NO_KEYS: readonly string[] = []
 
 export class AuditTrimmer implements Controller {
   readonly name = 'audit trimmer'
-  #weight = 0
+  readonly watchesAudit = true
+  #shares = new Shares([])
   #limit = 0
 
   start(view: StoreView): readonly string[] {
-    this.#weight = weightOfAll(view.list('audit'))
+    this.#shares = new Shares(view.list('audit'))
     this.#limit = limitOf(view)
     return this.#keys()
   }
@@ -25,19 +26,19 @@ export class AuditTrimmer implements Controller {
   affected(event: StoreEvent, view: StoreView): readonly string[] {
     if (event.objectKind === 'cluster') this.#limit = limitOf(view)
     else if (event.objectKind !== 'audit') return NO_KEYS
-    if (event.old?.kind === 'audit') this.#weight -= weightOf(event.old)
-    if (event.new?.kind === 'audit') this.#weight += weightOf(event.new)
+    if (event.old?.kind === 'audit') this.#shares.remove(event.old)
+    if (event.new?.kind === 'audit') this.#shares.add(event.new)
     return this.#keys()
   }
 
   reconcile(view: StoreView): Decision {
-    if (this.#weight <= this.#limit) return NOTHING
-    const records = surplus(view.list('audit'), Math.floor(this.#limit * KEPT_PART))
+    if (this.#shares.total <= this.#limit) return NOTHING
+    const records = this.#shares.surplus(view.list('audit'), Math.floor(this.#limit * KEPT_PART))
     return { transactions: packChanges(records.map(({ id }) => [{ kind: 'remove', objectKind: 'audit', id }])) }
   }
 
   #keys(): readonly string[] {
-    return this.#weight > this.#limit ? LOG : NO_KEYS
+    return this.#shares.total > this.#limit ? LOG : NO_KEYS
   }
 }
 

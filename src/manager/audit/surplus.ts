@@ -3,12 +3,11 @@
 
 import type { Audit } from '../../api/objects.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { groupBy } from '../../lib/group-by.ts'
 
 /** A longer record counts as several, so that one limit bounds both the number of records and their bytes. */
 const USUAL_BYTES = 512
 
-export function weightOf({ json }: Audit): number {
+function weightOf({ json }: Audit): number {
   return Math.ceil(json.length / USUAL_BYTES)
 }
 
@@ -17,24 +16,54 @@ export function compareRecords(a: Audit, b: Audit): number {
   return a.meta.version - b.meta.version || compareText(a.id, b.id)
 }
 
-/** @returns the records to remove, so that the others weigh at most `limit` */
-export function surplus(records: readonly Audit[], limit: number): readonly Audit[] {
-  const shares = [...groupBy(records, shareOf).values()].map((own) => ({ own, weight: weightOfAll(own) }))
-  const allowed = fairWeight(
-    shares.map(({ weight }) => weight),
-    limit,
-  )
-  return shares.flatMap(({ own, weight }) => {
-    if (weight <= allowed) return []
-    own.sort(compareRecords)
-    let count = 0
-    for (let left = weight; left > allowed; count++) left -= weightOf(own[count]!)
-    return own.slice(0, count)
-  })
-}
+/** The weights of the log's shares. They are kept up to date, so that trimming reads only the oldest records. */
+export class Shares {
+  readonly #weights = new Map<string, number>()
+  #total = 0
 
-export function weightOfAll(records: readonly Audit[]): number {
-  return records.reduce((sum, record) => sum + weightOf(record), 0)
+  constructor(records: readonly Audit[]) {
+    for (const record of records) this.add(record)
+  }
+
+  get total(): number {
+    return this.#total
+  }
+
+  add(record: Audit): void {
+    this.#change(shareOf(record), weightOf(record))
+  }
+
+  remove(record: Audit): void {
+    this.#change(shareOf(record), -weightOf(record))
+  }
+
+  /**
+   * @param records the whole log, oldest first
+   * @returns the records to remove, so that the others weigh at most `limit`
+   */
+  surplus(records: readonly Audit[], limit: number): readonly Audit[] {
+    const allowed = fairWeight([...this.#weights.values()], limit)
+    const tooHeavy = new Map([...this.#weights].filter(([, weight]) => weight > allowed))
+    const surplus: Audit[] = []
+    for (const record of records) {
+      if (tooHeavy.size === 0) break
+      const share = shareOf(record)
+      const weight = tooHeavy.get(share)
+      if (weight === undefined) continue
+      surplus.push(record)
+      const left = weight - weightOf(record)
+      if (left > allowed) tooHeavy.set(share, left)
+      else tooHeavy.delete(share)
+    }
+    return surplus
+  }
+
+  #change(share: string, by: number): void {
+    const weight = (this.#weights.get(share) ?? 0) + by
+    if (weight > 0) this.#weights.set(share, weight)
+    else this.#weights.delete(share)
+    this.#total += by
+  }
 }
 
 /** All services have one share, because a deployer can make as many of them as he likes. */

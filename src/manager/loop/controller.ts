@@ -35,6 +35,8 @@ export interface Problem {
 
 export interface Controller {
   readonly name: string
+  /** true: `affected` also gets the events of audit records, which are half of all events while users write */
+  readonly watchesAudit?: boolean
   /**
    * Yields all keys that a new leader has to reconcile, and undefined where the loop may pause. Resets the state that the controller has
    * kept from an earlier term.

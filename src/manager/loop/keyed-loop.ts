@@ -128,7 +128,10 @@ export class KeyedLoop {
   #hear(events: readonly StoreEvent[]): void {
     const { controller, view, log } = this.#options
     try {
-      for (const event of events) for (const key of controller.affected(event, view)) this.#enqueue(key)
+      for (const event of events) {
+        if (event.objectKind === 'audit' && !controller.watchesAudit) continue
+        for (const key of controller.affected(event, view)) this.#enqueue(key)
+      }
     } catch (error) {
       log.error({ loop: this.name, err: error }, 'a controller could not process an event; reconciling all keys again')
       this.#rescan = true
