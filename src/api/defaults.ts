@@ -46,7 +46,7 @@ function storedMode(mode: ServiceMode): ServiceMode {
  * template.
  */
 export function storedServiceSpec(spec: ServiceSpec, name: string): ServiceSpec {
-  const { Name: _name, Networks: legacyNetworks, TaskTemplate, Mode, ...rest } = spec
+  const { Labels, Networks: legacyNetworks, TaskTemplate, Mode, UpdateConfig, RollbackConfig, EndpointSpec } = spec
   // PluginSpec and NetworkAttachmentSpec are not stored, because the tasks of a service are always containers.
   const {
     ForceUpdate,
@@ -59,17 +59,16 @@ export function storedServiceSpec(spec: ServiceSpec, name: string): ServiceSpec 
   const networks = Networks ?? legacyNetworks
   return {
     Name: name,
-    Labels: rest.Labels ?? {},
-    TaskTemplate: {
-      ...task,
-      ...(networks === undefined ? {} : { Networks: networks }),
+    Labels: Labels ?? {},
+    // After a leading spread, V8 would make new hidden classes for each spec.
+    TaskTemplate: Object.assign(task, networks && { Networks: networks }, {
       ForceUpdate: ForceUpdate ?? 0,
       Runtime: Runtime ?? 'container',
-    },
+    }),
     Mode: storedMode(Mode ?? {}),
-    ...(rest.UpdateConfig === undefined ? {} : { UpdateConfig: rest.UpdateConfig }),
-    ...(rest.RollbackConfig === undefined ? {} : { RollbackConfig: rest.RollbackConfig }),
-    ...(rest.EndpointSpec === undefined ? {} : { EndpointSpec: rest.EndpointSpec }),
+    ...(UpdateConfig && { UpdateConfig }),
+    ...(RollbackConfig && { RollbackConfig }),
+    ...(EndpointSpec && { EndpointSpec }),
   }
 }
 

@@ -120,7 +120,7 @@ export class LevelFile {
     for (let attempt = 1; ; attempt++) {
       if (this.#failure !== undefined) throw this.#failure
       try {
-        await this.#level.batch(batch, { sync })
+        await this.#level.batch(batch, batchOptions(sync))
         return
       } catch (error) {
         if (!isDiskFull(error) || this.#options.fullDisk === undefined) {
@@ -163,4 +163,13 @@ export class LevelFile {
     await sleep(fullDisk.clock, RETRY_MS, signal)
     if (signal.aborted) throw new Error(`the disk is still full: ${errorMessage(error)}`, { cause: error })
   }
+}
+
+/**
+ * Level copies the options for each operation, and then adds the operation's fields. V8 would make a new hidden class for each added field
+ * of each copy, so the options have these fields already.
+ */
+function batchOptions(sync: boolean): { readonly sync: boolean } {
+  const options = { sync, type: '', key: '', value: undefined, keyEncoding: undefined, valueEncoding: undefined }
+  return options
 }

@@ -101,7 +101,7 @@ export class RaftCore {
   propose(data: Uint8Array, requestId: number): void {
     const { outbox } = this.#context
     if (this.#leadership) {
-      outbox.proposal({ ...this.#leadership.propose([data]), requestId })
+      outbox.proposal({ requestId, ...this.#leadership.propose([data]) })
     } else if (this.#leader !== '') {
       this.#requests.propose(data, requestId)
     } else {

@@ -34,7 +34,7 @@ export class ProposalTracker<Result> {
     proposal: { readonly term: number; readonly asLeaderIn: number | undefined; readonly deadlineMs: number },
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
-      this.#pending.set(requestId, { ...proposal, resolve, reject, index: undefined })
+      this.#pending.set(requestId, { resolve, reject, index: undefined, ...proposal })
     })
   }
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import fc from 'fast-check'
 import t from 'tap'
-import { OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
+import { NEWEST_FORMAT, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
@@ -288,7 +288,7 @@ t.test('entries preserve the data of secrets, and an unknown format stops the ma
   const transaction: Transaction = [{ kind: 'create', object: aSecret('s', { spec: { Name: 's', Data: data } }) }]
   const entry = decodeEntry(encodeEntry(5, { index: 1000, hash: 'ab' }, [encodeTransaction(transaction)]))
   t.strictSame(entry, { wallMs: 5, checkpoint: { index: 1000, hash: 'ab' }, transactions: [transaction] })
-  t.throws(() => decodeEntry(encode([4, 5, null, []])), { code: 'ENTRY_UNKNOWN' })
+  t.throws(() => decodeEntry(encode([NEWEST_FORMAT + 1, 5, null, []])), { code: 'ENTRY_UNKNOWN' })
   const strange = encode([{ kind: 'teleport' }])
   t.throws(() => decodeEntry(encodeEntry(5, undefined, [strange])), { code: 'ENTRY_UNKNOWN' })
 })

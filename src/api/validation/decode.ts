@@ -121,9 +121,13 @@ type Fields<T> = { readonly [K in keyof T]-?: Decoder<Exclude<T[K], undefined>> 
  * occurs twice, the last value counts.
  */
 export function object<T extends object>(fields: Fields<T>): Decoder<T> {
-  const decoders: readonly (readonly [string, Decoder<unknown>])[] = Object.entries<Decoder<unknown>>(fields)
+  const decoders = Object.entries<Decoder<unknown>>(fields).map(([name, decoder]) => ({
+    name,
+    decoder,
+    isOptional: acceptsAbsence(decoder),
+  }))
   const names = new Map(
-    decoders.flatMap(([name]) => [
+    decoders.flatMap(({ name }) => [
       [name, name],
       [name.toLowerCase(), name],
     ]),
@@ -139,14 +143,24 @@ export function object<T extends object>(fields: Fields<T>): Decoder<T> {
     }
     const result: Record<string, unknown> = {}
     const digits: [string, string][] = []
-    for (const [name, decoder] of decoders) {
+    for (const { name, decoder, isOptional } of decoders) {
       const whole = given.get(name)
+      if (whole === undefined && isOptional) continue
       const decoded = decoder(whole, path === '' ? name : `${path}.${name}`)
       if (decoded !== undefined) result[name] = decoded
       if (typeof whole === 'bigint') digits.push([name, String(whole)])
     }
     if (digits.length > 0) result.Digits = Object.fromEntries(digits)
     return result as T
+  }
+}
+
+/** Whether an absent value stays absent. Requests leave out most fields, and their decoders then need no call. */
+function acceptsAbsence(decoder: Decoder<unknown>): boolean {
+  try {
+    return decoder(undefined, '') === undefined
+  } catch {
+    return false
   }
 }
 

@@ -12,11 +12,16 @@ import { invalidArgument } from './refusal.ts'
 const AN_ID = '0'.repeat(25)
 
 /** An example of the service's first task, with invented values for what the spec does not set. */
-function exampleTask({ Name: name = '', Labels: labels = {} }: ServiceSpec, nodeHostname: string): TemplateContext {
+function exampleTask(
+  { Name: name = '', Labels: labels = {} }: ServiceSpec,
+  nodeHostname: string,
+  budget: TemplateBudget,
+): TemplateContext {
   return {
     service: { id: AN_ID, name, labels },
     node: { id: AN_ID, hostname: nodeHostname, platform: { Architecture: 'architecture', OS: 'os' } },
     task: { id: AN_ID, name: `${name}.1.${AN_ID}`, slot: '1' },
+    budget,
   }
 }
 
@@ -37,7 +42,7 @@ export function triedContainerSpec(spec: ServiceSpec, trial: Trial = {}): Contai
   if (budget.isSpent) return container
   let expanded: ContainerSpec
   try {
-    expanded = expandContainerSpec(container, { ...exampleTask(spec, 'nodeHostname'), budget })
+    expanded = expandContainerSpec(container, exampleTask(spec, 'nodeHostname', budget))
   } catch (error) {
     if (budget.isSpent && (trial.budget || (before && hasSameTemplates(spec, before)))) return container
     throw invalidArgument(errorMessage(error))
@@ -62,7 +67,7 @@ function hasSameTemplates(spec: ServiceSpec, before: ServiceSpec): boolean {
  */
 function shortestHostname(spec: ServiceSpec, budget: TemplateBudget): string {
   try {
-    return expandText(spec.TaskTemplate?.ContainerSpec?.Hostname ?? '', { ...exampleTask(spec, ''), budget })
+    return expandText(spec.TaskTemplate?.ContainerSpec?.Hostname ?? '', exampleTask(spec, '', budget))
   } catch {
     return ''
   }

@@ -77,10 +77,9 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   if (objectKind !== 'service') return objectKind === 'cluster' || objectKind === 'certificate'
   if (old?.kind === 'service' && next?.kind === 'service' && old.specVersion === next.specVersion) return false
   // Forward auth names a service.
-  const [before, after] = [old, next].map(
-    (one) => one?.kind === 'service' && JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole]),
-  )
-  if (before !== after && view.httpBackends().length > 0) return true
+  const asNamed = (one: StoreEvent['new']): string | false =>
+    one?.kind === 'service' && JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole])
+  if (view.httpBackends().length > 0 && asNamed(old) !== asNamed(next)) return true
   const isRouting = (label: string): boolean => label === HTTP_LABEL || /^traefik\./i.test(label)
   return [old, next].some((one) => one?.kind === 'service' && Object.keys(one.spec.Labels ?? {}).some(isRouting))
 }

@@ -55,21 +55,22 @@ export function decodeObject(bytes: Uint8Array): StoreObject {
   return unpackObject(decodeTransient(bytes) as StoreObject)
 }
 
+/** Most objects stay as they are, and then so does their change. */
+function withObject(change: Change, convert: (object: StoreObject) => unknown): Change {
+  if (change.kind !== 'create' && change.kind !== 'update') return change
+  const object = convert(change.object) as StoreObject
+  return object === change.object ? change : { ...change, object }
+}
+
 export function encodeTransaction(transaction: Transaction): Uint8Array {
-  return encode(
-    transaction.map((change) =>
-      change.kind === 'create' || change.kind === 'update' ? { ...change, object: packObject(change.object) } : change,
-    ),
-  )
+  return encode(transaction.map((change) => withObject(change, packObject)))
 }
 
 function decodeTransaction(bytes: Uint8Array): Transaction {
   const changes = decodeTransient(bytes) as readonly Change[]
   return changes.map((change) => {
     if (!CHANGE_KINDS.includes(change.kind)) throw unknownEntry(`a change '${String(change.kind)}'`)
-    return change.kind === 'create' || change.kind === 'update'
-      ? { ...change, object: unpackObject(change.object) }
-      : change
+    return withObject(change, unpackObject)
   })
 }
 

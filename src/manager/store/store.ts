@@ -214,7 +214,7 @@ export class Store implements StoreView {
         }
       }
       const user = auditRecordOf(transaction)?.user
-      if (user !== undefined) for (let at = start; at < events.length - 1; at++) events[at] = { user, ...events[at]! }
+      if (user !== undefined) for (let at = start; at < events.length - 1; at++) Object.assign(events[at]!, { user })
       return { kind: 'applied', index }
     })
     this.#state.hash.work(MAX_HASHES_PER_ENTRY)
