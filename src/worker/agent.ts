@@ -346,8 +346,8 @@ export class Agent {
 
   #watcher(tasks: TaskManager): ContainerWatcher {
     return {
-      onList: (containers) => {
-        tasks.onList(containers)
+      onList: (containers, withSteps) => {
+        tasks.onList(containers, withSteps)
         this.#proxies?.poke()
         // The engine may have restarted as another version or with other plugins.
         this.#describer.refresh()

@@ -3,6 +3,7 @@
 // observes.
 
 import type { LogOptions } from '../api/dispatcher.ts'
+import type { HookPhase } from '../api/hooks/task-hooks.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import type { NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import { CodedError } from '../lib/errors.ts'
@@ -23,6 +24,8 @@ export interface ObservedContainer {
   readonly ports: readonly PortConfig[]
   /** TCP ports that the container exposes; undefined if there are none */
   readonly exposedPorts?: readonly number[]
+  /** valid once the container has started */
+  readonly hasPreStop?: true
 }
 
 /** A task with all objects that its container needs. */
@@ -40,8 +43,9 @@ export interface ContainerWatcher {
   /**
    * Called with all containers of this node's tasks after each connection to the engine. A container that is not in the list does not
    * exist.
+   * @param withSteps ids of the tasks for which the container of a `pre_start` step exists
    */
-  readonly onList: (containers: readonly ObservedContainer[]) => void
+  readonly onList: (containers: readonly ObservedContainer[], withSteps?: readonly string[]) => void
   readonly onChange: (container: ObservedContainer) => void
   readonly onGone: (container: Pick<ObservedContainer, 'taskId' | 'containerId'>) => void
   /** The engine does not answer, so the known state may be outdated until the next `onList`. */
@@ -66,6 +70,14 @@ export interface Executor {
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
   /** Waits a moment for the started container to listen on one of these TCP ports. Never throws. */
   listens?(container: ObservedContainer, ports: readonly number[], signal: AbortSignal): Promise<void>
+  /**
+   * Runs the task's hooks of this phase in order, each within its time limit. The first failure is TASK_FAILED, with the hook's last output.
+   * An abort ends only the wait: the next call, also that of another process, continues where this one was, and repeats no hook that has
+   * ended.
+   */
+  runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void>
+  /** Removes what a failed or aborted `pre_start` has left, and kills a step that still runs. */
+  removeSteps(taskId: string, signal: AbortSignal): Promise<void>
   /**
    * Sends the stop signal and, after the grace period, SIGKILL. Resolves when the container has ended; undefined if there is no such
    * container.

@@ -1,6 +1,7 @@
 // Decides the next step of a task from its desired state, its last reported status and the state of its container. The same function
 // decides when a task starts, changes or is tried again. The texts of messages and errors are those of Docker Swarm.
 
+import type { HookPhase } from '../api/hooks/task-hooks.ts'
 import type { TaskStatus } from '../api/objects.ts'
 import { compareTaskStates, isTerminal, type TaskState } from '../api/spec.ts'
 import type { ObservedContainer } from './executor.ts'
@@ -21,7 +22,13 @@ export interface TaskView {
   readonly drain: 'none' | 'due'
   /** undefined: the task may run without a leader */
   readonly contact?: Contact['kind'] | undefined
+  /** the phases whose hooks the task has, and that are not known to have ended */
+  readonly dueHooks?: readonly HookPhase[]
+  /** the container of a `pre_start` step may exist, and may be writing to the task's volumes */
+  readonly hasStep?: boolean
 }
+
+type StopReason = 'wanted' | 'unhealthy'
 
 export type Step =
   /** The task needs no step until something changes. */
@@ -30,9 +37,17 @@ export type Step =
   | { readonly kind: 'report'; readonly state: TaskState; readonly message: string; readonly error: string }
   | { readonly kind: 'prepare' }
   | { readonly kind: 'start'; readonly container: ObservedContainer }
+  /** `why`: the reason of the stop that follows `pre_stop` */
+  | {
+      readonly kind: 'hooks'
+      readonly container: ObservedContainer
+      readonly phase: HookPhase
+      readonly why?: StopReason
+    }
+  | { readonly kind: 'remove-steps' }
   /** Waits until the end point is withdrawn on all nodes and its connections have ended. Both waits are limited. */
   | { readonly kind: 'drain' }
-  | { readonly kind: 'stop'; readonly container: ObservedContainer; readonly why: 'wanted' | 'unhealthy' }
+  | { readonly kind: 'stop'; readonly container: ObservedContainer; readonly why: StopReason }
   | { readonly kind: 'remove'; readonly container: ObservedContainer }
   /** Nothing of the task is left, so its entry is removed. */
   | { readonly kind: 'forget' }
@@ -44,6 +59,33 @@ const ALONE = 'the node stopped the task, because it had no contact with the man
 const DESTROYED = 'dockerexec: container destroyed'
 
 export function nextStep(view: TaskView): Step {
+  if (view.hasStep && view.container !== 'unknown' && !needsSteps(view)) {
+    const isFenced =
+      view.assigned && view.contact === 'lost' && view.status.state === 'starting' && view.status.error === ''
+    return isFenced ? alone(view.status) : { kind: 'remove-steps' }
+  }
+  const step = containerStep(view)
+  return step.kind === 'stop' && runsPreStop(view) ? { ...step, kind: 'hooks', phase: 'pre_stop' } : step
+}
+
+function needsSteps(view: TaskView): boolean {
+  const { assigned, container, status, desired, contact } = view
+  const isWanted = assigned && compareTaskStates(desired, 'complete') <= 0 && contact !== 'lost'
+  const isCreated = typeof container === 'object' && container.state === 'created'
+  return isWanted && isCreated && !isTerminal(status.state) && status.error === '' && isDue(view, 'pre_start')
+}
+
+/** Managers do not wait for a task that they have given up or that is fenced, so its successor may be about to start. */
+function runsPreStop(view: TaskView): boolean {
+  const { status, contact } = view
+  return isDue(view, 'pre_stop') && contact !== 'lost' && status.error !== ALONE && !isTerminal(status.state)
+}
+
+function isDue({ dueHooks = [] }: TaskView, phase: HookPhase): boolean {
+  return dueHooks.includes(phase)
+}
+
+function containerStep(view: TaskView): Step {
   const { container, status, desired } = view
   if (!view.assigned) {
     if (container === 'unknown') return REST
@@ -55,12 +97,12 @@ export function nextStep(view: TaskView): Step {
   const running = typeof container === 'object' && container.state === 'running'
   if (isTerminal(status.state)) return running ? stop(container) : REST
   // The reason is stored before the stop, so that neither a restart of the worker nor a new session makes it a normal exit.
-  if (status.error === ALONE) {
+  // The error of a task that is still starting is that of a hook.
+  if (status.error === ALONE || (status.state === 'starting' && status.error !== '')) {
     if (container === 'unknown') return REST
-    return running ? stop(container) : failure(status, ALONE)
+    return running ? stop(container) : failure(status, status.error)
   }
-  if (running && view.contact === 'lost')
-    return { kind: 'report', state: status.state, message: status.message, error: ALONE }
+  if (running && view.contact === 'lost') return alone(status)
   if (compareTaskStates(desired, 'complete') > 0) {
     if (container === 'unknown') return REST
     if (!running) return report('shutdown', 'shutdown')
@@ -109,14 +151,18 @@ function whileStarting(view: TaskView): Step {
   if (container === 'absent') return failure(view.status, DESTROYED)
   switch (container.state) {
     case 'created':
-      return start(view, container)
+      return isDue(view, 'pre_start') ? preStart(view, container) : start(view, container)
     case 'running':
-      if (container.health === 'starting') return REST
-      if (container.health === 'unhealthy') return { kind: 'stop', container, why: 'unhealthy' }
-      return report('running', 'started')
+      if (isUnhealthy(view, container)) return { kind: 'stop', container, why: 'unhealthy' }
+      if (isDue(view, 'post_start')) return { kind: 'hooks', container, phase: 'post_start' }
+      return container.health === 'starting' ? REST : report('running', 'started')
     case 'exited': {
       const error = exitError(container, view.unhealthy)
-      return error === '' ? report('running', 'started') : failure(view.status, error)
+      if (error !== '') return failure(view.status, error)
+      // Only the executor knows whether the hooks had ended before the container did.
+      return isDue(view, 'post_start')
+        ? { kind: 'hooks', container, phase: 'post_start' }
+        : report('running', 'started')
     }
   }
 }
@@ -129,12 +175,17 @@ function whileRunning(view: TaskView): Step {
     case 'created':
       return start(view, container)
     case 'running':
-      return container.health === 'unhealthy' ? { kind: 'stop', container, why: 'unhealthy' } : REST
+      return isUnhealthy(view, container) ? { kind: 'stop', container, why: 'unhealthy' } : REST
     case 'exited': {
       const error = exitError(container, view.unhealthy)
       return error === '' ? report('complete', 'finished') : failure(view.status, error)
     }
   }
+}
+
+/** A check that succeeds during `pre_stop` does not bring the task back. */
+function isUnhealthy({ unhealthy }: TaskView, container: ObservedContainer): boolean {
+  return container.health === 'unhealthy' || (unhealthy && container.hasPreStop === true)
 }
 
 function exitError(container: ObservedContainer, unhealthy: boolean): string {
@@ -145,6 +196,14 @@ function exitError(container: ObservedContainer, unhealthy: boolean): string {
 
 function start({ contact = 'recent' }: TaskView, container: ObservedContainer): Step {
   return contact === 'recent' ? { kind: 'start', container } : REST
+}
+
+function preStart({ contact = 'recent', hasStep }: TaskView, container: ObservedContainer): Step {
+  return hasStep || contact === 'recent' ? { kind: 'hooks', container, phase: 'pre_start' } : REST
+}
+
+function alone({ state, message }: TaskStatus): Step {
+  return { kind: 'report', state, message, error: ALONE }
 }
 
 function stop(container: ObservedContainer): Step {

@@ -2,6 +2,7 @@
 // status, and repeats this whenever the assignment or the container changes. Each task has one step at a time.
 
 import type { OverlayEndpoint } from '../api/data-plane.ts'
+import { type HookPhase, taskHooks } from '../api/hooks/task-hooks.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { drainTimeMs } from '../api/service-labels.ts'
 import { compareTaskStates, isTerminal } from '../api/spec.ts'
@@ -39,7 +40,7 @@ export interface TaskManagerOptions {
   readonly proxyReady?: (taskId: string, signal: AbortSignal) => Promise<void>
 }
 
-type Effect = Extract<Step, { kind: 'prepare' | 'start' | 'drain' | 'stop' | 'remove' }>
+type Effect = Extract<Step, { kind: 'prepare' | 'start' | 'hooks' | 'remove-steps' | 'drain' | 'stop' | 'remove' }>
 
 interface Entry {
   readonly taskId: string
@@ -51,8 +52,10 @@ interface Entry {
   /** true: no node sends new connections to the task's end point any more */
   withdrawn: boolean
   drained: boolean
+  readonly endedHooks: Set<HookPhase>
+  hasStep: boolean
   container: TaskView['container']
-  performing: { readonly kind: Effect['kind']; readonly abort: AbortController } | undefined
+  performing: (Effect & { readonly abort: AbortController }) | undefined
   failuresInRow: number
   retry: Timer | undefined
   /** the next check of the contact with a leader, for a task that needs it */
@@ -70,6 +73,9 @@ const OLDER_WITHDRAWAL_MAX_MS = 1_000
 export const QUIET_MS = 500
 /** No timer shows that the machine was suspended, so the contact with a leader is checked at least this often. */
 const CONTACT_LOOK_MS = 1_000
+
+/** How often a `pre_stop` that finds no engine is tried again, before the task stops without it. */
+const PRE_STOP_RETRIES = 3
 
 /** Key in `#waiting` for callers that wait until this node has no task left. */
 const ANY = ''
@@ -165,7 +171,8 @@ export class TaskManager implements ContainerWatcher {
     for (const entry of this.#entries.values()) {
       const { container, task } = entry
       const isOver = !entry.assigned || isTerminal(entry.status.state)
-      if (entry.taskId === taskId || !isOver || typeof container !== 'object' || container.state !== 'running') continue
+      const runs = entry.hasStep || (typeof container === 'object' && container.state === 'running')
+      if (entry.taskId === taskId || !isOver || !runs) continue
       const own = (task?.attachments ?? []).filter((attachment) => attachment.networkId === networkId)
       if (own.some((one) => one.addresses.some((cidr) => addresses.includes(cidr.split('/')[0] ?? '')))) return true
     }
@@ -221,8 +228,9 @@ export class TaskManager implements ContainerWatcher {
     while (!signal.aborted && !(this.#listed && this.#entries.size === 0)) await this.#nextChange(ANY, signal)
   }
 
-  onList(containers: readonly ObservedContainer[]): void {
+  onList(containers: readonly ObservedContainer[], withSteps: readonly string[] = []): void {
     this.#listed = true
+    for (const taskId of withSteps) (this.#entries.get(taskId) ?? this.#insert(taskId, 'absent')).hasStep = true
     const seen = new Map(containers.map((container) => [container.taskId, container]))
     for (const container of containers) this.#observe(container)
     for (const entry of this.#sorted()) {
@@ -259,6 +267,8 @@ export class TaskManager implements ContainerWatcher {
       unhealthy: false,
       withdrawn: false,
       drained: false,
+      endedHooks: new Set(),
+      hasStep: false,
       container,
       performing: undefined,
       failuresInRow: 0,
@@ -324,9 +334,12 @@ export class TaskManager implements ContainerWatcher {
 
   #step(entry: Entry): void {
     this.#heldBack.delete(entry)
+    this.#abortNeedlessHooks(entry)
     while (!entry.performing && !entry.retry && !this.#scope.signal.aborted) {
       const step = this.#decide(entry)
-      if (step.kind === 'start' && entry.task && hasRivalWriter(entry.task, () => this.#runningTasks())) {
+      const beginsWriting =
+        step.kind === 'start' || (step.kind === 'hooks' && step.phase === 'pre_start' && !entry.hasStep)
+      if (beginsWriting && entry.task && hasRivalWriter(entry.task, () => this.#runningTasks())) {
         this.#heldBack.add(entry)
         return
       }
@@ -344,6 +357,8 @@ export class TaskManager implements ContainerWatcher {
           return
         case 'prepare':
         case 'start':
+        case 'hooks':
+        case 'remove-steps':
         case 'drain':
         case 'stop':
         case 'remove':
@@ -353,10 +368,18 @@ export class TaskManager implements ContainerWatcher {
     }
   }
 
+  #abortNeedlessHooks(entry: Entry): void {
+    const { performing } = entry
+    if (performing?.kind !== 'hooks' || entry.container === 'unknown') return
+    const step = this.#decide(entry)
+    if (step.kind !== 'hooks' || step.phase !== performing.phase) performing.abort.abort()
+  }
+
   #runningTasks(): readonly RunningTask[] {
     return [...this.#entries.values()].flatMap((entry) => {
       const { task, container, performing, assigned, status } = entry
-      if (performing?.kind !== 'start' && (typeof container !== 'object' || container.state !== 'running')) return []
+      const runs = typeof container === 'object' && container.state === 'running'
+      if (!runs && performing?.kind !== 'start' && !entry.hasStep) return []
       const isOver = isTerminal(status.state) || compareTaskStates(desiredOf(entry), 'complete') > 0
       return [{ task, isStopping: !assigned || isOver, isAssigned: assigned }]
     })
@@ -374,6 +397,8 @@ export class TaskManager implements ContainerWatcher {
       unhealthy: entry.unhealthy,
       drain: this.#options.dataPlane && hasEndpoint(entry) && !entry.drained ? 'due' : 'none',
       contact: this.#contact(entry)?.kind,
+      dueHooks: dueHooks(entry),
+      hasStep: entry.hasStep,
     })
   }
 
@@ -402,8 +427,9 @@ export class TaskManager implements ContainerWatcher {
 
   #perform(entry: Entry, step: Effect): void {
     const abort = new AbortController()
-    entry.performing = { kind: step.kind, abort }
-    if (step.kind === 'stop' && step.why === 'unhealthy' && entry.task && !entry.unhealthy) {
+    entry.performing = { ...step, abort }
+    if (step.kind === 'hooks' && step.phase === 'pre_start') entry.hasStep = true
+    if ('why' in step && step.why === 'unhealthy' && entry.task && !entry.unhealthy) {
       entry.unhealthy = true
       // Report that the running task is unhealthy, so that managers withdraw its end point.
       if (entry.status.state === 'running')
@@ -413,11 +439,10 @@ export class TaskManager implements ContainerWatcher {
     this.#scope.spawn(`task ${entry.taskId}`, async () => {
       try {
         const container = await this.#effect(entry, step, abort.signal)
-        if (container === 'unchanged') entry.drained = true
-        else if (container === 'absent') entry.container = 'absent'
+        if (container === 'absent') entry.container = 'absent'
         // Ignore the result if the engine has stopped answering in the meantime: its next list will show the state.
         // `#observe` also ignores the result if an event has already brought a newer state.
-        else if (entry.container !== 'unknown' || this.#listed) this.#observe(container)
+        else if (container !== 'unchanged' && (entry.container !== 'unknown' || this.#listed)) this.#observe(container)
         entry.failuresInRow = 0
       } catch (error) {
         this.#failed(entry, step, error)
@@ -449,8 +474,19 @@ export class TaskManager implements ContainerWatcher {
         await this.#options.proxyReady?.(entry.taskId, signal)
         return started
       }
+      case 'hooks':
+        if (step.phase === 'pre_start' && entry.task) await volumes?.beginWriting(entry.task)
+        await executor.runHooks(step.container, step.phase, signal)
+        entry.endedHooks.add(step.phase)
+        if (step.phase === 'pre_start') entry.hasStep = false
+        return 'unchanged'
+      case 'remove-steps':
+        await executor.removeSteps(entry.taskId, signal)
+        entry.hasStep = false
+        return 'unchanged'
       case 'drain':
         await this.#drain(entry, signal)
+        entry.drained = true
         return 'unchanged'
       case 'stop':
         return (await executor.stop(step.container, signal)) ?? 'absent'
@@ -485,6 +521,7 @@ export class TaskManager implements ContainerWatcher {
     if (error instanceof AssertionError) throw error
     const code = errorCode(error)
     if (code === 'STEP_ABORTED') return
+    if (step.kind === 'hooks' && this.#endsHooks(entry, step.phase, error)) return
     const final = code === 'TASK_FAILED' && (step.kind === 'prepare' || step.kind === 'start')
     if (final) {
       this.#report(entry, failure(entry.status, errorMessage(error)))
@@ -502,6 +539,19 @@ export class TaskManager implements ContainerWatcher {
       entry.retry = undefined
       this.#poke(entry)
     })
+  }
+
+  /** @returns false if the hooks are to be tried again */
+  #endsHooks(entry: Entry, phase: HookPhase, error: unknown): boolean {
+    const isFinal =
+      errorCode(error) === 'TASK_FAILED' || (phase === 'pre_stop' && entry.failuresInRow >= PRE_STOP_RETRIES)
+    if (!isFinal) return false
+    const { state, message } = entry.status
+    if (phase === 'pre_stop') {
+      entry.endedHooks.add(phase)
+      this.#log.warn({ taskId: entry.taskId, err: errorMessage(error) }, 'pre_stop failed, stopping the task anyway')
+    } else if (state === 'starting') this.#report(entry, { kind: 'report', state, message, error: errorMessage(error) })
+    return true
   }
 
   #wake(taskId: string): void {
@@ -529,6 +579,15 @@ const RANK = { created: 0, running: 1, exited: 2 } as const
 
 function desiredOf(entry: Entry): Task['desiredState'] {
   return entry.task?.desiredState ?? 'remove'
+}
+
+function dueHooks({ task, status, container, endedHooks }: Entry): readonly HookPhase[] {
+  const isStarting = compareTaskStates(status.state, 'running') < 0
+  const atStart = (['pre_start', 'post_start'] as const).filter(
+    (phase) => isStarting && taskHooks(phase, task?.serviceLabels).length > 0,
+  )
+  const atStop = typeof container === 'object' && container.hasPreStop ? (['pre_stop'] as const) : []
+  return [...atStart, ...atStop].filter((phase) => !endedHooks.has(phase))
 }
 
 function hasEndpoint({ task }: Entry): boolean {

@@ -125,6 +125,46 @@ t.test('the Docker executor passes the conformance tests', async (t) => {
   await executorConformance(t, bench)
 })
 
+t.test(
+  'hooks share the task’s volumes and secrets, and another process continues one without repeating it',
+  async (t) => {
+    const sh = (script: string, more = {}) => ({ command: ['/bin/sh', '-c', script], ...more })
+    const step = sh('echo "step $KEY $OWN" >> /data/log', { per_replica: true, environment: { OWN: 'own' } })
+    const waiting = sh('echo "post $(pwd)" >> /data/log; until [ -e /data/go ]; do sleep 0.1; done; seq 100000', {
+      working_dir: '/tmp',
+    })
+    const serviceLabels = {
+      'io.swarmctl.pre-start': JSON.stringify([step]),
+      'io.swarmctl.post-start': JSON.stringify([waiting, sh('cat /data/log; ls /run/secrets; exit 5')]),
+    }
+    const Secrets = [{ SecretID: 'key', SecretName: 'key', File: { Name: 'env:KEY' } }]
+    const spec = shell(STEADY, { Secrets, Env: ['KEY=plain'], Mounts: [{ Type: 'volume', Target: '/data' }] })
+    const order = makeOrder(taskOf(spec, {}, { serviceLabels }), { secrets: [makeSecret('key', 'hunter2\n')] })
+    const created = await executor.prepare(order, never)
+    await executor.runHooks(created, 'pre_start', never)
+    const running = await executor.start(created)
+    const inside = (script: string) => engine.docker('exec', running.containerId, 'sh', '-c', script)
+    const ended = new AbortController()
+    const first = failure(executor.runHooks(running, 'post_start', ended.signal))
+    await inside('until grep -q post /data/log; do sleep 0.1; done')
+    ended.abort()
+    t.equal(await first, 'the step was aborted')
+    const options = {
+      nodeId: NODE_ID,
+      engine: `unix://${engine.socket}`,
+      execRoot: engine.execRoot,
+      clock,
+      log: silentLog,
+    }
+    const second = failure(new DockerExecutor(options).runHooks(running, 'post_start', never))
+    await inside('echo > /data/go')
+    t.match(await second, /^post_start step 2 exited with 5; last output: .*step \*\*\* own post \/tmp/)
+    t.match(await second, '/run/secrets: No such file')
+    t.equal((await inside('cat /data/log')).trim(), 'step hunter2 own\npost /tmp')
+    await executor.remove(running, never)
+  },
+)
+
 t.test('a container has all options of its service', async (t) => {
   const task = taskOf(
     shell(STEADY, {

@@ -20,6 +20,7 @@ import { createService, removeService, updateService } from '../../src/manager/c
 import type { UpkeepContext } from '../../src/manager/control/volume-upkeep.ts'
 import { ClusterMap } from '../../src/manager/scheduler/cluster-map.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
+import { drawHookLabels } from './cluster-hooks.ts'
 import { imageIn, loginAt, renewedLogin } from './cluster-logins.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
 import { PROGRAMS, type Registry } from './cluster-programs.ts'
@@ -203,6 +204,7 @@ export class Operator {
       Name,
       Labels: {
         ...addresses,
+        ...(this.#profile.hasHooks && drawHookLabels(random)),
         ...(dependsOn !== '' && { [DEPENDS_ON_LABEL]: dependsOn }),
         ...(drain < 0.3 && { [SERVICE.drain.label]: drain < 0.1 ? '0s' : '5s' }),
         ...(restart < 0.3 && { [SERVICE.restartMaxDelay.label]: restart < 0.1 ? '0s' : '30s' }),

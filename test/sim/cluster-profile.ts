@@ -4,6 +4,8 @@
 import type { SeededRandom } from '../../src/lib/random.ts'
 
 export interface ClusterProfile {
+  /** services get hooks */
+  readonly hasHooks?: true
   readonly managers: number
   readonly workers: number
   /** duration of the phases without and with faults */

@@ -10,6 +10,7 @@ import { loseMajority } from './cluster-disaster.ts'
 import { ClusterFaults } from './cluster-faults.ts'
 import { admit, type Formation, formCluster } from './cluster-formation.ts'
 import { GuestOperator } from './cluster-guests.ts'
+import { HookWatch } from './cluster-hooks.ts'
 import { StartingTasksWatch } from './cluster-names.ts'
 import { type Operation, Operator, type OperatorContext } from './cluster-operator.ts'
 import { People } from './cluster-people.ts'
@@ -106,6 +107,7 @@ class ClusterSimulation {
     this.#machineRandom = random.fork()
     this.#guests = new GuestOperator(cluster, requests, random.fork())
     this.#starting = new StartingTasksWatch(cluster)
+    if (profile.hasHooks) new HookWatch(cluster).begin()
     this.#peopleRandom = random.fork()
     if (Number.isFinite(profile.peopleEveryMs)) this.#people = new People(cluster, requests, random.fork())
   }

@@ -42,6 +42,9 @@ export type ClusterProperty =
   | 'a change has one record'
   | 'the audit log is bounded'
   | 'an access changes only on request'
+  | 'pre_start before the container'
+  | 'no traffic before post_start'
+  | 'pre_stop before the signal'
   | 'convergence'
 
 export class ClusterViolation extends Error {

@@ -66,6 +66,16 @@ t.test('users stay within their rights and every change has one record, through 
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 
+t.test('hooks run in their order, through restarts of workers and engines', async (t) => {
+  const seen = new Set<string>()
+  for (const seed of quickOrFull([4], [1, 2, 3, 4, 5, 6, 7, 8])) {
+    const result = await simulateCluster({ seed, profile: { ...SHORT, stormMs: 10_000, hasHooks: true } })
+    t.equal(report(result), 'converged', `seed ${seed}`)
+    for (const mark of Object.keys(result.marks)) seen.add(mark)
+  }
+  for (const phase of ['pre_start', 'post_start', 'pre_stop']) t.ok(seen.has(`hooks: ${phase} 2`), phase)
+})
+
 t.test('a restart of swarmd costs no task, and a shutdown is noticed at once', async (t) => {
   const result = await simulateCluster({
     seed: 2,

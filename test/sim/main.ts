@@ -1,6 +1,6 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
 // RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `people` (one with restricted users),
-// `certificates` or `routes`; without it, all simulators run the seed.
+// `hooks` (one whose services have hooks), `certificates` or `routes`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
 import { simulateCertificates } from './certificate-simulation.ts'
@@ -30,6 +30,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   cluster: simulateCluster,
   data: (options) => simulateCluster({ ...options, drawProfile: drawDataProfile }),
   people: (options) => simulateCluster({ ...options, drawProfile: drawPeopleProfile }),
+  hooks: (options) => simulateCluster({ ...options, profile: { hasHooks: true } }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
 }

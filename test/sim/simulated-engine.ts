@@ -1,11 +1,13 @@
 // Simulates a machine's container engine on virtual time, for the simulator and for tests. Containers follow a script: slow pulls, crashes,
 // failing health checks, restarts of the engine.
 
+import { commandHooks, type HookPhase } from '../../src/api/hooks/task-hooks.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { NodeDescription, PortConfig } from '../../src/api/spec.ts'
 import { type Clock, formatTime, type Timer } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { ContainerWatcher, ObservedContainer } from '../../src/worker/executor.ts'
+import { SimulatedHooks } from './simulated-hooks.ts'
 
 /** The script of a container. By default, each step succeeds after a short time, and the container runs until it is stopped. */
 export interface Behaviour {
@@ -29,6 +31,7 @@ interface SimulatedContainer {
   readonly task: Task
   readonly behaviour: Behaviour
   readonly graceMs: number
+  readonly hooks: SimulatedHooks
   readonly log: { readonly line: string; readonly time: string }[]
   /** timers of the container's script, cancelled when the container ends */
   timers: Timer[]
@@ -45,12 +48,16 @@ export class SimulatedEngine {
   readonly description: NodeDescription
   readonly #containers = new Map<string, SimulatedContainer>()
   readonly #watchers = new Set<{ readonly watcher: ContainerWatcher; readonly end: () => void }>()
+  /** by task id; those of a removed container stay, because its step may */
+  readonly #hooks = new Map<string, SimulatedHooks>()
   #up = true
   #made = 0
   /** called when a running container gets its stop signal */
   onStopSignal: (taskId: string) => void = () => {}
   /** called when a container is created, starts or ends */
   onState: (task: Task, state: ObservedContainer['state']) => void = () => {}
+  /** called at `start`, at `signal`, and before a hook such as `pre_stop 1` */
+  onMoment: (taskId: string, moment: string) => void = () => {}
 
   constructor(options: {
     readonly clock: Clock
@@ -79,6 +86,7 @@ export class SimulatedEngine {
       watcher.onLost(engineDown())
       end()
     }
+    if (!options.liveRestore) for (const hooks of this.#hooks.values()) hooks.kill()
     if (!options.liveRestore)
       for (const container of this.#containers.values())
         if (container.view.state === 'running') this.#end(container, 255, 'silent')
@@ -116,7 +124,10 @@ export class SimulatedEngine {
       }
       this.#watchers.add(entry)
       signal.addEventListener('abort', entry.end, { once: true })
-      watcher.onList(this.containers())
+      watcher.onList(
+        this.containers(),
+        [...this.#hooks].flatMap(([taskId, { hasStep }]) => (hasStep ? [taskId] : [])),
+      )
     })
   }
 
@@ -148,7 +159,9 @@ export class SimulatedEngine {
         error: '',
         health: 'none',
         ports,
+        ...(commandHooks('pre_stop', task.serviceLabels).length > 0 && { hasPreStop: true }),
       },
+      hooks: new SimulatedHooks(task, this.#clock),
       task,
       behaviour,
       graceMs: (task.spec.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_MS * 1e6) / 1e6,
@@ -157,6 +170,7 @@ export class SimulatedEngine {
       whenEnded: [],
     }
     this.#containers.set(container.view.containerId, container)
+    this.#hooks.set(task.id, container.hooks)
     this.onState(task, 'created')
     return container.view
   }
@@ -165,6 +179,7 @@ export class SimulatedEngine {
     const container = this.#containers.get(containerId)
     if (!container) return undefined
     if (container.view.state !== 'created') return container.view
+    this.onMoment(container.task.id, 'start')
     this.onState(container.task, 'running')
     const { health, exit, output } = container.behaviour
     this.#change(container, { state: 'running', pid: 1_000 + this.#made, health: health ? 'starting' : 'none' })
@@ -174,6 +189,20 @@ export class SimulatedEngine {
       this.#later(container, afterMs, () => this.#change(container, { health: verdict }))
     if (exit) this.#later(container, exit.afterMs, () => this.#end(container, exit.code))
     return container.view
+  }
+
+  hooksOf(taskId: string): SimulatedHooks | undefined {
+    return this.#hooks.get(taskId)
+  }
+
+  async runHooks(taskId: string, phase: HookPhase, signal: AbortSignal): Promise<void> {
+    const begin = (number: number): boolean => {
+      if (!this.#up) throw engineDown()
+      const isPossible = this.#ofTask(taskId)?.view.state === (phase === 'pre_start' ? 'created' : 'running')
+      if (isPossible) this.onMoment(taskId, `${phase} ${number}`)
+      return isPossible
+    }
+    await this.#hooks.get(taskId)?.run(phase, begin, signal)
   }
 
   /** As in Docker, a container whose command is missing stays `created`, with the exit code of a shell. */
@@ -187,6 +216,7 @@ export class SimulatedEngine {
     const container = this.#containers.get(containerId)
     if (!container) return undefined
     if (container.view.state === 'running') {
+      this.onMoment(container.task.id, 'signal')
       this.onStopSignal(container.view.taskId)
       const { afterMs, code } = container.behaviour.stop ?? { afterMs: 0, code: 0 }
       if (afterMs <= container.graceMs) this.#later(container, afterMs, () => this.#end(container, code))
@@ -235,6 +265,7 @@ export class SimulatedEngine {
   #end(container: SimulatedContainer, exitCode: number, notice: 'told' | 'silent' = 'told'): void {
     for (const timer of container.timers) timer.cancel()
     container.timers = []
+    container.hooks.kill()
     this.onState(container.task, 'exited')
     const change = { state: 'exited', exitCode, pid: 0, ports: [] } as const
     if (notice === 'told') this.#change(container, change)

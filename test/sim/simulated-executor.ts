@@ -1,6 +1,7 @@
 // Runs tasks as containers of the simulated engine. It passes the same conformance suite as DockerExecutor.
 
 import type { LogOptions } from '../../src/api/dispatcher.ts'
+import type { HookPhase } from '../../src/api/hooks/task-hooks.ts'
 import type { NodeDescription } from '../../src/api/spec.ts'
 import type { Clock } from '../../src/lib/clock.ts'
 import { asMultiplexed } from '../../src/worker/docker/multiplexed.ts'
@@ -71,6 +72,16 @@ export class SimulatedExecutor implements Executor {
     const started = this.#engine.start(container.containerId)
     if (!started) throw taskFailed('starting container failed: the container is gone')
     return started
+  }
+
+  async runHooks({ taskId }: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
+    this.#check()
+    await this.#engine.runHooks(taskId, phase, signal)
+  }
+
+  async removeSteps(taskId: string): Promise<void> {
+    this.#check()
+    this.#engine.hooksOf(taskId)?.removeStep()
   }
 
   async stop(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {

@@ -3,6 +3,7 @@
 import type { Test } from 'tap'
 import type { LogOptions } from '../../src/api/dispatcher.ts'
 import type { Task, TaskStatus } from '../../src/api/objects.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
 import type { Clock } from '../../src/lib/clock.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -44,9 +45,11 @@ function watching(bench: Workbench) {
   const seen = new Map<string, ObservedContainer>()
   const gone = new Set<string>()
   let listed: readonly ObservedContainer[] | undefined
+  const withSteps: string[] = []
   const ended = bench.executor.watch(
     {
-      onList: (containers) => {
+      onList: (containers, taskIds = []) => {
+        withSteps.push(...taskIds)
         listed = containers
         for (const container of containers) seen.set(container.taskId, container)
       },
@@ -59,6 +62,7 @@ function watching(bench: Workbench) {
   return {
     seen,
     gone,
+    withSteps,
     listed: () => listed,
     end: async () => {
       abort.abort()
@@ -186,6 +190,50 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     t.notOk(ended, 'the pull is under way')
     abort.abort()
     t.equal((await rejection(outcome)).code, 'STEP_ABORTED')
+  })
+
+  const shell = (script: string, more = {}) => ({ command: ['/bin/sh', '-c', script], ...more })
+  const hooked = (label: string, ...hooks: readonly object[]) =>
+    bench.wait(prepare({ ...bench.task('steady'), serviceLabels: { [label]: JSON.stringify(hooks) } }), 'prepare')
+
+  await t.test('the first hook that fails gives its cause and output, also to a second call', async (t) => {
+    const created = await hooked(
+      SERVICE.postStart.label,
+      shell('exit 0'),
+      shell('echo broken; exit 3'),
+      shell('exit 4'),
+    )
+    const running = await bench.wait(executor.start(created, never), 'start')
+    const expected = { code: 'TASK_FAILED', message: 'post_start step 2 exited with 3; last output: broken' }
+    t.strictSame(await rejection(executor.runHooks(running, 'post_start', never)), expected)
+    t.strictSame(await rejection(executor.runHooks(running, 'post_start', never)), expected)
+    await bench.wait(executor.remove(running, never), 'remove')
+  })
+
+  await t.test('a container tells that it has a pre_stop, which ends at its time limit', async (t) => {
+    const created = await hooked(SERVICE.preStop.label, shell('sleep 900', { 'x-timeout': '1s' }))
+    const running = await bench.wait(executor.start(created, never), 'start')
+    t.equal(running.hasPreStop, true)
+    t.equal(
+      (await rejection(executor.runHooks(running, 'pre_stop', never))).message,
+      'pre_stop step 1 did not end within 1s',
+    )
+    await bench.wait(executor.remove(running, never), 'remove')
+  })
+
+  await t.test('the container of a failed step is listed until it is removed', async (t) => {
+    const created = await hooked(SERVICE.preStart.label, shell('echo broken; exit 3', { per_replica: true }))
+    const { message } = await rejection(executor.runHooks(created, 'pre_start', never))
+    t.equal(message, 'pre_start step 1 exited with 3; last output: broken')
+    for (const expected of [[created.taskId], []]) {
+      const watch = watching(bench)
+      await bench.until(() => watch.listed() !== undefined, 'the list')
+      t.strictSame(watch.withSteps, expected)
+      t.match(watch.seen.get(created.taskId), { containerId: created.containerId, state: 'created' })
+      await watch.end()
+      await bench.wait(executor.removeSteps(created.taskId, never), 'the removal of steps')
+    }
+    await bench.wait(executor.remove(created, never), 'remove')
   })
 
   await t.test('a task manager runs tasks from start to end', async (t) => {

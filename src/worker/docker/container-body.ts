@@ -1,8 +1,10 @@
 // Turns a task into the body of POST /containers/create, as Swarm does.
 
+import { commandHooks } from '../../api/hooks/task-hooks.ts'
 import { type Task, taskName } from '../../api/objects.ts'
 import { hasSocketRole, isSocketMount } from '../../api/people/socket-checks.ts'
 import { addressesHere, addressesOfPort, type NodeAddress, portName } from '../../api/publish-addresses.ts'
+import { SECRET_VARIABLES_LABEL } from '../../api/secret-variables.ts'
 import type {
   ContainerSpec,
   Driver,
@@ -21,6 +23,8 @@ import { hostPorts, predefinedNetworks } from './task-networks.ts'
 
 export const TASK_ID_LABEL = 'com.docker.swarm.task.id'
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id'
+/** It tells a worker that has lost the task's assignment to look for hooks. */
+export const PRE_STOP_MARK = 'io.swarmctl.has-pre-stop'
 
 const HOSTNAME_BYTES_MAX = 64
 
@@ -61,6 +65,8 @@ export const NETWORK_COUNT_LABEL = 'io.swarmctl.networks'
 export interface ContainerBodyOptions {
   /** the spec with expanded templates */
   readonly spec: ContainerSpec
+  /** values by name; they override the variables of the spec */
+  readonly secretVariables?: ReadonlyMap<string, string>
   /** secrets and configs as files on this machine */
   readonly files: readonly FileMount[]
   /** true: the engine must give the files the container's SELinux label */
@@ -81,7 +87,7 @@ export type ContainerBody = Readonly<Record<string, unknown>>
 /** @throws {CodedError} TASK_FAILED if the spec is invalid, so that no engine would accept it */
 export function containerBody(order: TaskOrder, options: ContainerBodyOptions): ContainerBody {
   const { task } = order
-  const { spec, networks } = options
+  const { spec, networks, secretVariables = new Map<string, string>() } = options
   if (!spec.Image) throw taskFailed('dockerexec: image required')
   checkHostname(spec.Hostname ?? '')
   const command = spec.Command ?? []
@@ -91,10 +97,17 @@ export function containerBody(order: TaskOrder, options: ContainerBodyOptions): 
   const graceNs = spec.StopGracePeriod
   const body = compact({
     Image: spec.Image,
-    Labels: labels(task, spec, networks),
+    Labels: {
+      ...labels(task, spec, networks),
+      ...(secretVariables.size > 0 && { [SECRET_VARIABLES_LABEL]: [...secretVariables.keys()].join(',') }),
+    },
     Entrypoint: command.length > 0 ? command : undefined,
     Cmd: args.length > 0 ? args : undefined,
-    Env: [...(spec.Env ?? []), ...genericEnv(task.genericResources)],
+    Env: [
+      ...(spec.Env ?? []).filter((entry) => !secretVariables.has(entry.split('=', 1)[0]!)),
+      ...[...secretVariables].map(([name, value]) => `${name}=${value}`),
+      ...genericEnv(task.genericResources),
+    ],
     Hostname: spec.Hostname,
     WorkingDir: spec.Dir,
     User: spec.User,
@@ -158,6 +171,7 @@ function labels(task: Task, spec: ContainerSpec, networks: BodyNetworks | undefi
     ...spec.Labels,
     ...taskLabels(task),
     ...(networks?.ports && networks.ports.length > 0 && { [ENDPOINT_PORTS_KEY]: portsOption(networks.ports) }),
+    ...(commandHooks('pre_stop', task.serviceLabels).length > 0 && { [PRE_STOP_MARK]: 'true' }),
     ...(isPartial && { [NETWORK_COUNT_LABEL]: String(networks.count) }),
   }
 }

@@ -10,6 +10,7 @@ import { type EngineClient, isEngineError } from './engine-client.ts'
 import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
 import { lines } from './lines.ts'
 import { type InspectedContainer, isIncomplete, observed } from './observed.ts'
+import { listSteps } from './step-containers.ts'
 
 /** The fields that are read from GET /events. */
 interface EngineEvent {
@@ -214,6 +215,7 @@ export class ContainerTracker {
 
   async #list(label: readonly string[], watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
     const done = await this.#exits.lists(this.#engine, signal)
+    const steps = await listSteps(this.#engine, this.#nodeId, signal)
     const begun = ++this.#count
     const listed = await this.#engine.json<readonly { readonly Id: string }[]>({
       method: 'GET',
@@ -230,7 +232,10 @@ export class ContainerTracker {
     }
     await Promise.all(Array.from({ length: INSPECTS_AT_ONCE }, looker))
     done()
-    watcher.onList([...this.#known.values()].map(({ container }) => container))
+    watcher.onList(
+      [...this.#known.values()].map(({ container }) => container),
+      steps.map(({ taskId }) => taskId),
+    )
   }
 
   #handle(event: EngineEvent, watcher: ContainerWatcher, broken: (error: Error) => void): void {

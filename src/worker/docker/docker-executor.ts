@@ -1,10 +1,12 @@
 // Runs tasks as containers of a real Docker Engine (API 1.41 and later). One event stream reports all changes; nothing is polled.
 
 import type { LogOptions } from '../../api/dispatcher.ts'
+import { type HookPhase, replicaSteps, taskHookLabel } from '../../api/hooks/task-hooks.ts'
 import { type Network, type Task, taskName } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
+import { registryOfImage } from '../../api/validation/image-reference.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -28,11 +30,13 @@ import { type AttachedContainer, attachmentsInUse, idsByPartName, isStartOfTask 
 import {
   bindsEngineSocket,
   type ContainerBody,
+  type ContainerBodyOptions,
   containerBody,
   type SocketSource,
   TASK_ID_LABEL,
   usesVolumePlugin,
 } from './container-body.ts'
+import { ContainerHooks } from './container-hooks.ts'
 import { containerLogs } from './container-logs.ts'
 import { ContainerTracker } from './container-tracker.ts'
 import { type EngineInfo, type EnginePlugin, nodeDescription } from './describe-engine.ts'
@@ -42,6 +46,7 @@ import { apiRank, checkFeatures } from './engine-features.ts'
 import { engineSecurity } from './engine-security.ts'
 import { expandContainerSpec } from './expand-spec.ts'
 import { numbered } from './free-port.ts'
+import { hookPlan } from './hook-plan.ts'
 import { HostGateway } from './host-gateway.ts'
 import { ImagePuller } from './image-puller.ts'
 import { routeIngressReplies } from './ingress-replies.ts'
@@ -53,7 +58,8 @@ import { NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
 import type { RoleSockets } from './role-sockets.ts'
-import { TaskFiles } from './task-files.ts'
+import { HOSTNAME_LENGTH, listSteps, removeStep } from './step-containers.ts'
+import { secretVariables, TaskFiles } from './task-files.ts'
 import {
   type ContainerNetworks,
   containerNetworks,
@@ -96,14 +102,13 @@ const SEVERAL_NETWORKS_API = '1.44'
 /** Delay between the end of a task and the removal of unused networks. */
 const NETWORK_SWEEP_MS = 5_000
 const DEPARTURES_RETRY_MS = 1_000
-/** How many characters of a container's id the engine uses as the default host name. */
-const HOSTNAME_LENGTH = 12
 
 export class DockerExecutor implements Executor {
   readonly #options: DockerExecutorOptions
   readonly #engine: EngineClient
   readonly #puller: ImagePuller
   readonly #files: TaskFiles
+  readonly #hooks: ContainerHooks
   readonly #passwords = new PasswordSockets()
   readonly #gateway: HostGateway
   readonly #networkFiles: NetworkFiles
@@ -128,6 +133,7 @@ export class DockerExecutor implements Executor {
     this.#engine = new EngineClient(options.engine)
     this.#puller = new ImagePuller({ engine: this.#engine, clock: options.clock })
     this.#files = new TaskFiles(options.execRoot)
+    this.#hooks = new ContainerHooks(this.#engine, this.#files, options.clock)
     this.#gateway = new HostGateway(this.#engine)
     this.#networkFiles = new NetworkFiles(this.#files, this.#gateway)
     this.#limiter = new Limiter(options.concurrency ?? CONCURRENCY)
@@ -149,11 +155,11 @@ export class DockerExecutor implements Executor {
       if (this.#networks.release(taskId)) this.#sweepNetworksSoon()
     }
     const watching: ContainerWatcher = {
-      onList: (containers) => {
+      onList: (containers, withSteps) => {
         this.#networks.forget()
         this.#info = undefined
         this.#sweepNetworksSoon()
-        watcher.onList(containers)
+        watcher.onList(containers, withSteps)
       },
       onChange: (container) => {
         if (container.state === 'exited') released(container.taskId)
@@ -193,6 +199,7 @@ export class DockerExecutor implements Executor {
         this.#pull(spec.Image ?? '', order, signal),
       ])
       pullProblem = problem
+      await this.#pullSteps(order, signal)
       // `signal` no longer aborts the step from here on, because a created container must be recorded.
       return await this.#make(order, spec, held)
     } catch (error) {
@@ -232,8 +239,9 @@ export class DockerExecutor implements Executor {
     const several = apiRank(await this.#engine.apiVersion()) >= apiRank(SEVERAL_NETWORKS_API)
     const all = networks ? (several ? networks.endpoints : withSiblings(networks)) : []
     const atOnce = several ? all : all.slice(0, 1)
-    const body = containerBody(order, {
+    const options: ContainerBodyOptions = {
       spec,
+      secretVariables: secretVariables(order, spec),
       files: [...files, ...(networks ? await this.#networkFiles.write(task.id, spec, networks, security) : [])],
       needsLabels: security.needsLabels,
       defaultLogDriver: info.LoggingDriver,
@@ -245,7 +253,10 @@ export class DockerExecutor implements Executor {
         ports: networks.ports,
         nameServer: networks.nameServer,
       },
-    })
+    }
+    const body = containerBody(order, options)
+    if (taskHookLabel(task.serviceLabels))
+      await this.#hooks.keep(task.id, hookPlan(order, options, all.slice(atOnce.length)))
     const containerId = await this.#create(task, body)
     if (typeof containerId !== 'string') return containerId
     if (networks) {
@@ -368,6 +379,15 @@ export class DockerExecutor implements Executor {
 
   listens(container: ObservedContainer, ports: readonly number[], signal: AbortSignal): Promise<void> {
     return listens(container, ports, this.#options.clock, signal)
+  }
+
+  runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
+    return this.#hooks.run(container, phase, signal)
+  }
+
+  async removeSteps(taskId: string, signal: AbortSignal): Promise<void> {
+    for (const step of await listSteps(this.#engine, this.#options.nodeId, signal))
+      if (step.taskId === taskId) await removeStep(this.#engine, step.containerId)
   }
 
   async stop({ containerId }: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
@@ -512,6 +532,23 @@ export class DockerExecutor implements Executor {
       if (!(error instanceof CodedError) || error.code !== 'IMAGE_PULL_FAILED') throw error
       this.#options.log.warn({ taskId: order.task.id, image, err: error.message }, 'pulling image failed')
       return error.message
+    }
+  }
+
+  /** A missing image rejects the task here, before an update stops the task's predecessor. */
+  async #pullSteps(order: TaskOrder, signal: AbortSignal): Promise<void> {
+    const registry = registryOfImage(order.task.spec.ContainerSpec?.Image ?? '')
+    for (const { image, number } of replicaSteps(order.task.serviceLabels)) {
+      if (image === undefined) continue
+      // No other registry may get the service's login.
+      const registryAuth = registryOfImage(image) === registry ? order.registryAuth : ''
+      const problem = await this.#pull(image, { ...order, registryAuth }, signal)
+      await this.#engine.json({ method: 'GET', path: `/images/${image}/json`, signal }).catch((error: unknown) => {
+        if (!isEngineError(error, 404)) throw error
+        throw taskFailed(
+          `pre_start step ${number}: ${problem ? `${problem} (${errorMessage(error)})` : errorMessage(error)}`,
+        )
+      })
     }
   }
 

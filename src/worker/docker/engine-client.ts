@@ -1,7 +1,9 @@
 // A client for one Docker Engine, based on dockerode: negotiates the API version and turns errors into codes. dockerode is imported with
 // the first request, because loading it takes 0.2 s.
 
+import { once } from 'node:events'
 import { Agent } from 'node:http'
+import { connect, type Socket } from 'node:net'
 import type { Readable } from 'node:stream'
 import { inspect } from 'node:util'
 import type Docker from 'dockerode'
@@ -73,6 +75,20 @@ export class EngineClient {
   /** Returns the response body as a stream; destroy the stream to end the request. Throws the same errors as `json`. */
   async stream(request: EngineRequest): Promise<Readable> {
     return (await this.#send(request, true)) as Readable
+  }
+
+  /** A new connection, from which nothing is read. @throws {CodedError} ENGINE_UNAVAILABLE */
+  async socket(): Promise<Socket> {
+    const to = addressOptions(this.#address)
+    const socket =
+      'host' in to ? connect(Number(to.port), to.host.replace(/^http:\/\/\[?|\]$/g, '')) : connect(to.socketPath)
+    socket.pause().on('error', () => {}) // a later error shows as the end of the connection
+    try {
+      await once(socket, 'connect')
+      return socket
+    } catch (error) {
+      throw toCoded(error, undefined)
+    }
   }
 
   async #send(request: EngineRequest, isStream: boolean): Promise<unknown> {

@@ -9,3 +9,21 @@ export function asMultiplexed(bytes: Uint8Array): Uint8Array {
   frame.set(bytes, 8)
   return frame
 }
+
+/** The contents of the frames, of all streams. A large frame comes in pieces. */
+export async function* payloadsOf(frames: AsyncIterable<Uint8Array>): AsyncIterable<Buffer> {
+  let rest: Buffer = Buffer.alloc(0)
+  let leftBytes = 0
+  for await (const chunk of frames) {
+    rest = Buffer.concat([rest, chunk])
+    while (rest.length >= (leftBytes === 0 ? 8 : 1)) {
+      const piece = rest.subarray(0, leftBytes === 0 ? 8 : leftBytes)
+      rest = rest.subarray(piece.length)
+      if (leftBytes === 0) leftBytes = piece.readUInt32BE(4)
+      else {
+        leftBytes -= piece.length
+        yield piece
+      }
+    }
+  }
+}

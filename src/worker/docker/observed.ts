@@ -3,7 +3,7 @@
 import type { PortConfig } from '../../api/spec.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'
 import type { ObservedContainer } from '../executor.ts'
-import { NETWORK_COUNT_LABEL, TASK_ID_LABEL } from './container-body.ts'
+import { NETWORK_COUNT_LABEL, PRE_STOP_MARK, TASK_ID_LABEL } from './container-body.ts'
 import type { RoutedNetworks } from './ingress-replies.ts'
 
 const DEFAULT_HEALTH_RETRIES = 3
@@ -47,6 +47,7 @@ export function observed(container: InspectedContainer): ObservedContainer {
     error: state.Error,
     health: healthOf(container),
     ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
+    ...(container.Config.Labels?.[PRE_STOP_MARK] === 'true' && { hasPreStop: true }),
     ports: [
       ...bindingsOf(container.NetworkSettings.Ports ?? {}),
       ...portsOf(container.Config.Labels?.[ENDPOINT_PORTS_KEY]).map(

@@ -2,10 +2,11 @@
 // that secrets never reach a disk. The directory is removed with the task.
 
 import { execFile } from 'node:child_process'
-import { chmod, chown, mkdir, readdir, rm, statfs, writeFile } from 'node:fs/promises'
+import { chmod, chown, mkdir, readdir, readFile, rename, rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { ContainerSpec, Driver, FileTarget } from '../../api/spec.ts'
+import { variableOf, variableValue, variableValueProblem } from '../../api/secret-variables.ts'
+import type { ContainerSpec, Driver, FileTarget, SecretReference } from '../../api/spec.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { type TaskOrder, taskFailed } from '../executor.ts'
@@ -65,6 +66,21 @@ export class TaskFiles {
     return path
   }
 
+  /** Stores a value for the next swarmd. A crash leaves the old value or the new one. */
+  async store(taskId: string, name: string, value: object): Promise<void> {
+    await rename(await this.put(taskId, `${name}.new`, JSON.stringify(value)), this.pathOf(taskId, name))
+  }
+
+  /** What `store` has stored; undefined if there is nothing. */
+  async load<T>(taskId: string, name: string): Promise<T | undefined> {
+    try {
+      return JSON.parse(await readFile(this.pathOf(taskId, name), 'utf8')) as T
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+      throw error
+    }
+  }
+
   pathOf(taskId: string, name: string): string {
     return join(this.#root, taskId, name)
   }
@@ -101,6 +117,23 @@ export class TaskFiles {
   }
 }
 
+/**
+ * The values of the secrets that are variables, by the variable's name.
+ * @throws {CodedError} TASK_FAILED if a secret is missing or cannot be a variable
+ */
+export function secretVariables(order: TaskOrder, expanded: ContainerSpec): ReadonlyMap<string, string> {
+  const values = new Map<string, string>()
+  for (const reference of expanded.Secrets ?? []) {
+    const variable = variableOf(reference)
+    if (variable === undefined) continue
+    const content = secretContent(order, expanded, reference)
+    const problem = variableValueProblem(reference.SecretName ?? '', variable, content)
+    if (problem !== undefined) throw taskFailed(problem)
+    values.set(variable, variableValue(content))
+  }
+  return values
+}
+
 interface TaskFile {
   readonly target: string
   readonly content: Uint8Array
@@ -111,12 +144,11 @@ interface TaskFile {
 
 function filesOf(order: TaskOrder, spec: ContainerSpec): readonly TaskFile[] {
   const files: TaskFile[] = []
-  for (const { File: file, SecretID: id = '', SecretName: name = '' } of spec.Secrets ?? []) {
+  for (const reference of spec.Secrets ?? []) {
+    const { File: file } = reference
     if (!file) throw taskFailed(`secret target type is not a file target`)
-    const secret = order.secrets.get(id)
-    if (!secret) throw taskFailed(`secret ${name} is not available to this task`)
-    if (secret.spec.Driver) throw taskFailed(`secret ${name} comes from a driver: not supported on this node`)
-    const content = payload(order, spec, secret.spec, `secret ${name}`)
+    if (variableOf(reference) !== undefined) continue
+    const content = secretContent(order, spec, reference)
     files.push({ ...ownership(file), content, target: targetOf(file, '/run/secrets') })
   }
   for (const { File: file, Runtime: runtime, ConfigID: id = '', ConfigName: name = '' } of spec.Configs ?? []) {
@@ -128,6 +160,17 @@ function filesOf(order: TaskOrder, spec: ContainerSpec): readonly TaskFile[] {
     files.push({ ...ownership(file), content, target: targetOf(file, '/') })
   }
   return files
+}
+
+function secretContent(
+  order: TaskOrder,
+  spec: ContainerSpec,
+  { SecretID = '', SecretName = '' }: SecretReference,
+): Uint8Array {
+  const secret = order.secrets.get(SecretID)
+  if (!secret) throw taskFailed(`secret ${SecretName} is not available to this task`)
+  if (secret.spec.Driver) throw taskFailed(`secret ${SecretName} comes from a driver: not supported on this node`)
+  return payload(order, spec, secret.spec, `secret ${SecretName}`)
 }
 
 function payload(

@@ -6,7 +6,7 @@ import { realClock } from '../../lib/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
-import { TASK_ID_LABEL } from '../docker/container-body.ts'
+import { NODE_ID_LABEL, TASK_ID_LABEL } from '../docker/container-body.ts'
 import { type EngineClient, isEngineError } from '../docker/engine-client.ts'
 import { textIn } from './directories.ts'
 import { freezerOf } from './freezer.ts'
@@ -70,7 +70,7 @@ export class VolumeContainers {
    */
   async runHook(name: string, command: string, signal: AbortSignal): Promise<void> {
     const tasks = (await this.#writers([name])).filter(
-      ({ State, Labels }) => State === 'running' && Labels?.[TASK_ID_LABEL],
+      ({ State, Labels }) => State === 'running' && Labels?.[TASK_ID_LABEL] && Labels[NODE_ID_LABEL] !== '', // not a pre_start step
     )
     const [container] = tasks.sort((a, b) => a.Created - b.Created)
     if (container) await this.#whileRunning(container.Id, () => this.#exec(container, command, signal), signal)

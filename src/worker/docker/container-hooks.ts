@@ -1,0 +1,84 @@
+// Runs a task's hooks, each one once. Their plan and their progress are among the task's files, which outlive swarmd and, like the
+// task's container, end with the machine's power.
+
+import type { CommandHook, HookPhase } from '../../api/hooks/task-hooks.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { type ObservedContainer, stepAborted, taskFailed } from '../executor.ts'
+import { type HookEnd, hookError } from '../hook-error.ts'
+import type { EngineClient } from './engine-client.ts'
+import { type HookRun, runExec } from './hook-exec.ts'
+import { HookOutput } from './hook-output.ts'
+import type { HookPlan, PlannedStep } from './hook-plan.ts'
+import { readStepOutput, removeStep, runStep } from './step-containers.ts'
+import type { TaskFiles } from './task-files.ts'
+
+interface Progress {
+  readonly execId?: string
+  /** Set when the hook has ended; empty after a success. */
+  readonly error?: string
+}
+
+const PLAN_FILE = 'hooks'
+
+export class ContainerHooks {
+  readonly #engine: EngineClient
+  readonly #files: TaskFiles
+  readonly #clock: Clock
+
+  constructor(engine: EngineClient, files: TaskFiles, clock: Clock) {
+    this.#engine = engine
+    this.#files = files
+    this.#clock = clock
+  }
+
+  /** Call this before the task's container is created. */
+  keep(taskId: string, plan: HookPlan): Promise<void> {
+    return this.#files.store(taskId, PLAN_FILE, plan)
+  }
+
+  /** See `Executor.runHooks`. */
+  async run({ taskId, containerId }: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
+    const plan = await this.#files.load<HookPlan>(taskId, PLAN_FILE)
+    if (!plan) throw taskFailed(`${phase} could not run: the node has lost the task's files`)
+    for (const hook of plan[phase]) {
+      const file = `${phase}-${hook.number}`
+      const keep = (progress: Progress): Promise<void> => this.#files.store(taskId, file, progress)
+      let { execId, error } = (await this.#files.load<Progress>(taskId, file)) ?? {}
+      if (error === undefined) {
+        const output = new HookOutput(plan.hidden)
+        const run = { engine: this.#engine, clock: this.#clock, containerId, output, signal }
+        const end = await this.#within(run, hook, (limited) =>
+          'body' in hook
+            ? runStep(limited, hook)
+            : runExec(limited, hook, { execId, keep: (id) => keep({ execId: id }) }),
+        )
+        if ('body' in hook && end !== 0) await readStepOutput(run, hook)
+        error = hookError(phase, hook, end, output.text)
+        await keep({ error })
+      }
+      if (error !== '') throw taskFailed(error)
+      if ('body' in hook) await removeStep(this.#engine, hook.name)
+    }
+  }
+
+  async #within(
+    run: HookRun,
+    { timeoutMs }: CommandHook | PlannedStep,
+    work: (limited: HookRun) => Promise<number>,
+  ): Promise<HookEnd> {
+    if (run.signal.aborted) throw stepAborted()
+    const late = new AbortController()
+    const timer = this.#clock.setTimer(timeoutMs, () => late.abort())
+    try {
+      return await work({ ...run, signal: AbortSignal.any([run.signal, late.signal]) })
+    } catch (error) {
+      const code = errorCode(error)
+      if (code === 'STEP_ABORTED' && !run.signal.aborted) return 'late'
+      if (code === 'ENGINE_ERROR' || code === 'TASK_FAILED') return { cause: errorMessage(error) }
+      throw error
+    } finally {
+      timer.cancel()
+    }
+  }
+}

@@ -1,0 +1,97 @@
+// Runs the command of a `post_start` or `pre_stop` hook in the task's container. The command outlives swarmd, and the engine keeps its
+// exit code for some minutes, so the next swarmd continues with the id of the exec.
+
+import type { CommandHook } from '../../api/hooks/task-hooks.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { errorCode } from '../../lib/errors.ts'
+import { stepAborted, taskFailed } from '../executor.ts'
+import { type EngineClient, isEngineError } from './engine-client.ts'
+import { execOutput } from './exec-output.ts'
+import type { HookOutput } from './hook-output.ts'
+import type { InspectedContainer } from './observed.ts'
+
+export interface HookRun {
+  readonly engine: EngineClient
+  readonly clock: Clock
+  /** of the task's container */
+  readonly containerId: string
+  readonly output: HookOutput
+  readonly signal: AbortSignal
+}
+
+interface ExecState {
+  readonly Running: boolean
+  /** null until the command has ended */
+  readonly ExitCode: number | null
+}
+
+const LOOK_MS = 200
+
+/**
+ * @param known.execId of an earlier attempt; undefined if there was none
+ * @param known.keep stores the id of a new exec, before its command starts
+ * @returns the exit code
+ * @throws {CodedError} TASK_FAILED if the container has ended; the errors of EngineClient
+ */
+export async function runExec(
+  run: HookRun,
+  hook: CommandHook,
+  known: { readonly execId: string | undefined; readonly keep: (execId: string) => Promise<void> },
+): Promise<number> {
+  const { clock, signal } = run
+  let { execId } = known
+  while (!signal.aborted) {
+    try {
+      let state = execId === undefined ? undefined : await stateOf(run, execId)
+      if (execId === undefined || !state) {
+        execId = await create(run, hook)
+        await known.keep(execId)
+      }
+      if (!state || (!state.Running && state.ExitCode === null)) {
+        await run.output.read(execOutput(run.engine, execId, signal))
+        state = await stateOf(run, execId)
+      }
+      if (state && !state.Running && state.ExitCode !== null) return state.ExitCode
+    } catch (error) {
+      if (errorCode(error) !== 'ENGINE_ERROR') throw error
+      if (!(await isAlive(run))) throw taskFailed('the container has ended')
+      // The copy of a volume pauses the container for a moment.
+      if (!isEngineError(error, 409)) throw error
+    }
+    await sleep(clock, LOOK_MS, signal)
+  }
+  throw stepAborted()
+}
+
+async function create({ engine, containerId, signal }: HookRun, hook: CommandHook): Promise<string> {
+  const body = {
+    Cmd: hook.command,
+    User: hook.user,
+    Privileged: hook.isPrivileged,
+    WorkingDir: hook.workingDir,
+    Env: hook.environment,
+    AttachStdout: true,
+    AttachStderr: true,
+  }
+  const path = `/containers/${containerId}/exec`
+  return (await engine.json<{ Id: string }>({ method: 'POST', path, body, signal })).Id
+}
+
+/** undefined if the engine has forgotten the exec */
+async function stateOf({ engine, signal }: HookRun, execId: string): Promise<ExecState | undefined> {
+  try {
+    return await engine.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json`, signal })
+  } catch (error) {
+    if (isEngineError(error, 404)) return undefined
+    throw error
+  }
+}
+
+async function isAlive({ engine, containerId, signal }: HookRun): Promise<boolean> {
+  const { State } = await engine.json<InspectedContainer>({
+    method: 'GET',
+    path: `/containers/${containerId}/json`,
+    signal,
+  })
+  return State.Status === 'running' || State.Status === 'paused'
+}

@@ -1,0 +1,97 @@
+// All that is needed to run a task's hooks. It is made with the task's container, because secrets may be gone later: managers take those of
+// drivers back, and a restarted swarmd has none.
+
+import { stepContainer } from '../../api/hooks/step-container.ts'
+import { type CommandHook, commandHooks, replicaSteps } from '../../api/hooks/task-hooks.ts'
+import { taskName } from '../../api/objects.ts'
+import { ENDPOINT_PORTS_KEY } from '../../overlay/records/driver-options.ts'
+import type { TaskOrder } from '../executor.ts'
+import { type ContainerBody, type ContainerBodyOptions, containerBody, NODE_ID_LABEL } from './container-body.ts'
+import { expandContainerSpec } from './expand-spec.ts'
+import { secretVariables } from './task-files.ts'
+import type { ContainerNetworks } from './task-networks.ts'
+
+/** The container of a step names its node in this label and not in NODE_ID_LABEL, so that it is not taken for the task's container. */
+export const STEP_NODE_LABEL = 'io.swarmctl.pre-start-node'
+
+export interface PlannedStep {
+  readonly number: number
+  readonly timeoutMs: number
+  readonly name: string
+  readonly body: ContainerBody
+  /** the networks that an older engine takes only after it has created the container */
+  readonly laterEndpoints: ContainerNetworks['endpoints']
+}
+
+export interface HookPlan {
+  readonly pre_start: readonly PlannedStep[]
+  readonly post_start: readonly CommandHook[]
+  readonly pre_stop: readonly CommandHook[]
+  /** values of secrets, which the output of a hook must not reveal */
+  readonly hidden: readonly string[]
+}
+
+/**
+ * @param options those of the task's own container
+ * @throws {CodedError} TASK_FAILED if the container of a step is invalid
+ */
+export function hookPlan(
+  order: TaskOrder,
+  options: ContainerBodyOptions,
+  laterEndpoints: ContainerNetworks['endpoints'],
+): HookPlan {
+  const { task } = order
+  const { networks } = options
+  // The ports of the node are for the task's own container.
+  const withoutPorts = { ...order, task: { ...task, endpoint: undefined } }
+  const steps = replicaSteps(task.serviceLabels).map((step): PlannedStep => {
+    const stepSpec = expandContainerSpec(order, stepContainer(task.spec.ContainerSpec ?? {}, step))
+    // A proxy that reads the labels of containers must not send requests to a step.
+    const spec = { ...stepSpec, Labels: {}, TTY: false, OpenStdin: false }
+    const body = containerBody(withoutPorts, {
+      ...options,
+      spec,
+      secretVariables: secretVariables(order, spec),
+      networks: networks && {
+        ...networks,
+        endpoints: Object.fromEntries(unpublished(Object.entries(networks.endpoints))),
+        ports: [],
+      },
+    })
+    return {
+      number: step.number,
+      timeoutMs: step.timeoutMs,
+      name: `${taskName(task)}.pre-start-${step.number}`,
+      body: {
+        ...body,
+        Labels: { ...(body.Labels as object), [NODE_ID_LABEL]: '', [STEP_NODE_LABEL]: task.nodeId },
+        HostConfig: {
+          ...sharingVolumes(body.HostConfig as ContainerBody, taskName(task)),
+          ...(step.isPrivileged && { Privileged: true }),
+        },
+      },
+      laterEndpoints: unpublished(laterEndpoints),
+    }
+  })
+  return {
+    pre_start: steps,
+    post_start: commandHooks('post_start', task.serviceLabels),
+    pre_stop: commandHooks('pre_stop', task.serviceLabels),
+    hidden: [...order.secrets.values()]
+      .map(({ spec }) => Buffer.from(spec.Data ?? '', 'base64').toString())
+      .concat([...(options.secretVariables?.values() ?? [])]),
+  }
+}
+
+/** A step must get the anonymous volumes of the task's container, not new ones. */
+function sharingVolumes(host: ContainerBody, container: string): ContainerBody {
+  const mounts = (host.Mounts ?? []) as readonly { readonly Type: string; readonly Source?: string }[]
+  return { ...host, Mounts: mounts.filter(({ Type, Source }) => Type !== 'volume' || Source), VolumesFrom: [container] }
+}
+
+function unpublished(endpoints: ContainerNetworks['endpoints']): ContainerNetworks['endpoints'] {
+  return endpoints.map(([name, settings]) => {
+    const { [ENDPOINT_PORTS_KEY]: _ports, ...DriverOpts } = settings.DriverOpts ?? {}
+    return [name, { ...settings, DriverOpts }]
+  })
+}
