@@ -48,6 +48,8 @@ export const LEVELS = {
   hooks: 10,
   /** An older worker would make a file of such a secret. */
   secretVariables: 10,
+  /** An older leader would let a deployer run the built images of other stacks, and brings none to a node. */
+  builtImages: 10,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -38,6 +38,12 @@ export const LIMITS = {
   loginCharacters: 16 * KIB,
   /** Of each kind, for one stack: networks, hosts, ports and folders. */
   stackExceptions: 200,
+  /** One platform of an image of `--build`, unpacked. */
+  builtImageBytes: 20 * 1024 * MIB,
+  /** Engines take no more. */
+  imageLayers: 127,
+  /** A tag has room for this many fingerprints. */
+  buildPlatforms: 4,
   textFileBytes: 4 * MIB,
   planFileBytes: 256 * MIB,
   fileValues: 200_000,

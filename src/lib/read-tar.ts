@@ -1,7 +1,8 @@
-// Reads a tar archive that is in memory.
+// Reads a tar archive, from memory or from a stream.
 
-import { pipeline } from 'node:stream/promises'
-import { extract } from 'tar-stream'
+import { PassThrough, type Readable } from 'node:stream'
+import { finished, pipeline } from 'node:stream/promises'
+import { extract, type Headers } from 'tar-stream'
 
 export interface TarEntry {
   readonly name: string
@@ -26,6 +27,35 @@ export async function readTar(archive: Uint8Array): Promise<readonly TarEntry[]>
   })
   await pipeline(pieces(archive), entries)
   return found
+}
+
+export interface StreamedEntry {
+  readonly header: Headers
+  /** Read all of it, or nothing, before the next entry. */
+  readonly body: AsyncIterable<Buffer>
+}
+
+/** @throws {Error} if the archive is damaged, or the error of `archive`; a `body` that is being read throws it too */
+export async function* tarEntries(archive: AsyncIterable<Uint8Array>): AsyncIterable<StreamedEntry> {
+  const [entries, found] = [extract(), new PassThrough({ objectMode: true })]
+  let body: PassThrough | undefined
+  entries.on('entry', (...entry) => found.write(entry))
+  pipeline(archive, entries).then(
+    () => found.end(),
+    (error: unknown) => {
+      for (const stream of [found, body]) stream?.on('error', () => {}).destroy(error as Error)
+    },
+  )
+  try {
+    for await (const [header, source, next] of found as AsyncIterable<[Headers, Readable, () => void]>) {
+      body = source.pipe(new PassThrough())
+      yield { header, body }
+      await finished(body.resume())
+      next()
+    }
+  } finally {
+    entries.destroy()
+  }
 }
 
 function* pieces(bytes: Uint8Array): Iterable<Uint8Array> {

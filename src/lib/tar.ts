@@ -1,4 +1,4 @@
-// Creates a tar archive of small files in memory (POSIX ustar).
+// Creates a tar archive (POSIX ustar), in memory or as a stream.
 
 export interface TarFile {
   /** at most 100 ASCII characters */
@@ -21,10 +21,23 @@ export function* tarParts(files: readonly TarFile[], wallMs: number): Iterable<U
     const sizeBytes = parts.reduce((sum, { byteLength }) => sum + byteLength, 0)
     yield header(name, sizeBytes, wallMs)
     yield* parts
-    yield Buffer.alloc((BLOCK - (sizeBytes % BLOCK)) % BLOCK)
+    yield padding(sizeBytes)
   }
   yield Buffer.alloc(2 * BLOCK)
 }
+
+/** One file of an archive that `tarParts` ends. `data` must have exactly `sizeBytes`. */
+export async function* streamedFile(
+  name: string,
+  sizeBytes: number,
+  data: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncIterable<Uint8Array> {
+  yield header(name, sizeBytes, 0)
+  yield* data
+  yield padding(sizeBytes)
+}
+
+const padding = (sizeBytes: number): Buffer => Buffer.alloc((BLOCK - (sizeBytes % BLOCK)) % BLOCK)
 
 function header(name: string, sizeBytes: number, wallMs: number): Buffer {
   const block = Buffer.alloc(BLOCK)
@@ -35,7 +48,12 @@ function header(name: string, sizeBytes: number, wallMs: number): Buffer {
   octal(0o600, 100, 8)
   octal(0, 108, 8)
   octal(0, 116, 8)
-  octal(sizeBytes, 124, 12)
+  if (sizeBytes < 8 ** 11) octal(sizeBytes, 124, 12)
+  else {
+    // GNU's binary form, for 8 GiB and more
+    block[124] = 0x80
+    block.writeBigUInt64BE(BigInt(sizeBytes), 128)
+  }
   octal(Math.floor(wallMs / 1000), 136, 12)
   block.write(' '.repeat(8), 148, 'ascii') // the checksum is computed with spaces in its own field
   block.write('0', 156, 'ascii')

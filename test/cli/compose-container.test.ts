@@ -281,7 +281,7 @@ t.test('a pull_policy that works in a cluster becomes a label', async (t) => {
   }
   t.match(
     refusal('pull_policy: build'),
-    /^a\.yml:4:5: service web: pull_policy: "build" can't be: a cluster builds no images/,
+    /^a\.yml:4:5: service web: pull_policy: "build" can't be: only `--build` builds/,
   )
   t.match(refusal('pull_policy: every_12h'), /nodes pull when a task starts, and not by the clock/)
   t.match(refusal('pull_policy: sometimes'), /it is not known; it must be always, missing, if_not_present or never$/)

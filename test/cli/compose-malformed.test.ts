@@ -279,11 +279,7 @@ const FILES: readonly Case[] = [
 ]
 
 const STACK: readonly Case[] = [
-  [
-    'services: {web: {build: .}}\n',
-    '1:18',
-    'service web has a build and no image: a cluster builds no images: build where the sources are (docker build -t NAME CONTEXT), push',
-  ],
+  ['services: {web: {build: .}}\n', '1:18', 'service web has a build and no image: deploy with --build'],
   [
     web('depends_on: {db: {condition: service_up}}').concat('  db: {image: x}\n'),
     '4:34',

@@ -61,6 +61,14 @@ const LOGS = '?stdout=1'
 /** the version of the objects in `addSpares` */
 const VERSION = '?version=VERSION'
 
+const OF_ANOTHER_STACKS_IMAGE: Open = {
+  to: DEPLOYERS,
+  id: 'STACK',
+  query: `?name=swarmctl.invalid/other/web:${'0'.repeat(25)}`,
+  namesStack: true,
+  status: 400,
+}
+
 const OPEN: Readonly<Record<string, Open>> = {
   'GET /_ping': { to: EVERYBODY },
   'HEAD /_ping': { to: EVERYBODY },
@@ -126,6 +134,10 @@ const OPEN: Readonly<Record<string, Open>> = {
   },
   'DELETE /swarmd/stacks/{id}/releases': { to: DEPLOYERS, id: 'STACK', absent: 204 },
   'POST /swarmd/stacks/{id}/rollback': { to: OPERATORS, id: 'STACK', body: () => ({ Number: 1 }) },
+  'GET /swarmd/stacks/{id}/images/platforms': { to: DEPLOYERS, id: 'STACK', namesStack: true },
+  'POST /swarmd/stacks/{id}/images/offer': OF_ANOTHER_STACKS_IMAGE,
+  'POST /swarmd/stacks/{id}/images/load': OF_ANOTHER_STACKS_IMAGE,
+  'POST /swarmd/stacks/{id}/images/push': OF_ANOTHER_STACKS_IMAGE,
   'POST /swarmd/plan': { to: DEPLOYERS, body: wanted, namesStack: true },
   'GET /swarmd/rebalance': { to: EVERYBODY, query: '?service=STACK_web' },
   'POST /swarmd/rebalance': {

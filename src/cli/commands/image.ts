@@ -1,20 +1,12 @@
 // `swarmctl image push` copies an image from the manager's machine to the nodes that lack it. No registry is needed.
 
 import { createInterface } from 'node:readline'
+import type { PushLine } from '../../api/images/json.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { type Flags, listType, quietFlag } from '../line/flags.ts'
 import { rivalWarnings } from './image-rivals.ts'
-
-interface PushLine {
-  readonly Node: string
-  readonly State: 'present' | 'sending' | 'loaded' | 'failed'
-  readonly Layers?: number
-  readonly Total?: number
-  readonly Bytes?: number
-  readonly Message?: string
-}
 
 async function push(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   const client = await context.client()
@@ -27,7 +19,7 @@ async function push(context: Context, flags: Flags, operands: readonly string[])
       const line = JSON.parse(text) as PushLine
       if (line.State !== 'sending') nodes++
       if (line.State === 'failed') failed.push(`${name} on ${line.Node}: ${line.Message ?? ''}`)
-      else if (!flags.on('quiet')) context.stdout.write(`${name}: ${line.Node}: ${told(line)}\n`)
+      else if (!flags.on('quiet')) context.stdout.write(`${name}: ${line.Node}: ${pushText(line)}\n`)
     }
     if (nodes === 0 && !flags.on('quiet')) context.stdout.write(`${name}: there is no other node\n`)
     for (const warning of await rivalWarnings(context, client, name)) context.stderr.write(`WARNING: ${warning}\n`)
@@ -35,7 +27,7 @@ async function push(context: Context, flags: Flags, operands: readonly string[])
   if (failed.length > 0) throw new CliError(failed.join('\n'))
 }
 
-function told({ State, Layers = 0, Total = 0, Bytes = 0 }: PushLine): string {
+export function pushText({ State, Layers = 0, Total = 0, Bytes = 0 }: PushLine): string {
   if (State === 'present') return 'already there'
   const layers = `${Layers} of ${Total} ${Total === 1 ? 'layer' : 'layers'}`
   return State === 'sending' ? `sending ${layers}` : `loaded (${layers}, ${bytesSize(Bytes)})`

@@ -31,6 +31,10 @@ type Change = (node: Node, options: CanonicalOptions) => Node
 /** The conversion of each value, by its dotted path in the file. `*` stands for any name. */
 const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.annotations': pairsToMap,
+  'services.*.build': build,
+  'services.*.build.args': pairsToMap,
+  'services.*.build.extra_hosts': hostsToList,
+  'services.*.build.labels': pairsToMap,
   'services.*.configs': (node) => eachItem(node, fileReference),
   'services.*.deploy.labels': pairsToMap,
   'services.*.depends_on': (node) =>
@@ -211,6 +215,13 @@ function device(item: Node): Node {
 /** Makes a path absolute. As in docker, a relative path loses a slash at its end, and an absolute path keeps it. */
 export function absolute(directory: string, path: string): string {
   return isAbsolute(path) ? path : join(directory, path).replace(/(?<=.)\/+$/, '')
+}
+
+/** `stack config` prints the context as it is written. `contextFrom` keeps its folder when a later file adds other keys. */
+function build(node: Node, { directory }: CanonicalOptions): Node {
+  const map = node.kind === 'map' ? node : mapNode(node.at, { context: textOf(node) })
+  const folders = mapNode(node.at, { from: directory, contextFrom: map.entries.has('context') ? directory : undefined })
+  return { ...map, entries: new Map([...map.entries, ...folders.entries]) }
 }
 
 function pathNode(node: Node, directory: string): Node {

@@ -102,7 +102,7 @@ function pullPolicyLabel({ pull_policy: policy = '', keyAt, at }: ServiceModel):
   if (value !== undefined) return { [SERVICE.pullPolicy.label]: value }
   const why =
     policy === 'build'
-      ? 'a cluster builds no images: build it, and push it to a registry or bring it to the nodes with `image push`'
+      ? 'only `--build` builds, and only a service that has `build`'
       : /^(?:daily|weekly|every_.*|refresh)$/.test(policy)
         ? 'nodes pull when a task starts, and not by the clock'
         : 'it is not known'

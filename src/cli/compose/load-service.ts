@@ -23,11 +23,11 @@ import {
   textOf,
   texts,
 } from './fields.ts'
+import { loadBuild } from './load-build.ts'
 import { deploy, deviceRequests } from './load-deploy.ts'
 import type { LoadOptions } from './load-objects.ts'
 import type {
   BlkioModel,
-  BuildModel,
   DependencyModel,
   Dictionary,
   EnvFileModel,
@@ -50,7 +50,7 @@ export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
   return compact<ServiceModel>({
     annotations: dictionary(map, 'annotations'),
     blkio_config: blkio(mapIn(map, 'blkio_config')),
-    build: build(map),
+    build: loadBuild(map, options.lookup),
     cap_add: texts(map, 'cap_add'),
     cap_drop: texts(map, 'cap_drop'),
     cgroup: text(map, 'cgroup'),
@@ -145,25 +145,6 @@ function commandOf(map: MapNode, { warn }: LoadOptions): Texts | undefined {
     warn(`${place(given(map, 'command')!.at)}: ignoring command: ${reason}`)
   }
   return words
-}
-
-function build(service: MapNode): BuildModel | undefined {
-  const node = given(service, 'build')
-  if (node?.kind === 'scalar') return { context: textOf(node) }
-  const map = mapIn(service, 'build')
-  return (
-    map &&
-    compact<BuildModel>({
-      context: text(map, 'context'),
-      dockerfile: text(map, 'dockerfile'),
-      args: environment(map, 'args'),
-      labels: dictionary(map, 'labels'),
-      cache_from: texts(map, 'cache_from'),
-      extra_hosts: texts(map, 'extra_hosts'),
-      network: text(map, 'network'),
-      target: text(map, 'target'),
-    })
-  )
 }
 
 function envFiles(map: MapNode): readonly EnvFileModel[] | undefined {

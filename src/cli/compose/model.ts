@@ -260,8 +260,27 @@ export interface ServiceModel {
 
 export interface BuildModel {
   readonly context?: string
+  /** The folder from which relative paths lead. */
+  readonly directory: string
   readonly dockerfile?: string
+  readonly dockerfile_inline?: string
   readonly args?: Environment
+  /** `args`, with the values that come from variables. */
+  readonly argValues: Dictionary
+  readonly additional_contexts?: Dictionary
+  readonly cache_to?: Texts
+  readonly entitlements?: Texts
+  readonly no_cache?: boolean
+  readonly no_cache_filter?: Texts
+  readonly platforms?: Texts
+  readonly privileged?: boolean
+  readonly pull?: boolean
+  readonly secrets?: readonly { readonly source: string; readonly id: string }[]
+  readonly shm_size?: string
+  readonly ssh?: Dictionary
+  /** As in `nofile=1024:2048`. */
+  readonly ulimits?: Texts
+  readonly at: Position
   readonly labels?: Dictionary
   readonly cache_from?: Texts
   readonly extra_hosts?: Texts

@@ -233,10 +233,10 @@ const envFile: Shape = choice(
   ),
 )
 
-export const BUILD_REASON =
-  'a cluster builds no images: build where the sources are (docker build -t NAME CONTEXT), push the image to a registry that every node reaches (docker push NAME), and name it with `image`'
+export const BUILD_REASON = 'deploy with --build, or name an image that every node can pull with `image`'
 
-/** `build` is ignored as a whole, but its keys are checked. */
+const NO_ATTESTATION = 'nodes get the image without attestations'
+
 const build = choice(
   text,
   map(
@@ -257,13 +257,13 @@ const build = choice(
       no_cache: bool,
       no_cache_filter: choice(text, list(text)),
       additional_contexts: pairs,
-      provenance: scalar('string', 'boolean'),
-      sbom: scalar('string', 'boolean'),
+      provenance: unheeded(scalar('string', 'boolean'), NO_ATTESTATION),
+      sbom: unheeded(scalar('string', 'boolean'), NO_ATTESTATION),
       pull: bool,
-      isolation: text,
+      isolation: unheeded(text, 'it is for Windows'),
       privileged: bool,
       secrets: fileReference,
-      tags: list(text),
+      tags: unheeded(list(text), 'the image is named by its content'),
       ulimits,
       platforms: list(text),
     },
@@ -279,7 +279,10 @@ export const serviceShape: MapShape = map(
     annotations: applied(pairs, LABEL),
     attach: unheeded(bool, 'it is about the terminal of docker compose up'),
     blkio_config: applied(blkio, LABEL),
-    build: unsupported(build, `left out where the service has an image too; else refused: ${BUILD_REASON}`),
+    build: unsupported(
+      build,
+      'without `--build`, and refused if the service has no image; with it, [the image is built](releases.md#build)',
+    ),
     cap_add: uniqueTexts,
     cap_drop: uniqueTexts,
     cgroup: applied(

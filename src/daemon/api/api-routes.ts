@@ -3,6 +3,7 @@
 import { accessRoutes } from './cluster/access-routes.ts'
 import { auditRoutes } from './cluster/audit-routes.ts'
 import { backupRoutes } from './cluster/backup-routes.ts'
+import { builtImageRoutes } from './cluster/built-image-routes.ts'
 import { exceptionRoutes } from './cluster/exception-routes.ts'
 import { httpRoutes } from './cluster/http-routes.ts'
 import { imagePushRoutes } from './cluster/image-push.ts'
@@ -47,6 +48,7 @@ export function apiRoutes(
     ...networkRoutes(server),
     ...networkCheckRoutes(server),
     ...imagePushRoutes(server),
+    ...builtImageRoutes(server),
     ...nodeStreamRoutes(server),
     ...stackRoutes(),
     ...releaseRoutes(server),

@@ -32,6 +32,12 @@ function parse(text: string): Architecture {
   return { name: known.split('/')[0] ?? '', variant: undefined }
 }
 
+/** The name in a platform of `docker build`: `amd64`, `arm/v7`. */
+export function platformArchitecture(text: string): string {
+  const { name, variant } = parse(text)
+  return variant === undefined ? name : `${name}/v${Math.min(variant, 7)}`
+}
+
 /** Whether a processor of the architecture `actual` counts as `wanted`. A 32-bit Arm processor also counts as every lower Arm version. */
 export function isArchitecture(actual: string, wanted: string): boolean {
   const [has, wants] = [parse(actual), parse(wanted)]

@@ -1,5 +1,6 @@
 // Pins a service's image to the registry's current digest, so that all nodes run the same image.
 
+import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
 import type { Distribution } from '../../docker/ask-registry.ts'
@@ -43,7 +44,9 @@ export async function resolveImage(
   })
   // With any pull policy but `always`, a node may use its local image, which can differ from the registry's image. So
   // the image is not pinned to the registry's digest.
-  if (!options.query || pullPolicy(spec.Labels) !== 'always') return { spec: withImage(image), warning: undefined }
+  // A built image is in no registry, and its name already pins it.
+  if (!options.query || pullPolicy(spec.Labels) !== 'always' || parseBuiltImage(image))
+    return { spec: withImage(image), warning: undefined }
   const found = await lookUp(context, client, image, options.registryAuth)
   if (found.kind === 'failed') return { spec: withImage(image), warning: digestWarning(image) + found.explanation }
   const pinned = withDigest(image, found.distribution.Descriptor?.digest ?? '')

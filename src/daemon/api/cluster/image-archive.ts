@@ -9,8 +9,7 @@ import { blobPath, type ImageContents, type ImageVariant } from './image-content
 const OCI = 'application/vnd.oci.image'
 
 export interface ArchivePlan {
-  /** paths that are left out */
-  readonly omitted: ReadonlySet<string>
+  readonly isOmitted: (path: string) => boolean
   /** texts by path, which replace files of the same path */
   readonly added: ReadonlyMap<string, string>
   /** the number of layers that are sent */
@@ -22,26 +21,51 @@ export function planArchive(contents: ImageContents, variant: ImageVariant, comm
   const paths = variant.layerFiles.map(({ path }) => path)
   const needed = new Set(paths.slice(common))
   const all = contents.variants.flatMap(({ layerFiles }) => layerFiles.map(({ path }) => path))
-  // Without a name: the image gets it when it is known to be complete.
-  const manifest = JSON.stringify([{ Config: variant.configFile.path, RepoTags: null, Layers: paths }])
   return {
-    omitted: new Set(all.filter((path) => !needed.has(path))),
-    added: new Map([['manifest.json', manifest], ...(contents.isIndexed ? [] : indexFiles(variant))]),
+    isOmitted: (path) => all.includes(path) && !needed.has(path),
+    added: new Map([manifestFile(variant), ...(contents.isIndexed ? [] : indexFiles(variant))]),
     layers: paths.length - common,
   }
 }
 
+/** As `planArchive`, but only configuration and layers pass. The other files of an archive can give names to any image. */
+export function planBareArchive(variant: ImageVariant, common: number): ArchivePlan {
+  const paths = variant.layerFiles.map(({ path }) => path)
+  const needed = new Set([variant.configFile.path, ...paths.slice(common)])
+  const digests = paths.map(
+    (path, at) => /^blobs\/(sha256\/[0-9a-f]{64})$/.exec(path)?.[1]?.replace('/', ':') ?? variant.layers[at]!,
+  )
+  return {
+    isOmitted: (path) => !needed.has(path),
+    added: new Map([manifestFile(variant), ...indexFiles(variant, digests)]),
+    layers: paths.length - common,
+  }
+}
+
+/** Without a name: the image gets it when it is known to be complete. */
+export function manifestFile({ configFile, layerFiles }: ImageVariant): readonly [string, string] {
+  const Layers = layerFiles.map(({ path }) => path)
+  return ['manifest.json', JSON.stringify([{ Config: configFile.path, RepoTags: null, Layers }])]
+}
+
 /**
- * The classic store exports layers uncompressed, so their digests are their DiffIDs, and it names the configuration by its digest.
- * containerd finds both by their contents, wherever they lie in the archive.
+ * The files that containerd needs. It finds configuration and layers by their contents, wherever they lie in the archive.
+ * @param digests of the layers' files. The classic store exports layers uncompressed, so these are their DiffIDs.
  */
-function indexFiles({ configFile, layerFiles, layers }: ImageVariant): readonly (readonly [string, string])[] {
+export function indexFiles(
+  { configFile, layerFiles, layers }: ImageVariant,
+  digests: readonly string[] = layers,
+): readonly (readonly [string, string])[] {
   const configDigest = `sha256:${/[0-9a-f]{64}/.exec(configFile.path)?.[0]}`
   const manifest = JSON.stringify({
     schemaVersion: 2,
     mediaType: `${OCI}.manifest.v1+json`,
     config: { mediaType: `${OCI}.config.v1+json`, digest: configDigest, size: configFile.sizeBytes },
-    layers: layers.map((digest, at) => ({ mediaType: `${OCI}.layer.v1.tar`, digest, size: layerFiles[at]?.sizeBytes })),
+    layers: digests.map((digest, at) => ({
+      mediaType: `${OCI}.layer.v1.tar${digest === layers[at] ? '' : '+gzip'}`,
+      digest,
+      size: layerFiles[at]?.sizeBytes,
+    })),
   })
   const digest = `sha256:${createHash('sha256').update(manifest).digest('hex')}`
   const manifests = [{ mediaType: `${OCI}.manifest.v1+json`, digest, size: manifest.length }]
@@ -53,13 +77,13 @@ function indexFiles({ configFile, layerFiles, layers }: ImageVariant): readonly 
 }
 
 /** If `archive` fails, the result fails with the same error. */
-export function rewriteArchive(archive: Readable, { omitted, added }: ArchivePlan): Readable {
+export function rewriteArchive(archive: Readable, { isOmitted, added }: ArchivePlan): Readable {
   const entries = extract()
   const rest = pack()
   const fail = (error: Error): void => void rest.destroy(error)
   entries.on('entry', (header, body, next) => {
     // manifest.json names the files themselves, and a link to an omitted layer would fail the load.
-    if (header.type === 'symlink' || omitted.has(header.name) || added.has(header.name)) {
+    if (header.type === 'symlink' || isOmitted(header.name) || added.has(header.name)) {
       body.on('end', next)
       body.resume()
       return

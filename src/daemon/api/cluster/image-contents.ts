@@ -4,8 +4,8 @@ import { posix } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { extract } from 'tar-stream'
+import { type ImageContent, imageContent } from '../../../api/images/image-content.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { type ImageContent, imageContent } from '../engine/engine-image.ts'
 import { asList, asObject, asText, type JsonObject, parseJson } from '../engine/engine-json.ts'
 
 export interface ArchiveFile {

@@ -1,5 +1,6 @@
 // What a deployer's container may be: one with Docker's default confinement, and with the secrets and configs of its own stack.
 
+import { builtPrefix, mayNameBuiltImage } from '../../../api/images/built-image.ts'
 import type { ContainerSpec, Labels, Privileges } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import type { Breach, Scope } from './breach.ts'
@@ -52,7 +53,7 @@ const PRIVILEGES: Fields<Privileges> = {
 }
 
 export const CONTAINER: Fields<ContainerSpec> = {
-  Image: (image) => (IMAGE_ID.test(image) ? [{ rule: 'image', does: `names its image by the id ${image}` }] : []),
+  Image: imageBreaches,
   Labels: labelBreaches,
   Command: ANY,
   Args: ANY,
@@ -90,6 +91,12 @@ export const CONTAINER: Fields<ContainerSpec> = {
     Hard: ANY,
   },
   OomScoreAdj: (score) => (score < 0 ? [{ rule: 'privileges', does: `lowers its OOM score to ${score}` }] : []),
+}
+
+export function imageBreaches(image: string, { stack }: Scope): readonly Breach[] {
+  if (IMAGE_ID.test(image)) return [{ rule: 'image', does: `names its image by the id ${image}` }]
+  const isForeign = mayNameBuiltImage(image) && !image.startsWith(builtPrefix(stack))
+  return isForeign ? [{ rule: 'image', does: `uses the image ${image}, which was not built for its stack` }] : []
 }
 
 function labelBreaches(labels: Labels, { stack }: Scope): readonly Breach[] {

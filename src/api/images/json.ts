@@ -1,0 +1,47 @@
+// The bodies and answers of the requests that bring images to nodes.
+
+/** A line of the answer to a push. */
+export interface PushLine {
+  readonly Node: string
+  readonly State: 'present' | 'sending' | 'loaded' | 'failed'
+  /** the number of sent layers, and of all layers */
+  readonly Layers?: number
+  readonly Total?: number
+  readonly Bytes?: number
+  readonly Message?: string
+}
+
+/** `GET /swarmd/stacks/{name}/images/platforms` */
+export interface BuildPlatformsJson {
+  /** of the nodes that take tasks, as in `linux/amd64`; the most frequent one first */
+  readonly Platforms: readonly string[]
+}
+
+/** `POST /swarmd/stacks/{name}/images/offer?name=` */
+export interface ImageOffer {
+  /** DiffIDs, lowest layer first */
+  readonly Layers: readonly string[]
+}
+
+export interface OfferAnswer {
+  /** Whether the manager has the image by now, so that no upload is needed. */
+  readonly Present: boolean
+  /** how many layers, counted from the lowest, the upload may leave out */
+  readonly Common: number
+}
+
+/**
+ * `POST /swarmd/stacks/{name}/images/load?name=` takes a tar archive in gzip. Its first file has this name and an UploadHead. Each other
+ * file is a layer, and has its `Digest` as its name.
+ */
+export const UPLOAD_HEAD = 'image.json'
+
+export interface UploadHead {
+  /** the file of the image's configuration, in base64 */
+  readonly Config: string
+  /** The file of each layer, also of those that are left out. A compressed layer has another digest than its DiffID. */
+  readonly Layers: readonly { readonly Digest: string; readonly Size: number }[]
+}
+
+/** The status of a refused upload that may succeed with all layers. */
+export const LAYERS_MISSING_STATUS = 409

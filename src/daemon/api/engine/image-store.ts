@@ -1,0 +1,105 @@
+// Exports, loads, tags and lists the images of an engine, on this machine or on another node.
+
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import type { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { CodedError } from '../../../lib/errors.ts'
+import type { Engine } from './engine.ts'
+import { type EngineImage, engineImage, hasContainerdStore } from './engine-image.ts'
+import { asList, asObject, asText, parseJson } from './engine-json.ts'
+
+/** The code of the error if the engine got the whole archive and made no image of it. */
+export const NOT_LOADED = 'IMAGE_NOT_LOADED'
+
+/** Maximum number of an engine's images that are searched for common layers. */
+const IMAGES_LOOKED_AT = 200
+const MAX_ANSWER_BYTES = 1024 * 1024
+
+/**
+ * The engine's newest images that are known to have all their layers.
+ * @param prefix only images with a name that begins like this
+ */
+export async function* completeImages(engine: Engine, prefix = ''): AsyncIterable<EngineImage> {
+  // containerd's store also loads an image whose layers it lacks, so it must be able to say afterwards whether one is complete.
+  const needsProof = await hasContainerdStore(engine)
+  const images = asList(parseJson((await engine.get(await engine.versionedPath(41, '/images/json'))).body))
+    .map(asObject)
+    .filter(({ RepoTags }) => prefix === '' || asList(RepoTags).some((name) => asText(name).startsWith(prefix)))
+  for (const { Id } of images.slice(0, IMAGES_LOOKED_AT)) {
+    const image = await engineImage(engine, asText(Id))
+    if (image && (image.isComplete || !needsProof)) yield image
+  }
+}
+
+/** How many of `layers`, counted from the lowest, one of the images has. */
+export async function commonLayers(
+  images: AsyncIterable<EngineImage> | readonly EngineImage[],
+  layers: readonly string[],
+): Promise<number> {
+  let most = 0
+  for await (const other of images) {
+    const same = layers.findIndex((layer, at) => other.layers[at] !== layer)
+    if (same === -1) return layers.length
+    most = Math.max(most, same)
+  }
+  return most
+}
+
+/** Reads the whole image from the engine, as a `docker save` archive. */
+export async function saveImage(engine: Engine, name: string): Promise<Readable> {
+  const outgoing = engine.request({
+    method: 'GET',
+    path: await engine.versionedPath(41, `/images/${encodeURIComponent(name)}/get`),
+    headers: { host: 'docker' },
+  })
+  outgoing.end()
+  const [incoming] = (await once(outgoing, 'response')) as [IncomingMessage]
+  if (incoming.statusCode === 200) return incoming
+  throw new CodedError('UNKNOWN', `the engine could not export the image: ${await textOf(incoming)}`)
+}
+
+/** @returns names and ids of the loaded images @throws {CodedError} NOT_LOADED */
+export async function loadImage(engine: Engine, archive: Readable): Promise<readonly string[]> {
+  const outgoing = engine.request({
+    method: 'POST',
+    path: await engine.versionedPath(41, '/images/load?quiet=1'),
+    headers: { host: 'docker', 'content-type': 'application/x-tar', 'transfer-encoding': 'chunked' },
+  })
+  const answered = once(outgoing, 'response') as Promise<[IncomingMessage]>
+  answered.catch(() => {}) // prevents an unhandled rejection if `pipeline` fails first
+  await pipeline(archive, outgoing)
+  const [incoming] = await answered
+  const text = await textOf(incoming)
+  const lines = text.split('\n').map((line) => asObject(parseJson(line)))
+  const problem = lines
+    // containerd's store reports a layer that it could not unpack, on a full disk for example, only as progress.
+    .map(({ error, stream }) => asText(error) || (/^Error unpacking .*/.exec(asText(stream))?.[0] ?? ''))
+    .find((error) => error !== '')
+  if (incoming.statusCode === 200 && problem === undefined) {
+    return lines.flatMap(({ stream }) => /^Loaded image(?: ID)?: (\S+)/.exec(asText(stream))?.[1] ?? [])
+  }
+  throw new CodedError(NOT_LOADED, `the node's engine could not load the image: ${problem ?? text}`)
+}
+
+export async function tagImage(engine: Engine, id: string, name: string): Promise<void> {
+  const at = name.lastIndexOf(':')
+  const hasTag = at > name.lastIndexOf('/')
+  const query = new URLSearchParams({
+    repo: hasTag ? name.slice(0, at) : name,
+    tag: hasTag ? name.slice(at + 1) : 'latest',
+  })
+  const path = await engine.versionedPath(41, `/images/${encodeURIComponent(id)}/tag?${query.toString()}`)
+  const { status, body } = await engine.get(path, 'POST')
+  if (status >= 300) throw new CodedError('UNKNOWN', `the node's engine could not tag the image: ${body.trim()}`)
+}
+
+async function textOf(incoming: IncomingMessage): Promise<string> {
+  const chunks: Buffer[] = []
+  let size = 0
+  for await (const chunk of incoming) {
+    size += (chunk as Buffer).length
+    if (size <= MAX_ANSWER_BYTES) chunks.push(chunk as Buffer)
+  }
+  return Buffer.concat(chunks).toString('utf8').trim()
+}

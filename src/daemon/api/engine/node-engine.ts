@@ -1,0 +1,37 @@
+// Another node's engine, for transfers that may take any time. They end when the node counts as down, because a machine without power
+// closes no connection.
+
+import type { Duplex } from 'node:stream'
+import type { Node } from '../../../api/objects.ts'
+import { type Clock, sleep } from '../../../lib/clock.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
+import { Engine } from './engine.ts'
+
+export interface NodeEngineOptions {
+  readonly view: StoreView
+  readonly dial: () => Promise<Duplex>
+  readonly clock: Clock
+  /** ends all requests */
+  readonly signal: AbortSignal
+}
+
+const CHECK_MS = 1_000
+
+export function nodeEngine({ id, description }: Node, { view, dial, clock, signal }: NodeEngineOptions): Engine {
+  const name = `node ${description.Hostname ?? id}`
+  const isDown = (): boolean => (view.get('node', id)?.status.state ?? 'down') === 'down'
+  const watch = async (tunnel: Duplex): Promise<void> => {
+    const closed = new AbortController()
+    tunnel.once('close', () => closed.abort())
+    do await sleep(clock, CHECK_MS, signal, closed.signal)
+    while (!tunnel.destroyed && !signal.aborted && !isDown())
+    tunnel.destroy(new CodedError('NODE_UNREACHABLE', signal.aborted ? 'the transfer was ended' : `${name} is down`))
+  }
+  const watched = async (): Promise<Duplex> => {
+    const tunnel = await dial()
+    void watch(tunnel)
+    return tunnel
+  }
+  return new Engine({ kind: 'dialed', name, dial: watched }, clock)
+}
