@@ -28,6 +28,8 @@ export interface LoadSettings {
   /** Active profiles, in addition to those in COMPOSE_PROFILES. */
   readonly profiles?: readonly string[]
   readonly skipInterpolation?: boolean
+  /** Whether `build` is applied, and so causes no warning. */
+  readonly isBuilding?: boolean
 }
 
 export interface Loaded {
@@ -59,7 +61,7 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
   const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active])
   const model = modelOf(root, options)
   const unordered = dependencyWarnings(model.services, disabled)
-  return { model, warnings: [...useWarnings(root, fileShape), ...warnings, ...unordered] }
+  return { model, warnings: [...useWarnings(root, fileShape, settings.isBuilding === true), ...warnings, ...unordered] }
 }
 
 function variables({ environment, envFiles, directory }: LoadSettings, size: StackSize): Lookup {

@@ -43,8 +43,10 @@ function reasons(found: readonly Found[]): string {
  * Returns docker's warnings about unsupported and deprecated keys, and swarmctl's own warnings about all other ignored
  * keys.
  */
-export function useWarnings(root: MapNode, shape: Shape): readonly string[] {
-  const found = findUses(root, shape, '').filter(({ entry }) => !isNull(entry.node))
+export function useWarnings(root: MapNode, shape: Shape, isBuilding: boolean): readonly string[] {
+  // Without --build, one warning stands for the whole of `build`. With it, only single keys are ignored.
+  const unsaid = isBuilding ? /^services\..+\.build$/ : /^services\..+\.build\.(?:provenance|sbom|isolation|tags)$/
+  const found = findUses(root, shape, '').filter(({ entry, path }) => !isNull(entry.node) && !unsaid.test(path))
   const unsupported = [...new Set(found.filter(({ use }) => use === 'unsupported').map(({ key }) => key))].sort()
   const deprecated = found.filter(({ use }) => use === 'deprecated')
   const unheeded = found.filter(({ use }) => use === 'unheeded')

@@ -5,6 +5,7 @@ import type { Command } from '../../line/command.ts'
 import type { Flag } from '../../line/flag.ts'
 import { filterFlag, formatFlag, quietFlag, switchType, textType } from '../../line/flags.ts'
 import { openFlags } from '../backup-file.ts'
+import { buildFlag } from './builds.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
 import { deployStack, showPlan } from './deploy.ts'
 import { exceptionCommands } from './exceptions.ts'
@@ -85,6 +86,7 @@ export const stackCommands: readonly Command[] = [
   swarmctl stack plan -c compose.yml -o plan.json web    # look first,
   swarmctl stack deploy --plan plan.json          # then do just that`,
     flags: [
+      buildFlag,
       ...composeFlags,
       detachFlag,
       keepScaleFlag,
@@ -128,6 +130,7 @@ export const stackCommands: readonly Command[] = [
   swarmctl stack plan -c compose.yml --prune --format json web
   swarmctl stack plan -c compose.yml -o plan.json web`,
     flags: [
+      buildFlag,
       ...composeFlags,
       {
         name: 'format',

@@ -33,6 +33,7 @@ export const composeFlags: readonly Flag[] = [
 
 export interface ComposeInputOptions {
   readonly skipInterpolation?: boolean
+  readonly isBuilding?: boolean
   readonly onWarning: (warning: string) => void
 }
 
@@ -40,7 +41,7 @@ export interface ComposeInputOptions {
 export async function readCompose(
   context: Context,
   flags: Flags,
-  { skipInterpolation = false, onWarning }: ComposeInputOptions,
+  { skipInterpolation = false, isBuilding = false, onWarning }: ComposeInputOptions,
 ): Promise<ComposeModel> {
   const names = slices(flags, 'compose-file')
   if (names.length === 0) throw new CliError('specify a Compose file (with --compose-file)')
@@ -59,6 +60,7 @@ export async function readCompose(
     envFiles: slices(flags, 'env-file'),
     profiles: flags.list('profile'),
     skipInterpolation,
+    isBuilding,
   })
   for (const warning of warnings) onWarning(warning)
   return model

@@ -13,6 +13,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { buildImages, buildPlannedImages, modelToDeploy } from './builds.ts'
 import { carryOut, removeSurplus } from './carry-out.ts'
 import { checkImages, readCompose } from './compose-input.ts'
 import { type DesiredStack, desiredStack, type ImageChoice, pinImages, wantedStack } from './desired-stack.ts'
@@ -32,6 +33,8 @@ interface Prepared {
   readonly desired: DesiredStack
   readonly plan: StackPlan
   readonly warnings: ReadonlyMap<string, string>
+  /** brings the images of --build to the nodes */
+  readonly sendImages: () => Promise<void>
 }
 
 export async function deployStack(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
@@ -53,6 +56,7 @@ export async function deployStack(context: Context, flags: Flags, operands: read
   }
   const releases = await releasesFor(context, prepared, choice)
   for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
+  await prepared.sendImages()
   if (releases) return await deployRelease(context, releases, prepared, choice)
   const deployed = await carryOut(context, client, desired, plan, { ...choice, takesBack: true })
   if (!choice.detach) await waitForServices(context, stack, deployed, choice)
@@ -89,7 +93,8 @@ async function prepare(
   const isStrict = flags.on('strict')
   const left: string[] = []
   const onWarning = (text: string) => void (isStrict ? left.push(text) : context.stderr.write(`${text}\n`))
-  const model = await readCompose(context, flags, { onWarning })
+  const files = await readCompose(context, flags, { onWarning, isBuilding: flags.on('build') })
+  const model = await modelToDeploy(flags, stack, files)
   checkImages(model)
   const choice = imageChoice(flags)
   if (only.length > 0 && flags.on('prune')) throw new CliError('--prune cannot be combined with names of services')
@@ -115,8 +120,15 @@ async function prepare(
       )
     : [])
     context.stderr.write(`${text}\n`)
-  const { desired, warnings } = await pinImages(context, client, wanted, current, choice)
-  return { stack, desired, plan: await makePlan(client, stack, wantedStack(desired)), warnings }
+  const built = await buildImages(context, client, flags, { stack, files }, services)
+  const { desired, warnings } = await pinImages(
+    context,
+    client,
+    { ...wanted, services: built.services },
+    current,
+    choice,
+  )
+  return { stack, desired, plan: await makePlan(client, stack, wantedStack(desired)), warnings, sendImages: built.send }
 }
 
 /** Reads a plan from a file and checks that the cluster's objects have not changed since the plan was made. */
@@ -139,13 +151,14 @@ async function asPlanned(
     throw new CliError(`--${name} cannot be combined with --plan, because the plan is already made`)
   }
   await requireManager(client)
+  const sendImages = await buildPlannedImages(context, client, flags, stack, kept.desired.services)
   const plan = await makePlan(client, stack, wantedStack(kept.desired))
   requireUnmoved(stack, kept.plan, plan)
   const given = flags.changed('compose-file')
     ? async () => convertSecrets(stack, await readCompose(context, flags, { onWarning: () => {} }))
     : undefined
   const secrets = await withContents({ desired: kept.desired, plan }, given)
-  return { stack, desired: { ...kept.desired, secrets }, plan, warnings: new Map() }
+  return { stack, desired: { ...kept.desired, secrets }, plan, warnings: new Map(), sendImages }
 }
 
 /** A flag overrides the setting of the files, also as `--flag=false`. */

@@ -1,0 +1,62 @@
+// The flag --build of `stack deploy` and `stack plan`. The code of src/cli/build/ is loaded only with the flag.
+
+import { parseBuiltImage } from '../../../api/images/built-image.ts'
+import type { WantedService } from '../../../api/stack-plan.ts'
+import type { BuiltStack } from '../../build/build-stack.ts'
+import type { ComposeModel } from '../../compose/model.ts'
+import type { ApiClient } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Context } from '../../line/command.ts'
+import type { Flag } from '../../line/flag.ts'
+import { type Flags, switchType } from '../../line/flags.ts'
+import { readCompose } from './compose-input.ts'
+
+export const buildFlag: Flag = {
+  name: 'build',
+  type: switchType,
+  help: 'Build the images of services that have "build"; a deployment sends them to the nodes',
+}
+
+const building = () => import('../../build/build-stack.ts')
+
+/** The model of the files, as it is deployed with or without the flag. */
+export async function modelToDeploy(flags: Flags, stack: string, files: ComposeModel): Promise<ComposeModel> {
+  return flags.on('build') ? (await building()).modelForBuilds(stack, files) : files
+}
+
+/** Without the flag, the services stay as they are. */
+export async function buildImages(
+  context: Context,
+  client: ApiClient,
+  flags: Flags,
+  { stack, files }: { readonly stack: string; readonly files: ComposeModel },
+  services: readonly WantedService[],
+): Promise<BuiltStack> {
+  if (!flags.on('build')) return { services, send: async () => {} }
+  const { buildStack } = await building()
+  return await buildStack(context, client, { stack, model: files, isQuiet: flags.on('quiet') }, services)
+}
+
+/**
+ * A plan's file has the names of its built images, but not the images. So they are built again, and must come out the same.
+ * @returns a function that sends them
+ */
+export async function buildPlannedImages(
+  context: Context,
+  client: ApiClient,
+  flags: Flags,
+  stack: string,
+  planned: readonly WantedService[],
+): Promise<() => Promise<void>> {
+  const imageOf = ({ Spec }: WantedService): string => Spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const wanted = planned.filter((service) => parseBuiltImage(imageOf(service)))
+  if (wanted.length === 0) return async () => {}
+  if (!flags.on('build') || !flags.changed('compose-file')) {
+    throw new CliError('the plan has built images, which must be sent: add --build and --compose-file')
+  }
+  const files = await readCompose(context, flags, { onWarning: () => {} })
+  const { services, send } = await buildImages(context, client, flags, { stack, files }, wanted)
+  const changed = services.find((service, at) => imageOf(service) !== imageOf(wanted[at]!))
+  if (changed) throw new CliError(`the build of ${changed.Spec.Name} gives another image than the plan has: plan again`)
+  return send
+}
