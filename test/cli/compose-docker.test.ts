@@ -90,7 +90,7 @@ for (const { files, like, flags = [] } of SPECIFICATION) {
 
 t.test('the files contain every key that is not refused', async (t) => {
   const reached = new Set<string>()
-  const names = [...CASES.flat(), ...SPECIFICATION.flatMap(({ files }) => files), 'spec-all']
+  const names = [...CASES.flat(), ...SPECIFICATION.flatMap(({ files }) => files), 'spec-all', 'spec-hooks']
   for (const name of new Set(names)) {
     const { root } = parseYaml(readFileSync(join(STACKS, `${name}.yml`), 'utf8'), name)
     for (const path of keysOf(root, fileShape, '')) reached.add(path)

@@ -2,6 +2,10 @@
 
 import type { Labels } from '../spec.ts'
 
+const MAX_NAME = 63
+const ID_CHARACTERS = 8
+const NAME_SUFFIX = new RegExp(`-pre-start-\\d+-[a-z0-9]{${ID_CHARACTERS}}$`)
+
 export interface StepJob {
   /** the name of the service whose step it runs */
   readonly service: string
@@ -25,6 +29,17 @@ export interface StandsFor {
   readonly serviceLabels: Labels
   /** 0 unless the service is replicated */
   readonly slot: number
+}
+
+/** The part of the job's id keeps it apart from all other names, also after a long one was cut. */
+export function stepJobName(service: string, number: number, jobId: string): string {
+  const suffix = `-pre-start-${number}-${jobId.slice(0, ID_CHARACTERS)}`
+  return service.slice(0, MAX_NAME - suffix.length).replace(/[-_]+$/, '') + suffix
+}
+
+/** For clients, which do not see `preStartOf`. */
+export function isStepJobName(name: string): boolean {
+  return NAME_SUFFIX.test(name)
 }
 
 /** The task with the name and slot by which its data is found. Settings are still those of its own job, which has the new ones. */

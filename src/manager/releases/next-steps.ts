@@ -59,6 +59,10 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
     }
   })
 
+  // Those that wait for a step that has just failed must say so before the release ends.
+  const hasNewFailure = steps.some(({ state }, at) => state === 'failed' && judged[at]?.state !== 'failed')
+  if (hasNewFailure && transactions.length === 0 && held.size > 0) return nextSteps(sight, steps, context)
+
   // A step that is refused may need a port or a route that another one is about to give up.
   const isMoving = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !held.has(service) && !refused.has(service))

@@ -6,7 +6,7 @@ import { storedServiceSpec } from '../../api/defaults.ts'
 import { DEPENDS_ON_LABEL, type Dependency, dependsOnText } from '../../api/depends-on.ts'
 import type { PreStartStep } from '../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../api/hooks/step-container.ts'
-import type { StandsFor } from '../../api/hooks/step-job.ts'
+import { type StandsFor, stepJobName } from '../../api/hooks/step-job.ts'
 import { stepLogin } from '../../api/hooks/step-login.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { SETTING_PREFIX } from '../../api/settings/setting.ts'
@@ -21,9 +21,7 @@ import { slotsWithData } from '../volumes/seniority.ts'
 import { unchanged } from './new-release.ts'
 import { actingRights } from './step-writes.ts'
 
-const MAX_NAME = 63
 const ID_DIGITS = 25
-const NAME_DIGITS = 8
 /** The settings that say what a container gets and where its data is. Other programs' labels may announce the service, so none is kept. */
 const KEPT_SETTING = /^io\.swarmctl\.(container\.(?!privileged$|mac-address$)|docker-socket\.|pull-policy$|binds$)/
 
@@ -53,8 +51,7 @@ function stepJob(view: StoreView, writer: Writer, run: StepRun): Service {
   const { release, revision, step, current } = run
   const { Name: service = '', TaskTemplate: task = {}, Labels: labels = {} } = revision.spec
   const id = stepJobId(release.id, service, step.number)
-  const suffix = `-pre-start-${step.number}-${id.slice(0, NAME_DIGITS)}`
-  const name = service.slice(0, MAX_NAME - suffix.length).replace(/[-_]+$/, '') + suffix
+  const name = stepJobName(service, step.number, id)
   const spec: ServiceSpec = {
     Labels: jobLabels(run),
     TaskTemplate: jobTask(task, step, release.stack),

@@ -15,6 +15,7 @@ import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { resolveImage } from '../service/image-digest.ts'
+import { pinStepImages } from './step-images.ts'
 
 export interface DesiredStack {
   readonly networks: StackNetworks
@@ -96,8 +97,9 @@ export async function pinImages(
     const query = resolve === 'always' || (resolve === 'changed' && isNew)
     const registryAuth = sendAuth ? await authOf(context, service) : ''
     const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth })
-    if (warning !== undefined) warnings.set(name, warning)
-    services.push({ ...service, Spec: spec, KeepImage: !query })
+    const steps = await pinStepImages(context, client, spec, { resolve, sendAuth })
+    if (warning || steps.warning) warnings.set(name, (warning ?? '') + steps.warning)
+    services.push({ ...service, Spec: steps.spec, KeepImage: !query })
   }
   return { desired: { ...desired, services }, warnings }
 }

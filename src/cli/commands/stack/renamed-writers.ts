@@ -1,11 +1,12 @@
 // Without --prune, a service that was renamed in its file runs on under its old name, and both write to its volumes.
 
+import { isStepJobName } from '../../../api/hooks/step-job.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { dataMounts } from '../../../api/volumes/mounts.ts'
 
 export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly ServiceSpec[]): readonly string[] {
   const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
-  const surplus = current.filter(({ Name }) => !wanted.some((spec) => spec.Name === Name))
+  const surplus = current.filter(({ Name = '' }) => !isStepJobName(Name) && !wanted.some((spec) => spec.Name === Name))
   return surplus.flatMap((old) =>
     added.flatMap((next) =>
       writtenVolumes(next)

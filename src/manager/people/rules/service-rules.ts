@@ -1,9 +1,10 @@
 // Everything in a service's spec that reaches beyond its stack.
 
 import { dependenciesOf } from '../../../api/depends-on.ts'
+import { preStartSteps } from '../../../api/hooks/pre-start.ts'
 import type { Driver, ServiceSpec, TaskSpec, UpdateConfig } from '../../../api/spec.ts'
 import type { Breach, Scope } from './breach.ts'
-import { CONTAINER } from './container-rules.ts'
+import { CONTAINER, imageBreaches } from './container-rules.ts'
 import { ANY, type Fields, judgeFields, only } from './judge-fields.ts'
 import { settingBreaches } from './label-rules.ts'
 import { ATTACHMENT, isNeighbour, sharedNetworkBreaches } from './network-rules.ts'
@@ -74,6 +75,7 @@ export function serviceBreaches(spec: ServiceSpec, scope: Scope): readonly Breac
   return [
     ...nameBreaches(spec, scope),
     ...judgeFields(SERVICE, spec, scope),
+    ...preStartSteps(spec.Labels).flatMap(({ image }) => (image === undefined ? [] : imageBreaches(image, scope))),
     ...portBreaches(spec, scope),
     ...volumeBreaches(spec, scope),
     ...sharedNetworkBreaches(spec, scope),

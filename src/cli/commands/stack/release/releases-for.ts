@@ -1,6 +1,6 @@
 // Decides whether a deployment is a release, and refuses one that needs a release and cannot have it.
 
-import { releaseSteps } from '../../../../api/hooks/pre-start.ts'
+import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import type { StackPlan } from '../../../../api/stack-plan.ts'
 import { CliError } from '../../../line/cli-error.ts'
@@ -23,7 +23,8 @@ export async function releasesFor(
   const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
   const count = new Set([...others, ...services.map(({ Spec }) => Spec.Name)]).size
   if (areKept && count > 0 && count <= LIMITS.releaseServices) return releases
-  const hooked = services.find(({ Spec }) => releaseSteps(Spec.Labels).length > 0)
+  // Steps with per_replica need no release, but a daemon without releases would store the label and ignore it.
+  const hooked = services.find(({ Spec }) => (areKept ? releaseSteps : preStartSteps)(Spec.Labels).length > 0)
   const needs = [
     ...(rollsBackOnFailure && count > 0 ? ['rollback on failure'] : []),
     ...(message !== '' && count > 0 ? ['--message'] : []),

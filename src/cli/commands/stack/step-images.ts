@@ -1,0 +1,47 @@
+// Pins the images that `pre_start` steps name themselves, as image-digest.ts pins the service's.
+
+import type { ServiceJson } from '../../../api/docker-json.ts'
+import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
+import { hasCredentials } from '../../../api/registry-login.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { registryOfImage } from '../../../api/validation/image-reference.ts'
+import type { ApiClient } from '../../docker/client.ts'
+import { withDefaultTag } from '../../docker/reference.ts'
+import { registryAuth } from '../../docker/registry-auth.ts'
+import type { Context } from '../../line/command.ts'
+import { resolveImage } from '../service/image-digest.ts'
+import { orUndefined } from './stack-objects.ts'
+
+/** Where the registry is not asked, a step keeps its deployed digest. Otherwise the same file would run the steps again. */
+export async function pinStepImages(
+  context: Context,
+  client: ApiClient,
+  spec: ServiceSpec,
+  { resolve, sendAuth }: { readonly resolve: 'always' | 'changed' | 'never'; readonly sendAuth: boolean },
+): Promise<{ readonly spec: ServiceSpec; readonly warning: string }> {
+  const { Labels: labels = {}, TaskTemplate: task } = spec
+  const images = new Set(preStartSteps(labels).flatMap(({ image }) => image ?? []))
+  if (images.size === 0) return { spec, warning: '' }
+  const current =
+    resolve === 'always'
+      ? undefined
+      : await orUndefined(client.json<ServiceJson>('GET', `/services/${encodeURIComponent(spec.Name ?? '')}`))
+  const deployed = preStartSteps(current?.Spec.Labels).flatMap(({ image }) => image ?? [])
+  const pinned = new Map<string | undefined, string>()
+  let warning = ''
+  for (const image of images) {
+    const kept = deployed.find((one) => [one, one.split('@')[0]].includes(withDefaultTag(image)))
+    const query = resolve === 'always' || (resolve === 'changed' && kept === undefined)
+    const login = sendAuth ? await registryAuth(context, image) : ''
+    const asked = { Labels: labels, TaskTemplate: { ContainerSpec: { Image: query ? image : (kept ?? image) } } }
+    const found = await resolveImage(context, client, asked, { query, registryAuth: login })
+    pinned.set(image, found.spec.TaskTemplate?.ContainerSpec?.Image ?? image)
+    warning += found.warning ?? ''
+    if (hasCredentials(login) && registryOfImage(image) !== registryOfImage(task?.ContainerSpec?.Image ?? ''))
+      warning += `image ${image} of a pre_start step is pulled without a login:\nthe nodes get only the login for the registry of the service's image.\n`
+  }
+  const steps = (JSON.parse(labels[PRE_START_LABEL]!) as readonly PreStartJson[]).map((step) =>
+    pinned.has(step.image) ? { ...step, image: pinned.get(step.image) } : step,
+  )
+  return { spec: { ...spec, Labels: { ...labels, [PRE_START_LABEL]: JSON.stringify(steps) } }, warning }
+}
