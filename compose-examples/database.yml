@@ -3,8 +3,8 @@
 #   RESTIC_REPOSITORY=rest:https://backup.example.com/shop swarmctl stack deploy -c compose-examples/database.yml shop
 #   swarmctl volume ls
 #
-# Replace files/password.txt first. Without RESTIC_REPOSITORY, the backups go to a volume of a manager. BACKUP_AT is the hour (UTC); the
-# first backup runs at once. To restore, scale shop_db to 0 and run:
+# Replace files/password.txt first. Without RESTIC_REPOSITORY, the backups go to a volume of a manager. BACKUP_AT is the hour (UTC), and
+# `swarmctl job run shop_backup` makes a backup now. To restore, scale shop_db to 0 and run:
 #
 #   restic dump latest /data.tar | swarmctl volume restore shop_data
 services:
@@ -30,13 +30,10 @@ services:
       - |
         command -v curl || apk add curl
         restic cat config >/dev/null || restic init
-        while true; do
-          curl -fsS --unix-socket /var/run/docker.sock -o /data.tar "http://swarmd/swarmd/volumes/$$VOLUME/archive"
-          restic backup --host "$$VOLUME" /data.tar
-          restic forget --host "$$VOLUME" --keep-daily 7 --keep-weekly 8 --prune
-          rm /data.tar
-          sleep $$((86400 - ($$(date +%s) - ${BACKUP_AT:-3} * 3600) % 86400))
-        done
+        curl -fsS --unix-socket /var/run/docker.sock -o /data.tar "http://swarmd/swarmd/volumes/$$VOLUME/archive"
+        restic backup --host "$$VOLUME" /data.tar
+        restic forget --host "$$VOLUME" --keep-daily 7 --keep-weekly 8 --prune
+        rm /data.tar
     environment:
       VOLUME: '{{index .Service.Labels "com.docker.stack.namespace"}}_data'
       RESTIC_REPOSITORY: ${RESTIC_REPOSITORY:-/backups}
@@ -44,6 +41,10 @@ services:
     secrets: [password]
     volumes: ["/var/run/docker.sock:/var/run/docker.sock", "backups:/backups"]
     deploy:
+      mode: replicated-job
+      labels:
+        io.swarmctl.schedule: 0 ${BACKUP_AT:-3} * * *
+        io.swarmctl.schedule.timeout: 6h
       placement:
         constraints: [node.role == manager]
 

@@ -42,6 +42,8 @@ export interface ServiceJson extends ObjectJson {
   readonly JobStatus?: {
     readonly JobIteration?: { readonly Index?: number }
     readonly LastExecution?: string
+    /** Only swarmd sends this field: the job runs at due times, so a deployment does not wait for it. */
+    readonly Scheduled?: true
     /** Only swarmd sends this field. See JobStatus in src/api/objects.ts. */
     readonly Idle?: boolean
   }

@@ -50,6 +50,8 @@ export const LEVELS = {
   secretVariables: 10,
   /** An older leader would let a deployer run the built images of other stacks, and brings none to a node. */
   builtImages: 10,
+  /** An older leader would run a scheduled job when it is deployed, and never again. */
+  schedules: 10,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -44,6 +44,10 @@ export const LIMITS = {
   imageLayers: 127,
   /** A tag has room for this many fingerprints. */
   buildPlatforms: 4,
+  scheduleCharacters: 500,
+  /** Entries in the history of one job. */
+  jobRuns: 20,
+  jobRunsWithLogs: 3,
   textFileBytes: 4 * MIB,
   planFileBytes: 256 * MIB,
   fileValues: 200_000,

@@ -1,6 +1,7 @@
 // The objects of the replicated store. They are immutable: an update replaces the whole object. `spec` is what the user
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
 
+import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'
 import type { StandsFor, StepJob } from './hooks/step-job.ts'
 import type { HttpRole } from './http/backend-address.ts'
@@ -185,6 +186,10 @@ export interface Service extends Base {
   readonly previousRegistryAuth: string
   /** why managers cannot do what the spec requests, as text for users; undefined if there is no problem */
   readonly problem?: ServiceProblem
+  /** set while the service is a job with a schedule */
+  readonly schedule?: ScheduleState
+  /** the runs that the schedule or a user has started */
+  readonly runs?: JobRuns
   /** the current or last rebalancing of the service's tasks */
   readonly rebalance?: Rebalance
   /** The sources of the volume mounts that a deployer has added. A worker rejects a task if one has a driver or options on its node. */

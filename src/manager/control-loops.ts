@@ -7,6 +7,7 @@ import type { Random } from '../lib/random.ts'
 import { Allocator } from './allocator/allocator.ts'
 import { AuditTrimmer } from './audit/audit-trimmer.ts'
 import { RootRotation } from './ca/root-rotation.ts'
+import { ScheduleController } from './cron/schedule-controller.ts'
 import { CertificateController } from './http/certificate-controller.ts'
 import { ProxyController } from './http/proxy-controller.ts'
 import type { Controller } from './loop/controller.ts'
@@ -63,6 +64,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new FeatureLevel(),
     new AccessConversion(),
     new AuditTrimmer(),
+    new ScheduleController(),
     new ReleaseController(),
     ...(options.volumeKeeper ? [options.volumeKeeper] : []),
   ]

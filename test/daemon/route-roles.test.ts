@@ -139,6 +139,12 @@ const OPEN: Readonly<Record<string, Open>> = {
   'POST /swarmd/stacks/{id}/images/load': OF_ANOTHER_STACKS_IMAGE,
   'POST /swarmd/stacks/{id}/images/push': OF_ANOTHER_STACKS_IMAGE,
   'POST /swarmd/plan': { to: DEPLOYERS, body: wanted, namesStack: true },
+  'GET /swarmd/jobs': { to: EVERYBODY, lists: 'STACK_nightly' },
+  'GET /swarmd/jobs/{id}': { to: EVERYBODY, id: 'STACK_nightly' },
+  'POST /swarmd/jobs/{id}/run': { to: OPERATORS, id: 'STACK_nightly' },
+  'POST /swarmd/jobs/{id}/stop': { to: OPERATORS, id: 'STACK_nightly' },
+  'POST /swarmd/jobs/{id}/pause': { to: OPERATORS, id: 'STACK_nightly' },
+  'POST /swarmd/jobs/{id}/resume': { to: OPERATORS, id: 'STACK_nightly' },
   'GET /swarmd/rebalance': { to: EVERYBODY, query: '?service=STACK_web' },
   'POST /swarmd/rebalance': {
     to: OPERATORS,
@@ -214,6 +220,19 @@ function addSpares(): number {
         spec: service.TaskTemplate!,
         serviceName: spec.Name,
         serviceLabels: spec.Labels,
+      }),
+      aService(`${stack}job`, {
+        spec: {
+          ...storedServiceSpec(plain(stack, 'nightly'), `${stack}_nightly`),
+          Mode: { ReplicatedJob: {} },
+          TaskTemplate: { ContainerSpec: { Image: 'busybox', Env: [`DB=${ENVIRONMENT}`] } },
+        },
+        jobStatus: { iteration: 1, lastExecution: '', isIdle: true },
+        schedule: { key: '', settledMs: 0 },
+        runs: {
+          history: [{ number: 1, iteration: 1, outcome: 'failed', reason: `blog_web has ${ENVIRONMENT}` }],
+          totals: {},
+        },
       }),
       aSecret(`${stack}3`, { spec }),
       aConfig(`${stack}4`, { spec }),

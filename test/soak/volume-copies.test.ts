@@ -72,13 +72,12 @@ t.test('the example stack keeps a copy and a backup, and stack rm --volumes remo
   )
   for (const host of cluster.lab.hosts) await host.docker(['tag', 'postgres:15-alpine', 'postgres:17'])
   await lab.swarmctl(`stack deploy --resolve-image never -c ${join(projectRoot, 'compose-examples/database.yml')} shop`)
-  await lab.until('restic has saved a snapshot', async () =>
-    /keep 1 snapshots/.test(await lab.swarmctl('service logs shop_backup')),
-  )
-  t.match(
-    await lab.swarmctl('exec shop_backup.1 -- sh -c', 'restic dump --no-lock latest /data.tar | tar -t'),
-    './PG_VERSION',
-  )
+  t.match(await lab.swarmctl('job ls'), /shop_backup +0 3 \* \* \* +UTC +in /)
+  t.match(await lab.swarmctl('job run shop_backup'), 'keep 1 snapshots')
+  const password = readFileSync(join(projectRoot, 'compose-examples/files/password.txt'), 'utf8').trim()
+  const dump = ['run', '--rm', '--volume=shop_backups:/backups', `--env=RESTIC_PASSWORD=${password}`, 'restic/restic']
+  const { stdout } = await n1.docker([...dump, 'sh', '-c', 'restic -r /backups dump latest /data.tar | tar -t'])
+  t.match(stdout, './PG_VERSION')
   const { ID, Copies } = await lab.volume('shop_data', (volume) => volume.Copies.length === 1)
   t.comment(await lab.swarmctl('volume ls'))
   t.comment(await lab.swarmctl('why shop_db'))

@@ -86,7 +86,7 @@ export class ServiceWatch {
 
   look(reading: Reading, nowMs: number): Look {
     const { service } = reading
-    if (service.JobStatus?.Idle)
+    if (service.JobStatus?.Idle || service.JobStatus?.Scheduled)
       return { lines: [], stage: { kind: 'converged', isRolledBack: false }, isRollingBack: false }
     const { State: state, Message: message = '' } = service.UpdateStatus ?? {}
     const isRollingBack = state === 'rollback_started' || state === 'rollback_completed'

@@ -5,16 +5,17 @@ import { ADDRESS_RANGES, CLUSTER } from './cluster.ts'
 import { CONTAINER_OPTIONS } from './containers.ts'
 import { PROXY } from './proxy.ts'
 import { HTTP_LABEL, ROUTE_HEADERS, ROUTE_OPTIONS, ROUTES } from './routes.ts'
+import { CLUSTER_SCHEDULES, SCHEDULE } from './schedules.ts'
 import { SERVICE } from './services.ts'
 import type { Scope, Setting } from './setting.ts'
 import { VOLUME } from './volumes.ts'
 import { WRITTEN } from './written.ts'
 
 export const TOPICS = {
-  cluster: Object.values(CLUSTER),
+  cluster: [...Object.values(CLUSTER), ...Object.values(CLUSTER_SCHEDULES)],
   ranges: Object.values(ADDRESS_RANGES),
   proxy: Object.values(PROXY),
-  services: Object.values(SERVICE),
+  services: [...Object.values(SERVICE), ...Object.values(SCHEDULE)],
   routes: [ROUTES, ...Object.values(ROUTE_OPTIONS), ...Object.values(ROUTE_HEADERS)],
   containers: CONTAINER_OPTIONS,
   volumes: Object.values(VOLUME),

@@ -37,6 +37,12 @@ export const groups: readonly GroupEntry[] = [
     load: async () => (await import('../commands/image.ts')).imageCommands,
   },
   {
+    name: 'job',
+    summary: 'Run jobs and show their runs',
+    section: 'Swarm Commands',
+    load: async () => (await import('../commands/job.ts')).jobCommands,
+  },
+  {
     name: 'network',
     summary: 'Manage networks',
     section: 'Management Commands',

@@ -7,6 +7,7 @@ import { builtImageRoutes } from './cluster/built-image-routes.ts'
 import { exceptionRoutes } from './cluster/exception-routes.ts'
 import { httpRoutes } from './cluster/http-routes.ts'
 import { imagePushRoutes } from './cluster/image-push.ts'
+import { jobRoutes } from './cluster/job-routes.ts'
 import { networkCheckRoutes } from './cluster/network-check-routes.ts'
 import { networkRoutes } from './cluster/network-routes.ts'
 import { nodeStreamRoutes } from './cluster/node-stream-routes.ts'
@@ -57,6 +58,7 @@ export function apiRoutes(
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),
     ...rebalanceRoutes(server),
+    ...jobRoutes(server),
     ...whyRoutes(server),
     ...auditRoutes(server, () => server.cluster.state()),
     ...httpRoutes(server),

@@ -7,6 +7,7 @@ import type { ManagerMetrics } from '../../manager/manager.ts'
 import { nodeOfRaftId } from '../../manager/manager.ts'
 import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
+import { JOB_METRICS } from './job-metrics.ts'
 import { each, type Metric, one, type Reading, type Scrape } from './metric.ts'
 import { readinessOf } from './readiness.ts'
 import { RELEASE_METRICS } from './release-metrics.ts'
@@ -409,5 +410,6 @@ export const OWN_METRICS: readonly Metric[] = [
   ...ROUTE_METRICS,
   ...WRITES,
   ...VOLUME_METRICS,
+  ...JOB_METRICS,
   ...RELEASE_METRICS,
 ]

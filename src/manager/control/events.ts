@@ -12,7 +12,18 @@ import type { Filters } from './filters.ts'
 
 export interface ClusterEvent {
   readonly type: ObjectKind | 'container'
-  readonly action: 'create' | 'update' | 'remove' | 'move' | 'recover' | 'diverge' | 'problem' | 'start' | 'die' | 'end'
+  readonly action:
+    | `run_${'start' | 'succeed' | 'fail' | 'stop' | 'miss' | 'skip'}`
+    | 'create'
+    | 'update'
+    | 'remove'
+    | 'move'
+    | 'recover'
+    | 'diverge'
+    | 'problem'
+    | 'start'
+    | 'die'
+    | 'end'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
   readonly wallMs: number

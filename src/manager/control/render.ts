@@ -77,6 +77,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
             JobIteration: version(stored.jobStatus.iteration),
             LastExecution: stored.jobStatus.lastExecution,
             ...(stored.jobStatus.isIdle && { Idle: true }),
+            ...(stored.schedule && { Scheduled: true as const }),
           },
         }),
   }

@@ -13,6 +13,8 @@ import { validateServiceRequest, validateServiceSpec } from '../../api/validatio
 import { validateServiceSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { checkSchedule, scheduleWarnings } from '../cron/schedule-checks.ts'
+import { withSchedule } from '../cron/with-schedule.ts'
 import { certificateWarnings } from '../http/overruled-certificates.ts'
 import { loginAfterRollback, nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
@@ -47,6 +49,7 @@ export function acceptedSpec(view: StoreView, spec: ServiceSpec, name: string, c
   checkStart(view, stored, current?.spec)
   checkContainerOptions(view, stored)
   requireServiceLabelLevels(view, stored, current?.spec)
+  checkSchedule(view, stored, current?.spec)
   checkAddressLabels(view, stored, current)
   return stored
 }
@@ -89,7 +92,7 @@ export function creationOf(view: StoreView, service: Service): Transaction {
       'ALREADY_EXISTS',
       `name conflicts with an existing object: service ${spec.Name} already exists`,
     )
-  return [...checks, { kind: 'create', object: withRoutesChecked(view, service) }]
+  return [...checks, { kind: 'create', object: withRoutesChecked(view, withSchedule(view, undefined, service)) }]
 }
 
 /** @throws {CodedError} if `next` needs what is missing or taken */
@@ -101,7 +104,11 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
     specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
   return [
     ...referenceChecks(viewOf(mountedFiles), next.spec),
-    { kind: 'update', object: withRoutesChecked(viewOf(routeLabels), next), expectedVersion: current.meta.version },
+    {
+      kind: 'update',
+      object: withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next)),
+      expectedVersion: current.meta.version,
+    },
   ]
 }
 
@@ -197,7 +204,7 @@ function routeLabels({ Labels = {} }: ServiceSpec): unknown {
 export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   // A route may use the middleware of a hidden service.
   const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => veiled(view, text))
-  return [...new Set([...serviceWarnings(spec, before), ...ofRoutes])]
+  return [...new Set([...serviceWarnings(spec, before), ...scheduleWarnings(view, spec, before), ...ofRoutes])]
 }
 
 export function loginWarnings(

@@ -104,8 +104,11 @@ export function whyMade(view: StoreView, task: Task): string {
       return `created because slot ${task.slot} was empty`
     case 'node':
       return `created because node ${hostname(view, task.nodeId)} had no task of the service`
-    case 'job':
-      return `created for run ${(task.jobIteration ?? 0) + 1} of the job`
+    case 'job': {
+      const { jobIteration = 0, serviceId } = task
+      const run = view.get('service', serviceId)?.runs?.history.find(({ iteration }) => iteration === jobIteration)
+      return `created for run ${run?.number ?? jobIteration + 1} of the job`
+    }
     case 'restart': {
       const cause = origin.detail ?? 'the previous task ended'
       return `created because ${cause}${startAfter ? `; to start after ${startAfter}` : ''}`

@@ -4,6 +4,7 @@
 import type { Service, Task } from '../../api/objects.ts'
 import { isVolumeWait } from '../../api/volumes/json.ts'
 import type { WhyJson } from '../../api/why.ts'
+import { asJob } from '../orchestrator/job-runs.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../orchestrator/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest, slotsOf } from '../orchestrator/slots.ts'
@@ -13,6 +14,7 @@ import { volumeLines } from '../volumes/problems.ts'
 import { rebalanceStatus } from './rebalance.ts'
 import { whyRoutes } from './routes.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from './why-history.ts'
+import { jobAccount } from './why-job.ts'
 import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
 import { restText, taskWaits } from './why-task.ts'
 import { updateAccount, updateEvents } from './why-update.ts'
@@ -29,6 +31,7 @@ export function whyService(
   const { nowMs, limit } = options
   const tasks = view.tasksOfService(service.id)
   const update = updateAccount(view, service, tasks, nowMs)
+  const job = jobAccount(view, service, nowMs)
   const waiting = tasks.filter(awaitsNode)
   const placement = map && placementOf(view, waiting, map)
   const because = [
@@ -42,20 +45,25 @@ export function whyService(
       .map(({ status }) => status.error)
       .filter(isVolumeWait)
       .slice(0, MAX_LINES),
+    ...job.because,
     ...update.because,
     ...rebalancing(view, service, nowMs),
     ...failing(view, tasks),
-    ...resting(view, service, tasks),
+    ...resting(view, asJob(service), tasks),
     ...whyRoutes(view, service, nowMs),
     ...volumes(view, service, nowMs),
   ]
-  const waits = [...update.waits, ...tasks.flatMap((task) => taskWaits(view, task, nowMs)).slice(0, MAX_WAITS)]
+  const waits = [
+    ...job.waits,
+    ...update.waits,
+    ...tasks.flatMap((task) => taskWaits(view, task, nowMs)).slice(0, MAX_WAITS),
+  ]
   const events = [...updateEvents(service), ...newestTasks(tasks, limit).flatMap((task) => taskEvents(view, task))]
   return {
     Kind: 'service',
     ID: service.id,
     Name: service.spec.Name ?? '',
-    Now: nowText(service, tasks),
+    Now: job.now ?? nowText(asJob(service), tasks),
     Because: because,
     Waits: waits,
     ...(placement ? { Placement: placement } : {}),

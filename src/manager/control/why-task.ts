@@ -4,6 +4,7 @@ import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
 import { formatTime } from '../../lib/clock.ts'
+import { asJob } from '../orchestrator/job-runs.ts'
 import { backoffText, isBackingOff, ordinal, startsAtMs } from '../orchestrator/restart-backoff.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { startsAtLatestMs } from '../orchestrator/restart-supervisor.ts'
@@ -114,7 +115,9 @@ function afterEnd(view: StoreView, service: Service | undefined, task: Task, slo
   const other = slot.find(isRunning)
   if (other) return `task ${other.id} runs in its place`
   if (task.desiredState === 'remove') return `it is not replaced: ${whyStopped(view, task)}`
-  if (isJob(service.spec) && task.status.state === 'complete') return 'it is not replaced: the job is complete'
+  if (isJob(asJob(service).spec) && task.status.state === 'complete') return 'it is not replaced: the job is complete'
+  const run = service.runs?.history.find(({ iteration }) => iteration === (task.jobIteration ?? 0))
+  if (run?.outcome) return `it is not replaced: run ${run.number} has ended (${run.outcome})`
   if (shouldRestart(service, task, slot)) return 'the restart supervisor is about to replace it'
   return `it is not replaced: ${restText(task)}`
 }

@@ -2,6 +2,7 @@
 // continues, and tasks wait until the nodes have said what they have (volumes/history.ts).
 
 import { compareTaskStates } from '../../api/spec.ts'
+import { schedulesAfterRestore } from '../cron/after-restore.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
@@ -25,6 +26,7 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
       expectedVersion: cluster.meta.version,
     },
     ...view.list('volume').flatMap((volume) => (volume.move ? [updated(volume, { move: undefined })] : [])),
+    ...schedulesAfterRestore(view),
     ...unstarted.map(
       (task): Change => ({
         kind: 'update',

@@ -5,26 +5,31 @@
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
+import { currentRun, keptIterations } from './job-runs.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { jobSize } from './service-settings.ts'
-import { isInvalidNode, isLive, isStarting, newest, type Slot, slotsOf } from './slots.ts'
+import { hasEnded, isInvalidNode, isLive, isStarting, newest, type Slot, slotsOf } from './slots.ts'
 
-/** Returns the tasks of the current iteration, and removes the tasks of earlier iterations. */
+/** Returns the tasks of the current iteration, and stops the others. Those of the last runs stay for their logs. */
 function currentTasks(plan: ServicePlan, tasks: readonly Task[]): readonly Task[] {
   const iteration = plan.service.jobStatus?.iteration ?? 0
+  const kept = keptIterations(plan.service)
   const current: Task[] = []
   for (const task of tasks) {
     if ((task.jobIteration ?? 0) === iteration) current.push(task)
-    else plan.add(...plan.stop(task, 'remove'))
+    else if (!kept.has(task.jobIteration ?? 0)) plan.add(...plan.stop(task, 'remove'))
+    else if (!hasEnded(task)) plan.add(...plan.stop(task, 'shutdown'))
   }
   return current
 }
 
-/** A task that runs may finish, because it may be a migration. No other one starts. */
+/** No task starts. One that runs may finish, because it may be a migration, unless its run was stopped or has timed out. */
 export function reconcileIdleJob(plan: ServicePlan, tasks: readonly Task[]): void {
+  const isOver = currentRun(plan.service)?.outcome !== undefined
   for (const task of currentTasks(plan, tasks).filter(isLive)) {
-    const mayFinish = compareTaskStates(task.status.state, 'starting') >= 0 && !isInvalidNode(plan.node(task.nodeId))
+    const mayFinish =
+      !isOver && compareTaskStates(task.status.state, 'starting') >= 0 && !isInvalidNode(plan.node(task.nodeId))
     if (!mayFinish && task.status.state !== 'complete') plan.add(...plan.stop(task, 'shutdown'))
   }
 }
@@ -77,7 +82,7 @@ export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): v
  * Whether the slot's last task ended because of its node, for example because the node was drained, so that the node has to run the job
  * again.
  */
-function isVacated(slot: Slot): boolean {
+export function isVacated(slot: Slot): boolean {
   const last = newest(slot.tasks)
   return last !== undefined && !isLive(last) && ['shutdown', 'orphaned'].includes(last.status.state)
 }

@@ -25,7 +25,7 @@ export function obstacleOf(
   moving: readonly number[] = [],
 ): Obstacle | undefined {
   const { spec, updateStatus } = service
-  if (isJob(spec)) return { kind: 'never', reason: 'it is a job' }
+  if (isJob(spec) || service.schedule) return { kind: 'never', reason: 'it is a job' }
   if (isGlobal(spec)) return { kind: 'never', reason: 'it is global: it has a task on every node' }
   const data = localData(service)
   if (data && !volumes) {

@@ -3,8 +3,12 @@
 
 import type { Service, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { currentRun } from './job-runs.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { newest, type Slot } from './slots.ts'
+
+/** Where Docker's policy has no limit. A recorded run must end, because it holds back the later ones. */
+const RESTARTS_IN_A_RUN = 2
 
 export function shouldRestart(service: Service, task: Task, slotTasks: readonly Task[]): boolean {
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
@@ -12,6 +16,10 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
   const succeeded = task.status.state === 'complete'
   // A completed task of a job must not run again, so for jobs the condition `any` acts like `on-failure`.
   if (succeeded && (condition === 'on-failure' || isJob(service.spec))) return false
+  if (currentRun(service)) {
+    const attempts = slotTasks.filter((one) => one.jobIteration === task.jobIteration)
+    return attempts.length <= (maxAttempts || RESTARTS_IN_A_RUN)
+  }
   if (maxAttempts === 0) return true
   const restarts = slotTasks.filter((one) => one.specVersion === task.specVersion && one.origin?.kind === 'restart')
   if (windowMs === 0) return restarts.length < maxAttempts

@@ -9,10 +9,11 @@ import { serviceProblem } from '../loop/service-problem.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { reconcileGlobal } from './global.ts'
+import { asJob } from './job-runs.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob } from './jobs.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
-import { isGlobal, serviceKind } from './service-settings.ts'
+import { isGlobal, isJob, serviceKind } from './service-settings.ts'
 import { hasEnded, isInvalidNode, isLive } from './slots.ts'
 import { reconcileStepJob } from './step-job.ts'
 
@@ -56,9 +57,14 @@ export class ServiceController implements Controller {
   }
 
   reconcile(view: StoreView, serviceId: string, context: ReconcileContext): Decision {
-    const service = view.get('service', serviceId)
+    const stored = view.get('service', serviceId)
     const tasks = view.tasksOfService(serviceId)
-    if (!service) return removeTasks(tasks, context.nowMs)
+    if (!stored) return removeTasks(tasks, context.nowMs)
+    const service = asJob(stored)
+    // A service of swarm-cronjob may stop being a job.
+    const ofRuns = isJob(service.spec) ? [] : tasks.filter((task) => task.jobIteration !== undefined)
+    if (ofRuns.some((task) => task.desiredState !== 'remove'))
+      return { ...removeTasks(ofRuns, context.nowMs), requeueAtMs: context.nowMs }
     const plan = new ServicePlan(view, service, context)
     if (service.preStartOf) {
       reconcileStepJob(plan, service.preStartOf, tasks)

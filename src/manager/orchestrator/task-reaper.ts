@@ -6,6 +6,7 @@ import type { Cluster, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { keptIterations } from './job-runs.ts'
 import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from './service-settings.ts'
 import { hasEnded, isOlder, newest } from './slots.ts'
 
@@ -99,7 +100,10 @@ function excessOf(tasks: readonly Task[], service: Service | undefined, cluster:
   const limit = maxAttempts > 0 ? maxAttempts + 1 : historyOf(cluster)
   if (limit < 0 || tasks.length <= limit) return []
   const last = newest(tasks)
-  const dead = tasks.filter((task) => task !== last && isHistory(task) && !isResult(task, service))
+  const kept = keptIterations(service)
+  const dead = tasks.filter(
+    (task) => task !== last && isHistory(task) && !isResult(task, service) && !kept.has(task.jobIteration),
+  )
   return dead.toSorted((a, b) => (isOlder(a, b) ? -1 : 1)).slice(0, tasks.length - limit)
 }
 

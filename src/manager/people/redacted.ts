@@ -18,6 +18,7 @@ import type {
 } from '../../api/objects.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
+import { CLUSTER_SCHEDULES } from '../../api/settings/schedules.ts'
 import type { Annotations } from '../../api/spec.ts'
 import { BINDS_LABEL, VOLUMES_LABEL, WAIT_LABEL } from '../../api/volumes/labels.ts'
 import { assert } from '../../lib/errors.ts'
@@ -69,6 +70,8 @@ const SHOWN_SETTINGS: ReadonlySet<string> = new Set([
   CLUSTER.rebalance.label,
   CLUSTER.rebalanceAfter.label,
   CLUSTER.rebalanceAtOnce.label,
+  CLUSTER_SCHEDULES.zone.label,
+  CLUSTER_SCHEDULES.swarmCronjob.label,
 ])
 
 function cluster(stored: Cluster): Cluster {

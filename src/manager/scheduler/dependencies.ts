@@ -43,7 +43,7 @@ function dependsOn(view: StoreView, name: string, other: string): boolean {
 function missingOf(view: StoreView, { service: name, condition }: Dependency): string | undefined {
   const service = view.byName('service', name)
   if (!service) return 'to be created'
-  if (service.jobStatus?.isIdle) return undefined
+  if (service.jobStatus?.isIdle || service.schedule) return undefined
   const tasks = view.tasksOfService(service.id)
   switch (condition) {
     case 'started':

@@ -58,7 +58,7 @@ function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
 export function hasLastingSlot(view: StoreView, task: Task): boolean {
   if (task.standsFor) return task.slot > 0
   const service = view.get('service', task.serviceId)
-  return service !== undefined && serviceKind(service.spec) === 'replicated'
+  return service !== undefined && serviceKind(service.spec) === 'replicated' && !service.schedule
 }
 
 /** What the next task of the slot will have. */

@@ -50,7 +50,7 @@ export async function waitForService(context: Context, serviceId: string, option
       if (stage.kind === 'failed')
         throw new CliError([stage.reason, ...(stage.next ? [`${stage.next}.`] : [])].join('\n'))
       if (stage.kind === 'converged') {
-        if (service.JobStatus) display?.message('job complete')
+        if (service.JobStatus) display?.message(service.JobStatus.Scheduled ? 'job scheduled' : 'job complete')
         else display?.update({ id: 'verify', action: `Service ${serviceId} converged` })
         return
       }

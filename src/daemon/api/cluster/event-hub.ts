@@ -3,6 +3,7 @@
 import type { Clock } from '../../../lib/clock.ts'
 import { containerEvent } from '../../../manager/control/container-event.ts'
 import { clusterEvent, leadershipEvent } from '../../../manager/control/events.ts'
+import { jobEvents } from '../../../manager/control/job-events.ts'
 import { type OwnedEvent, ownedEvent } from '../../../manager/people/shown-events.ts'
 import type { StoreEvent, StoreView } from '../../../manager/store/types.ts'
 import type { StateAccess } from '../access/state-access.ts'
@@ -72,6 +73,7 @@ export class EventHub {
     const nowMs = this.#clock.wallMs()
     const told = isTask ? containerEvent(old, next, nowMs) : clusterEvent(view, event, nowMs)
     if (told) (isTask ? this.containers : this.#ofCluster).tell(ownedEvent(view, told, (next ?? old)!))
+    for (const ofRun of jobEvents(event)) this.#ofCluster.tell(ownedEvent(view, ofRun, next!))
   }
 }
 

@@ -1,10 +1,11 @@
 // /services and /tasks.
 
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { withField } from '../../../manager/control/encoding.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
-import { find } from '../../../manager/control/lookup.ts'
+import { find, findOptional } from '../../../manager/control/lookup.ts'
 import {
   encodeLegacyService,
   encodeService,
@@ -44,6 +45,14 @@ type Server = ServerContext<StreamAccess>
 function registryAuth(call: Call): string {
   const header = call.request.headers['x-registry-auth']
   return typeof header === 'string' ? header : ''
+}
+
+/** The docker CLI waits for the tasks of a job, and knows no schedules. */
+function waitWarnings({ request }: Call, { view }: ManagerState, service: string): readonly string[] {
+  const isDocker = request.headers['user-agent']?.startsWith('Docker-Client/')
+  const job = isDocker ? findOptional(view, 'service', service) : undefined
+  if (!job?.schedule || job.spec.Labels?.[STACK_LABEL] !== undefined) return []
+  return [`${job.spec.Name} runs on its schedule, not now: without --detach, docker may wait until you press Ctrl-C`]
 }
 
 async function list(server: Server, call: Call, state: ManagerState): Promise<void> {
@@ -103,7 +112,8 @@ export function serviceRoutes(server: Server): readonly Route[] {
         const { id, warnings } = await createService(controlOf(server, state, call), spec, registryAuth(call)).catch(
           (error: unknown) => explainNetwork(server, call, error),
         )
-        sendJson(call, 201, { ID: id, ...(warnings.length > 0 ? { Warnings: warnings } : {}) })
+        const Warnings = [...warnings, ...waitWarnings(call, state, id)]
+        sendJson(call, 201, { ID: id, ...(Warnings.length > 0 ? { Warnings } : {}) })
       },
     },
     {
@@ -135,7 +145,8 @@ export function serviceRoutes(server: Server): readonly Route[] {
           registryAuthFrom: parameter(call, 'registryAuthFrom'),
           rollback: parameter(call, 'rollback'),
         }).catch((error: unknown) => explainNetwork(server, call, error))
-        sendJson(call, 200, { Warnings: warnings.length > 0 ? warnings : null })
+        const all = [...warnings, ...waitWarnings(call, state, call.id)]
+        sendJson(call, 200, { Warnings: all.length > 0 ? all : null })
       },
     },
     {

@@ -1,7 +1,9 @@
 // Lists the settings of an import file that the new cluster cannot take over, or that will differ there. Each setting
 // has one line.
 
+import { cronjobOf } from '../../../../api/cron/swarm-cronjob.ts'
 import type { NodeJson } from '../../../../api/docker-json.ts'
+import { CLUSTER_SCHEDULES } from '../../../../api/settings/schedules.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
 import { constraintsOf } from './pin.ts'
 import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
@@ -40,6 +42,11 @@ export function notTaken(file: SwarmFile, { swarm, nodes, services }: Target): r
     ),
     ...list('plugins', names(isPlugin), 'install them on each node ("docker plugin install")'),
     ...list('jobs', jobs, 'run again here. Take them out of the file if they must not'),
+    ...list(
+      'services',
+      names((spec) => cronjobOf(spec)?.ends === true),
+      `swarm-cronjob starts them. With "swarm update --label-add ${CLUSTER_SCHEDULES.swarmCronjob.label}=on" the cluster does, and you can remove it`,
+    ),
     ...list('services', names(hasClusterVolume), 'their cluster volumes (CSI) are not made'),
     ...list(
       'services',

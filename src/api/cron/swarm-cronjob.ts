@@ -1,0 +1,42 @@
+// Reads the labels of swarm-cronjob, a service that starts other services by updating them.
+
+import type { ServiceSpec } from '../spec.ts'
+
+export const CRONJOB_SCHEDULE_LABEL = 'swarm.cronjob.schedule'
+
+export interface Cronjob {
+  readonly schedule: string
+  readonly skipsRunning: boolean
+  readonly replicas: number
+  /** False for a server that swarm-cronjob restarts regularly. As a job, it would be down between the runs. */
+  readonly ends: boolean
+}
+
+/** undefined if swarm-cronjob would leave the service alone */
+export function cronjobOf({ Labels = {}, Mode = {}, TaskTemplate }: ServiceSpec): Cronjob | undefined {
+  const schedule = Labels[CRONJOB_SCHEDULE_LABEL]
+  if (schedule === undefined || !isTrue(Labels['swarm.cronjob.enable'])) return undefined
+  const replicas = Labels['swarm.cronjob.replicas'] ?? ''
+  return {
+    schedule,
+    skipsRunning: isTrue(Labels['swarm.cronjob.skip-running']),
+    replicas: /^0*[1-9]\d{0,5}$/.test(replicas) ? Number(replicas) : 1,
+    // swarm-cronjob leaves the replicas of its last run in the spec.
+    ends:
+      Mode.Replicated?.Replicas === 0 ||
+      TaskTemplate?.RestartPolicy?.Condition === 'none' ||
+      Boolean(Mode.ReplicatedJob ?? Mode.GlobalJob),
+  }
+}
+
+/** Whether the service is swarm-cronjob itself. */
+export function isCronjobScheduler({ Mode, TaskTemplate }: ServiceSpec): boolean {
+  return (
+    Mode?.Replicated?.Replicas !== 0 && /(^|\/)swarm-cronjob([:@]|$)/.test(TaskTemplate?.ContainerSpec?.Image ?? '')
+  )
+}
+
+/** as Go's ParseBool */
+function isTrue(text = ''): boolean {
+  return ['1', 't', 'T', 'true', 'True', 'TRUE'].includes(text)
+}

@@ -1,0 +1,148 @@
+// Prints the output of a job's run, and follows the run to its end.
+
+import type { Writable } from 'node:stream'
+import type { JobJson, RunJson, RunLogJson } from '../../api/cron/json.ts'
+import { sleep, type Timer } from '../../lib/clock.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
+import { DaemonError } from '../docker/client.ts'
+import { PatientReader } from '../docker/patient-reader.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Context } from '../line/command.ts'
+import { PROGRAM } from '../line/program.ts'
+import { frames, STDERR } from '../output/frames.ts'
+
+const POLL_MS = 250
+/** How long the output may take after the end of the run. The node of a task may be gone. */
+const LAST_OUTPUT_MS = 15_000
+/** More logs are read one after the other, when the run has ended. */
+const MAX_FOLLOWED = 100
+
+export function jobPath(job: string): string {
+  return `/swarmd/jobs/${encodeURIComponent(job)}`
+}
+
+export async function readJob(context: Context, job: string): Promise<JobJson> {
+  return (await context.client()).json<JobJson>('GET', jobPath(job))
+}
+
+/** Prints what the tasks have written so far. */
+export async function printOutput(context: Context, logs: readonly RunLogJson[]): Promise<void> {
+  for (const log of logs) await new TaskOutput(context, log).print(false)
+}
+
+/**
+ * Prints the run's output until it ends. An election interrupts the logs, but no line is lost or repeated.
+ * @throws {CliError} after Ctrl-C, or if no task can start
+ */
+export async function followRun(context: Context, job: string, number: number): Promise<RunJson> {
+  const outputs = new Map<string, TaskOutput>()
+  try {
+    const run = await endOfRun(context, job, number, (log) => {
+      const output = outputs.get(log.TaskID) ?? new TaskOutput(context, log)
+      outputs.set(log.TaskID, output)
+      if (outputs.size <= MAX_FOLLOWED) output.follow()
+    })
+    for (const output of outputs.values()) await output.finish()
+    return run
+  } finally {
+    for (const output of outputs.values()) output.close()
+  }
+}
+
+async function endOfRun(
+  context: Context,
+  job: string,
+  number: number,
+  onLog: (log: RunLogJson) => void,
+): Promise<RunJson> {
+  const interrupted = context.interrupted()
+  const reader = new PatientReader(context.clock)
+  const standstill = new Standstill()
+  const goesOn = `run ${number} goes on: \`${PROGRAM} job history ${job}\` shows how it ends`
+  let told = ''
+  for (; !interrupted.aborted; await sleep(context.clock, POLL_MS, interrupted)) {
+    const { Runs } = (await reader.read(() => readJob(context, job))) ?? {}
+    if (!Runs) continue
+    const run = Runs.find((one) => one.Number === number)
+    if (!run) throw new CliError(`run ${number} has left the history of ${job}`)
+    for (const log of run.Logs ?? []) onLog(log)
+    if (run.State !== 'running') return run
+    const { Reason: obstacle = '' } = run
+    if (obstacle !== '' && obstacle !== told) context.stderr.write(`run ${number} waits: ${obstacle}\n`)
+    told = obstacle
+    // A job works as long as it needs, but a task that cannot start may wait for ever.
+    if (standstill.lastedMs(`${obstacle} ${run.Logs?.length}`, reader.nowMs()) >= STANDSTILL_MS && obstacle !== '')
+      throw new CliError(`${standstillText(STANDSTILL_MS)}: ${obstacle}\n${goesOn}`)
+  }
+  throw new CliError(goesOn, 130)
+}
+
+/** The log of one task. If it breaks, it can be read again, and prints only what is new. */
+class TaskOutput {
+  readonly #context: Context
+  readonly #log: RunLogJson
+  readonly #closed = new AbortController()
+  #printedBytes = 0
+  #reading: Promise<void> | undefined
+  #failure: unknown
+
+  constructor(context: Context, log: RunLogJson) {
+    this.#context = context
+    this.#log = log
+  }
+
+  /** Begins to follow the log, unless it is followed or was read to its end. */
+  follow(): void {
+    this.#reading ??= this.print(true).catch((error: unknown) => {
+      const isRefused = error instanceof DaemonError && error.status < 500
+      if (isRefused || this.#closed.signal.aborted) this.#failure = error
+      else this.#reading = undefined
+    })
+  }
+
+  /** Prints the rest. The run's result counts, so a log that cannot be read is only a warning. */
+  async finish(): Promise<void> {
+    const { clock, stderr } = this.#context
+    const watch = (seenBytes: number): Timer =>
+      clock.setTimer(LAST_OUTPUT_MS, () => {
+        if (this.#printedBytes === seenBytes) this.close()
+        else timer = watch(this.#printedBytes)
+      })
+    let timer = watch(this.#printedBytes)
+    await this.#reading
+    if (!this.#reading)
+      await this.print(false).catch((error: unknown) => {
+        this.#failure = error
+      })
+    timer.cancel()
+    if (this.#failure === undefined) return
+    const why = this.#closed.signal.aborted ? 'it has not ended' : errorMessage(this.#failure)
+    stderr.write(`could not read all output of task ${this.#log.TaskID}: ${why}\n`)
+  }
+
+  close(): void {
+    this.#closed.abort()
+  }
+
+  async print(follows: boolean): Promise<void> {
+    const { TaskID, Place, TTY } = this.#log
+    const { stdout, stderr } = this.#context
+    const body = await (await this.#context.client()).stream('GET', `/tasks/${TaskID}/logs`, {
+      query: { stdout: '1', stderr: '1', follow: follows ? '1' : undefined },
+      signal: this.#closed.signal,
+      ...(follows && { lasts: 'endless' }),
+    })
+    let readBytes = 0
+    const write = (out: Writable, bytes: Buffer, prefix: string): void => {
+      const fresh = bytes.subarray(Math.max(0, this.#printedBytes - readBytes))
+      readBytes += bytes.length
+      this.#printedBytes += fresh.length
+      if (fresh.length > 0) out.write(Buffer.concat([Buffer.from(prefix), fresh]))
+    }
+    if (TTY) for await (const chunk of body) write(stdout, chunk as Buffer, '')
+    else
+      for await (const { stream, line } of frames(body))
+        write(stream === STDERR ? stderr : stdout, line, Place && `${Place} | `)
+  }
+}

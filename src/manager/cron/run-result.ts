@@ -1,0 +1,80 @@
+// Reads from a job's tasks whether its current iteration has ended, and how.
+
+import type { JobRun } from '../../api/cron/records.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { asJob, currentRun } from '../orchestrator/job-runs.ts'
+import { isVacated } from '../orchestrator/jobs.ts'
+import { shouldRestart } from '../orchestrator/restart-policy.ts'
+import { isGlobal, jobSize } from '../orchestrator/service-settings.ts'
+import { hasEnded, isDown, isInvalidNode, isLive, mayRun, newest, type Slot, slotsOf } from '../orchestrator/slots.ts'
+import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
+import type { StoreView } from '../store/types.ts'
+import { nextRunNumber, type RunEnd } from './run-history.ts'
+
+const MAX_REASON = 300
+
+/** undefined while a task works, or while the orchestrator has one to create */
+export function runResult(view: StoreView, stored: Service): RunEnd | undefined {
+  const service = asJob(stored)
+  const isIdle = service.jobStatus?.isIdle === true
+  const slots = slotsOf(tasksOfIteration(view, service, service.jobStatus?.iteration), isGlobal(service.spec))
+  const open = slots.filter(({ tasks }) => !tasks.some(({ status }) => status.state === 'complete'))
+  const goesOn = ({ live, tasks }: Slot): boolean =>
+    live.some((task) => !hasEnded(task) || (!isIdle && shouldRestart(service, task, tasks)))
+  const lacks = lacksTasks(view, service, slots)
+  if (open.some(goesOn) || (lacks && !isIdle)) return undefined
+  const [failed] = open
+  if (failed) return failureOf(failed)
+  if (lacks) return { outcome: 'failed', reason: 'a restore or a rollback came before all tasks had started' }
+  if (slots.length === 0 && isGlobal(service.spec)) return { outcome: 'failed', reason: 'no node may run the job' }
+  return { outcome: 'succeeded' }
+}
+
+/** Whether a task of any run may still work. Nobody reports the end of a task on a node that is down, so it does not count. */
+export function hasWorkingTask(view: StoreView, { id }: Service): boolean {
+  const works = (task: Task): boolean =>
+    mayRun(task) ? !isDown(view.get('node', task.nodeId)) : isLive(task) && !hasEnded(task)
+  return view.tasksOfService(id).some(works)
+}
+
+/** The run that a deployment has started, which has no record; undefined if there is none. */
+export function deployedRun(view: StoreView, service: Service): JobRun | undefined {
+  const { jobStatus } = service
+  if (!jobStatus || jobStatus.isIdle || currentRun(service)) return undefined
+  const { iteration, lastExecution } = jobStatus
+  const startedMs = parseTime(lastExecution)
+  const result = runResult(view, service)
+  const endedMs = tasksOfIteration(view, service, iteration).reduce(
+    (lastMs, { meta }) => Math.max(lastMs, parseTime(meta.updatedAt)),
+    startedMs,
+  )
+  const number = Math.max(nextRunNumber(service), iteration + 1)
+  return { number, iteration, startedMs, ...(result && { ...result, endedMs }) }
+}
+
+export function tasksOfIteration(view: StoreView, { id }: Service, iteration: number | undefined): readonly Task[] {
+  return view.tasksOfService(id).filter((task) => (task.jobIteration ?? 0) === iteration)
+}
+
+function lacksTasks(view: StoreView, { spec }: Service, slots: readonly Slot[]): boolean {
+  if (!isGlobal(spec)) return slots.length < jobSize(spec).totalCompletions
+  const constraints = constraintsOf(spec.TaskTemplate?.Placement?.Constraints)
+  const served = new Set(slots.filter((slot) => !isVacated(slot)).map(({ nodeId }) => nodeId))
+  // A node that has not yet reported to a new leader counts too.
+  return view
+    .list('node')
+    .filter((node) => !isInvalidNode(node) && node.spec.Availability !== 'pause')
+    .some((node) => !served.has(node.id) && nodeMeets(node, constraints))
+}
+
+function failureOf({ tasks }: Slot): RunEnd {
+  const { error, container } = newest(tasks)!.status
+  const attempts = tasks.length > 1 ? ` (${tasks.length} attempts)` : ''
+  const cause = error === '' ? 'its task was stopped, or has lost its node' : error.slice(0, MAX_REASON)
+  return {
+    outcome: 'failed',
+    reason: cause + attempts,
+    ...(container?.ExitCode ? { exitCode: container.ExitCode } : {}),
+  }
+}

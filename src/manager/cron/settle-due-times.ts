@@ -1,0 +1,76 @@
+// Gives each due time that has passed its fate: it runs, waits for the previous run, or is recorded as missed or skipped. Pure.
+
+import type { ScheduleState } from '../../api/cron/records.ts'
+import type { Service } from '../../api/objects.ts'
+import { openRun } from '../orchestrator/job-runs.ts'
+import { countDue, lastDueMs } from './due-times.ts'
+import { withEndedRun, withoutRun, withStartedRun } from './run-history.ts'
+import type { Schedule } from './schedule-of.ts'
+
+export interface Moment {
+  readonly nowMs: number
+  /** a task of an earlier run may still work */
+  readonly isBusy: boolean
+}
+
+/** A later start is a catch-up. An election takes much less. */
+const PUNCTUAL_MS = 60_000
+/** As in cronie, a clock that is further behind the settled due times has been corrected, and is believed. */
+const CORRECTION_MS = 3 * 3_600_000
+/** Counting takes a step for each due time. */
+const MAX_COUNTED = 1_000
+
+/** @returns `service` itself if nothing changes */
+export function settleDueTimes(service: Service, schedule: Schedule, moment: Moment): Service {
+  const settled = withPassedTimes(service, schedule, moment)
+  const dueMs = settled.schedule?.waitingMs
+  if (dueMs === undefined) return settled
+  if (!moment.isBusy && !openRun(settled))
+    return withStartedRun(withState(settled, { waitingMs: undefined }), { dueMs }, moment.nowMs)
+  if (schedule.overlap !== 'replace') return settled
+  return withEndedRun(settled, { outcome: 'stopped', reason: 'the next run was due' }, moment.nowMs)
+}
+
+export function withState(service: Service, change: Partial<ScheduleState>): Service {
+  return { ...service, schedule: { key: '', settledMs: 0, ...service.schedule, ...change } }
+}
+
+/** Records the due time that waits, if there is one, as skipped. */
+export function withoutWaiting(service: Service, reason: string): Service {
+  const dueMs = service.schedule?.waitingMs
+  if (dueMs === undefined) return service
+  return withoutRun(withState(service, { waitingMs: undefined }), { outcome: 'skipped', dueMs, reason })
+}
+
+function withPassedTimes(service: Service, schedule: Schedule, { nowMs, isBusy }: Moment): Service {
+  const { settledMs, pausedBy, mayBeOutdated } = service.schedule!
+  if (pausedBy !== undefined) return service
+  if (settledMs > nowMs + CORRECTION_MS) return withState(service, { settledMs: nowMs })
+  const dueMs = lastDueMs(schedule, settledMs, nowMs)
+  if (dueMs === undefined) return mayBeOutdated ? withState(service, { mayBeOutdated: undefined }) : service
+  const next = withState(service, { settledMs: dueMs, mayBeOutdated: undefined })
+  const isLate = nowMs - dueMs > PUNCTUAL_MS
+  if (mayBeOutdated) return withMissed(next, schedule, settledMs, dueMs, 'the cluster was restored to an earlier state')
+  const isMissed = isLate && schedule.catchUp === 'none'
+  const accounted = withMissed(
+    next,
+    schedule,
+    settledMs,
+    isMissed ? dueMs : dueMs - 1,
+    'the cluster had no working leader',
+  )
+  // After a corrected clock, a due time comes a second time.
+  const hasRun = service.runs?.history.some((run) => run.dueMs === dueMs && run.iteration !== undefined)
+  if (isMissed || hasRun || service.schedule?.waitingMs === dueMs) return accounted
+  const reason = 'the previous run had not ended'
+  // A catch-up waits instead: the previous run may have ended during the outage, and its node has yet to say so.
+  if (schedule.overlap === 'forbid' && !isLate && (isBusy || openRun(service)))
+    return withoutRun(withoutWaiting(accounted, reason), { outcome: 'skipped', dueMs, reason })
+  return withState(withoutWaiting(accounted, reason), { waitingMs: dueMs })
+}
+
+function withMissed(service: Service, schedule: Schedule, afterMs: number, untilMs: number, reason: string): Service {
+  const dueMs = lastDueMs(schedule, afterMs, untilMs)
+  if (dueMs === undefined) return service
+  return withoutRun(service, { outcome: 'missed', dueMs, reason }, countDue(schedule, afterMs, untilMs, MAX_COUNTED))
+}

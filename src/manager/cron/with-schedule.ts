@@ -1,0 +1,23 @@
+// Makes a service a scheduled job, or an ordinary service again, when its spec or the cluster's settings change.
+
+import type { Service } from '../../api/objects.ts'
+import { isJob } from '../orchestrator/service-settings.ts'
+import type { StoreView } from '../store/types.ts'
+import { isScheduled } from './schedule-of.ts'
+import { withState } from './settle-due-times.ts'
+
+/**
+ * A scheduled job keeps the iteration that it has, so deploying starts no run and stops none.
+ * @param current undefined for a new service
+ */
+export function withSchedule(view: StoreView, current: Service | undefined, next: Service): Service {
+  if (isScheduled(view, next.spec)) {
+    const jobStatus = current?.jobStatus ?? { iteration: 0, lastExecution: next.meta.createdAt, isIdle: true }
+    return withState({ ...next, jobStatus, updateStatus: undefined, updateProgress: undefined }, {})
+  }
+  if (!next.schedule) return next
+  const { schedule: _schedule, ...plain } = next
+  if (isJob(next.spec)) return plain
+  const { runs: _runs, ...service } = plain
+  return { ...service, jobStatus: undefined }
+}
