@@ -136,6 +136,13 @@ groups:
         annotations:
           summary: Volume {{ $labels.volume }} on {{ $labels.node }} is missing, has diverged, or cannot be copied or moved
           description: "`swarmctl volume check` says why. See docs/volumes.md."
+      - alert: SwarmReleaseFailed
+        expr: max by (stack) (swarmctl_release_state{state="failed"}) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The newest release of stack {{ $labels.stack }} has failed
+          description: "`swarmctl stack inspect STACK` says why. See docs/releases.md."
       - alert: SwarmSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(swarmctl_raft_fsync_latency_seconds_bucket[5m]))) > 0.25
         for: 10m

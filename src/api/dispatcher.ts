@@ -214,6 +214,8 @@ export type ManagerMessage =
       readonly taskSocket?: TaskSocketKind
       /** when the worker removes unused images and containers; undefined from older managers: never */
       readonly cleanUp?: CleanUpSettings
+      /** the images of the kept releases, which the clean-up spares; empty while it is off, and undefined from older managers */
+      readonly keptImages?: readonly string[]
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
       readonly dataPathPort?: number
       /** undefined from older managers: the default ones */

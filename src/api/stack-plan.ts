@@ -5,6 +5,7 @@
 import { compareText } from '../lib/compare-text.ts'
 import { integerOf } from '../lib/exact-json.ts'
 import { storedServiceSpec } from './defaults.ts'
+import type { ReleaseAnswer } from './releases/json.ts'
 import type { ConfigReference, Driver, IpamConfig, Labels, Platform, SecretReference, ServiceSpec } from './spec.ts'
 import { diffSpecs, type FieldChange } from './spec-diff.ts'
 import { specsEqual } from './spec-equality.ts'
@@ -88,6 +89,12 @@ export interface PlannedAction {
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */
   readonly Tasks?: number
+  /** for services: the release runs the job again, or repeats an unchanged service's update that has failed */
+  readonly Again?: 'job' | 'retry'
+  /** for services: the release leaves it as it is until these services have their new versions */
+  readonly WaitsFor?: readonly string[]
+  /** for services: the release runs its `pre_start` steps first */
+  readonly PreStart?: true
   /** for services: values that the files do not set, and that the service therefore keeps */
   readonly Kept?: {
     readonly ForceUpdate?: number
@@ -102,6 +109,13 @@ export interface StackPlan {
   readonly Stack: string
   /** Raft index of the store for which the plan was made; undefined if swarmctl made the plan */
   readonly StoreVersion?: number
+  /** undefined if the cluster would deploy without a release */
+  readonly Release?: {
+    /** as in the answer to the deployment */
+    readonly Outcome: ReleaseAnswer['Outcome']
+    /** the number of the release that runs now */
+    readonly Running?: number
+  }
   /** in the order of execution */
   readonly Actions: readonly PlannedAction[]
   /** references of services to missing objects: `service st_web: secret not found: x` */
@@ -129,6 +143,8 @@ export interface CurrentPayload extends Omit<WantedPayload, 'Digest'> {
   readonly Version: number
   /** undefined if the daemon does not reveal the contents */
   readonly Digest: string | undefined
+  /** A route reads it. Routes always read the newest version, so a stack cannot return to an older one. */
+  readonly isRouted?: boolean
 }
 
 export interface CurrentService {
@@ -282,7 +298,9 @@ function planPayload(
   const latest = versions[0]
   const Base = wanted.Name
   if (!latest) return { Kind: kind, Name: Base, Base, Action: 'create', Changes: [] }
-  const same = versions.find((each) => each.Digest === undefined || holdsTheSame(each, wanted))
+  const same = (latest.isRouted ? [latest] : versions).find(
+    (each) => each.Digest === undefined || holdsTheSame(each, wanted),
+  )
   if (!same) {
     const Name = `${wanted.Name}.${versionNumber(wanted.Name, latest.Name) + 1}`
     return { Kind: kind, Name, Base, Action: 'rotate', From: latest.Name, Changes: [] }

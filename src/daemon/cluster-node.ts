@@ -399,9 +399,9 @@ export class ClusterNode {
 
   #onCluster(message: ClusterMessage): void {
     this.#onRegistered()
-    const { role, taskSocket = 'swarmd', cleanUp } = message
+    const { role, taskSocket = 'swarmd', cleanUp, keptImages } = message
     this.#taskSocket = taskSocket
-    this.#cleanUp.set(cleanUp)
+    this.#cleanUp.set(cleanUp, keptImages)
     if (role === this.#managerRole.role && this.#hasTrust(message)) return
     this.#options.log.info({ role }, 'the role of this node or the root CA has changed: renewing the certificate')
     this.#renewer.requestRenewal()

@@ -186,34 +186,40 @@ t.test('a secret with new contents replaces the old one, which stays while a rol
     { SecretName: 'st_s.2', SecretID: served.cluster.store.byName('secret', 'st_s.2')?.id, File: { Name: 's' } },
   ])
   t.notMatch(await deploy('two'), /secret/, 'no other contents, no other secret')
-  t.match(await deploy('three'), /^Creating secret st_s\.3 [\s\S]*\nRemoving secret st_s\n$/)
+  t.notMatch(await deploy('three'), 'Removing', 'release 1 needs the first one')
+  withoutReleases(served)
+  t.match(await deploy('three'), /\nRemoving secret st_s\n$/, 'without releases, only the previous spec counts')
   t.same(secrets().toSorted(compareText), ['st_s.2', 'st_s.3'])
   await deploy('two')
   t.match(used(), [{ SecretName: 'st_s.2' }], 'what is there already serves again')
 })
 
-t.test('--prune removes the stack’s unused networks, secrets and configs, but no others', async (t) => {
-  const served = await serve(t)
-  served.write('s.txt', 'x')
-  const all = `services: {a: {image: x, networks: [n, m], secrets: [s], configs: [c]}}
+t.test(
+  'without releases, --prune removes the stack’s unused networks, secrets and configs, but no others',
+  async (t) => {
+    const served = await serve(t)
+    withoutReleases(served)
+    served.write('s.txt', 'x')
+    const all = `services: {a: {image: x, networks: [n, m], secrets: [s], configs: [c]}}
 networks: {n: , m: }
 secrets: {s: {file: ${served.folder}/s.txt}}
 configs: {c: {file: ${served.folder}/s.txt}}
 `
-  await served.deploy(all)
-  const pruned = await served.deploy('services: {a: {image: x, networks: [n]}}\nnetworks: {n: }\n', '--prune')
-  t.match(pruned.stdout, /^Updating service st_a [\s\S]*Removing network st_m\n$/)
-  t.same(
-    served.cluster.store
-      .list('network')
-      .filter(({ spec }) => !spec.Ingress)
-      .map(({ spec }) => spec.Name),
-    ['st_n'],
-  )
-  t.same(served.cluster.store.list('secret').length, 1, 'a rollback would need it')
-  const again = await served.deploy('services: {a: {image: y, networks: [n]}}\nnetworks: {n: }\n', '--prune')
-  t.match(again.stdout, /Removing secret st_s\nRemoving config st_c\n$/)
-})
+    await served.deploy(all)
+    const pruned = await served.deploy('services: {a: {image: x, networks: [n]}}\nnetworks: {n: }\n', '--prune')
+    t.match(pruned.stdout, /^Updating service st_a [\s\S]*Removing network st_m\n$/)
+    t.same(
+      served.cluster.store
+        .list('network')
+        .filter(({ spec }) => !spec.Ingress)
+        .map(({ spec }) => spec.Name),
+      ['st_n'],
+    )
+    t.same(served.cluster.store.list('secret').length, 1, 'a rollback would need it')
+    const again = await served.deploy('services: {a: {image: y, networks: [n]}}\nnetworks: {n: }\n', '--prune')
+    t.match(again.stdout, /Removing secret st_s\nRemoving config st_c\n$/)
+  },
+)
 
 t.test('a plan shows the steps of a deployment and changes nothing', async (t) => {
   const served = await serve(t)
@@ -234,7 +240,7 @@ t.test('a plan shows the steps of a deployment and changes nothing', async (t) =
   addTask(served, web, 'running', { desiredState: 'running', slot: 1, endpoint })
   addTask(served, web, 'running', { desiredState: 'running', slot: 2, endpoint })
   const same = await plan(first)
-  t.match([same.exitCode, same.stdout], [0, /: nothing to do\.\n$/])
+  t.match([same.exitCode, same.stdout], [0, /: nothing to do\.\nRelease 1 is running with these specs\.\n$/])
   t.equal((await plan(first, '-q')).stdout, '')
 
   const second = 'services:\n  web: {image: "nginx:2", environment: {A: "3", C: "4"}, deploy: {replicas: 2}}\n'
@@ -251,6 +257,7 @@ t.test('a plan shows the steps of a deployment and changes nothing', async (t) =
     + TaskTemplate.ContainerSpec.Env[C]: 4
 
 0 to create, 1 to change (2 tasks replaced), 1 to remove (0 tasks stopped), 1 as they are.
+Release 1 is running, and would be overtaken.
 `,
   )
   const json = JSON.parse((await plan(second, '--format', 'json')).stdout) as {

@@ -13,6 +13,7 @@ import { expandContainerSpec } from '../../src/worker/docker/expand-spec.ts'
 import { CANARY, type DeployerApi, deployerApi, type Extra, FILE, inStack, serviceOf } from '../support/deployer-api.ts'
 import { bind, CASES, EXCEPTIONS, network, port, route, volume } from '../support/deployer-cases.ts'
 import { aTask } from '../support/objects.ts'
+import { ShopReleases } from '../support/release-api.ts'
 import { quickOrFull } from '../support/soak.ts'
 
 const SEED = Number(process.env.SEED ?? 1)
@@ -59,19 +60,20 @@ class Requests {
   next(): Drawn {
     const rows = this.#api.server.requests
     const ofServices = rows.filter(({ method, path }) => method !== 'GET' && path.startsWith('/services'))
+    const ofReleases = rows.filter(({ method, path }) => method !== 'DELETE' && /releases|rollback/.test(path))
     const { method, path: pattern } = this.#pick(
-      this.#pick([rows, rows.filter(({ action }) => action === 'deploy'), ofServices, ofServices]),
+      this.#pick([rows, rows.filter(({ action }) => action === 'deploy'), ofServices, ofServices, ofReleases]),
     )
     const target = this.#target(pattern)
     const flags = this.#pick([
       '',
       '',
       'rollback=previous',
-      'force=1&all=1&verbose=1&refresh=1',
+      'force=1&all=1&verbose=1&refresh=1&specs=1',
       'node=manager-1&host=news.example.com',
     ])
     const query = `version=${target.version}&${flags}${ENDLESS.test(pattern) ? '&since=1&until=2&stdout=1' : ''}`
-    const path = `${this.#pick(['', '/v1.41'])}${pattern.replace('{id}', target.id)}?${query}`
+    const path = `${this.#pick(['', '/v1.41'])}${pattern.replace('{id}', target.id).replace('{number}', 'latest')}?${query}`
     return { method, path, ...(['POST', 'PUT'].includes(method) && { body: this.#body(pattern, target.name) }) }
   }
 
@@ -89,6 +91,10 @@ class Requests {
     const Name = pattern.includes('{id}') && name ? name : `${stack}_${this.#pick(['a', 'b', 'c', 'db'])}`
     if (pattern.startsWith('/services')) return this.#service(Name)
     if (pattern.endsWith('/plan')) return { Services: [{ Spec: this.#service(Name) }], Prune: pattern.includes('{id}') }
+    if (pattern.endsWith('/releases'))
+      return { Services: [{ Spec: this.#service(Name) }], Prune: this.#pick([false, false, true]) }
+    if (pattern.endsWith('/rollback'))
+      return { Number: this.#pick([undefined, ...this.#api.cluster.store.list('release').map(({ number }) => number)]) }
     const Labels = this.#pick([
       inStack(stack),
       inStack(stack),
@@ -135,7 +141,8 @@ function merged(a: unknown, b: unknown): unknown {
 }
 
 function isOfShop(object: StoreObject): boolean {
-  const { Name = '', Labels = {} } = ['service', 'network', 'secret', 'config'].includes(object.kind)
+  if (object.kind === 'release') return object.stack === 'shop'
+  const { Name = '', Labels = {} } = ['service', 'network', 'secret', 'config', 'revision'].includes(object.kind)
     ? (object as { spec: ServiceSpec }).spec
     : {}
   return Labels[STACK_LABEL] === 'shop' && Name.startsWith('shop_')
@@ -177,16 +184,20 @@ t.test(`seed ${SEED}: no request of a deployer changes or reveals anything outsi
   await api.admin.ask('POST', '/swarmd/stacks/shop/allow', { body: EXCEPTIONS })
   await api.admin.swarmctl('swarm', 'update', '--label-add', 'io.swarmctl.host-access=allow')
   const { store } = api.cluster
+  const releases = new ShopReleases(api)
+  const Spec = serviceOf('blog', 'cache', { container: { Env: [`KEY=${CANARY}`] } })
+  await api.admin.ask('POST', '/swarmd/stacks/blog/releases', { body: { Services: [{ Spec }], Message: CANARY } })
   const outside = api.objects().filter((object) => !isOfShop(object))
   const blogIds = outside.filter((object) => JSON.stringify(object).includes('"blog"')).map(({ id }) => id)
   const { joinTokens } = store.cluster()!.rootCa
   const hidden = [CANARY, btoa(CANARY), 'blog', 'PRIVATE KEY', joinTokens.worker, joinTokens.manager, ...blogIds]
   const requests = new Requests(api)
   const asked = api.engine.seen.length
-  const outcomes = { changed: 0, refused: 0 }
+  const outcomes = { changed: 0, refused: 0, released: 0 }
   for (let round = 1; round <= ROUNDS; round++) {
     const { method, path, body } = requests.next()
     const { status, text } = await api.ci.ask(method, path, { body })
+    releases.applySteps()
     const sent = `${method} ${path} ${JSON.stringify(body)}`
     const others = api.objects().filter((object) => !isOfShop(object))
     const own = store.list('service').filter(isOfShop)
@@ -212,9 +223,10 @@ t.test(`seed ${SEED}: no request of a deployer changes or reveals anything outsi
     if (faults.length > 0) return void t.fail(`round ${round}: ${faults.join(', ')}`, { sent, status, text })
     if (method !== 'GET' && status < 300) outcomes.changed++
     if (text.includes('(rule ')) outcomes.refused++
+    if (text.includes('"Outcome":"new"')) outcomes.released++
   }
   t.ok(
-    outcomes.changed > ROUNDS / 40 && outcomes.refused > ROUNDS / 10,
-    `both outcomes are common: ${JSON.stringify(outcomes)}`,
+    outcomes.changed > ROUNDS / 40 && outcomes.refused > ROUNDS / 10 && outcomes.released > ROUNDS / 200,
+    `all outcomes are common: ${JSON.stringify(outcomes)}`,
   )
 })

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { Engine } from '../../src/daemon/api/engine/engine.ts'
-import type { ClusterState } from '../../src/daemon/api/node-state.ts'
+import type { ClusterState, ManagerState } from '../../src/daemon/api/node-state.ts'
 import type { DiskState } from '../../src/daemon/disk/disk-watch.ts'
 import { MetricsServer } from '../../src/daemon/metrics/metrics-server.ts'
 import type { NodeFacts, Sample } from '../../src/daemon/metrics/node-facts.ts'
@@ -20,12 +20,13 @@ import { Histogram } from '../../src/lib/histogram.ts'
 import { createLog, silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Manager } from '../../src/manager/manager.ts'
+import { Store } from '../../src/manager/store/store.ts'
 import type { DataPlaneStatistics } from '../../src/overlay/control/client.ts'
 import { startManager } from '../manager/support/one-manager.ts'
 import { SimulatedDisk } from '../sim/disk.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 import { standInEngine } from '../support/api-client.ts'
-import { aNetwork, aNode, aService, aTask, statusOf } from '../support/objects.ts'
+import { aNetwork, aNode, aRelease, aService, aTask, statusOf } from '../support/objects.ts'
 
 const STATISTICS: DataPlaneStatistics = {
   repairs: 3,
@@ -190,6 +191,25 @@ t.test('address use is exported for each network', async (t) => {
   const found = await values()
   t.equal(found.get('swarmctl_network_addresses_used{network="small",subnet="10.5.0.0/29"}'), 3, 'a VIP and two tasks')
   t.equal(found.get('swarmctl_network_addresses_usable{network="small",subnet="10.5.0.0/29"}'), 5)
+  await stop()
+})
+
+t.test('the newest release of each stack is exported', async (t) => {
+  const { manager, stop } = await leader()
+  const view = new Store()
+  view.restore(1, [aRelease('shop', 9), aRelease('shop', 10, { state: 'failed' }), aRelease('blog', 1)])
+  const facts = factsOf(manager)
+  const { ask } = await serve(t, () => ({ ...facts, state: { ...(facts.state as ManagerState), view } }))
+  const values = [...valuesIn((await ask('/metrics')).text)]
+  t.same(
+    values.filter(([name, value]) => name.startsWith('swarmctl_release') && value > 0),
+    [
+      ['swarmctl_release_number{stack="blog"}', 1],
+      ['swarmctl_release_number{stack="shop"}', 10],
+      ['swarmctl_release_state{stack="blog",state="live"}', 1],
+      ['swarmctl_release_state{stack="shop",state="failed"}', 1],
+    ],
+  )
   await stop()
 })
 

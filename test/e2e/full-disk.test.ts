@@ -360,7 +360,7 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
   }
   // The clean-up would also count stopped containers that earlier files have left on this host.
   await engine('container', 'prune', '-f', '--filter', `label!=${TASK_ID_LABEL}`)
-  for (const name of ['disk-unused:1', 'disk-task:1', 'disk-held:1']) {
+  for (const name of ['disk-unused:1', 'disk-task:1', 'disk-held:1', 'disk-release:1']) {
     const made = await engine('create', 'busybox', name)
     await engine('commit', made, name)
     await engine('rm', made)
@@ -369,7 +369,9 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
   await engine('create', '--name', 'disk-stopped', 'busybox')
   await engine('run', '-d', '--name', 'disk-runs', 'disk-held:1', 'sleep', '100')
   t.teardown(() => n2.docker(['rm', '-f', 'disk-runs', 'disk-stopped']))
-  t.teardown(() => n2.docker(['rmi', '-f', 'disk-unused:1', 'disk-unused:2', 'disk-task:1', 'disk-held:1']))
+  t.teardown(() =>
+    n2.docker(['rmi', '-f', 'disk-unused:1', 'disk-unused:2', 'disk-task:1', 'disk-held:1', 'disk-release:1']),
+  )
   const others = await engine('images', '-q', '--no-trunc')
 
   let laterMs = 0
@@ -377,7 +379,7 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
   const system = new SystemClock()
   const used = [...new Set(others.split('\n'))].filter((id) => id !== '')
   const names = await Promise.all(
-    ['disk-unused:1', 'disk-held:1'].map((name) => engine('inspect', '-f', '{{.Id}}', name)),
+    ['disk-unused:1', 'disk-held:1', 'disk-release:1'].map((name) => engine('inspect', '-f', '{{.Id}}', name)),
   )
   const cleanUp = new CleanUp({
     engine: new EngineClient(`unix://${n2.paths.engineSocket}`),
@@ -396,7 +398,7 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
     },
     log: silentLog,
   })
-  cleanUp.set({ afterMs: 3_600_000, onPressure: false })
+  cleanUp.set({ afterMs: 3_600_000, onPressure: false }, ['disk-release:1', 'disk-absent:1'])
   const { signal } = new AbortController()
   await cleanUp.pass(signal)
   t.same(cleanUp.removed, { containers: 0, images: 0 }, 'nothing is old yet')
@@ -406,6 +408,7 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
   const left = await engine('images', '--format', '{{.Repository}}:{{.Tag}}')
   t.notMatch(left, 'disk-unused')
   t.match(left, 'disk-task:1', 'an image that a task names')
+  t.match(left, 'disk-release:1', 'an image that a kept release names')
   t.match(left, 'disk-held:1', 'an image that a container is made from')
   t.equal(await engine('ps', '-aq', '--filter', 'name=disk-stopped'), '')
 })

@@ -8,7 +8,7 @@ import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { redirect } from '../../src/manager/dispatcher/dispatcher.ts'
 import type { SecretRequest } from '../../src/manager/dispatcher/secret-request.ts'
 import { Turnstile } from '../../src/manager/dispatcher/turnstile.ts'
-import { aSecret, aService, aTask, statusOf } from '../support/objects.ts'
+import { aRelease, aSecret, aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 
 const TIMESTAMP = '2026-01-01T00:00:01.000000000Z'
@@ -626,3 +626,37 @@ t.test(
     t.same(sockets().slice(before), ['engine', 'swarmd'])
   },
 )
+
+t.test('workers learn the images of the kept releases while the clean-up is on', async (t) => {
+  const cluster = await Dispatched.start(node('n1'))
+  const configure = (Labels: Record<string, string>) => {
+    const stored = cluster.store.cluster()!
+    const object = { ...stored, featureLevel: LEVELS.releases, spec: { ...stored.spec, Labels } }
+    return cluster.write([{ kind: 'update', object, expectedVersion: stored.meta.version }])
+  }
+  const release = (number: number, Labels = {}) => {
+    const spec = { Name: 'web', Labels, TaskTemplate: { ContainerSpec: { Image: `app:${number}` } } }
+    const id = `r${number}`
+    return cluster.write([
+      { kind: 'create', object: { kind: 'revision', id, meta: UNSTORED, stack: 'shop', spec, registryAuth: '' } },
+      { kind: 'create', object: aRelease('shop', number, { revisionIds: [id] }) },
+    ])
+  }
+  await configure({})
+  const worker = await cluster.session('n1')
+  await cluster.clock.advance(100)
+  worker.heard.length = 0
+  await release(1)
+  await configure({ 'io.swarmctl.clean-up': '1h' })
+  await release(2, { 'io.swarmctl.pre-start': '[{"image":"tools:1","command":["true"]}]' })
+  await cluster.write([{ kind: 'remove', objectKind: 'release', id: 'shop1' }])
+  await cluster.clock.advance(10)
+  t.same(
+    worker.heardOf('cluster').map(({ keptImages }) => keptImages),
+    [['app:1'], ['app:1', 'app:2', 'tools:1'], ['app:2', 'tools:1']],
+  )
+  await cluster.stopLeading()
+  await release(3)
+  cluster.lead()
+  t.same((await cluster.session('n1')).heardOf('cluster')[0]?.keptImages, ['app:2', 'app:3', 'tools:1'])
+})

@@ -15,7 +15,7 @@ import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts
 import { type RestoreOptions, restoredCluster } from '../../src/manager/membership/restored-cluster.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { nodesInDoubt } from '../../src/manager/volumes/history.ts'
-import { aNode, aService } from '../support/objects.ts'
+import { aNode, aRelease, aService, aStepJob } from '../support/objects.ts'
 
 const random = new SeededRandom(1)
 const wallMs = Date.parse('2026-06-01T00:00:00Z')
@@ -136,4 +136,29 @@ t.test('a backup of version 0.2.0 keeps its volume and its copy, and waits for t
     nodesInDoubt(store, volume!).toSorted(compareText),
     nodes.map(({ id }) => id),
   )
+})
+
+t.test('a restore keeps the history, and ends the releases that would go on', async (t) => {
+  const steps = [{ service: 'web', action: 'update', state: 'waiting' }] as const
+  const added = [
+    aRelease('shop', 1, { state: 'failed', steps }),
+    aRelease('shop', 2),
+    aRelease('shop', 3, { state: 'running', steps }),
+    aRelease('blog', 1, { state: 'failed', steps }),
+    aRelease('wiki', 1, { state: 'failed' }),
+    aService('hook', { preStartOf: aStepJob('web', 'shop3') }),
+  ]
+  const all = [{ ...cluster, featureLevel: OWN_FEATURE_LEVEL }, ...objects.slice(1), ...added]
+  const { state } = restore('10.0.0.1:2377', { backup: { index: 70, objects: all } })
+  const store = new Store()
+  store.restore(state.index, state.objects)
+  t.same(Object.fromEntries(store.list('release').map(({ id, state }) => [id, state])), {
+    shop1: 'failed',
+    shop2: 'live',
+    shop3: 'overtaken',
+    blog1: 'overtaken',
+    wiki1: 'failed',
+  })
+  t.match(store.get('release', 'shop3')?.reason, 'restored from a backup')
+  t.equal(store.get('service', 'hook'), undefined, 'its migration does not start again')
 })

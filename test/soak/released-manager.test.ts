@@ -12,7 +12,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 120_000
-const TOO_OLD = /supports feature level 8, the cluster is at 9: upgrade swarmd on this node/
+const TOO_OLD = /supports feature level 8, the cluster is at \d+: upgrade swarmd on this node/
 const UNKNOWN_FORMAT = /format 3.*: upgrade swarmd on this node/
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ereleased'

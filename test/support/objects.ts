@@ -131,3 +131,9 @@ export function aConfig(id: string, over: Partial<Config> = {}): Config {
 export function aNetwork(id: string, over: Partial<Network> = {}): Network {
   return { kind: 'network', id, meta: UNSTORED, spec: { Name: id }, allocated: undefined, ...over }
 }
+
+/** What marks the job of a service's first `pre_start` step. */
+export function aStepJob(service: string, releaseId: string): NonNullable<Service['preStartOf']> {
+  const standsFor = { serviceId: service, serviceName: service, serviceLabels: {}, slot: 1 }
+  return { service, releaseId, number: 1, timeoutMs: 60_000, standsFor }
+}

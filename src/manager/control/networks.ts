@@ -207,7 +207,7 @@ export async function pruneNetworks(
   { filters, untilMs, stopped }: PruneOptions,
 ): Promise<readonly string[]> {
   const removed: string[] = []
-  const needed = objectsOf(specsOfReleases(context.view))
+  const needed = objectsOf(context.view, specsOfReleases(context.view))
   for (const network of context.view.list('network')) {
     const { Name: name = '', Labels: labels, Ingress: ingress } = network.spec
     const isYoung = untilMs !== undefined && parseTime(network.meta.createdAt) > untilMs

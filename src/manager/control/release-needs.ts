@@ -3,6 +3,7 @@
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
+import { routedObjects } from '../http/route-objects.ts'
 import { wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -13,9 +14,9 @@ export function specsOfReleases(view: StoreView, releases?: readonly Release[]):
   return [...ids].flatMap((id) => whole.get('revision', id)?.spec ?? [])
 }
 
-/** The ids of the networks, secrets and configs that the specs use. */
-export function objectsOf(specs: readonly ServiceSpec[]): ReadonlySet<string> {
-  return new Set(specs.flatMap(referencesOf))
+/** The ids of the networks, secrets and configs that the specs and their routes use. */
+export function objectsOf(view: StoreView, specs: readonly ServiceSpec[]): ReadonlySet<string> {
+  return new Set([...specs.flatMap(referencesOf), ...routedObjects(wholeView(view), specs)])
 }
 
 /** The images of all releases, with those of their hooks. */

@@ -20,6 +20,7 @@ import {
 } from '../../api/stack-plan.ts'
 import { serviceLabelProblem, volumeLabelProblem } from '../../api/validation/labels.ts'
 import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
+import { routedObjects } from '../http/route-objects.ts'
 import { routeReader } from '../http/service-routes.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { checkInWhole, wholeView } from '../people/scoped-view.ts'
@@ -42,7 +43,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   if (stack === ANY_STACK && wanted.Prune) throw refusal('only a stack can be pruned')
   for (const { Spec } of wanted.Services) requireAllowed(view, Spec)
   const isOwn = stack === ANY_STACK ? hasWantedName(wanted) : isOfStack(stack)
-  const services = view.list('service').filter(isOwn)
+  const services = view.list('service').filter((service) => isOwn(service) && !service.preStartOf)
   const ownIds = new Set(services.map(({ id }) => id))
   const others = (users: readonly Service[]) => users.some(({ id }) => !ownIds.has(id))
   const secrets = named(view, 'secret', isOwn, [
@@ -54,13 +55,18 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     ...wanted.Services.flatMap(({ Configs }) => Configs.map(({ ConfigName = '' }) => ConfigName)),
   ])
   const wantedNetworks = new Set(wanted.Networks.map(({ Name }) => Name))
+  const routed = routedObjects(view, [...wanted.Services.map(({ Spec }) => Spec), ...services.map(({ spec }) => spec)])
+  const payloadOf = (object: Secret | Config): CurrentPayload => ({
+    ...currentPayload(object),
+    isRouted: routed.has(object.id),
+  })
   const plan = planStack(stack, wanted, {
     networks: view
       .list('network')
       .filter((network) => isOwn(network) || wantedNetworks.has(network.spec.Name ?? ''))
       .map(currentNetwork),
-    secrets: secrets.map(currentPayload),
-    configs: configs.map(currentPayload),
+    secrets: secrets.map(payloadOf),
+    configs: configs.map(payloadOf),
     services: services.map(currentService),
     usedByOthers: new Set([
       ...secrets.filter(({ id }) => others(wholeView(view).servicesUsingSecret(id))).map(({ id }) => id),

@@ -30,6 +30,7 @@ import { Attachments } from './attachments.ts'
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
 import { DriverSecrets } from './driver-secrets.ts'
+import { KeptImages } from './kept-images.ts'
 import { Liveness } from './liveness.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session } from './session.ts'
@@ -71,6 +72,7 @@ export class Dispatcher {
   readonly #attachments: Attachments
   readonly #secrets: DriverSecrets
   readonly #streams: StreamBroker
+  readonly #keptImages: KeptImages
   /** the last unfinished write of each node's record, so that the next write can follow in order */
   readonly #writes = new Map<string, Promise<void>>()
   /** connections that have not sent `hello` yet */
@@ -107,6 +109,7 @@ export class Dispatcher {
       came: (taskId) => this.#tellOf(taskId),
     })
     this.#streams = new StreamBroker(options)
+    this.#keptImages = new KeptImages(options.view)
   }
 
   /** The period that `docker info` shows. A node that is silent for this long is down. */
@@ -140,6 +143,7 @@ export class Dispatcher {
       this.#stall = this.#clock.stalls.at(-1)
       this.#doubtEverybody(scope)
       this.#dataPlane.lead()
+      this.#keptImages.lead()
       schedule()
       await untilAborted(scope.signal)
       await scope.wait()
@@ -456,7 +460,7 @@ export class Dispatcher {
   }
 
   #changed(scope: Scope, events: readonly StoreEvent[]): void {
-    let clusterChanged = false
+    let clusterChanged = this.#keptImages.observe(events)
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
     for (const event of events) {
@@ -520,6 +524,7 @@ export class Dispatcher {
       ...(cluster && { trust: trustDigests(cluster) }),
       taskSocket: taskSocketOf(cluster?.spec),
       cleanUp: cleanUpOf(cluster?.spec),
+      keptImages: this.#keptImages.names,
       dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
       nodeRanges: nodeRangesOf(cluster?.spec),
     })

@@ -11,6 +11,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { validityOf } from '../../lib/x509-node.ts'
 import type { StoreView } from '../store/types.ts'
+import { routeReader } from './service-routes.ts'
 
 type Kind = 'secret' | 'config'
 
@@ -48,6 +49,16 @@ export function namesIn({ steps, options }: Route, kind: Kind): readonly string[
   const names = steps.flatMap((step) => (step.kind === wanted ? [step.name] : []))
   const ofOptions = kind === 'secret' ? [options.certificate, options.acmeEab] : [options.tlsCa]
   return [...names, ...ofOptions.flatMap((name) => name ?? [])]
+}
+
+/** The ids of the secrets and configs that the routes of these services read. */
+export function routedObjects(view: StoreView, specs: readonly ServiceSpec[]): ReadonlySet<string> {
+  const routesOf = routeReader(view)
+  const idsIn = (spec: ServiceSpec, kind: Kind): readonly string[] =>
+    routesOf(spec)
+      .routes.flatMap((route) => namesIn(route, kind))
+      .flatMap((name) => versionsOf(view, spec, kind, name)[0]?.id ?? [])
+  return new Set(specs.flatMap((spec) => [...idsIn(spec, 'secret'), ...idsIn(spec, 'config')]))
 }
 
 /** @throws {ValueError} */

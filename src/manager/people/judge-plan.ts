@@ -48,7 +48,8 @@ export function judgePlan(view: StoreView, asker: Asker, stack: WantedStack, act
   if (allowable) throw allowable
 }
 
-function wantedObjects(
+/** Returns a function that gives the object which an action would store. A reference to an object that does not exist yet has no id. */
+export function wantedObjects(
   view: StoreView,
   rights: Rights,
   { Networks, Secrets, Configs, Services }: WantedStack,

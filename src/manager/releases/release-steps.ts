@@ -1,4 +1,4 @@
-// Decides what a release does with each service. The plan and the deployment both ask here, so they cannot differ.
+// Decides what a release does with each service.
 
 import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'

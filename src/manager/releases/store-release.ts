@@ -7,8 +7,6 @@ import { userName } from '../../api/people/audit.ts'
 import type { Caller } from '../../api/people/caller.ts'
 import { ADMIN } from '../../api/people/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../api/releases/json.ts'
-import type { ReleaseStep } from '../../api/releases/records.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { checkCount } from '../../api/validation/sizes.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -18,6 +16,7 @@ import type { Asker } from '../people/judge-change.ts'
 import { wholeView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { deployOutcome } from './deploy-outcome.ts'
 import { isInPlace, releasedServices, revisionsIn } from './history.ts'
 import { type Content, type Draft, nextTransaction } from './new-release.ts'
 import { outsideChanges, recordOf } from './outside-changes.ts'
@@ -68,11 +67,8 @@ export async function deployRelease(
   })
   const stored = await store(context, caller, stack, (now): Wish => {
     const newest = now.releasesOf(stack).at(-1)
-    if (newest && leadsTo(now, newest, specs, request)) return { outcome: 'unchanged', release: newest }
-    const { steps, makesRelease } = plannedSteps(now, stack, specs, prune)
-    if (newest && mustEndFirst(newest, steps)) return { outcome: 'busy', release: newest }
-    if (newest && !makesRelease && !(newest.state === 'running' && newest.asker))
-      return { outcome: 'unchanged', release: newest }
+    const { outcome, steps } = deployOutcome(now, stack, specs, request)
+    if (newest && outcome !== 'new') return { outcome, release: newest }
     const stepped = new Set(steps.map(({ service }) => service))
     const others = [...releasedServices(now, stack)].flatMap(([name, service]) => (stepped.has(name) ? [] : [service]))
     checkCount('services in a release', LIMITS.releaseServices, steps.length + others.length)
@@ -164,40 +160,6 @@ function judgedAtOnce(view: StoreView, draft: Draft): Draft {
   const whole = wholeView(view)
   if (![...releasedServices(whole, draft.stack).values()].every((service) => isSteady(whole, service))) return draft
   return { ...draft, state: 'live', steps: draft.steps.map((step) => ({ ...step, state: 'done' })) }
-}
-
-/** Whether the release runs, and will do what the request asks for. */
-function leadsTo(
-  view: StoreView,
-  release: Release,
-  specs: readonly ServiceSpec[],
-  { Prune, RollbackOnFailure }: DeployRequest,
-): boolean {
-  if (release.state !== 'running' || release.steps.some(({ state }) => state === 'failed')) return false
-  if (!release.asker || (RollbackOnFailure && !release.rollsBackOnFailure)) return false
-  const revisions = revisionsIn(view, release)
-  const stepped = new Set(release.steps.map(({ service }) => service))
-  const hasSpec = (spec: ServiceSpec): boolean => {
-    const revision = revisions.get(spec.Name ?? '')
-    return revision !== undefined && stepped.has(spec.Name ?? '') && isSameSpec(revision.spec, spec)
-  }
-  return specs.every(hasSpec) && (!Prune || revisions.size === specs.length)
-}
-
-/** Two pipelines that deploy different services of a stack do not overtake each other, because neither wants to undo the other's change. */
-function mustEndFirst(
-  { state, asker, steps, isDetached, rollsBackOnFailure }: Release,
-  next: readonly ReleaseStep[],
-): boolean {
-  if (state !== 'running' || !asker) return false
-  const named = new Set(next.map(({ service }) => service))
-  const isAwaited = !isDetached || rollsBackOnFailure
-  return steps.some(
-    (step) =>
-      step.action !== 'keep' &&
-      !named.has(step.service) &&
-      (step.state === 'waiting' || (isAwaited && step.action !== 'remove')),
-  )
 }
 
 function targetOf(view: StoreView, history: readonly Release[], number: number | undefined): Release {

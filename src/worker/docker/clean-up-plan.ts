@@ -1,5 +1,5 @@
 // Decides which images and containers a clean-up may remove. An image is in use while any container is based on it, running or not, or
-// while a task of this node uses it. Stopped containers of tasks are never removed here.
+// while a task of this node or a kept release names it. Stopped containers of tasks are never removed here.
 
 import type { CleanUpSettings } from '../../api/cluster-settings.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -24,7 +24,7 @@ export type UnusedSince = ReadonlyMap<string, number>
 export interface CleanUpState {
   readonly images: readonly EngineImage[]
   readonly containers: readonly EngineContainer[]
-  /** ids of the images of this node's tasks */
+  /** ids of the images of this node's tasks, and of the kept releases */
   readonly taskImages: ReadonlySet<string>
   readonly unusedSince: UnusedSince
   readonly settings: CleanUpSettings

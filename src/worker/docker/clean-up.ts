@@ -51,6 +51,7 @@ const STOPPED: ReadonlySet<string> = new Set(['created', 'exited', 'dead'])
 export class CleanUp {
   readonly #options: CleanUpOptions
   #settings: CleanUpSettings = OFF
+  #keptImages: readonly string[] = []
   #unusedSince: UnusedSince | undefined
   #containers = 0
   #images = 0
@@ -65,8 +66,9 @@ export class CleanUp {
     return { containers: this.#containers, images: this.#images }
   }
 
-  /** Applies the cluster's current settings. */
-  set(settings: CleanUpSettings = OFF): void {
+  /** @param keptImages the images of releases: a rollback needs them, and this node may have the only copy */
+  set(settings: CleanUpSettings = OFF, keptImages: readonly string[] = []): void {
+    this.#keptImages = keptImages
     const { afterMs, onPressure } = this.#settings
     if (settings.afterMs === afterMs && settings.onPressure === onPressure) return
     this.#settings = settings
@@ -98,7 +100,8 @@ export class CleanUp {
     const { underPressure, clock, memory } = this.#options
     const before = this.#unusedSince ?? unusedSinceFrom(await memory.read())
     const images = await this.#listImages(signal)
-    const taskImages = await this.#taskImages(signal)
+    const kept = this.#keptImages
+    const taskImages = await this.#idsOf([...this.#options.taskImages(), ...kept], signal)
     const containers = await this.#listContainers(signal)
     const plan = planCleanUp({
       images,
@@ -116,8 +119,9 @@ export class CleanUp {
     }
     for (const { id, references } of plan.images) {
       if (signal.aborted) break
-      // A new task may need the image by now.
-      if ((await this.#taskImages(signal)).has(id)) continue
+      // A new task or release may need the image by now.
+      const added = this.#keptImages === kept ? [] : this.#keptImages.filter((image) => !kept.includes(image))
+      if ((await this.#idsOf([...this.#options.taskImages(), ...added], signal)).has(id)) continue
       let isGone = true
       // Remove each name by itself: without force, the engine does not remove an image with several names by its id.
       for (const name of references.length > 0 ? references : [id]) {
@@ -180,9 +184,9 @@ export class CleanUp {
     }
   }
 
-  async #taskImages(signal: AbortSignal): Promise<ReadonlySet<string>> {
+  async #idsOf(images: readonly string[], signal: AbortSignal): Promise<ReadonlySet<string>> {
     const ids = new Set<string>()
-    for (const image of new Set(this.#options.taskImages())) {
+    for (const image of new Set(images)) {
       try {
         const path = `/images/${image}/json`
         ids.add((await this.#options.engine.json<{ readonly Id: string }>({ method: 'GET', path, signal })).Id)

@@ -19,27 +19,36 @@ const SIGNS: Readonly<Record<PlannedAction['Action'], string>> = {
 const LONGEST_VALUE = 160
 
 /** A plan that can also contain changes of other kinds of objects, such as nodes. */
-export interface ShownPlan extends Pick<StackPlan, 'Stack' | 'StoreVersion'> {
+export interface ShownPlan extends Pick<StackPlan, 'Stack' | 'StoreVersion' | 'Release'> {
   readonly Actions: readonly ShownAction[]
 }
 
 export type ShownAction = Omit<PlannedAction, 'Kind'> & { readonly Kind: string }
 
-export function hasChanges({ Actions }: ShownPlan): boolean {
+export function hasChanges({ Actions, Release }: ShownPlan): boolean {
+  if (Release && Release.Outcome !== 'unchanged') return true
   return Actions.some(({ Action }) => Action !== 'none' && Action !== 'keep')
 }
 
 /** `subject` is the beginning of the first line, such as "Stack shop". */
 export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}`): string {
-  const shown = plan.Actions.filter(({ Action }) => Action !== 'none')
+  const Actions = plan.Actions.map((action): ShownAction => (action.Again ? { ...action, Action: 'update' } : action))
+  const shown = Actions.filter(({ Action }) => Action !== 'none')
   const width = Math.max(0, ...shown.map(({ Kind, Name }) => Kind.length + 1 + Name.length))
   const lines = shown.flatMap((action) => [
-    `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remark(action)}`.trimEnd(),
+    `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remarks(action)}`.trimEnd(),
     ...changeLines(action.Changes),
   ])
   const head = `${subject}${plan.StoreVersion === undefined ? '' : `, planned against state ${plan.StoreVersion} of the cluster`}`
-  if (lines.length === 0) return `${head}: nothing to do.\n`
-  return `${head}\n\n${lines.join('\n')}\n\n${summary(plan)}\n`
+  const note = runningNote(plan)
+  if (lines.length > 0) return `${head}\n\n${lines.join('\n')}\n\n${summary(Actions)}\n${note}`
+  return `${head}: ${hasChanges(plan) ? 'no object changes, but the deployment makes a new release' : 'nothing to do'}.\n${note}`
+}
+
+function runningNote({ Release }: ShownPlan): string {
+  if (Release?.Running === undefined) return ''
+  const fates = { new: ', and would be overtaken', busy: ', and must end first', unchanged: ' with these specs' }
+  return `Release ${Release.Running} is running${fates[Release.Outcome]}.\n`
 }
 
 export function changeLines(changes: readonly FieldChange[]): readonly string[] {
@@ -51,7 +60,16 @@ export function changeLines(changes: readonly FieldChange[]): readonly string[] 
   })
 }
 
-function remark({ Kind, Action, From, Tasks = 0 }: ShownAction): string {
+function remarks(action: ShownAction): string {
+  const { WaitsFor, PreStart } = action
+  return [remark(action), WaitsFor && `waits for ${WaitsFor.join(', ')}`, PreStart && 'runs pre_start first']
+    .filter(Boolean)
+    .join('; ')
+}
+
+function remark({ Kind, Action, From, Tasks = 0, Again }: ShownAction): string {
+  if (Again === 'retry') return 'is tried again, because its last update has not succeeded'
+  if (Again === 'job') return 'runs again'
   switch (Action) {
     case 'rotate':
       return `contents differ: takes the place of ${From}, which goes once nothing uses it`
@@ -74,7 +92,7 @@ function value(data: unknown): string {
   return text.length > LONGEST_VALUE ? `${text.slice(0, LONGEST_VALUE)}…` : text
 }
 
-function summary({ Actions }: ShownPlan): string {
+function summary(Actions: readonly ShownAction[]): string {
   const count = (...kinds: readonly PlannedAction['Action'][]) =>
     Actions.filter(({ Action }) => kinds.includes(Action)).length
   const restarted = Actions.filter(({ Action }) => Action === 'update').reduce((sum, { Tasks = 0 }) => sum + Tasks, 0)

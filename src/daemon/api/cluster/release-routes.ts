@@ -39,7 +39,7 @@ export function releaseRoutes(server: ServerContext): readonly Route[] {
     {
       place: 'manager',
       method: 'GET',
-      path: `${RELEASES}/{number}`,
+      path: '/swarmd/stacks/{id}/releases/{number}',
       action: 'read',
       object: 'stack',
       handle: async (call, { view }) => {

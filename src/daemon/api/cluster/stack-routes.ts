@@ -6,6 +6,7 @@ import { refusal } from '../../../api/validation/refusal.ts'
 import { wantedStackDecoder } from '../../../api/validation/stack-decoder.ts'
 import { planStackDeployment } from '../../../manager/control/stack-plan.ts'
 import { judgePlan } from '../../../manager/people/judge-plan.ts'
+import { withRelease } from '../../../manager/releases/release-plan.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { type Call, decodeJson, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
@@ -40,5 +41,5 @@ function sendPlan(call: Call, view: StoreView, stack: string): void {
   const wanted = decodeJson(call, wantedStackDecoder)
   const plan = planStackDeployment(view, stack, wanted)
   if (call.rights.role !== 'admin') judgePlan(view, call, wanted, plan.Actions)
-  sendJson(call, 200, plan)
+  sendJson(call, 200, stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan))
 }

@@ -1,0 +1,81 @@
+// Adds to the plan of a stack what its release will do beyond changing specs, and takes out the removals that would prevent a rollback.
+
+import { hasFeature } from '../../api/feature-levels.ts'
+import { LIMITS } from '../../api/limits.ts'
+import type { Release } from '../../api/objects.ts'
+import type { Rights } from '../../api/people/rights.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import type { PlannedAction, StackPlan, WantedStack } from '../../api/stack-plan.ts'
+import { objectsOf, specsOfReleases } from '../control/release-needs.ts'
+import { isJob } from '../orchestrator/service-settings.ts'
+import { wantedObjects } from '../people/judge-plan.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import { isSameSpec } from '../people/update-of.ts'
+import type { StoreView } from '../store/types.ts'
+import { deployOutcome } from './deploy-outcome.ts'
+import { releasedServices } from './history.ts'
+import { holdersIn } from './step-order.ts'
+import { surplusReleases } from './trim-history.ts'
+
+/** @param view what the caller sees, as it is stored */
+export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack, plan: StackPlan): StackPlan {
+  const { Stack: stack, Actions } = plan
+  const services = releasedServices(view, stack)
+  const names = new Set([...services.keys(), ...wanted.Services.map(({ Spec }) => Spec.Name)])
+  if (!hasFeature(view.cluster(), 'releases') || names.size > LIMITS.releaseServices) return plan
+  if (wanted.Services.length === 0)
+    return wanted.Prune ? plan : { ...plan, Actions: withoutNeeded(view, stack, Actions, false) }
+
+  const objectOf = wantedObjects(view, rights, wanted, Actions)
+  const named = Actions.filter(({ Kind, Action }) => Kind === 'service' && Action !== 'remove')
+  const specs = new Map(named.map((action): [string, ServiceSpec] => [action.Name, objectOf(action).spec]))
+  const { outcome, steps } = deployOutcome(view, stack, [...specs.values()], wanted)
+  const changing = new Map(steps.filter(({ action }) => action !== 'keep').map((step) => [step.service, step]))
+  const holders = holdersIn(steps, (name) => specs.get(name))
+
+  const withStep = (action: PlannedAction, step: ReleaseStep, spec: ServiceSpec): PlannedAction => {
+    const current = services.get(step.service)
+    const isSame = current !== undefined && isSameSpec(current.spec, spec)
+    const WaitsFor = holders(step).map(({ service }) => service)
+    return {
+      ...action,
+      ...(current && !isSame && isJob(spec) && { Again: 'job' }),
+      // A label without a value is a change too, although the list of changes leaves it out.
+      ...(action.Action === 'none' && (isSame ? { Again: isJob(spec) ? 'job' : 'retry' } : { Action: 'update' })),
+      ...(WaitsFor.length > 0 && { WaitsFor }),
+      ...(step.runsPreStart && { PreStart: true }),
+    }
+  }
+  const newest = view.releasesOf(stack).at(-1)
+  return {
+    ...plan,
+    Release: { Outcome: outcome, ...(newest?.state === 'running' && { Running: newest.number }) },
+    Actions: withoutNeeded(view, stack, Actions, outcome !== 'unchanged').map((action) => {
+      const [step, spec] = [changing.get(action.Name), specs.get(action.Name)]
+      return action.Kind === 'service' && step && spec ? withStep(action, step, spec) : action
+    }),
+  }
+}
+
+/** Networks, secrets and configs stay while a release needs them that is still kept after this deployment. */
+function withoutNeeded(
+  view: StoreView,
+  stack: string,
+  actions: readonly PlannedAction[],
+  makesRelease: boolean,
+): readonly PlannedAction[] {
+  const isCleanUp = ({ Kind, Action }: PlannedAction): boolean => Action === 'remove' && Kind !== 'service'
+  if (!actions.some(isCleanUp)) return actions
+  const history = view.releasesOf(stack)
+  const newest = history.at(-1)
+  const next: readonly Release[] = makesRelease && newest ? [{ ...newest, cause: 'deploy', state: 'live' }] : []
+  const expiring = new Set(surplusReleases([...history, ...next]))
+  const kept = wholeView(view)
+    .list('release')
+    .filter((release) => !expiring.has(release))
+  // What runs now becomes a release before it is replaced.
+  const running = view.servicesOfStack(stack).map(({ spec }) => spec)
+  const needed = objectsOf(view, [...specsOfReleases(view, kept), ...running])
+  return actions.filter((action) => !isCleanUp(action) || !needed.has(action.ID ?? ''))
+}
