@@ -1,8 +1,8 @@
-// The flag --build of `stack deploy` and `stack plan`. The code of src/cli/build/ is loaded only with the flag.
+// The flag --build of `stack deploy` and `stack plan`. The code of src/cli/images/ is loaded only with the flag.
 
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import type { WantedService } from '../../../api/stack-plan.ts'
-import type { BuiltStack } from '../../build/build-stack.ts'
+import type { BuiltStack } from '../../images/build-stack.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -17,7 +17,7 @@ export const buildFlag: Flag = {
   help: 'Build the images of services that have "build"; a deployment sends them to the nodes',
 }
 
-const building = () => import('../../build/build-stack.ts')
+const building = () => import('../../images/build-stack.ts')
 
 /** The model of the files, as it is deployed with or without the flag. */
 export async function modelToDeploy(flags: Flags, stack: string, files: ComposeModel): Promise<ComposeModel> {

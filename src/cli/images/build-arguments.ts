@@ -1,0 +1,78 @@
+// Turns the `build` of a service into a call of `docker build`. Each value is joined to its flag, so none can be taken for a flag.
+
+import { isAbsolute, resolve } from 'node:path'
+import { isRemoteContext } from '../compose/load-build.ts'
+import type { BuildModel, ComposeModel } from '../compose/model.ts'
+import { ComposeError } from '../compose/node.ts'
+import type { Environment } from '../line/flag.ts'
+
+export interface BuildCall {
+  readonly flags: readonly string[]
+  readonly context: string
+  /** the values of secrets, which must not be in the list of processes */
+  readonly environment: Environment
+  /** for standard input */
+  readonly dockerfile: string | undefined
+}
+
+/** @throws {ComposeError} */
+export function buildArguments(build: BuildModel, { secrets }: Pick<ComposeModel, 'secrets'>): BuildCall {
+  const { dockerfile, dockerfile_inline: inline, directory, at } = build
+  if (dockerfile !== undefined && inline !== undefined) {
+    throw new ComposeError(at, 'build.dockerfile and build.dockerfile_inline conflict; only use one of them')
+  }
+  const located = (path: string): string => (isRemoteContext(path) ? path : resolve(directory, path))
+  const context = located(build.context || '.')
+  const file = dockerfile && (isRemoteContext(context) || isAbsolute(dockerfile) ? dockerfile : resolve(context, dockerfile))
+  const environment: Record<string, string> = {}
+  const secretFlags = (build.secrets ?? []).map(({ source, id }, number) => {
+    const secret = secrets.get(source)
+    const variable = `SWARMCTL_BUILD_SECRET_${number}`
+    if (secret?.value !== undefined) environment[variable] = secret.value
+    else if (!secret?.file) {
+      const problem = secret ? 'only the cluster has its value; give it a file or environment' : 'it is not defined'
+      throw new ComposeError(at, `the build cannot use the secret ${source}: ${problem}`)
+    }
+    return csv(`id=${id}`, secret.value === undefined ? `src=${secret.file}` : `env=${variable}`)
+  })
+  const contexts = [...(build.additional_contexts ?? [])].map(([name, path]) => {
+    if (!path.startsWith('service:')) return `${name}=${located(path)}`
+    throw new ComposeError(at, `the build cannot use ${path} as a context: use a stage of the same Dockerfile`)
+  })
+  const flags = [
+    ...each('file', inline === undefined ? file : '-'),
+    ...each('target', build.target),
+    ...each('build-arg', pairs(build.argValues)),
+    ...each('label', pairs(build.labels)),
+    ...each('secret', secretFlags),
+    ...each('ssh', [...(build.ssh ?? [])].map(([id, path]) => (path ? `${id}=${resolve(directory, path)}` : id))),
+    ...each('build-context', contexts),
+    ...each('cache-from', build.cache_from),
+    ...each('cache-to', build.cache_to),
+    ...each('no-cache-filter', build.no_cache_filter),
+    ...each('add-host', build.extra_hosts),
+    ...each('network', build.network),
+    ...each('shm-size', build.shm_size),
+    ...each('ulimit', build.ulimits),
+    ...each('allow', [...(build.entitlements ?? []), ...(build.privileged ? ['security.insecure'] : [])]),
+    ...(build.no_cache ? ['--no-cache'] : []),
+    ...(build.pull ? ['--pull'] : []),
+  ]
+  if ([...flags, context, ...Object.values(environment)].some((word) => word.includes('\0'))) {
+    throw new ComposeError(at, 'a value of build contains a zero byte')
+  }
+  return { flags, context, environment, dockerfile: inline }
+}
+
+function each(flag: string, values: string | readonly string[] | undefined): readonly string[] {
+  return [values ?? []].flat().flatMap((value) => (value === '' ? [] : [`--${flag}=${value}`]))
+}
+
+function pairs(values: ReadonlyMap<string, string> | undefined): readonly string[] {
+  return [...(values ?? [])].map(([name, value]) => `${name}=${value}`)
+}
+
+/** docker reads the value of --secret as a line of CSV. */
+function csv(...fields: readonly string[]): string {
+  return fields.map((field) => (/[",\n]/.test(field) ? `"${field.replaceAll('"', '""')}"` : field)).join(',')
+}

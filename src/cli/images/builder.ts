@@ -1,0 +1,102 @@
+// Runs the docker CLI, which knows BuildKit, .dockerignore and the user's logins. Its arguments never pass a shell.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import type { Writable } from 'node:stream'
+import { errorMessage } from '../../lib/errors.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Environment } from '../line/flag.ts'
+
+export interface Builder {
+  readonly environment: Environment
+  readonly hasBuildx: boolean
+  /** of the engine, as in `linux/amd64` */
+  readonly platform: string
+}
+
+export interface DockerRun {
+  readonly input?: string | undefined
+  /** gets all output as it comes */
+  readonly shown?: Writable | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface DockerResult {
+  readonly isOk: boolean
+  readonly stdout: string
+  /** the end of stdout and stderr together */
+  readonly output: string
+}
+
+interface Version {
+  readonly Client?: { readonly Version?: string }
+  readonly Server?: { readonly Os?: string; readonly Arch?: string; readonly Components?: readonly { Name?: string }[] } | null
+}
+
+const KEPT_CHARACTERS = 4 * 1024 * 1024
+/** From this version on, docker has BuildKit only through buildx. */
+const FIRST_WITHOUT_BUILDKIT = 23
+const THIS_MACHINE: Environment = { DOCKER_HOST: '', DOCKER_TLS: '', DOCKER_TLS_VERIFY: '', DOCKER_CONTEXT: 'default' }
+
+/**
+ * Finds the engine that `docker build` would use. But DOCKER_HOST and contexts also select the cluster: if they lead to a swarmd, this
+ * machine's engine comes first.
+ * @param mayUseCluster whether the cluster lets the user build on a manager
+ * @throws {CliError} if no engine answers
+ */
+export async function findBuilder(given: Environment, mayUseCluster: () => Promise<boolean>): Promise<Builder> {
+  const selected = await askVersion(given)
+  const isCluster = selected.Server?.Components?.some(({ Name }) => Name === 'swarmd') === true
+  const local = isCluster ? await askVersion({ ...given, ...THIS_MACHINE }) : undefined
+  const { Client, Server, environment, output } = local && (local.Server || !(await mayUseCluster())) ? local : selected
+  if (!Server) throw new CliError(`--build needs a Docker Engine to build on, and docker reaches none: ${output}`)
+  const hasBuildx = given.DOCKER_BUILDKIT !== '0' && (await runDocker(environment, ['buildx', 'version'])).isOk
+  const hasOwnBuildKit = Number.parseInt(Client?.Version ?? '', 10) < FIRST_WITHOUT_BUILDKIT
+  return {
+    // An attestation has the time of the build, and no node needs it.
+    environment: { ...(hasOwnBuildKit && { DOCKER_BUILDKIT: '1' }), ...environment, BUILDX_NO_DEFAULT_ATTESTATIONS: '1' },
+    hasBuildx,
+    platform: `${Server.Os}/${Server.Arch}`,
+  }
+}
+
+async function askVersion(environment: Environment): Promise<Version & { environment: Environment; output: string }> {
+  const { stdout, output } = await runDocker(environment, ['version', '--format', '{{json .}}'])
+  const version = stdout.startsWith('{') ? (JSON.parse(stdout) as Version) : {}
+  return { ...version, environment, output: output.replace(stdout, '').trim() }
+}
+
+/** @throws {CliError} if docker cannot be started */
+export async function runDocker(
+  environment: Environment,
+  words: readonly string[],
+  { input = '', shown, signal }: DockerRun = {},
+): Promise<DockerResult> {
+  let [stdout, output] = ['', '']
+  try {
+    const child = spawn('docker', words, { env: environment, ...(signal && { signal }) })
+    // docker may end before it has read its input; its exit code then says why.
+    child.stdin.on('error', () => {}).end(input)
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.setEncoding('utf8').on('data', (text: string) => {
+        shown?.write(text)
+        if (shown) return
+        output = (output + text).slice(-KEPT_CHARACTERS)
+        if (stream === child.stdout) stdout = (stdout + text).slice(-KEPT_CHARACTERS)
+      })
+    }
+    const [code] = (await once(child, 'close')) as [number | null]
+    return { isOk: code === 0, stdout, output }
+  } catch (error) {
+    if (signal?.aborted) throw new CliError('the build was stopped')
+    const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
+    throw new CliError(`--build needs the docker CLI: ${isMissing ? 'there is no docker in PATH' : errorMessage(error)}`)
+  }
+}
+
+/** @returns what docker prints @throws {CliError} with docker's message */
+export async function mustDocker({ environment }: Builder, words: readonly string[], run?: DockerRun): Promise<string> {
+  const { isOk, stdout, output } = await runDocker(environment, words, run)
+  if (!isOk) throw new CliError(`docker ${words.slice(0, 2).join(' ')} failed: ${output.trim()}`)
+  return stdout
+}
