@@ -4,6 +4,7 @@ import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { runsPreStart } from '../control/pre-start-warnings.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import { isSameSpec } from '../people/update-of.ts'
@@ -30,6 +31,7 @@ export function plannedSteps(
   const own = specs.map((spec): ReleaseStep => {
     const name = spec.Name ?? ''
     const service = services.get(name)
+    if (runsPreStart(spec, service)) return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')
     const isRetried = failed.has(name) || isPaused(service.updateStatus?.State)
     return step(name, isRetried || !isSameSpec(service.spec, spec) ? 'update' : 'keep')
