@@ -1,6 +1,8 @@
 // Removes secrets from support bundles, because users send them to other people. Objects lose every value that may contain a secret; texts
 // lose known secrets and whatever looks like one. Names and states remain.
 
+import { BEFORE_HOOK_OUTPUT } from '../../api/hooks/task-hooks.ts'
+import { settingOf } from '../../api/settings/table.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 
 const REDACTED = '<redacted>'
@@ -44,7 +46,8 @@ function redactField(name: string, value: unknown, words: readonly string[]): un
   if (Array.isArray(value) && name === 'Env') return value.map((entry) => `${String(entry).split('=')[0]}=${REDACTED}`)
   if (Array.isArray(value) && LISTS.has(name)) return value.map(() => REDACTED)
   if (MAPS.has(name) && isMap(value)) {
-    const kept = (key: string, inner: unknown) => (KNOWN_NAMES.test(key) ? redactWith(inner, words) : REDACTED)
+    const kept = (key: string, inner: unknown) =>
+      KNOWN_NAMES.test(key) && !settingOf('service', key)?.holdsEnvironment ? redactWith(inner, words) : REDACTED
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, kept(key, inner)]))
   }
   if (SECRET_NAMES.test(name) && value !== null) return REDACTED
@@ -56,6 +59,7 @@ function isMap(value: unknown): value is Readonly<Record<string, unknown>> {
 }
 
 const PATTERNS: readonly (readonly [RegExp, string])[] = [
+  [new RegExp(`(${BEFORE_HOOK_OUTPUT}).*`, 'g'), `$1${REDACTED}`],
   [/SWM(TKN|KEY)-1-[0-9A-Za-z-]+/g, `SWM$1-1-${REDACTED}`],
   [/-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?(-----END [A-Z ]*PRIVATE KEY-----|$)/g, REDACTED],
   [/(\w:\/\/)[^\s/@"']+@/g, `$1${REDACTED}@`],

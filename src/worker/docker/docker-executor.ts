@@ -1,12 +1,12 @@
 // Runs tasks as containers of a real Docker Engine (API 1.41 and later). One event stream reports all changes; nothing is polled.
 
 import type { LogOptions } from '../../api/dispatcher.ts'
+import { stepLogin } from '../../api/hooks/step-login.ts'
 import { type HookPhase, replicaSteps, taskHookLabel } from '../../api/hooks/task-hooks.ts'
 import { type Network, type Task, taskName } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
-import { registryOfImage } from '../../api/validation/image-reference.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -537,11 +537,10 @@ export class DockerExecutor implements Executor {
 
   /** A missing image rejects the task here, before an update stops the task's predecessor. */
   async #pullSteps(order: TaskOrder, signal: AbortSignal): Promise<void> {
-    const registry = registryOfImage(order.task.spec.ContainerSpec?.Image ?? '')
-    for (const { image, number } of replicaSteps(order.task.serviceLabels)) {
+    for (const step of replicaSteps(order.task.serviceLabels)) {
+      const { image, number } = step
       if (image === undefined) continue
-      // No other registry may get the service's login.
-      const registryAuth = registryOfImage(image) === registry ? order.registryAuth : ''
+      const registryAuth = stepLogin(step, order.task.spec.ContainerSpec?.Image ?? '', order.registryAuth)
       const problem = await this.#pull(image, { ...order, registryAuth }, signal)
       await this.#engine.json({ method: 'GET', path: `/images/${image}/json`, signal }).catch((error: unknown) => {
         if (!isEngineError(error, 404)) throw error

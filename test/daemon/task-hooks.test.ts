@@ -1,0 +1,88 @@
+// What managers do about hooks in tasks and secrets as variables: refusals, replacement of tasks, older workers, and who sees what.
+
+import t from 'tap'
+import type { Task } from '../../src/api/objects.ts'
+import type { Labels, TaskSpec } from '../../src/api/spec.ts'
+import { redact } from '../../src/daemon/support/redact.ts'
+import { requireServiceLabelLevels } from '../../src/manager/control/required-level.ts'
+import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
+import { startsAtLatestMs } from '../../src/manager/orchestrator/restart-supervisor.ts'
+import { DirtyTasks } from '../../src/manager/orchestrator/task-dirty.ts'
+import { shownSpec } from '../../src/manager/people/hidden-values.ts'
+import { withoutValues } from '../../src/manager/people/shown-texts.ts'
+import { explain, filtersFor } from '../../src/manager/scheduler/filters.ts'
+import { NodeInfo } from '../../src/manager/scheduler/node-info.ts'
+import { Store } from '../../src/manager/store/store.ts'
+import { ask } from '../support/api-client.ts'
+import { aCluster, aNode, aService, aTask, statusOf } from '../support/objects.ts'
+import { serveApi } from '../support/served-api.ts'
+
+const PRE_STOP = 'io.swarmctl.pre-stop'
+const HOOK: Labels = { [PRE_STOP]: '[{"command":["bye"],"environment":{"A":"sesame"}}]' }
+const withSecret = (Name: string, SecretID = 'id', SecretName = 'key'): TaskSpec => ({
+  ContainerSpec: { Image: 'x', Secrets: [{ SecretID, SecretName, File: { Name } }] },
+})
+
+t.test('the API refuses a secret that cannot be a variable, and a target that names none', async (t) => {
+  const { socket } = await serveApi(t)
+  await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
+  const create = async (Name: string, value: string, target: string): Promise<unknown> => {
+    const secret = await ask(socket, 'POST', '/secrets/create', { body: { Name, Data: btoa(value) } })
+    const TaskTemplate = withSecret(target, (secret.json as { ID: string }).ID, Name)
+    return (await ask(socket, 'POST', '/services/create', { body: { Name, TaskTemplate } })).json
+  }
+  t.match(await create('a', 'x\n', 'env:A'), { ID: String })
+  t.match(await create('b', 'x\0', 'file'), { ID: String })
+  t.match(await create('c', 'x\0', 'env:A'), { message: /secret c cannot be the variable A: it contains a NUL/ })
+  t.match(await create('d', 'x'.repeat(140_000), 'env:A'), { message: /131071 bytes at most/ })
+  t.match(await create('e', 'x', 'env:A B'), { message: /the target "env:A B" names no variable/ })
+})
+
+t.test('both need managers of level 10', async (t) => {
+  const store = new Store()
+  store.restore(1, [aCluster({ featureLevel: 9 })])
+  for (const spec of [{ Labels: HOOK }, { TaskTemplate: withSecret('env:A') }])
+    t.throws(() => requireServiceLabelLevels(store, spec), /needs feature level 10/)
+})
+
+t.test('an older worker gets no task that it would run wrongly', async (t) => {
+  const cases: readonly (readonly [Partial<Task>, number, string])[] = [
+    [{ serviceLabels: HOOK }, 9, PRE_STOP],
+    [{ serviceLabels: { 'io.swarmctl.pre-start': '[{"per_replica":true}]' } }, 9, 'io.swarmctl.pre-start'],
+    [{ serviceLabels: { 'io.swarmctl.pre-start': '[{}]' } }, 9, ''],
+    [{ spec: withSecret('env:A') }, 9, 'secrets as variables'],
+    [{ serviceLabels: { 'io.swarmctl.docker-socket.role': 'viewer' } }, 8, 'io.swarmctl.docker-socket.role'],
+    [{ serviceLabels: { 'io.swarmctl.docker-socket.role': 'viewer' } }, 9, ''],
+  ]
+  for (const [facts, olderLevel, what] of cases) {
+    const task = aTask('t', 's', { ...facts, nodeId: 'old', status: statusOf('assigned') })
+    const nodes = [aNode('old', { olderLevel }), aNode('new')].map((node) => new NodeInfo(node))
+    t.equal(explain(filtersFor(task), nodes).text, what && `swarmd too old for ${what} on 1 node`)
+    const store = new Store()
+    store.restore(1, [task])
+    const { set } = new AssignmentSet('old', { get: () => undefined }, olderLevel).complete(store)
+    t.equal(JSON.stringify(set).includes('upgrade-swarmd-on-this-node'), what !== '', 'if it was downgraded later')
+  }
+})
+
+t.test('a changed hook replaces the tasks, and a successor waits for pre_stop', async (t) => {
+  const service = aService('s')
+  const dirty = (Labels: Labels) => new DirtyTasks({ ...service, specVersion: 99, spec: { ...service.spec, Labels } })
+  const meta = { version: 1, createdAt: '2026-01-01T00:00:00Z', updatedAt: '' }
+  const task = aTask('t', 's', { meta, serviceLabels: HOOK, spec: service.spec.TaskTemplate ?? {} })
+  t.notOk(dirty({ ...HOOK, other: 'label' }).has(task, undefined))
+  t.ok(dirty({ [PRE_STOP]: 'other' }).has(task, undefined))
+  t.ok(dirty({}).has(task, undefined))
+  t.equal(startsAtLatestMs(task, [task]) - startsAtLatestMs(task, [{ ...task, serviceLabels: {} }]), 30_000)
+})
+
+t.test('viewers and support bundles get neither the variables nor the output of a hook', async (t) => {
+  const spec = { Labels: HOOK }
+  const error = 'post_start step 1 exited with 1; last output: sesame'
+  for (const role of ['viewer', 'deployer'] as const) {
+    const rights = { role, stacks: undefined }
+    for (const shown of [JSON.stringify(shownSpec(spec, rights)), withoutValues(error, spec, rights)])
+      t.equal(shown.includes('sesame'), role === 'deployer', `${role}: ${shown}`)
+  }
+  t.notMatch(JSON.stringify(redact({ Spec: spec, Status: { Err: error } })), 'sesame')
+})
