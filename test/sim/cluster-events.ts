@@ -19,5 +19,11 @@ export function describeEvent({ kind, objectKind, id, old, new: next }: StoreEve
   }
   if (next?.kind === 'service')
     return `service ${next.spec.Name} v${next.specVersion} ${next.updateStatus?.State ?? ''} ${next.updateStatus?.Message ?? ''}`
+  if (next?.kind === 'release') {
+    const steps = next.steps.map(
+      ({ service, action, state, reason }) => `${service} ${action} ${state}${reason ? ` (${reason})` : ''}`,
+    )
+    return `release ${next.number} ${next.cause} ${next.state} ${next.reason}: ${steps.join(', ')}`
+  }
   return `${kind} ${objectKind} ${id}`
 }

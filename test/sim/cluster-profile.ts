@@ -6,6 +6,8 @@ import type { SeededRandom } from '../../src/lib/random.ts'
 export interface ClusterProfile {
   /** services get hooks */
   readonly hasHooks?: true
+  /** average time between the commands of a stack's pipelines; undefined means that there are none */
+  readonly releaseEveryMs?: number
   readonly managers: number
   readonly workers: number
   /** duration of the phases without and with faults */
@@ -192,6 +194,19 @@ export function drawPeopleProfile(random: SeededRandom): ClusterProfile {
     stallsLeader: false,
     rebootsWorker: false,
     latencyMs: between(5, 60),
+  }
+}
+
+/** The same machines and faults, while pipelines deploy a stack. */
+export function drawReleaseProfile(random: SeededRandom): ClusterProfile {
+  return {
+    ...drawPeopleProfile(random),
+    calmMs: 30_000,
+    stormMs: 40_000 + random.below(60_000),
+    operationEveryMs: 8_000,
+    peopleEveryMs: Infinity,
+    releaseEveryMs: 2_000 + random.below(10_000),
+    startsOld: false,
   }
 }
 

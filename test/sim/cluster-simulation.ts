@@ -16,6 +16,7 @@ import { type Operation, Operator, type OperatorContext } from './cluster-operat
 import { People } from './cluster-people.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster-profile.ts'
 import { rebootWorker } from './cluster-reboot.ts'
+import { Pipelines } from './cluster-releases.ts'
 import { Requests } from './cluster-requests.ts'
 import { Rewinds } from './cluster-rewinds.ts'
 import { stallLeader } from './cluster-stall.ts'
@@ -81,6 +82,7 @@ class ClusterSimulation {
   readonly #starting: StartingTasksWatch
   readonly #peopleRandom: SeededRandom
   readonly #people: People | undefined
+  readonly #pipelines: Pipelines | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
   #lateMs = 0
   #convergedMs = 0
@@ -110,6 +112,7 @@ class ClusterSimulation {
     if (profile.hasHooks) new HookWatch(cluster).begin()
     this.#peopleRandom = random.fork()
     if (Number.isFinite(profile.peopleEveryMs)) this.#people = new People(cluster, requests, random.fork())
+    if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, random.fork())
   }
 
   async run(): Promise<ClusterSimulationResult> {
@@ -150,14 +153,22 @@ class ClusterSimulation {
 
   async #calm(): Promise<void> {
     const cluster = this.#cluster
-    const { calmMs, stallsLeader, rebootsWorker, volumeOperationShare } = cluster.profile
+    const {
+      calmMs,
+      stallsLeader,
+      rebootsWorker,
+      volumeOperationShare,
+      peopleEveryMs,
+      releaseEveryMs = 0,
+    } = cluster.profile
     const isOnlyData = volumeOperationShare === 1
     this.#phase = 'calm'
     this.#lateMs = cluster.clock.nowMs() + calmMs / 3
     this.#operateLater(0)
     if (!isOnlyData) this.#commandMachineLater()
     // The watch of availability does not know which services people are changing.
-    if (this.#people) this.#letPeopleAskLater(this.#people)
+    if (this.#people) this.#letAskLater(this.#people, peopleEveryMs)
+    else if (this.#pipelines) this.#letAskLater(this.#pipelines, releaseEveryMs)
     else this.#lookLater()
     await cluster.advance(calmMs)
     this.#phase = 'stall'
@@ -202,6 +213,7 @@ class ClusterSimulation {
         ...this.#judge.complaints(),
         ...this.#guests.complaints(),
         ...(this.#people?.watch.complaints() ?? []),
+        ...(this.#pipelines?.watch.complaints() ?? []),
         ...this.#requests.hanging(),
       ]
       if (open.length === 0) {
@@ -257,12 +269,11 @@ class ClusterSimulation {
     })
   }
 
-  #letPeopleAskLater(people: People): void {
-    const { clock, profile } = this.#cluster
-    clock.setTimer(2 * profile.peopleEveryMs * this.#peopleRandom.float(), () => {
+  #letAskLater(users: People | Pipelines, meanMs: number): void {
+    this.#cluster.clock.setTimer(2 * meanMs * this.#peopleRandom.float(), () => {
       if (this.#phase === 'healed') return
-      people.operate()
-      this.#letPeopleAskLater(people)
+      users.operate()
+      this.#letAskLater(users, meanMs)
     })
   }
 

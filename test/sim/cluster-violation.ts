@@ -45,6 +45,13 @@ export type ClusterProperty =
   | 'pre_start before the container'
   | 'no traffic before post_start'
   | 'pre_stop before the signal'
+  | 'one release runs at a time'
+  | 'a live release is what was asked for'
+  | 'a release keeps its order'
+  | 'a step runs once'
+  | 'a failed release is taken back'
+  | 'a rollback runs no job'
+  | 'a kept release can be restored'
   | 'convergence'
 
 export class ClusterViolation extends Error {

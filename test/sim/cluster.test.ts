@@ -6,7 +6,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { ClusterCheckers } from './cluster-checkers.ts'
-import { type ClusterProfile, drawDataProfile, drawPeopleProfile } from './cluster-profile.ts'
+import { type ClusterProfile, drawDataProfile, drawPeopleProfile, drawReleaseProfile } from './cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
@@ -17,6 +17,7 @@ const FIXED_SEEDS = [4, 119, 134]
 const NEW_SEEDS = quickOrFull(1, 2)
 const DATA_SEEDS = [2, 3, 4, 27, ...quickOrFull([], [1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
 const PEOPLE_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
+const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 1)
 
 function report(result: ClusterSimulationResult): string {
   const { failure, lastEvents } = result
@@ -75,6 +76,24 @@ t.test('hooks run in their order, through restarts of workers and engines', asyn
   }
   for (const phase of ['pre_start', 'post_start', 'pre_stop']) t.ok(seen.has(`hooks: ${phase} 2`), phase)
 })
+
+t.test(
+  'releases keep their order and tell the truth, through overtakes, rollbacks, elections and restores',
+  async (t) => {
+    const seen = new Set<string>()
+    for (const seed of RELEASE_SEEDS) {
+      const result = await simulateCluster({ seed, drawProfile: drawReleaseProfile })
+      t.equal(report(result), 'converged', `releases:${seed}`)
+      for (const mark of Object.keys(result.marks)) seen.add(mark)
+    }
+    const rare = quickOrFull(
+      [],
+      ['take-back live', 'rollback live', 'a deployment is busy', 'a service follows its pre_start'],
+    )
+    for (const mark of ['deploy live', 'deploy overtaken', ...rare])
+      t.ok(seen.has(`releases: ${mark}`), `the seeds have reached: ${mark}`)
+  },
+)
 
 t.test('a restart of swarmd costs no task, and a shutdown is noticed at once', async (t) => {
   const result = await simulateCluster({
