@@ -4,10 +4,10 @@ import t from 'tap'
 import type { Release } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { removeService } from '../../src/manager/control/services.ts'
-import { removeHistory } from '../../src/manager/releases/store-release.ts'
+import { deployRelease, removeHistory } from '../../src/manager/releases/store-release.ts'
 import { aNetwork, aSecret } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
-import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
+import { after, CALLER, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
 
 const pair = (web: string, worker: string) => [shopService('web', web), shopService('worker', worker)]
@@ -309,4 +309,18 @@ t.test('an election at any moment neither repeats a migration nor changes the re
       `seed ${seed}`,
     )
   }
+})
+
+t.test('a release is planned again if the one that it overtakes has changed a service meanwhile', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([shopService('web', 'ok:v1')])
+  const [, second] = await shop.request(async (context) => {
+    const deploy = (objectId: string, image: string) =>
+      deployRelease({ ...context, objectId }, CALLER, 'shop', { Services: [{ Spec: shopService('web', image) }] })
+    const first = await deploy('first', 'ok:v2')
+    await new Promise((resolve) => context.clock.setTimer(1, () => resolve(undefined)))
+    return [first, await deploy('second', 'ok:v1')]
+  })
+  t.equal((await shop.endOf(second!.release)).state, 'live')
+  t.same(shop.images, { web: 'ok:v1' })
 })

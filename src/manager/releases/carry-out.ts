@@ -46,7 +46,9 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
     return takenBack(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
-  if (next.transactions.length > 0 && !isLate) return { transactions: next.transactions }
+  // The write of the release makes the store refuse a later release that was planned without these changes.
+  if (next.transactions.length > 0 && !isLate)
+    return { transactions: [...next.transactions, [replaced({ ...release, steps })]] }
 
   const state = hasFailed && !(isRunning && steps.some(isOpen)) ? 'failed' : steps.every(isDone) ? 'live' : 'running'
   if (state !== release.state) return stored(ended({ ...release, steps }, state, nowMs))

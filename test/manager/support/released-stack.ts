@@ -11,7 +11,7 @@ import { OWN_FEATURE_LEVEL } from '../../../src/manager/membership/feature-level
 import { deployRelease, rollBackRelease, type StoredRelease } from '../../../src/manager/releases/store-release.ts'
 import { nanos, SmallCluster } from './small-cluster.ts'
 
-const CALLER: Caller = { identity: { kind: 'machine', name: 'root' }, from: '/run/swarmd.sock', node: 'n1' }
+export const CALLER: Caller = { identity: { kind: 'machine', name: 'root' }, from: '/run/swarmd.sock', node: 'n1' }
 
 /** @param image says how the containers behave, see SmallCluster */
 export function shopService(name: string, image: string, over: ServiceSpec = {}): ServiceSpec {
