@@ -143,6 +143,20 @@ groups:
         annotations:
           summary: The newest release of stack {{ $labels.stack }} has failed
           description: "`swarmctl stack inspect STACK` says why. See docs/releases.md."
+      - alert: SwarmJobFailed
+        expr: max by (service) (swarmctl_job_failed) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The last run of job {{ $labels.service }} has failed or timed out
+          description: "`swarmctl job history` and `swarmctl job logs` say why."
+      - alert: SwarmJobMissed
+        expr: max by (service, outcome) (swarmctl_job_runs_total{outcome=~"missed|skipped"}) > max by (service, outcome) (last_over_time(swarmctl_job_runs_total[7d] offset 1h))
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A run of job {{ $labels.service }} was {{ $labels.outcome }}
+          description: "`swarmctl job history` says why. Runs are skipped while an earlier one has not ended."
       - alert: SwarmSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(swarmctl_raft_fsync_latency_seconds_bucket[5m]))) > 0.25
         for: 10m

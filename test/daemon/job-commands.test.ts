@@ -2,6 +2,8 @@
 
 import t from 'tap'
 import type { Service, Task } from '../../src/api/objects.ts'
+import { notTaken } from '../../src/cli/commands/swarm/import/not-taken.ts'
+import type { SwarmFile } from '../../src/cli/commands/swarm/import/swarm-file.ts'
 import { encodeFrame, STREAM } from '../../src/daemon/api/http/log-frames.ts'
 import { JOB_METRICS } from '../../src/daemon/metrics/job-metrics.ts'
 import type { Scrape } from '../../src/daemon/metrics/metric.ts'
@@ -120,6 +122,7 @@ t.test('job run shows the output once and exits with the result, also while the 
     (await run('job history yearly')).stdout,
     /\n2 +machine:.* failed +task: non-zero exit \(42\)\n1 .* succeeded/,
   )
+  t.match((await run('why yearly -n 20')).stdout, /paused the service.*started a run of the service/s)
   t.has(await run('job resume yearly'), { exitCode: 0 })
   t.notMatch((await run('job ls')).stdout, 'paused')
 })
@@ -144,4 +147,19 @@ t.test('job stop ends a run; other services and jobs without a schedule are told
   t.match(await run('job run web'), { exitCode: 1, stderr: 'service web is no job' })
   t.match(await run('job pause once gone'), { exitCode: 1, stderr: /job once has no schedule\n.*gone/ })
   t.equal((await run('job history --format {{.By}}:{{.State}} once')).stdout, 'deployment:running\n')
+})
+
+t.test('swarm import points to the setting for swarm-cronjob', async (t) => {
+  const Labels = { 'swarm.cronjob.enable': 'true', 'swarm.cronjob.schedule': '@daily' }
+  const services = new Map([['prune', { Labels, Mode: { Replicated: { Replicas: 0 } } }]])
+  const file = { services, nodes: new Map(), swarm: {} } as unknown as SwarmFile
+  const [note] = notTaken(file, { swarm: {}, nodes: [], services: new Set() })
+  t.match(note, /^services prune: .*io.swarmctl.schedules.swarm-cronjob=on/)
+})
+
+t.test('while a manager is too old, schedules and runs are refused', async (t) => {
+  const old = store.cluster()!
+  cluster.apply([{ kind: 'update', object: { ...old, featureLevel: 9 }, expectedVersion: old.meta.version }])
+  t.match(await create('early', '@daily'), { exitCode: 1, stderr: 'needs feature level 10' })
+  t.match(await run('job run once'), { exitCode: 1, stderr: 'needs feature level 10' })
 })

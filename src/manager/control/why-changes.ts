@@ -9,6 +9,12 @@ import type { StoreView } from '../store/types.ts'
 import type { WhySubject } from './why-subject.ts'
 
 const MAX_FIELDS = 4
+const JOB_VERBS: ReadonlyMap<string, string> = new Map([
+  ['run', 'started a run of'],
+  ['stop', 'stopped the run of'],
+  ['pause', 'paused'],
+  ['resume', 'resumed'],
+])
 
 /** Whoever sees the subject sees these events, so they hold no address and nothing about other objects. */
 export function changeEvents(view: StoreView, subject: WhySubject, limit: number): readonly WhyEventJson[] {
@@ -25,7 +31,8 @@ export function changeEvents(view: StoreView, subject: WhySubject, limit: number
     const { Time, User, As, Release, Objects } = record
     const { Change, Fields = [], MoreFields = 0 } = Objects.find(({ ID }) => ID === id) ?? {}
     if (Change === undefined) return []
-    const verb = Change === 'create' ? 'created' : isRollback(record) ? 'rolled back' : 'changed'
+    const order = JOB_VERBS.get(/^POST \/swarmd\/jobs\/.*\/(\w+)$/.exec(record.Request)?.[1] ?? '')
+    const verb = order ?? (Change === 'create' ? 'created' : isRollback(record) ? 'rolled back' : 'changed')
     const more = Math.max(0, Fields.length - MAX_FIELDS) + MoreFields
     const fields = [...Fields.slice(0, MAX_FIELDS).map(shortPath), ...(more > 0 ? [`${more} more`] : [])]
     const What = `${verb} the ${kind}${Release ? ` in release ${Release.Number}` : ''}${fields.length > 0 ? `: ${fields.join(', ')}` : ''}`

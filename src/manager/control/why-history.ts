@@ -176,6 +176,9 @@ export function whyStopped(view: StoreView, task: Task): string {
   if (task.nodeId !== '' && !node) return `node ${task.nodeId} was removed`
   if (node?.status.state === 'down') return `node ${hostname(view, task.nodeId)} is down`
   if (node?.spec.Availability === 'drain') return `node ${hostname(view, task.nodeId)} is drained`
+  const run = service.runs?.history.find(({ iteration }) => iteration === (task.jobIteration ?? 0))
+  if (run?.outcome === 'timed out' || run?.outcome === 'stopped')
+    return `run ${run.number} ${run.outcome}: ${run.reason}`
   return 'its slot has another task or is not restarted'
 }
 

@@ -5,6 +5,7 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { runsPreStart } from '../control/pre-start-warnings.ts'
+import { isScheduled } from '../cron/schedule-of.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import { isSameSpec } from '../people/update-of.ts'
@@ -41,7 +42,7 @@ export function plannedSteps(
   if (!isUnfinished && [...removals, ...own].every(({ action }) => action === 'keep'))
     return { steps: own, makesRelease: false }
   const withJobs = own.map((one, at) =>
-    one.action === 'keep' && isJob(specs[at]!) ? step(one.service, 'update') : one,
+    one.action === 'keep' && isJob(specs[at]!) && !isScheduled(view, specs[at]!) ? step(one.service, 'update') : one,
   )
   return { steps: [...removals, ...withJobs], makesRelease: true }
 }

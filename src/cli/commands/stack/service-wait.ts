@@ -22,7 +22,7 @@ export class ServiceWait {
   readonly name: string
   readonly #watch: ServiceWatch
   #count = ''
-  #isJob = false
+  #outcome = 'converged'
   stage: Stage = { kind: 'coming', why: '' }
   line = 'waiting'
 
@@ -38,7 +38,7 @@ export class ServiceWait {
 
   /** The line for a service that is known to have converged. */
   get finalLine(): string {
-    return [this.#count, this.#isJob ? 'job complete' : 'converged'].filter(Boolean).join(', ')
+    return [this.#count, this.#outcome].filter(Boolean).join(', ')
   }
 
   giveUp(reason: string): void {
@@ -55,7 +55,8 @@ export class ServiceWait {
     this.stage = look.stage
     const counts = look.lines.filter(({ id }) => id === 'overall progress' || id === 'job progress').at(-1)
     if (counts) this.#count = counts.action.trim()
-    this.#isJob = service.JobStatus !== undefined && !service.JobStatus.Idle
+    const { JobStatus: job } = service
+    this.#outcome = job?.Scheduled ? 'job scheduled' : job && !job.Idle ? 'job complete' : 'converged'
     this.line = this.#text(look)
   }
 
