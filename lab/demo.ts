@@ -1,8 +1,8 @@
 /**
  * `make demo`: the main use case on real containers. Five hosts on this machine form a cluster and run the voting app on overlay
- * networks; votes through every node arrive in the result page. While people keep voting, an update rolls out, a broken one rolls back,
- * the leader is killed, and a worker loses power. Each row of the table at the end is a checked result; a failure ends the demo with exit
- * code 1.
+ * networks; votes through every node arrive in the result page. While people keep voting, an update rolls out, a broken release is
+ * taken back, the leader is killed, and a worker loses power. Each row of the table at the end is a checked result; a failure ends the
+ * demo with exit code 1.
  */
 import { relative } from 'node:path'
 import { contained } from './contained.ts'
@@ -24,7 +24,7 @@ const VISITORS_PER_SECOND = 20
 /** How long people vote before and after each event. */
 const AMONG_MS = 500
 /** These settings make an update faster than those in the stack file. */
-const PACE = ['--update-parallelism', '2', '--update-monitor', '1s', '--rollback-monitor', '500ms']
+const PACE = ['--update-parallelism', '2', '--update-monitor', '1s']
 
 interface Counts {
   readonly a: number
@@ -35,6 +35,8 @@ interface Counts {
 }
 
 const voteUrl = (host: LabHost): string => `http://${host.address}:${VOTE_PORT}/`
+
+const placement = (database: LabHost): Record<string, string> => ({ DB_NODE: `node.hostname == ${database.name}` })
 
 /** Sends a request from outside the cluster. @throws unless the answer is a success */
 async function curl(lab: Lab, ...args: readonly string[]): Promise<string> {
@@ -96,7 +98,7 @@ async function form(lab: Lab, first: LabHost): Promise<void> {
 async function deploy(lab: Lab, first: LabHost): Promise<void> {
   await step('the voting app is deployed: 5 services on 2 overlay networks', async () => {
     await swarmctl(first, ['stack', 'deploy', '--detach', '-c', STACK_FILE, STACK], {
-      env: { DB_NODE: `node.hostname == ${first.name}` },
+      env: placement(first),
       show: (line) => line.startsWith('Creating'),
     })
     await swarmctl(first, ['service', 'scale', '--detach', `${VOTE}=${VOTE_REPLICAS}`])
@@ -150,7 +152,7 @@ async function demo(lab: Lab): Promise<void> {
     votes += visits.votes
     return visits
   }
-  const progress = (line: string) => /^(overall progress|rollback):/.test(line)
+  const progress = (line: string) => line.startsWith('overall progress:')
   try {
     await step('an update rolls, each step gated on the health check', async () => {
       const update = ['service', 'update', ...PACE, '--image', 'voting-vote:2', VOTE]
@@ -163,13 +165,21 @@ async function demo(lab: Lab): Promise<void> {
       }
     })
 
-    await step('a broken update rolls itself back', async () => {
-      const update = ['service', 'update', '--image', 'voting-vote:broken', VOTE]
-      const visits = await among(async () => void (await swarmctl(first, update, { show: progress, exitCode: 1 })))
-      const state = await swarmctl(first, ['service', 'inspect', '--format', '{{.UpdateStatus.State}}', VOTE])
-      expect(state === 'rollback_completed', `the update ended as ${state}`)
+    await step('a broken release of three services is taken back', async () => {
+      const newest = ['stack', 'inspect', '--format', '{{.State}}', STACK]
+      await until('the update is in the history', async () => (await first.swarmctl(newest)).stdout.trim() === 'live')
+      const images = async () => (await first.swarmctl(['stack', 'services', '--format', '{{.Image}}', STACK])).stdout
+      const before = await images()
+      const release = ['stack', 'deploy', '--rollback-on-failure', '-m', 'new look', '-c', STACK_FILE, STACK]
+      const env = { ...placement(first), VERSION: 'broken' }
+      const show = (line: string) => /^(Release|Taking|Stack) |: service update/.test(line)
+      const visits = await among(async () => void (await swarmctl(first, release, { env, show, exitCode: 1 })))
+      const history = await swarmctl(first, ['stack', 'history', STACK], { show: () => true })
+      const [, restored] = /live +take-back to (\d+)/.exec(history) ?? []
+      expect(restored !== undefined, 'the release was not taken back')
+      expect((await images()) === before, 'a service has kept its broken image')
       expect(Object.keys(visits.versions).join() === '2', `versions seen: ${Object.keys(visits.versions)}`)
-      return { seen: `${state}; ${unnoticed(visits)}`, value: undefined }
+      return { seen: `all services are back at release ${restored}; ${unnoticed(visits)}`, value: undefined }
     })
 
     await step('the leader is killed (SIGKILL), the cluster carries on', async () => {
