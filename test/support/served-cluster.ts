@@ -17,8 +17,8 @@ import { SmallCluster } from '../manager/support/small-cluster.ts'
 import { standInEngine } from './api-client.ts'
 import { ApiCluster } from './api-cluster.ts'
 
-/** Longer timers of swarmctl are limits for requests, which do not take virtual time. */
-const LONGEST_SLEEP_MS = 1_000
+/** Each short timer of swarmctl takes this long, so that polls are few. Longer ones are limits for requests, which take no virtual time. */
+const SLEEP_MS = 1_000
 
 export interface RunOptions {
   readonly stdin?: string
@@ -51,6 +51,7 @@ export class ServedCluster {
       await served.beforeWrite(transaction)
       return await served.#inTurn(() => cluster.write(transaction))
     }
+    cluster.namesContainers = true
     access.store = cluster.store
     access.become({ nodeId: 'n1', proposer: { propose } })
     const engine = await standInEngine(join(folder, 'engine.sock'))
@@ -90,11 +91,11 @@ export class ServedCluster {
       setTimer: (delayMs, fire) => {
         const timer = new AbortController()
         const sleep = async (): Promise<void> => {
-          await this.pass(delayMs)
+          await this.pass(SLEEP_MS)
           await options.meanwhile?.(texts.stdout)
           if (!timer.signal.aborted) fire()
         }
-        if (delayMs <= LONGEST_SLEEP_MS) void sleep()
+        if (delayMs <= SLEEP_MS) void sleep()
         return { cancel: () => timer.abort() }
       },
     }

@@ -84,6 +84,8 @@ export class SmallCluster {
   readonly events: StoreEvent[] = []
   /** how far the workers' clocks are ahead */
   workersAheadMs = 0
+  /** whether workers name the containers of tasks, which the API needs for their logs */
+  namesContainers = false
   readonly #random: SeededRandom
   #leadership = new AbortController()
   #loops: readonly KeyedLoop[] = []
@@ -319,6 +321,7 @@ export class SmallCluster {
       state,
       error,
       message: state,
+      ...(this.namesContainers && { container: { ContainerID: task.id } }),
       timestamp: formatTime(this.clock.wallMs() + this.workersAheadMs),
     }
     try {

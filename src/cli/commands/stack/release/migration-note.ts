@@ -1,7 +1,8 @@
 // A release restores specs, not data. Users must hear that when they return from a release that may have migrated a database.
 
-import { releaseSteps } from '../../../../api/hooks/pre-start.ts'
+import { preStartSteps } from '../../../../api/hooks/pre-start.ts'
 import type { ReleaseJson } from '../../../../api/releases/json.ts'
+import { SCHEDULE } from '../../../../api/settings/schedules.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { StackReleases } from './stack-releases.ts'
 
@@ -30,6 +31,7 @@ function migrators({ Steps, Services = [] }: ReleaseJson): readonly string[] {
   return Steps.filter(({ Service, Action, State }) => {
     const { Mode = {}, Labels } = specs.get(Service) ?? {}
     const isJob = Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined
-    return (isJob && State !== 'waiting') || (Action !== 'keep' && releaseSteps(Labels).length > 0)
+    const isRun = isJob && State !== 'waiting' && Labels?.[SCHEDULE.expression.label] === undefined
+    return Action !== 'keep' && (isRun || preStartSteps(Labels).length > 0)
   }).map(({ Service }) => Service)
 }

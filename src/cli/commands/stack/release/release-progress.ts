@@ -23,15 +23,16 @@ export class ReleaseProgress {
   }
 
   /** @param reading must be newer than `release`, so that an applied step finds its spec */
-  read({ Steps, State }: ReleaseJson, reading: StackReading, nowMs: number): void {
+  read({ Steps, State, TakenBackBy }: ReleaseJson, reading: StackReading, nowMs: number): void {
+    // The services belong to the next release by now.
+    const isReplaced = State === 'overtaken' || TakenBackBy !== undefined
     const services = new Map([...reading.services.values()].map((service) => [service.Spec.Name, service]))
     for (const stored of Steps) {
       const step = isLate(stored) ? { ...stored, State: 'applied' as const } : stored
       const { Service: name } = step
       const isOpen = step.State === 'waiting' || step.State === 'applied'
       const isSettled = !isOpen && this.#lines.get(name)?.isOpen === false
-      // The services belong to the next release by now.
-      if (step.Action === 'remove' || isSettled || (isOpen && State === 'overtaken')) continue
+      if (step.Action === 'remove' || isSettled || (isOpen && isReplaced)) continue
       const line = this.#line(step, services.get(name), reading, nowMs)
       if (line !== undefined) this.#lines.set(name, { name, line, isOpen })
     }
