@@ -130,6 +130,8 @@ export type WorkerMessage =
    */
   | { readonly kind: 'attach'; readonly requestId: string; readonly request: AttachmentRequest }
   | { readonly kind: 'detach'; readonly requestId: string; readonly attachmentId: string }
+  /** Asks to get the task's image from another node. Only for a manager with LEVELS.builtImages, which answers with `image`. */
+  | { readonly kind: 'image-request'; readonly taskId: string }
   /** Asks for a complete set of assignments, because a message was missing or malformed. */
   | { readonly kind: 'resync' }
 
@@ -186,6 +188,8 @@ export type ManagerMessage =
   /** All nodes now send new connections to other tasks than these. */
   | { readonly kind: 'bypassed'; readonly taskIds: readonly string[] }
   | { readonly kind: 'attachment'; readonly requestId: string; readonly answer: AttachmentAnswer }
+  /** `problem` is why the node still lacks the task's image; '' if it has it now. */
+  | { readonly kind: 'image'; readonly taskId: string; readonly problem: string }
   /**
    * Tells the worker to open a `/bulk` connection, and to answer `request` there with StreamFrames. The connection goes
    * to this manager, or to `manager` if set. If the worker does not know the kind of request, it answers with an error
@@ -214,7 +218,7 @@ export type ManagerMessage =
       readonly taskSocket?: TaskSocketKind
       /** when the worker removes unused images and containers; undefined from older managers: never */
       readonly cleanUp?: CleanUpSettings
-      /** the images of the kept releases, which the clean-up spares; empty while it is off, and undefined from older managers */
+      /** the images that the clean-up spares; only the built ones while it is off, and undefined from older managers */
       readonly keptImages?: readonly string[]
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
       readonly dataPathPort?: number

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import type { TaskSocketKind } from '../api/cluster-settings.ts'
 import type { ManagerAddress } from '../api/dispatcher.ts'
+import { withVariantNames } from '../api/images/built-image.ts'
 import type { Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { sleep } from '../lib/clock.ts'
@@ -23,6 +24,7 @@ import type { Manager } from '../manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/membership/feature-level.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { Agent, type ClusterMessage } from '../worker/agent.ts'
+import { BuiltImageSweep } from '../worker/docker/built-image-sweep.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
@@ -69,6 +71,8 @@ export class ClusterNode {
   readonly #agent: Agent
   readonly #networkKeeper: NetworkKeeper
   readonly #cleanUp: CleanUp
+  readonly #builtImages: BuiltImageSweep
+  #keptImages: readonly string[] | undefined
   /** Sends requests to managers with this node's certificate. */
   readonly client: PeerClient
   /** Sends requests to external CAs with this node's certificate. */
@@ -125,6 +129,7 @@ export class ClusterNode {
         options.onEngineInfo?.(info)
       },
       endedTasks: () => dataPlane.endedTasks(),
+      imageFromPeer: (taskId, signal) => this.#agent.imageFromPeer(taskId, signal),
       dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
       ...(options.roleSockets && { roleSockets: options.roleSockets }),
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.
@@ -174,6 +179,12 @@ export class ClusterNode {
       localApi: async () => options.localApi(),
       onClusterChange: (message) => this.#onCluster(message),
       attachmentsInUse: () => this.attachments.inUse(),
+    })
+    this.#builtImages = new BuiltImageSweep({
+      engine: new EngineClient(engine),
+      needed: () => this.#keptImages && [...this.#keptImages, ...this.#agent.taskImages()],
+      clock,
+      log,
     })
     this.#cleanUp = new CleanUp({
       engine: new EngineClient(engine),
@@ -302,6 +313,7 @@ export class ClusterNode {
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('volumes', (running) => this.volumes.run(running))
     scope.spawn('clean-up', (running) => this.#cleanUp.run(running))
+    scope.spawn('built images', (running) => this.#builtImages.run(running))
     scope.spawn('networks', (running) => this.#networkKeeper.run(running))
     if (this.#options.servesMetrics) scope.spawn('requests', (running) => this.#agent.requests.run(running))
     scope.spawn('addresses', (running) =>
@@ -401,7 +413,8 @@ export class ClusterNode {
     this.#onRegistered()
     const { role, taskSocket = 'swarmd', cleanUp, keptImages } = message
     this.#taskSocket = taskSocket
-    this.#cleanUp.set(cleanUp, keptImages)
+    this.#keptImages = keptImages
+    this.#cleanUp.set(cleanUp, keptImages && withVariantNames(keptImages))
     if (role === this.#managerRole.role && this.#hasTrust(message)) return
     this.#options.log.info({ role }, 'the role of this node or the root CA has changed: renewing the certificate')
     this.#renewer.requestRenewal()

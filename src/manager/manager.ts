@@ -24,6 +24,7 @@ import { type Access, authorizeNode } from './ca/authorize.ts'
 import type { VolumeLoops } from './control/volume-upkeep.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
 import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
+import type { ImageCopier } from './dispatcher/image-supply.ts'
 import type { SecretDrivers } from './dispatcher/secret-request.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { Leadership } from './leadership.ts'
@@ -66,6 +67,8 @@ export interface ManagerOptions {
   readonly secretDrivers?: SecretDrivers | undefined
   /** used while this manager leads; undefined: this manager has no ACME client */
   readonly acme?: AcmeClient
+  /** used while this manager leads; undefined: nodes get no images from other nodes */
+  readonly copyImage?: ImageCopier
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -180,6 +183,7 @@ export class Manager {
       subscribe: (listener) => this.store.subscribe(listener),
       proposer: this.proposer,
       secretDrivers: options.secretDrivers,
+      copyImage: options.copyImage,
       clock: options.clock,
       random: options.random,
       log: options.log,

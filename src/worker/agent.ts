@@ -27,6 +27,7 @@ import { DataPlaneLink } from './data-plane-link.ts'
 import { DataPlaneReporter } from './data-plane-reporter.ts'
 import type { WitnessHost } from './departure.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
+import { ImageRequests } from './image-requests.ts'
 import { LeaderContact } from './leader-contact.ts'
 import { ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
@@ -99,6 +100,7 @@ export class Agent {
   readonly #contact: LeaderContact
   readonly #sessions: SessionKeeper
   readonly #attachments: Attachments
+  readonly #images = new ImageRequests()
   readonly #reporter: DataPlaneReporter
   readonly #stop: PlannedStop
   #previousSessionId = ''
@@ -189,6 +191,11 @@ export class Agent {
   /** Releases an attachment. Also succeeds if the attachment does not exist. @throws {CodedError} NO_MANAGER (retryable) */
   detach(attachmentId: string): Promise<void> {
     return this.#attachments.detach(attachmentId)
+  }
+
+  /** Gets a task's image from another node. See `ImageRequests.ask`. */
+  imageFromPeer(taskId: string, signal: AbortSignal): Promise<string> {
+    return this.#images.ask(taskId, signal)
   }
 
   /** This node's tasks, including ended ones. */
@@ -379,6 +386,7 @@ export class Agent {
         onStopping: () => this.#statuses.flushAll(),
         onEnded: () => {
           this.#attachments.sessionEnded()
+          this.#images.sessionEnded()
           this.#statuses.sessionEnded()
         },
       },
@@ -406,6 +414,7 @@ export class Agent {
     this.#stop.sessionBegan(welcome, session)
     this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= LEVELS.dataPlane
     if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))
+    this.#images.sessionBegan((message) => session.send(message), (welcome.featureLevel ?? 1) >= LEVELS.builtImages)
     this.#previousSessionId = welcome.sessionId
     this.#picker.connected()
     this.#picker.update(welcome.managers)
@@ -428,6 +437,9 @@ export class Agent {
         return
       case 'attachment':
         this.#attachments.answered(message.requestId, message.answer)
+        return
+      case 'image':
+        this.#images.answered(message.taskId, message.problem)
         return
       case 'sites':
         this.#proxies?.accept(message)

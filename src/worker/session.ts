@@ -63,6 +63,7 @@ const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
   'withdrawn',
   'bypassed',
   'sites',
+  'image',
   'attachment',
   'open-stream',
   'cluster',
@@ -148,6 +149,7 @@ export class Session {
       case 'bypassed':
       case 'sites':
       case 'attachment':
+      case 'image':
       case 'open-stream':
       case 'cluster':
         this.#heard()

@@ -52,6 +52,9 @@ export type ClusterProperty =
   | 'a failed release is taken back'
   | 'a rollback runs no job'
   | 'a kept release can be restored'
+  | 'a node gets only images that its tasks may run'
+  | 'a worker sends only images whose names prove them'
+  | 'a node gets one image at a time'
   | 'convergence'
 
 export class ClusterViolation extends Error {

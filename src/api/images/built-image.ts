@@ -30,6 +30,11 @@ export function variantNames({ repository, fingerprints }: BuiltImage): readonly
   return fingerprints.map((one) => builtImageName({ repository, fingerprints: [one] }))
 }
 
+/** `images`, and the names of the single platforms of those that are built. */
+export function withVariantNames(images: readonly string[]): readonly string[] {
+  return [...new Set([...images, ...images.flatMap((name) => parseBuiltImage(name) ?? []).flatMap(variantNames)])]
+}
+
 export function builtRepository(stack: string, service: string): string {
   return `${builtPrefix(stack)}${pathPart(service)}`
 }

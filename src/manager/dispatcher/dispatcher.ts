@@ -10,6 +10,7 @@ import {
   type StreamRequest,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
 import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
@@ -30,6 +31,8 @@ import { Attachments } from './attachments.ts'
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
 import { DriverSecrets } from './driver-secrets.ts'
+import { explainedForOldWorker } from './image-sources.ts'
+import { type ImageCopier, ImageSupply } from './image-supply.ts'
 import { KeptImages } from './kept-images.ts'
 import { Liveness } from './liveness.ts'
 import type { SecretDrivers } from './secret-request.ts'
@@ -49,6 +52,7 @@ export interface DispatcherOptions {
   readonly proposer: Proposer
   /** undefined if this manager has no secret drivers; tasks that need one are then rejected */
   readonly secretDrivers?: SecretDrivers | undefined
+  readonly copyImage?: ImageCopier | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -72,6 +76,7 @@ export class Dispatcher {
   readonly #attachments: Attachments
   readonly #secrets: DriverSecrets
   readonly #streams: StreamBroker
+  readonly #images: ImageSupply
   readonly #keptImages: KeptImages
   /** the last unfinished write of each node's record, so that the next write can follow in order */
   readonly #writes = new Map<string, Promise<void>>()
@@ -109,6 +114,7 @@ export class Dispatcher {
       came: (taskId) => this.#tellOf(taskId),
     })
     this.#streams = new StreamBroker(options)
+    this.#images = new ImageSupply(options)
     this.#keptImages = new KeptImages(options.view)
   }
 
@@ -348,6 +354,13 @@ export class Dispatcher {
           session.send({ kind: 'attachment', requestId: message.requestId, answer })
         })
         break
+      case 'image-request':
+        scope.spawn('image', async (signal) => {
+          const problem = await this.#images.supply(nodeId, message.taskId, signal)
+          // The worker asks the next leader again.
+          if (!signal.aborted) session.send({ kind: 'image', taskId: message.taskId, problem })
+        })
+        break
       case 'data-path':
         this.#write(scope, nodeId, (node) => withDataPath(this.#view, node, message.report))
         break
@@ -365,9 +378,13 @@ export class Dispatcher {
    * acknowledgement, the worker repeats the report.
    */
   async #report(session: Session, message: Extract<WorkerMessage, { kind: 'status' }>): Promise<void> {
-    const changes = message.updates.flatMap(({ taskId, status }): readonly Change[] =>
-      this.#view.get('task', taskId)?.nodeId === session.nodeId ? [{ kind: 'task-status', taskId, status }] : [],
-    )
+    const isOld = (this.#view.get('node', session.nodeId)?.olderLevel ?? OWN_FEATURE_LEVEL) < LEVELS.builtImages
+    const changes = message.updates.flatMap(({ taskId, status }): readonly Change[] => {
+      const task = this.#view.get('task', taskId)
+      if (task?.nodeId !== session.nodeId) return []
+      const told = isOld ? explainedForOldWorker(task, status) : status
+      return [{ kind: 'task-status', taskId, status: told }]
+    })
     const parts: Change[][] = []
     for (let at = 0; at < changes.length; at += CHANGES_PER_TRANSACTION) {
       parts.push(changes.slice(at, at + CHANGES_PER_TRANSACTION))

@@ -1,6 +1,8 @@
 // The images that the clean-up of workers must spare, because a rollback needs them.
 
 import { cleanUpOf } from '../../api/cluster-settings.ts'
+import { parseBuiltImage } from '../../api/images/built-image.ts'
+import type { StoreObject } from '../../api/objects.ts'
 import { imagesOfReleases } from '../control/release-needs.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
@@ -17,15 +19,17 @@ export class KeptImages {
     this.#names = this.#find()
   }
 
-  /** Empty while the clean-up is off, so that a deployment sends no message to every node. */
+  /** Only built images while the clean-up is off, so that other deployments send no message to every node. */
   get names(): readonly string[] {
     return this.#names
   }
 
   /** @returns whether the names have changed */
   observe(events: readonly StoreEvent[]): boolean {
-    const matters = ({ objectKind, kind }: StoreEvent): boolean =>
-      objectKind === 'cluster' || (objectKind === 'release' && kind !== 'update')
+    const matters = ({ objectKind, kind, old, new: next }: StoreEvent): boolean =>
+      objectKind === 'cluster' ||
+      (objectKind === 'release' && kind !== 'update') ||
+      builtImagesOf(old).join() !== builtImagesOf(next).join()
     if (!events.some(matters)) return false
     const before = this.#names
     this.#names = this.#find()
@@ -34,6 +38,16 @@ export class KeptImages {
 
   #find(): readonly string[] {
     const { afterMs, onPressure } = cleanUpOf(this.#view.cluster()?.spec)
-    return afterMs !== undefined || onPressure ? imagesOfReleases(this.#view) : []
+    const isOn = afterMs !== undefined || onPressure
+    const ofReleases = imagesOfReleases(this.#view).filter((image) => isOn || parseBuiltImage(image))
+    return [...new Set([...ofReleases, ...this.#view.list('service').flatMap(builtImagesOf)])].sort()
   }
+}
+
+/** No registry has a built image, so a service needs it kept even if it has no task and no release. */
+function builtImagesOf(object: StoreObject | undefined): readonly string[] {
+  if (object?.kind !== 'service') return []
+  return [object.spec, object.previousSpec]
+    .map((spec) => spec?.TaskTemplate?.ContainerSpec?.Image ?? '')
+    .filter((image) => parseBuiltImage(image))
 }

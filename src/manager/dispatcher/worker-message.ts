@@ -187,6 +187,8 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         requestId: text(message.requestId, 'requestId'),
         attachmentId: text(message.attachmentId, 'attachmentId'),
       }
+    case 'image-request':
+      return { kind: 'image-request', taskId: text(message.taskId, 'taskId').slice(0, MAX_ID) }
     case 'programmed':
       return { kind: 'programmed', sequence: number(message.sequence, 'sequence') }
     case 'resync':

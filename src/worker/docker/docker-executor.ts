@@ -3,6 +3,7 @@
 import type { LogOptions } from '../../api/dispatcher.ts'
 import { stepLogin } from '../../api/hooks/step-login.ts'
 import { type HookPhase, replicaSteps, taskHookLabel } from '../../api/hooks/task-hooks.ts'
+import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
 import { type Network, type Task, taskName } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
@@ -78,6 +79,8 @@ export interface DockerExecutorOptions {
   readonly engine: string
   /** directory for runtime state, such as secrets on a memory-backed file system; the engine must see it at the same path */
   readonly execRoot: string
+  /** Gets a task's image from another node. It resolves with the reason if it cannot, and with '' otherwise. */
+  readonly imageFromPeer?: (taskId: string, signal: AbortSignal) => Promise<string>
   readonly clock: Clock
   readonly log: Log
   /** Returns the socket for a new container that binds /var/run/docker.sock; undefined: the engine's own socket. */
@@ -196,7 +199,7 @@ export class DockerExecutor implements Executor {
     try {
       const [held, problem] = await Promise.all([
         networks && this.#hold(task.id, networks),
-        this.#pull(spec.Image ?? '', order, signal),
+        this.#getImage(spec.Image ?? '', order, signal),
       ])
       pullProblem = problem
       await this.#pullSteps(order, signal)
@@ -517,6 +520,15 @@ export class DockerExecutor implements Executor {
     await this.#files.unmount()
     await this.#options.roleSockets?.sweep(() => false)
     this.#engine.close()
+  }
+
+  /** @returns why the engine may lack the task's image; '' if there is no reason */
+  async #getImage(image: string, order: TaskOrder, signal: AbortSignal): Promise<string> {
+    const { imageFromPeer } = this.#options
+    const pullProblem = await this.#pull(image, order, signal)
+    if (!imageFromPeer || !comesFromPeers(order.task) || (await this.#puller.has(image, signal))) return pullProblem
+    const peerProblem = await imageFromPeer(order.task.id, signal)
+    return [pullProblem, peerProblem].filter((problem) => problem !== '').join('; ')
   }
 
   /**

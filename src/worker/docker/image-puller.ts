@@ -1,8 +1,9 @@
 // Pulls images for tasks. As in Swarm, a task's start always asks the registry for a newer image, unless the service
-// sets another policy. Two kinds of images need no pull: those given by id, and those given by digest that the engine
+// sets another policy. No registry is asked for a built image, for an id, or for a digest that the engine
 // already has. Tasks that need the same image at the same time share one pull.
 
 import type { Readable } from 'node:stream'
+import { mayNameBuiltImage } from '../../api/images/built-image.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import type { PullPolicy } from '../../api/service-labels.ts'
 import type { Clock } from '../../lib/clock.ts'
@@ -37,8 +38,8 @@ export class ImagePuller {
    * @throws {CodedError} IMAGE_PULL_FAILED (the engine may still have the image), STEP_ABORTED, ENGINE_UNAVAILABLE
    */
   async pull(image: string, registryAuth: string, signal: AbortSignal, policy: PullPolicy = 'always'): Promise<void> {
-    if (policy === 'never' || isImageId(image)) return
-    if ((policy === 'missing' || image.includes('@')) && (await this.#present(image, signal))) return
+    if (policy === 'never' || isImageId(image) || mayNameBuiltImage(image)) return
+    if ((policy === 'missing' || image.includes('@')) && (await this.has(image, signal))) return
     const login = paddedLogin(registryAuth)
     const key = `${image}\n${login}`
     let pull = this.#pulls.get(key)
@@ -86,7 +87,7 @@ export class ImagePuller {
       if (endedMs !== undefined && nowMs - endedMs > SHARED_FOR_MS) this.#pulls.delete(key)
   }
 
-  async #present(image: string, signal: AbortSignal): Promise<boolean> {
+  async has(image: string, signal: AbortSignal): Promise<boolean> {
     try {
       await this.#engine.json({ method: 'GET', path: `/images/${image}/json`, signal })
       return true

@@ -13,6 +13,7 @@ import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts'
+import type { ImageCopier } from '../../../src/manager/dispatcher/image-supply.ts'
 import type { SecretDrivers } from '../../../src/manager/dispatcher/secret-request.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'
 import { Store } from '../../../src/manager/store/store.ts'
@@ -28,6 +29,7 @@ export class FakeWorker {
   readonly heard: ManagerMessage[] = []
   readonly frames: StreamFrame[] = []
   closed: CloseInfo | undefined
+  onMessage: (message: ManagerMessage) => void = () => {}
   #connection: Connection | undefined
   #beating: (() => void) | undefined
 
@@ -38,7 +40,11 @@ export class FakeWorker {
   attach(connection: Connection): void {
     this.#connection = connection
     connection.listen({
-      onMessage: (bytes) => this.heard.push((decode(bytes) as [number, ManagerMessage])[1]),
+      onMessage: (bytes) => {
+        const [, message] = decode(bytes) as [number, ManagerMessage]
+        this.heard.push(message)
+        this.onMessage(message)
+      },
       onClose: (info) => {
         this.closed = info
         this.#beating?.()
@@ -96,6 +102,7 @@ export class Dispatched implements Proposer {
   readonly dispatcher: Dispatcher
   /** the answers of secret drivers */
   driver: SecretDrivers['get'] = () => Promise.reject(new Error('no driver'))
+  copyImage: ImageCopier = () => Promise.resolve(false)
   /** while set, proposals fail with this error */
   failure: CodedError | undefined
   #leadership = new AbortController()
@@ -110,6 +117,7 @@ export class Dispatched implements Proposer {
       subscribe: (listener) => this.store.subscribe(listener),
       proposer: this,
       secretDrivers: { get: (...asked) => this.driver(...asked) },
+      copyImage: (...asked) => this.copyImage(...asked),
       clock: this.machine,
       random,
       log: silentLog,

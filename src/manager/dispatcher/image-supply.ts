@@ -1,0 +1,70 @@
+// On the leader: brings an image to a node that asks for it, from the first of the allowed nodes that can send it.
+
+import type { Node } from '../../api/objects.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { StoreView } from '../store/types.ts'
+import { imageSources } from './image-sources.ts'
+
+/** Copies an image between the engines of two nodes. It resolves with false if `from` has no such image for the platform of `to`. */
+export type ImageCopier = (image: string, from: Node, to: Node, signal: AbortSignal) => Promise<boolean>
+
+export interface ImageSupplyOptions {
+  readonly view: StoreView
+  /** undefined if this manager cannot copy images */
+  readonly copyImage?: ImageCopier | undefined
+  readonly log: Log
+}
+
+/** Of the nodes that failed to send an image, a task's error names this many. */
+const MAX_NAMED_FAILURES = 3
+
+export class ImageSupply {
+  readonly #options: ImageSupplyOptions
+  /** The last copy to each node. A node gets one image at a time, so that the next one can use its layers. */
+  readonly #lastTo = new Map<string, Promise<string>>()
+  /** by node and image */
+  readonly #running = new Map<string, Promise<string>>()
+
+  constructor(options: ImageSupplyOptions) {
+    this.#options = options
+  }
+
+  /** Never throws. @returns why the node still lacks the task's image; '' if it has it now */
+  supply(nodeId: string, taskId: string, signal: AbortSignal): Promise<string> {
+    const sources = imageSources(this.#options.view, nodeId, taskId)
+    if (sources.kind === 'refused') return Promise.resolve(sources.reason)
+    const key = `${nodeId} ${sources.image}`
+    const known = this.#running.get(key)
+    if (known) return known
+    const work: Promise<string> = (this.#lastTo.get(nodeId) ?? Promise.resolve(''))
+      .then(() => this.#copy(sources.image, sources.nodes, sources.target, signal))
+      .finally(() => {
+        this.#running.delete(key)
+        if (this.#lastTo.get(nodeId) === work) this.#lastTo.delete(nodeId)
+      })
+    this.#running.set(key, work)
+    this.#lastTo.set(nodeId, work)
+    return work
+  }
+
+  async #copy(image: string, nodes: readonly Node[], target: Node, signal: AbortSignal): Promise<string> {
+    const { copyImage, log } = this.#options
+    const failures: string[] = []
+    for (const source of nodes) {
+      if (signal.aborted) return 'the leader has changed'
+      try {
+        if (!(await copyImage?.(image, source, target, signal))) continue
+        log.info({ image, from: source.id, to: target.id }, 'image copied')
+        return ''
+      } catch (error) {
+        log.warn({ image, from: source.id, to: target.id, error: errorMessage(error) }, 'could not copy an image')
+        failures.push(`from ${source.description.Hostname ?? source.id}: ${errorMessage(error)}`)
+      }
+    }
+    if (failures.length > 0) return `no node could send the image: ${failures.slice(0, MAX_NAMED_FAILURES).join('; ')}`
+    return nodes.some(({ id }) => id === target.id)
+      ? 'no node that is up has the image: deploy again with --build'
+      : 'no manager that is up has the image'
+  }
+}

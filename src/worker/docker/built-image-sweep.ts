@@ -1,0 +1,70 @@
+// Removes built images that no release, service or task names any more. Each deployment with --build leaves one on every node, so this
+// also runs while the clean-up is off. It removes names without force, so the engine keeps what a container or another name still uses.
+
+import { parseBuiltImage, withVariantNames } from '../../api/images/built-image.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { EngineClient } from './engine-client.ts'
+
+export interface BuiltImageSweepOptions {
+  readonly engine: Pick<EngineClient, 'json'>
+  /** undefined while no leader has said which images the cluster keeps */
+  readonly needed: () => readonly string[] | undefined
+  readonly clock: Clock
+  readonly log: Log
+}
+
+/** A deployment sends its images before it stores its release, and that can take long. */
+export const SPARED_MS = 3_600_000
+const EVERY_MS = 600_000
+
+export class BuiltImageSweep {
+  readonly #options: BuiltImageSweepOptions
+  #unneededSince: ReadonlyMap<string, number> = new Map()
+
+  constructor(options: BuiltImageSweepOptions) {
+    this.#options = options
+  }
+
+  /** Runs until `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options
+    for (await sleep(clock, EVERY_MS, signal); !signal.aborted; await sleep(clock, EVERY_MS, signal)) {
+      await this.#tried(() => this.pass(signal))
+    }
+  }
+
+  async pass(signal: AbortSignal): Promise<void> {
+    const { engine, clock, log } = this.#options
+    const listing = { method: 'GET', path: '/images/json', signal } as const
+    const images = await engine.json<readonly { readonly RepoTags: readonly string[] | null }[]>(listing)
+    const nowMs = clock.nowMs()
+    const names = this.#unneeded(images.flatMap(({ RepoTags }) => RepoTags ?? []))
+    this.#unneededSince = new Map(names.map((name) => [name, this.#unneededSince.get(name) ?? nowMs]))
+    for (const [name, sinceMs] of this.#unneededSince) {
+      // A new release may need the image by now.
+      if (nowMs - sinceMs < SPARED_MS || this.#unneeded([name]).length === 0) continue
+      await this.#tried(async () => {
+        await engine.json({ method: 'DELETE', path: `/images/${name}`, signal })
+        log.info({ image: name }, 'removed a built image that no release names')
+      })
+    }
+  }
+
+  #unneeded(names: readonly string[]): readonly string[] {
+    const needed = this.#options.needed()
+    if (!needed) return []
+    const spared = new Set(withVariantNames(needed))
+    return names.filter((name) => parseBuiltImage(name) && !spared.has(name))
+  }
+
+  async #tried(work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      if (!(error instanceof CodedError)) throw error
+      this.#options.log.debug({ reason: errorMessage(error) }, 'could not remove a built image')
+    }
+  }
+}

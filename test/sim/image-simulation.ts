@@ -1,0 +1,146 @@
+// Images from peers: the leader's production dispatcher and store, and the workers' production requests, while tasks come and go, nodes
+// lose images, sessions and power, transfers fail and leaders change.
+
+import { createHash } from 'node:crypto'
+import type { Node } from '../../src/api/objects.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
+import { sleep } from '../../src/lib/clock.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { ImageRequests } from '../../src/worker/image-requests.ts'
+import { Dispatched, type FakeWorker, node } from '../manager/support/dispatched.ts'
+import { aService, aTask, statusOf } from '../support/objects.ts'
+import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
+import type { RouteSimulationResult } from './route-simulation.ts'
+
+const NODES: readonly string[] = ['m1', 'm2', 'w1', 'w2']
+const BUILT: readonly string[] = ['a', 'b'].map((letter) => `swarmctl.invalid/shop/web:${letter.repeat(25)}`)
+/** Only the service of `pushed:1` has a pull policy. */
+const IMAGES: readonly string[] = [...BUILT, 'pushed:1', 'private:1']
+const OPERATIONS = 80
+const LEVEL = 10
+const CALM_MS = 20_000
+
+interface Machine {
+  readonly images: Set<string>
+  readonly requests: ImageRequests
+  /** all images that its tasks have ever named */
+  readonly assigned: Set<string>
+  worker: FakeWorker | undefined
+}
+
+export async function simulateImages(options: {
+  readonly seed: number
+  readonly onTrace?: (line: string) => void
+}): Promise<RouteSimulationResult & { readonly copies: number }> {
+  const random = new SeededRandom(options.seed)
+  const world = await Dispatched.start(...NODES.map((id) => node(id, { role: id[0] === 'm' ? 'manager' : 'worker' })))
+  const { clock } = world
+  const machines = new Map<string, Machine>(
+    NODES.map((id) => [
+      id,
+      { images: new Set(), requests: new ImageRequests(), assigned: new Set(), worker: undefined },
+    ]),
+  )
+  const events: string[] = []
+  const unanswered = new Set<string>()
+  const receiving = new Set<string>()
+  let failure: Error | undefined
+  let [tasks, copies, failureRate] = [0, 0, 0.2]
+  const pick = <T>(all: readonly T[]): T => all[random.below(all.length)]!
+  const trace = (line: string): void => {
+    events.push(line)
+    options.onTrace?.(line)
+  }
+  const hold = (isTrue: boolean, invariant: ClusterProperty, detail: string): void => {
+    if (!isTrue) failure ??= new ClusterViolation(invariant, detail)
+  }
+
+  world.copyImage = async (image: string, from: Node, to: Node, signal: AbortSignal) => {
+    const what = `${image} from ${from.id} to ${to.id}`
+    const [source, target] = [machines.get(from.id)!, machines.get(to.id)!]
+    hold(target.assigned.has(image) && image !== 'private:1', 'a node gets only images that its tasks may run', what)
+    hold(BUILT.includes(image) || from.role === 'manager', 'a worker sends only images whose names prove them', what)
+    hold(!receiving.has(to.id), 'a node gets one image at a time', what)
+    receiving.add(to.id)
+    await sleep(clock, random.below(800), signal)
+    receiving.delete(to.id)
+    if (signal.aborted || !source.worker || !target.worker || random.float() < failureRate) throw new Error('lost')
+    if (!source.images.has(image)) return false
+    trace(`copied ${what}`)
+    copies++
+    target.images.add(image)
+    return true
+  }
+  const cut = (id: string): void => {
+    const machine = machines.get(id)!
+    machine.worker?.hangUp()
+    machine.worker = undefined
+    machine.requests.sessionEnded()
+  }
+  const connect = async (id: string): Promise<void> => {
+    trace(`${id} connects`)
+    cut(id)
+    const [machine, worker] = [machines.get(id)!, await world.session(id, LEVEL)]
+    machine.worker = worker
+    worker.onMessage = (message) => {
+      if (message.kind === 'image') machine.requests.answered(message.taskId, message.problem)
+    }
+    machine.requests.sessionBegan((message) => worker.say(message), true)
+  }
+  const elect = async (): Promise<void> => {
+    trace('a new leader')
+    await world.stopLeading()
+    world.lead()
+    await clock.advance(10)
+    for (const id of NODES) await connect(id)
+  }
+  /** `askerId` is another node than `nodeId` if a worker asks for a task that is not its own. */
+  const startTask = async (nodeId: string, image: string, askerId: string): Promise<{ answer: Promise<string> }> => {
+    const id = `t${++tasks}`
+    const serviceLabels = image === 'pushed:1' ? { [SERVICE.pullPolicy.label]: 'never' } : {}
+    const spec = { ContainerSpec: { Image: image } }
+    machines.get(nodeId)!.assigned.add(image)
+    const object = aTask(id, 'web', { nodeId, slot: tasks, spec, serviceLabels, status: statusOf('preparing') })
+    await world.write([{ kind: 'create', object }])
+    trace(`${askerId} asks for ${image} of ${id} on ${nodeId}`)
+    unanswered.add(id)
+    const asked = machines.get(askerId)!.requests.ask(id, new AbortController().signal)
+    return { answer: asked.finally(() => unanswered.delete(id)) }
+  }
+  const operate = (id: string, image: string): unknown =>
+    pick([
+      elect,
+      () => connect(id),
+      () => cut(id),
+      () => machines.get(id)!.images.add(image),
+      () => machines.get(id)!.images.delete(image),
+      () => startTask(id, image, id),
+      () => startTask(id, image, id),
+      () => startTask(id, image, pick(NODES)),
+    ])()
+
+  await world.write([{ kind: 'create', object: aService('web') }])
+  for (const id of NODES) await connect(id)
+  for (let left = OPERATIONS; left > 0 && !failure; left--) {
+    await operate(pick(NODES), pick(IMAGES))
+    await clock.advance(pick([0, 100, 1_000, 6_000]))
+  }
+  failureRate = 0
+  for (const id of NODES) if (!machines.get(id)!.worker) await connect(id)
+  await clock.advance(CALM_MS)
+  hold(unanswered.size === 0, 'convergence', `no answer for ${[...unanswered].join()}`)
+  for (const image of IMAGES) {
+    const id = pick(NODES)
+    machines.get(id)!.images.delete(image)
+    const holders = NODES.filter((other) => machines.get(other)!.images.has(image))
+    const isDue = BUILT.includes(image)
+      ? holders.length > 0
+      : image === 'pushed:1' && holders.some((one) => one[0] === 'm')
+    const problem = await clock.wait((await startTask(id, image, id)).answer, CALM_MS)
+    const isRight = (problem === '') === isDue && machines.get(id)!.images.has(image) === isDue
+    hold(isRight, 'convergence', `${id} heard "${problem}" of ${image}, which ${holders.join() || 'no nodes'} have`)
+  }
+  await world.stopLeading()
+  const digest = createHash('sha256').update(events.join()).digest('hex').slice(0, 16)
+  return { digest, failure, lastEvents: failure ? events : [], virtualMs: Math.round(clock.nowMs()), copies }
+}

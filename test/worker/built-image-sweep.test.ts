@@ -1,0 +1,55 @@
+// Which built images a node removes, and when.
+
+import t from 'tap'
+import { CodedError } from '../../src/lib/errors.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { BuiltImageSweep, SPARED_MS } from '../../src/worker/docker/built-image-sweep.ts'
+import type { EngineRequest } from '../../src/worker/docker/engine-client.ts'
+import { Dispatched, node } from '../manager/support/dispatched.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
+import { aService } from '../support/objects.ts'
+
+const built = (letters: string): string =>
+  `swarmctl.invalid/shop/web:${[...letters].map((letter) => letter.repeat(25)).join('-')}`
+
+t.test('a built image goes an hour after the last release that named it, and no other image does', async (t) => {
+  const clock = new VirtualClock()
+  const stay = [built('a'), built('bc'), built('c'), built('u'), 'swarmctl.invalid/shop/web:last-linux-amd64', 'web:1']
+  const names = new Set([...stay, built('x')])
+  const json = async <T>({ method, path }: EngineRequest): Promise<T> => {
+    if (path.endsWith(built('u'))) throw new CodedError('ENGINE_ERROR', 'a container uses it')
+    if (method === 'DELETE') names.delete(path.replace('/images/', ''))
+    return [{ RepoTags: [...names] }, { RepoTags: null }] as T
+  }
+  let needed: readonly string[] | undefined
+  const stop = new AbortController()
+  const running = new BuiltImageSweep({ engine: { json }, needed: () => needed, clock, log: silentLog }).run(
+    stop.signal,
+  )
+  await clock.advance(3 * SPARED_MS)
+  t.equal(names.size, stay.length + 1, 'nothing goes before a leader has said what is kept')
+  needed = [built('a'), built('bc')]
+  await clock.advance(SPARED_MS)
+  t.ok(names.has(built('x')))
+  await clock.advance(SPARED_MS / 2)
+  t.same([...names], stay)
+  stop.abort()
+  await running
+})
+
+t.test('workers hear which built images the services need, although the clean-up is off', async (t) => {
+  const world = await Dispatched.start(node('n1'))
+  const worker = await world.session('n1', 10)
+  const heard = async (): Promise<unknown> => {
+    await world.clock.advance(100)
+    return worker.heardOf('cluster').at(-1)?.keptImages
+  }
+  const spec = (Image: string) => ({ Name: 'web', TaskTemplate: { ContainerSpec: { Image } } })
+  await world.write([
+    { kind: 'create', object: aService('s', { spec: spec(built('b')), previousSpec: spec(built('a')) }) },
+  ])
+  t.same(await heard(), [built('a'), built('b')])
+  await world.write([{ kind: 'remove', objectKind: 'service', id: 's' }])
+  t.same(await heard(), [])
+  await world.stopLeading()
+})
