@@ -113,6 +113,7 @@ lab_programs() {
     from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
   fi
   if [ -n "$soak" ]; then
+    from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
     from_conda prometheus 2.34.0 "the test of its discovery through a socket with a role is skipped"
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
