@@ -58,6 +58,14 @@ export const LIMITS = {
   stackPayloadBytes: 128 * MIB,
   /** Ports that ranges in the files of a stack, or on one command line, expand to. More would not fit into a request. */
   expandedPorts: 50_000,
+  /** Files and folders of one `stack watch`. */
+  watchedFiles: 100_000,
+  /** Of one service. */
+  watchRules: 100,
+  /** Of one `ignore` or `include`. */
+  watchPatternCharacters: 16 * KIB,
+  /** The files of one sync, which swarmctl holds in memory. */
+  syncBytes: 256 * MIB,
   users: 1_000,
   /** Of one user, or of one service with a role. */
   grantedStacks: 200,

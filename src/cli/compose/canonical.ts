@@ -40,6 +40,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.depends_on': (node) =>
     namesToMap(node, (at) => mapNode(at, { condition: 'service_started', required: true })),
   'services.*.devices': (node) => eachItem(node, device),
+  'services.*.develop.watch': (node, { directory }) => eachItem(node, (rule) => watchRule(rule, directory)),
   'services.*.dns': toList,
   'services.*.dns_search': toList,
   'services.*.env_file': (node, options) => eachItem(toList(node), (item) => envFile(item, options)),
@@ -222,6 +223,12 @@ function build(node: Node, { directory }: CanonicalOptions): Node {
   const map = node.kind === 'map' ? node : mapNode(node.at, { context: textOf(node) })
   const folders = mapNode(node.at, { from: directory, contextFrom: map.entries.has('context') ? directory : undefined })
   return { ...map, entries: new Map([...map.entries, ...folders.entries]) }
+}
+
+function watchRule(rule: Node, directory: string): Node {
+  const entry = rule.kind === 'map' ? rule.entries.get('path') : undefined
+  if (rule.kind !== 'map' || !entry || isNull(entry.node) || textOf(entry.node) === '') return rule
+  return { ...rule, entries: new Map(rule.entries).set('path', { ...entry, node: pathNode(entry.node, directory) }) }
 }
 
 function pathNode(node: Node, directory: string): Node {

@@ -51,6 +51,7 @@ export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
     annotations: dictionary(map, 'annotations'),
     blkio_config: blkio(mapIn(map, 'blkio_config')),
     build: loadBuild(map, options.lookup),
+    develop: given(map, 'develop'),
     cap_add: texts(map, 'cap_add'),
     cap_drop: texts(map, 'cap_drop'),
     cgroup: text(map, 'cgroup'),

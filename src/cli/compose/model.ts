@@ -1,7 +1,7 @@
 // The model of a loaded Compose file: only long forms, numbers without units, variables replaced. The fields have the
 // names of the file's keys. Durations are in nanoseconds, and sizes in bytes.
 
-import type { Position } from './node.ts'
+import type { Node, Position } from './node.ts'
 
 export type Texts = readonly string[]
 export type Dictionary = ReadonlyMap<string, string>
@@ -167,6 +167,8 @@ export interface ServiceModel {
   readonly annotations?: Dictionary
   readonly blkio_config?: BlkioModel
   readonly build?: BuildModel
+  /** unchecked: see load-watch.ts */
+  readonly develop?: Node
   readonly cap_add?: Texts
   readonly cap_drop?: Texts
   readonly cgroup?: string

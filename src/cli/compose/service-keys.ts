@@ -235,6 +235,8 @@ const envFile: Shape = choice(
 
 export const BUILD_REASON = 'deploy with --build, or name an image that every node can pull with `image`'
 
+export const DEVELOP_REASON = 'only `swarmctl stack watch` follows it'
+
 const NO_ATTESTATION = 'nodes get the image without attestations'
 
 const build = choice(
@@ -308,7 +310,7 @@ export const serviceShape: MapShape = map(
       dependencies,
       'the first tasks of the service wait until what it needs is started, healthy or completed (label io.swarmctl.depends-on)',
     ),
-    develop: unheeded(whatever, 'it is for docker compose watch'),
+    develop: unheeded(whatever, DEVELOP_REASON),
     device_cgroup_rules: applied(uniqueTexts, HOST),
     devices: applied(
       list(

@@ -25,9 +25,9 @@ interface Problem {
   readonly at: Position
 }
 
-/** @throws {ComposeError} for the most deeply nested error */
-export function validate(root: Node, shape: Shape): void {
-  const problems = check(root, shape, [])
+/** @param path of `root` in its file @throws {ComposeError} for the most deeply nested error */
+export function validate(root: Node, shape: Shape, path: readonly string[] = []): void {
+  const problems = check(root, shape, path)
   let worst = problems[0]
   for (const problem of problems) {
     const deeper = problem.path.length - worst!.path.length

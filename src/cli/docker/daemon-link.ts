@@ -124,6 +124,7 @@ export class DaemonLink {
     sent.once('response', (response) => {
       begin(response)
       const { socket } = response
+      if (lasts === 'endless') leavePool(sent, socket)
       socket.on('data', hear)
       sent.once('close', () => socket.off('data', hear))
     })
@@ -146,6 +147,12 @@ export class DaemonLink {
       `the daemon at ${this.host} runs, but has not answered ${method} ${path.split('?')[0]} for ${limitText(STANDSTILL_MS)}: its Docker Engine or another node may hang`,
     )
   }
+}
+
+/** A pool of ssh connections has only a few. Endless answers would take them all, and every other request would wait for ever. */
+function leavePool(sent: ClientRequest, socket: Duplex): void {
+  sent.shouldKeepAlive = false
+  socket.emit('agentRemove')
 }
 
 export async function readAll(response: IncomingMessage): Promise<string> {

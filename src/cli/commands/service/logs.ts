@@ -111,7 +111,7 @@ export function sinceSeconds(text: string, nowMs: number, flag = 'since'): strin
   return (ms / 1000).toFixed(9)
 }
 
-class LineFormat {
+export class LineFormat {
   readonly #client: ApiClient
   readonly #flags: Flags
   readonly #width: number

@@ -14,6 +14,7 @@ import { releaseCommands } from './release/commands.ts'
 import { detachFlag, messageFlag, timeoutFlag } from './release/release-flags.ts'
 import { removeStacks } from './remove.ts'
 import { restoreStack } from './restore.ts'
+import { watchCommand } from './watch.ts'
 
 const keepScaleFlag: Flag = {
   name: 'keep-scale',
@@ -206,4 +207,5 @@ export const stackCommands: readonly Command[] = [
     completeOperand: 'stack',
     run: listStackServices,
   },
+  watchCommand([keepScaleFlag, resolveImageFlag, timeoutFlag, registryAuthFlag]),
 ]

@@ -174,7 +174,7 @@ function imageChoice(flags: Flags): ImageChoice {
   return { resolve, sendAuth: flags.on('with-registry-auth') }
 }
 
-async function requireManager(client: ApiClient): Promise<InfoJson> {
+export async function requireManager(client: ApiClient): Promise<InfoJson> {
   const info = await client.json<InfoJson>('GET', '/info')
   if (info.Swarm?.ControlAvailable) return info
   throw new CliError(

@@ -64,7 +64,7 @@ export function desiredStack(
   }
 }
 
-function chosen({ services }: ComposeModel, only: readonly string[]): ComposeModel['services'] {
+export function chosen({ services }: ComposeModel, only: readonly string[]): ComposeModel['services'] {
   for (const name of only) {
     if (services.has(name)) continue
     throw new CliError(`no such service in the Compose file: ${name}${didYouMean(name, services.keys())}`)

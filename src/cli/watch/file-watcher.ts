@@ -1,0 +1,173 @@
+// Reports changed files. An event of the system only says where to look; what has changed follows from comparing the disk with the last
+// look. So an atomic rename is one change, and a file that came and went is none. Chokidar is not used, because it stops watching a folder
+// that takes the place of a file.
+
+import { type BigIntStats, existsSync, type FSWatcher, lstatSync, readdirSync, watch } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { CliError } from '../line/cli-error.ts'
+import { pathBelow } from './path-patterns.ts'
+
+/** A path that was created, written or deleted. */
+export interface FileChange {
+  readonly path: string
+  /** what the path is now, or was before it was deleted */
+  readonly isFolder: boolean
+}
+
+export interface FileWatcherOptions {
+  /** absolute and without symbolic links; they need not exist */
+  readonly paths: readonly string[]
+  readonly concerns: (path: string) => boolean
+  readonly looksInto: (folder: string) => boolean
+  /** files and folders together */
+  readonly maxFiles: number
+  readonly clock: Clock
+  readonly warn: (text: string) => void
+}
+
+interface Folder {
+  watcher: FSWatcher | undefined
+  /** by name: FOLDER, or a text that changes with the file */
+  readonly stamps: Map<string, string>
+}
+
+const FOLDER = 'folder'
+/** An editor saves in several steps, and Git writes many files. */
+const QUIET_MS = 50
+const MOST_WAITS = 10
+/** The kernel silently drops events when its queue is full. After this many, all folders are read again. */
+const FLOOD_EVENTS = 1_000
+
+export class FileWatcher {
+  /** All that existed at the start. */
+  readonly found: readonly FileChange[]
+  readonly #options: FileWatcherOptions
+  readonly #roots: readonly string[]
+  readonly #folders = new Map<string, Folder>()
+  readonly #named = new Set<string>()
+  #events = 0
+  #files = 0
+  #changes: FileChange[] = []
+  #wake: () => void = () => {}
+
+  /** @throws {CliError} if there are too many files */
+  constructor(options: FileWatcherOptions) {
+    this.#options = options
+    // Only the folder above a path sees it being replaced.
+    const above = [...new Set(options.paths.map(existingAbove))]
+    this.#roots = above.filter((one) => !above.some((other) => pathBelow(other, one)))
+    try {
+      for (const root of this.#roots) this.#read(root)
+    } catch (error) {
+      this.close()
+      throw error
+    }
+    this.found = this.#changes.splice(0)
+  }
+
+  /** Yields the changes that belong together, until `signal` aborts. @throws {CliError} if there are too many files */
+  async *changes(signal: AbortSignal): AsyncGenerator<readonly FileChange[]> {
+    signal.addEventListener('abort', () => this.#wake(), { once: true })
+    while (!signal.aborted) {
+      if (this.#events === 0) {
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve
+        })
+      }
+      for (let waits = 0, seen = 0; seen !== this.#events && waits < MOST_WAITS; waits++) {
+        seen = this.#events
+        await sleep(this.#options.clock, QUIET_MS, signal)
+      }
+      if (signal.aborted) return
+      // Folders come first, so that no path is read through a link that has replaced one.
+      for (const path of [...this.#named].sort()) this.#look(path)
+      this.#named.clear()
+      if (this.#events >= FLOOD_EVENTS) for (const root of this.#roots) this.#read(root)
+      this.#events = 0
+      if (this.#changes.length > 0) yield this.#changes.splice(0)
+    }
+  }
+
+  close(): void {
+    for (const { watcher } of this.#folders.values()) watcher?.close()
+  }
+
+  #look(path: string): void {
+    const stamps = this.#folders.get(dirname(path))?.stamps
+    const name = basename(path)
+    // Two writes within one tick of the kernel's clock leave the same stamp.
+    const isNamed = this.#named.delete(path)
+    if (!stamps) return
+    const [before, now] = [stamps.get(name), this.#stampOf(path)]
+    if (before === FOLDER && now !== FOLDER) this.#forget(path)
+    if (now === undefined) stamps.delete(name)
+    else stamps.set(name, now)
+    this.#files += Number(now !== undefined) - Number(before !== undefined)
+    if (this.#files > this.#options.maxFiles) {
+      throw new CliError(
+        `more than ${this.#options.maxFiles} files to watch, at ${path}: leave folders out with "ignore" or .dockerignore`,
+      )
+    }
+    const hasChanged = before !== now || (isNamed && now !== undefined && now !== FOLDER)
+    if (hasChanged) this.#changes.push({ path, isFolder: (now ?? before) === FOLDER })
+    if (now === FOLDER) this.#read(path)
+  }
+
+  #stampOf(path: string): string | undefined {
+    let stats: BigIntStats
+    try {
+      stats = lstatSync(path, { bigint: true })
+    } catch {
+      return undefined
+    }
+    if (stats.isDirectory()) return this.#options.looksInto(path) ? FOLDER : undefined
+    const isCopyable = stats.isFile() || stats.isSymbolicLink()
+    return isCopyable && this.#options.concerns(path) ? `${stats.ino} ${stats.size} ${stats.ctimeNs}` : undefined
+  }
+
+  /** Watches anew, because another folder may have taken the name. Then it reads, so that no file falls between the two. */
+  #read(path: string): void {
+    const folder = this.#folders.get(path) ?? { watcher: undefined, stamps: new Map<string, string>() }
+    this.#folders.set(path, folder)
+    folder.watcher?.close()
+    const names = new Set(folder.stamps.keys())
+    try {
+      folder.watcher = watch(path, (_, name) => this.#notice(name === null ? path : join(path, name)))
+      folder.watcher.on('error', () => this.#notice(path))
+      for (const name of readdirSync(path)) names.add(name)
+    } catch (error) {
+      const code = errorCode(error)
+      if (code === 'ENOSPC' || code === 'EMFILE') {
+        throw new CliError(
+          `the system cannot watch ${path}: raise fs.inotify.max_user_watches and max_user_instances, or leave folders out with "ignore"`,
+        )
+      }
+      if (code !== 'ENOENT' && code !== 'ENOTDIR') this.#options.warn(`cannot watch ${path}: ${errorMessage(error)}`)
+    }
+    for (const name of names) this.#look(join(path, name))
+  }
+
+  #forget(path: string): void {
+    const folder = this.#folders.get(path)
+    this.#folders.delete(path)
+    folder?.watcher?.close()
+    for (const [name, stamp] of folder?.stamps ?? []) {
+      if (stamp === FOLDER) this.#forget(join(path, name))
+      this.#changes.push({ path: join(path, name), isFolder: stamp === FOLDER })
+      this.#files--
+    }
+  }
+
+  #notice(path: string): void {
+    this.#named.add(path)
+    this.#events++
+    this.#wake()
+  }
+}
+
+function existingAbove(path: string): string {
+  const above = dirname(path)
+  return existsSync(above) ? above : existingAbove(above)
+}

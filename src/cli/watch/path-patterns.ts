@@ -1,0 +1,59 @@
+// Patterns as in .dockerignore: a pattern also matches all that is below a matching folder, `!` makes an exception, and the last match counts.
+
+import { posix } from 'node:path'
+import { Minimatch } from 'minimatch'
+
+const AS_DOCKER = { dot: true, nobrace: true, noext: true, nonegate: true, nocomment: true }
+
+export class PathPatterns {
+  readonly #root: string
+  readonly #patterns: readonly { readonly glob: Minimatch; readonly isException: boolean }[]
+
+  /** @param root the folder from which the patterns lead; they match nothing outside it */
+  constructor(root: string, patterns: readonly string[]) {
+    this.#root = root
+    this.#patterns = patterns.flatMap((given) => {
+      const isException = given.trim().startsWith('!')
+      const text = given.trim().replace(/^!\s*/, '')
+      if (text === '') return []
+      // Docker's `**.log` crosses folders, although `**` is only a part of the name.
+      const glob = posix
+        .normalize(text)
+        .replace(/^\/+|\/+$/g, '')
+        .replace(/(^|\/)\*\*(?=[^/])/g, '$1**/*')
+      return [{ glob: new Minimatch(glob === '.' ? '**' : glob, AS_DOCKER), isException }]
+    })
+  }
+
+  matches(path: string): boolean {
+    return this.#patterns[this.#lastMatch(path)]?.isException === false
+  }
+
+  /** Whether the folder matches, and no exception can lie in it. */
+  matchesAllIn(folder: string): boolean {
+    const at = this.#lastMatch(folder)
+    if (this.#patterns[at]?.isException !== false) return false
+    const name = pathBelow(this.#root, folder) ?? ''
+    return !this.#patterns.slice(at).some(({ glob, isException }) => isException && glob.match(name, true))
+  }
+
+  mayMatchIn(folder: string): boolean {
+    const name = pathBelow(this.#root, folder) ?? ''
+    const leadsInto = (): boolean =>
+      this.#patterns.some(({ glob, isException }) => !isException && glob.match(name, true))
+    return name === '' || this.matches(folder) || leadsInto()
+  }
+
+  #lastMatch(path: string): number {
+    const parts = pathBelow(this.#root, path)?.split('/') ?? []
+    const names = parts.map((_, at) => parts.slice(0, at + 1).join('/')).filter((name) => name !== '')
+    return this.#patterns.findLastIndex(({ glob }) => names.some((name) => glob.match(name)))
+  }
+}
+
+/** The way from `folder` to `path`: '' for the folder itself, undefined for a path outside. Both are absolute and normalized. */
+export function pathBelow(folder: string, path: string): string | undefined {
+  if (path === folder) return ''
+  const start = folder === '/' ? folder : `${folder}/`
+  return path.startsWith(start) ? path.slice(start.length) : undefined
+}

@@ -1,0 +1,84 @@
+// Joins the `develop.watch` of the services with what is on disk: symbolic links and .dockerignore.
+
+import { existsSync, realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
+import { ValueError } from '../../lib/go-text/strconv.ts'
+import { isRemoteContext } from '../compose/load-build.ts'
+import { loadWatch, type WatchModel } from '../compose/load-watch.ts'
+import type { BuildModel, ServiceModel } from '../compose/model.ts'
+import { ComposeError, place } from '../compose/node.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Environment } from '../line/flag.ts'
+import { readText } from '../line/text-file.ts'
+import { PathPatterns, pathBelow } from './path-patterns.ts'
+import type { WatchRule } from './watch-rule.ts'
+
+/** @throws {CliError} */
+export function readRules(
+  services: ReadonlyMap<string, ServiceModel>,
+  environment: Environment,
+  warn: (text: string) => void,
+): readonly WatchRule[] {
+  return [...services].flatMap(([service, model]) =>
+    loadWatch(service, model, environment).flatMap((given): readonly WatchRule[] => {
+      requireBuild(service, model, given)
+      const path = withoutLinks(given.path)
+      if (given.target !== undefined && isBound(model, path)) {
+        // On a single machine, the copy would write to the watched file.
+        warn(`${place(given.at)}: ${given.path} is not watched, because ${service} has it as a bind mount`)
+        return []
+      }
+      if (!existsSync(path)) warn(`${place(given.at)}: ${given.path} does not exist yet`)
+      return [
+        {
+          service,
+          action: given.action,
+          path,
+          target: given.target,
+          include: given.include.length > 0 ? new PathPatterns(path, given.include) : undefined,
+          ignore: new PathPatterns(path, given.ignore),
+          dockerignore: model.build && dockerignoreOf(model.build),
+          hasInitialSync: given.hasInitialSync,
+          exec: given.exec,
+        },
+      ]
+    }),
+  )
+}
+
+function requireBuild(service: string, { build }: ServiceModel, { action, at }: WatchModel): void {
+  if (build) return
+  if (action === 'rebuild') throw new ComposeError(at, `service ${service} has no build, so it cannot be rebuilt`)
+  if (action !== 'sync+restart') return
+  throw new ComposeError(
+    at,
+    `sync+restart needs a build in service ${service}, because a restarted task gets a new container from its image. Add a build that copies the files, or use sync+exec, or make the file a config and use restart`,
+  )
+}
+
+function isBound({ volumes = [] }: ServiceModel, path: string): boolean {
+  return volumes.some(
+    ({ type, source = '' }) => type === 'bind' && pathBelow(withoutLinks(resolve(source)), path) !== undefined,
+  )
+}
+
+/** Also works for a path that does not exist yet. */
+function withoutLinks(path: string): string {
+  return existsSync(path) ? realpathSync(path) : join(withoutLinks(dirname(path)), basename(path))
+}
+
+function dockerignoreOf({ directory, context = '.', dockerfile = 'Dockerfile' }: BuildModel): PathPatterns | undefined {
+  if (isRemoteContext(context)) return undefined
+  const root = withoutLinks(resolve(directory, context))
+  const file = [`${resolve(root, dockerfile)}.dockerignore`, join(root, '.dockerignore')].find(existsSync)
+  if (file === undefined) return undefined
+  try {
+    const lines = readText(file).split('\n')
+    return new PathPatterns(
+      root,
+      lines.filter((line) => !line.startsWith('#')),
+    )
+  } catch (error) {
+    throw error instanceof ValueError ? new CliError(error.message) : error
+  }
+}

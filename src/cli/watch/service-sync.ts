@@ -1,0 +1,157 @@
+// Keeps the containers of one service up to date with its journal. Each container goes at its own pace, so a slow node holds up no other.
+
+import type { Clock } from '../../lib/clock.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import type { Scope } from '../../lib/scope.ts'
+import type { WatchExec } from '../compose/load-watch.ts'
+import type { StartedTask } from './stack-tasks.ts'
+import { readBatch, requireSyncSize, type SyncBatch } from './sync-batch.ts'
+import { SyncJournal } from './sync-journal.ts'
+import { type ContainerAccess, TaskContainer } from './task-container.ts'
+import { lineStream, localPaths, problemOf, someOf, type WatchOutput } from './watch-output.ts'
+import type { Copy } from './watch-rule.ts'
+
+export interface ServiceSyncOptions {
+  readonly access: ContainerAccess
+  readonly scope: Scope
+  readonly clock: Clock
+  readonly output: WatchOutput
+}
+
+interface Receiver {
+  task: StartedTask
+  readonly container: TaskContainer
+  /** of the journal; undefined before the first sync */
+  version: number | undefined
+  isBusy: boolean
+  failure: { readonly text: string; readonly pauseMs: number; readonly retryAtMs: number } | undefined
+}
+
+const RETRY_MS = { first: 250, max: 30_000 }
+
+export class ServiceSync {
+  readonly #service: string
+  readonly #options: ServiceSyncOptions
+  readonly #journal = new SyncJournal()
+  /** by the container's id */
+  #receivers = new Map<string, Receiver>()
+
+  constructor(service: string, options: ServiceSyncOptions) {
+    this.#service = service
+    this.#options = options
+  }
+
+  copy(copies: readonly Copy[]): void {
+    const { output } = this.#options
+    if (copies.length === 0) return
+    const paths = localPaths(copies.map(({ source }) => source))
+    try {
+      requireSyncSize(copies)
+    } catch (error) {
+      output.warn(`${this.#service}: cannot sync ${paths}: ${problemOf(error)}`)
+      return
+    }
+    this.#journal.record(copies)
+    if (this.#receivers.size === 0) output.say(`${this.#service}: tasks get ${paths} when they start`)
+    for (const receiver of this.#receivers.values()) receiver.failure = undefined
+    this.#send()
+  }
+
+  rebuilds(): void {
+    this.#journal.rebuilds()
+  }
+
+  /** Call this regularly: it also repeats what has failed. */
+  setTasks(tasks: readonly StartedTask[]): void {
+    const receivers = tasks.map((task): [string, Receiver] => {
+      this.#journal.sawImage(task.image)
+      const known = this.#receivers.get(task.containerId)
+      if (known) return [task.containerId, Object.assign(known, { task })]
+      const container = new TaskContainer(this.#options.access, task.containerId)
+      return [task.containerId, { task, container, version: undefined, isBusy: false, failure: undefined }]
+    })
+    this.#receivers = new Map(receivers)
+    this.#send()
+  }
+
+  #send(): void {
+    const { scope, clock } = this.#options
+    const due = [...this.#receivers.values()].filter(
+      ({ version, isBusy, failure }) =>
+        !isBusy && version !== this.#journal.version && (!failure || failure.retryAtMs <= clock.nowMs()),
+    )
+    for (const receiver of due) receiver.isBusy = true
+    for (const group of groupBy(due, ({ task, version }) => `${version} ${task.image}`).values())
+      scope.spawn(`sync of ${this.#service}`, () => this.#sendTo(group))
+  }
+
+  /** @param group containers that lack the same */
+  async #sendTo(group: readonly Receiver[]): Promise<void> {
+    const { clock, output, scope } = this.#options
+    const startMs = clock.nowMs()
+    const { version } = this.#journal
+    const copies = this.#journal.lacking(group[0]!.task.image, group[0]!.version)
+    const commands = [...new Set(copies.flatMap(({ rule }) => rule.exec ?? []))]
+    let batch: SyncBatch | undefined
+    const done: string[] = []
+    const serve = async (receiver: Receiver): Promise<void> => {
+      try {
+        batch ??= readBatch(copies, output.warn)
+        const isWhole = await this.#apply(receiver, batch)
+        if (isWhole) done.push(receiver.task.name)
+        for (const command of commands) await this.#run(receiver, command)
+        receiver.version = version
+        receiver.failure = undefined
+      } catch (error) {
+        if (!scope.signal.aborted) this.#failed(receiver, problemOf(error))
+      }
+      receiver.isBusy = false
+      this.#send()
+    }
+    await Promise.all(group.map(serve))
+    const what = batch && batchText(batch)
+    if (!what || done.length === 0) return
+    output.say(`${this.#service}: ${what} in ${someOf(done.sort())} (${Math.round(clock.nowMs() - startMs)} ms)`)
+  }
+
+  /** @returns false if paths could not be deleted, which another attempt would not change */
+  async #apply({ container, task }: Receiver, batch: SyncBatch): Promise<boolean> {
+    await container.write(batch)
+    const problem = await container.delete(batch.deleted)
+    if (problem === undefined) return true
+    const wrote = batchText({ ...batch, deleted: [] })
+    this.#options.output.warn(
+      `${this.#service}: ${wrote && `${wrote}, but `}cannot delete ${someOf(batch.deleted)} in ${task.name}: ${problem}`,
+    )
+    return false
+  }
+
+  async #run({ container, task }: Receiver, command: WatchExec): Promise<void> {
+    const { output } = this.#options
+    const lines = lineStream((line) => output.say(`${task.name}: ${line}`))
+    const code = await container.run(command, (bytes) => void lines.write(bytes))
+    await new Promise((resolve) => lines.end(resolve))
+    const text = `${this.#service}: ran ${command.Cmd.join(' ')} in ${task.name}`
+    if (code === 0) output.say(text)
+    else output.warn(`${text}: exit code ${code}`)
+  }
+
+  #failed(receiver: Receiver, problem: string): void {
+    const { clock, output } = this.#options
+    const { failure, task } = receiver
+    // The container of a starting task may not run yet.
+    const text = task.isRunning ? problem : ''
+    const pauseMs = failure && task.isRunning ? Math.min(RETRY_MS.max, failure.pauseMs * 2) : RETRY_MS.first
+    receiver.failure = { text, pauseMs, retryAtMs: clock.nowMs() + pauseMs }
+    if (text !== '' && text !== failure?.text) {
+      output.warn(`${this.#service}: cannot sync to ${task.name}, will try again: ${text}`)
+    }
+  }
+}
+
+function batchText({ written, deleted }: SyncBatch): string {
+  return [
+    ...(written.length > 0 ? [`wrote ${someOf(written.map(({ target }) => target))}`] : []),
+    ...(deleted.length > 0 ? [`deleted ${someOf(deleted)}`] : []),
+  ].join('; ')
+}

@@ -1,0 +1,106 @@
+// Prints the logs of a stack's services as they come. The daemon follows the tasks of a service; this file follows services, and reconnects.
+
+import type { ServiceJson } from '../../api/docker-json.ts'
+import { parseTime, sleep } from '../../lib/clock.ts'
+import type { Scope } from '../../lib/scope.ts'
+import { LineFormat } from '../commands/service/logs.ts'
+import { orUndefined } from '../commands/stack/stack-objects.ts'
+import type { ApiClient } from '../docker/client.ts'
+import type { Context } from '../line/command.ts'
+import { Flags } from '../line/flags.ts'
+import { frames, STDERR } from '../output/frames.ts'
+import { problemOf, type WatchOutput } from './watch-output.ts'
+
+export interface StackLogsOptions {
+  readonly context: Context
+  readonly client: ApiClient
+  readonly scope: Scope
+  readonly output: WatchOutput
+  /** the daemon's time, in RFC 3339; older lines are left out */
+  readonly since: string
+}
+
+const RECONNECT_MS = 1_000
+const NEWLINE = 0x0a
+const LONGEST_LINE_BYTES = 64 * 1024
+
+export class StackLogs {
+  readonly #options: StackLogsOptions
+  readonly #format: LineFormat
+  /** by the service's id */
+  readonly #followed = new Set<string>()
+  /** the time of the newest printed line, by the service's id */
+  readonly #newest = new Map<string, bigint>()
+  readonly #problems = new Map<string, string>()
+
+  constructor(options: StackLogsOptions) {
+    this.#options = options
+    this.#format = new LineFormat(options.client, new Flags(new Map([['no-task-ids', ['true']]])), 1)
+  }
+
+  /** Call this regularly for each service. */
+  follow({ ID, Spec }: ServiceJson): void {
+    const { scope, context, output } = this.#options
+    if (this.#followed.has(ID)) return
+    this.#followed.add(ID)
+    scope.spawn('logs', async (signal) => {
+      try {
+        await this.#print(ID, signal)
+      } catch (error) {
+        if (signal.aborted) return
+        const problem = problemOf(error)
+        if (problem !== this.#problems.get(ID)) output.warn(`the logs of ${Spec.Name ?? ID} have stopped: ${problem}`)
+        this.#problems.set(ID, problem)
+      }
+      await sleep(context.clock, RECONNECT_MS, signal)
+      this.#followed.delete(ID)
+    })
+  }
+
+  async #print(id: string, signal: AbortSignal): Promise<void> {
+    const { client, context } = this.#options
+    const path = `/services/${id}`
+    const service = await orUndefined(client.json<ServiceJson>('GET', path, { signal }))
+    if (!service) return
+    let newest = this.#newest.get(id) ?? nanosecondsOf(this.#options.since)
+    const since = String(newest + 1n).replace(/\d{9}$/, '.$&')
+    const query = { stdout: '1', stderr: '1', follow: '1', details: '1', timestamps: '1', since }
+    const body = await client.stream('GET', `${path}/logs`, { query, signal, lasts: 'endless' })
+    for await (const { stream, line } of service.Spec.TaskTemplate?.ContainerSpec?.TTY
+      ? rawLines(body)
+      : frames(body)) {
+      const space = line.indexOf(' ')
+      const time = nanosecondsOf(line.toString('latin1', 0, space))
+      if (time > newest) newest = time
+      this.#newest.set(id, newest)
+      // The task may have left the store, so that its name is unknown.
+      const text = await this.#format.apply(line.subarray(space + 1)).catch(() => line)
+      const out = stream === STDERR ? context.stderr : context.stdout
+      out.write(text.at(-1) === NEWLINE ? text : Buffer.concat([text, Buffer.of(NEWLINE)]))
+      this.#problems.delete(id)
+    }
+  }
+}
+
+/** The logs of a terminal have no frames. */
+async function* rawLines(
+  body: AsyncIterable<unknown>,
+): AsyncGenerator<{ readonly stream: number; readonly line: Buffer }> {
+  let rest: Buffer = Buffer.alloc(0)
+  for await (const chunk of body) {
+    rest = Buffer.concat([rest, chunk as Buffer])
+    for (;;) {
+      const end = rest.indexOf(NEWLINE) + 1 || (rest.length > LONGEST_LINE_BYTES ? rest.length : 0)
+      if (end === 0) break
+      yield { stream: 1, line: rest.subarray(0, end) }
+      rest = rest.subarray(end)
+    }
+  }
+}
+
+/** 0 for a text that is no time. */
+function nanosecondsOf(time: string): bigint {
+  const [, seconds = '', fraction = '', zone = ''] = /^([\d-]+T[\d:]+)(?:\.(\d{1,9}))?(Z|[+-][\d:]+)$/.exec(time) ?? []
+  const ms = parseTime(`${seconds}${zone}`)
+  return Number.isNaN(ms) ? 0n : BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0'))
+}

@@ -1,0 +1,104 @@
+// Reads changed paths as they are now, and packs them. A symbolic link is sent as a link, so nothing outside the watched folder is read.
+
+import {
+  closeSync,
+  constants,
+  lstatSync,
+  openSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  type Stats,
+} from 'node:fs'
+import { dirname } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { type Headers, pack } from 'tar-stream'
+import { LIMITS } from '../../api/limits.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Copy } from './watch-rule.ts'
+
+export interface SyncBatch {
+  /** paths in the container */
+  readonly deleted: readonly string[]
+  readonly written: readonly { readonly target: string; readonly header: Partial<Headers>; readonly data?: Buffer }[]
+}
+
+export interface Owner {
+  readonly uid: number
+  readonly gid: number
+}
+
+/** @throws {CliError} */
+export function requireSyncSize(copies: readonly Copy[]): void {
+  const bytes = copies.reduce((sum, { source }) => sum + (statsOf(source)?.size ?? 0), 0)
+  if (bytes <= LIMITS.syncBytes) return
+  throw new CliError(
+    `the files have ${bytesSize(bytes)}, and one sync may have ${bytesSize(LIMITS.syncBytes)}: ignore large files, or rebuild for them`,
+  )
+}
+
+/** @throws {CliError} if the files are too large */
+export function readBatch(copies: readonly Copy[], warn: (text: string) => void): SyncBatch {
+  const reachable = copies.filter(({ source }) => !isBehindLink(source))
+  requireSyncSize(reachable)
+  const deleted: string[] = []
+  const written: SyncBatch['written'][number][] = []
+  for (const { source, target } of reachable.toSorted((a, b) => compareText(a.target, b.target))) {
+    try {
+      const stats = lstatSync(source)
+      const header = { mode: stats.mode & 0o777, mtime: stats.mtime }
+      if (stats.isDirectory()) written.push({ target, header: { ...header, type: 'directory' } })
+      if (stats.isSymbolicLink()) {
+        written.push({ target, header: { ...header, type: 'symlink', linkname: readlinkSync(source) } })
+      }
+      if (stats.isFile()) written.push({ target, header, data: readWithoutLink(source) })
+    } catch (error) {
+      const code = errorCode(error)
+      if (code === 'ENOENT' || code === 'ENOTDIR') deleted.push(target)
+      else warn(`cannot read ${source}: ${errorMessage(error)}`)
+    }
+  }
+  const gone = new Set(deleted)
+  return { deleted: deleted.filter((target) => !gone.has(dirname(target))), written }
+}
+
+/** The names in the archive lead from the container's root. */
+export function archiveOf({ written }: SyncBatch, owner: Owner): Promise<Buffer> {
+  const archive = pack()
+  const whole = buffer(archive)
+  for (const { target, header, data } of written) archive.entry({ ...header, ...owner, name: target.slice(1) }, data)
+  archive.finalize()
+  return whole
+}
+
+function statsOf(path: string): Stats | undefined {
+  try {
+    return lstatSync(path)
+  } catch {
+    return undefined
+  }
+}
+
+/** A link or a file may have replaced a folder above the path. It then replaces that folder in the container too. */
+function isBehindLink(path: string): boolean {
+  const above = dirname(path)
+  const stats = statsOf(above)
+  if (!stats) return isBehindLink(above)
+  try {
+    return !stats.isDirectory() || realpathSync.native(above) !== above
+  } catch {
+    return false
+  }
+}
+
+function readWithoutLink(path: string): Buffer {
+  const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
+  try {
+    return readFileSync(file)
+  } finally {
+    closeSync(file)
+  }
+}

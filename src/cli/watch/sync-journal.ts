@@ -1,0 +1,39 @@
+// Remembers which paths of a service have changed, so that each container gets what it lacks, whenever it starts.
+
+import type { Copy } from './watch-rule.ts'
+
+export class SyncJournal {
+  /** by target */
+  readonly #entries = new Map<string, { readonly copy: Copy; readonly version: number }>()
+  /** the version that each image contains */
+  readonly #images = new Map<string, number>()
+  #version = 0
+  #builtVersion = 0
+
+  /** Rises with each change. */
+  get version(): number {
+    return this.#version
+  }
+
+  record(copies: readonly Copy[]): void {
+    this.#version++
+    for (const copy of copies) this.#entries.set(copy.target, { copy, version: this.#version })
+  }
+
+  /** Call this before a rebuild: images that appear from now on contain all changes so far. */
+  rebuilds(): void {
+    this.#builtVersion = this.#version
+  }
+
+  sawImage(image: string): void {
+    if (!this.#images.has(image)) this.#images.set(image, this.#builtVersion)
+  }
+
+  /** @param version what the container has got; undefined if it is new */
+  lacking(image: string, version: number | undefined): readonly Copy[] {
+    const has = version ?? this.#images.get(image) ?? 0
+    return [...this.#entries.values()]
+      .filter((entry) => entry.version > has || (version === undefined && entry.copy.rule.hasInitialSync))
+      .map(({ copy }) => copy)
+  }
+}

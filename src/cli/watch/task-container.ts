@@ -1,0 +1,112 @@
+// Changes files and runs commands in the container of a task, on any node.
+
+import { addAbortSignal } from 'node:stream'
+import { LIMITS } from '../../api/limits.ts'
+import { readStreamStart } from '../../lib/read-file.ts'
+import { readTar } from '../../lib/read-tar.ts'
+import { orUndefined } from '../commands/stack/stack-objects.ts'
+import type { WatchExec } from '../compose/load-watch.ts'
+import type { ApiClient } from '../docker/client.ts'
+import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
+import type { RequestOptions } from '../docker/daemon-link.ts'
+import { CliError } from '../line/cli-error.ts'
+import { frames } from '../output/frames.ts'
+import { containerOwner } from './container-owner.ts'
+import { archiveOf, type Owner, type SyncBatch } from './sync-batch.ts'
+
+export interface ContainerAccess {
+  readonly client: ApiClient
+  /** Only an admin may hand an archive to an engine. Others need `tar` in the image. */
+  readonly isAdmin: boolean
+  readonly signal: AbortSignal
+}
+
+const ROOT: Owner = { uid: 0, gid: 0 }
+const NOT_RUNNABLE = new Set([126, 127])
+/** Far below the kernel's limit for one command, also with the longest paths. */
+const PATHS_AT_ONCE = 100
+const KEPT_OUTPUT_CHARACTERS = 500
+
+export class TaskContainer {
+  readonly #access: ContainerAccess
+  readonly #path: string
+  readonly #request: RequestOptions
+  #owner: Owner | undefined
+
+  constructor(access: ContainerAccess, id: string) {
+    this.#access = access
+    this.#path = `/containers/${id}`
+    this.#request = { headers: CLUSTER_VIEW, signal: access.signal }
+  }
+
+  /** The files belong to the container's user. @throws {CliError} */
+  async write(batch: SyncBatch): Promise<void> {
+    const { client, isAdmin } = this.#access
+    if (batch.written.length === 0) return
+    if (!isAdmin) {
+      const problem = await this.#tool(['tar', '-x', '-f', '-', '-C', '/'], await archiveOf(batch, ROOT))
+      if (problem !== undefined) throw new CliError(`${problem} (only an admin's sync works without tar)`)
+      return
+    }
+    this.#owner ??= await this.#findOwner()
+    const body = await archiveOf(batch, this.#owner)
+    await client.text('PUT', `${this.#path}/archive`, { ...this.#request, query: { path: '/' }, body, lasts: 'long' })
+  }
+
+  /** @returns why the container could not delete the paths @throws {CliError} if it was not reached */
+  async delete(paths: readonly string[]): Promise<string | undefined> {
+    for (let at = 0; at < paths.length; at += PATHS_AT_ONCE) {
+      const problem = await this.#tool(['rm', '-rf', ...paths.slice(at, at + PATHS_AT_ONCE)])
+      if (problem !== undefined) return problem
+    }
+    return undefined
+  }
+
+  /** @returns the exit code @throws {CliError} */
+  async run(exec: WatchExec, onOutput: (bytes: Buffer) => void, input?: Buffer): Promise<number> {
+    const { client, signal } = this.#access
+    const body = { ...exec, AttachStdin: input !== undefined, AttachStdout: true, AttachStderr: true }
+    const { Id } = await client.json<{ Id: string }>('POST', `${this.#path}/exec`, { ...this.#request, body })
+    const start = { ...this.#request, body: { Detach: false, Tty: false }, lasts: 'endless' } as const
+    const connection = addAbortSignal(signal, await client.hijack('POST', `/exec/${Id}/start`, start))
+    try {
+      connection.end(input)
+      for await (const { line } of frames(connection)) onOutput(line)
+    } catch {
+      // A command that ends before it has read its input breaks the connection. The exit code tells the rest.
+    } finally {
+      connection.on('error', () => {}).destroy()
+    }
+    const { ExitCode, Running } = await client.json<{ ExitCode: number | null; Running: boolean }>(
+      'GET',
+      `/exec/${Id}/json`,
+      this.#request,
+    )
+    if (Running || ExitCode === null) throw new CliError(`the connection was lost while ${exec.Cmd[0] ?? ''} ran`)
+    return ExitCode
+  }
+
+  /** Runs as the container's user, and else as root, who owns most files of an image. @returns the problem */
+  async #tool(Cmd: readonly string[], input?: Buffer): Promise<string | undefined> {
+    let output = ''
+    const keep = (bytes: Buffer): void => {
+      output = (output + bytes.toString()).slice(0, KEPT_OUTPUT_CHARACTERS)
+    }
+    const code = await this.run({ Cmd }, keep, input)
+    if (NOT_RUNNABLE.has(code)) return `the image has no ${Cmd[0] ?? ''}`
+    if (code === 0 || (await this.run({ Cmd, User: '0' }, () => {}, input)) === 0) return undefined
+    return output.trim().split('\n')[0] || `${Cmd[0] ?? ''} exited with ${code}`
+  }
+
+  async #findOwner(): Promise<Owner> {
+    const { client } = this.#access
+    const { Config } = await client.json<{ Config: { User?: string } }>('GET', `${this.#path}/json`, this.#request)
+    return await containerOwner(Config.User ?? '', async (path) => {
+      const body = await orUndefined(
+        client.stream('GET', `${this.#path}/archive`, { ...this.#request, query: { path } }),
+      )
+      const entries = body ? await readTar(await readStreamStart(body, LIMITS.textFileBytes)).catch(() => []) : []
+      return entries[0]?.data.toString() ?? ''
+    })
+  }
+}

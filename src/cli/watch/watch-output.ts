@@ -1,0 +1,61 @@
+// Prints what `stack watch` does, between the lines of the logs.
+
+import { relative } from 'node:path'
+import { Writable } from 'node:stream'
+import { StringDecoder } from 'node:string_decoder'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { printable } from '../../lib/escape-units.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Context } from '../line/command.ts'
+
+const MOST_NAMES = 4
+
+export class WatchOutput {
+  readonly #context: Pick<Context, 'stdout' | 'stderr'>
+
+  constructor(context: Pick<Context, 'stdout' | 'stderr'>) {
+    this.#context = context
+  }
+
+  readonly say = (text: string): void => void this.#context.stdout.write(prefixed(text))
+  readonly warn = (text: string): void => void this.#context.stderr.write(prefixed(text))
+}
+
+/** A stream that is no terminal, and hands on whole lines. */
+export function lineStream(onLine: (line: string) => void): Writable {
+  const decoder = new StringDecoder()
+  let rest = ''
+  return new Writable({
+    write(chunk: Buffer, _, done) {
+      const lines = (rest + decoder.write(chunk)).split(/\r\n?|\n/)
+      rest = lines.pop() ?? ''
+      for (const line of lines) if (line !== '') onLine(line)
+      done()
+    },
+    final(done) {
+      if (rest !== '') onLine(rest)
+      done()
+    },
+  })
+}
+
+/** "a, b, c, d and 3 more" */
+export function someOf(names: readonly string[]): string {
+  const more = names.length - MOST_NAMES
+  return `${names.slice(0, MOST_NAMES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+}
+
+export function localPaths(paths: readonly string[]): string {
+  return someOf(paths.map((path) => relative('.', path) || '.'))
+}
+
+/** The text of an error of operation. Any other error is thrown again. */
+export function problemOf(error: unknown): string {
+  if (error instanceof CliError || errorCode(error) !== undefined) return errorMessage(error)
+  throw error
+}
+
+function prefixed(text: string): string {
+  const lines = text.trimEnd().split('\n')
+  return lines.map((line) => `watch    | ${printable(line.replaceAll('\t', '  '))}\n`).join('')
+}

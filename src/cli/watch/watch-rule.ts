@@ -1,0 +1,82 @@
+// Decides what a changed file means for each service.
+
+import { posix } from 'node:path'
+import { groupBy } from '../../lib/group-by.ts'
+import type { WatchAction, WatchExec } from '../compose/load-watch.ts'
+import type { FileChange } from './file-watcher.ts'
+import { type PathPatterns, pathBelow } from './path-patterns.ts'
+
+export interface WatchRule {
+  /** the service's name in the Compose file */
+  readonly service: string
+  readonly action: WatchAction
+  /** absolute, without symbolic links */
+  readonly path: string
+  /** in the container; undefined if the action copies nothing */
+  readonly target: string | undefined
+  readonly include: PathPatterns | undefined
+  readonly ignore: PathPatterns
+  readonly dockerignore: PathPatterns | undefined
+  readonly hasInitialSync: boolean
+  readonly exec: WatchExec | undefined
+}
+
+/** A path of this machine and its place in the containers. */
+export interface Copy {
+  readonly source: string
+  readonly target: string
+  readonly rule: WatchRule
+}
+
+export interface Reaction {
+  readonly service: string
+  readonly copies: readonly Copy[]
+  readonly deploy: { readonly action: 'rebuild' | 'restart'; readonly causes: readonly string[] } | undefined
+}
+
+/** The temporary files of JetBrains' editors, Emacs, Vim, Kate, GNOME's editors and Go, and the folders of Git and IDEA. */
+const TEMPORARY =
+  /^(?:\.git|\.idea|.*___jb_(?:old|tmp)___|\.#.*|#.*#|4913|.*~|\..*\.(?:sw[pxon]|kate-swp)|\.goutputstream-.*|.*-go-tmp-umask)$/s
+
+export function concerns(rule: WatchRule, path: string): boolean {
+  const name = pathBelow(rule.path, path)
+  if (name === undefined || isTemporary(name) || rule.dockerignore?.matches(path)) return false
+  return name === '' || (!rule.ignore.matches(path) && rule.include?.matches(path) !== false)
+}
+
+/** Whether a path that concerns the rule can lie in the folder. */
+export function looksInto(rule: WatchRule, folder: string): boolean {
+  if (pathBelow(folder, rule.path) !== undefined) return true
+  const name = pathBelow(rule.path, folder)
+  if (name === undefined || isTemporary(name) || rule.dockerignore?.matchesAllIn(folder)) return false
+  return !rule.ignore.matchesAllIn(folder) && rule.include?.mayMatchIn(folder) !== false
+}
+
+/** As in Compose, every rule that a change concerns applies. A rebuild includes a restart. */
+export function reactionsTo(rules: readonly WatchRule[], changes: readonly FileChange[]): readonly Reaction[] {
+  const hits = rules.flatMap((rule) =>
+    changes
+      // The target of a whole folder belongs to the image: it must neither get another owner nor be deleted.
+      .filter(({ path, isFolder }) => concerns(rule, path) && !(isFolder && path === rule.path))
+      .map(({ path }) => ({ rule, source: path })),
+  )
+  return [...groupBy(hits, ({ rule }) => rule.service)].map(([service, own]): Reaction => {
+    const deploying = own.filter(({ rule }) => rule.action === 'rebuild' || rule.action.endsWith('restart'))
+    const action = deploying.some(({ rule }) => rule.action === 'rebuild') ? 'rebuild' : 'restart'
+    const causes = [...new Set(deploying.map(({ source }) => source))]
+    const copies = own.flatMap(({ rule, source }) =>
+      rule.target === undefined ? [] : [{ rule, source, target: targetOf(rule.target, rule.path, source) }],
+    )
+    return { service, copies, deploy: causes.length > 0 ? { action, causes } : undefined }
+  })
+}
+
+/** A single file takes the target's name, unless the target is written as a folder. */
+function targetOf(target: string, watched: string, source: string): string {
+  const isFolder = /(?:^|\/)\.{0,2}$/.test(target)
+  return posix.resolve('/', target, pathBelow(watched, source) || (isFolder ? posix.basename(source) : ''))
+}
+
+function isTemporary(name: string): boolean {
+  return name.split('/').some((part) => TEMPORARY.test(part))
+}
