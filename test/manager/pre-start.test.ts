@@ -4,8 +4,10 @@ import t from 'tap'
 import { encodeLogin } from '../../src/api/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { createService, removeService, updatedService, updateService } from '../../src/manager/control/services.ts'
+import { secretRequest } from '../../src/manager/dispatcher/secret-request.ts'
 import { isLocking, scopeOf } from '../../src/manager/people/rules/breach.ts'
 import { serviceBreaches } from '../../src/manager/people/rules/service-rules.ts'
+import { withoutValues } from '../../src/manager/people/shown-texts.ts'
 import { aNetwork, aSecret, aService } from '../support/objects.ts'
 import { after, ReleasedStack, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
@@ -71,7 +73,9 @@ t.test('a job has what the service’s container has, but nothing that brings tr
     },
   })
   await shop.submit([spec])
-  t.equal((await runningStep(shop)).nodeId, 'n2')
+  const task = await runningStep(shop)
+  t.equal(task.nodeId, 'n2')
+  t.equal(secretRequest(aSecret('key'), task).ServiceName, name, 'a secret driver knows the service, not the job')
   const { Name, Labels, EndpointSpec, TaskTemplate } = stepJobs(shop)[0]!.spec
   const ofStack = { 'com.docker.stack.namespace': 'shop' }
   t.match(Name, /^w{41}-pre-start-1-\w{8}$/)
@@ -316,4 +320,9 @@ t.test('a deployer’s step may not run the built image of another stack', async
   const rules = (image: string) =>
     serviceBreaches(stepped('shop_web', 'ok', {}, [{ image }]), scopeOf(store, 'shop')).map(({ rule }) => rule)
   t.same([rules('swarmctl.invalid/blog/web:1'), rules('swarmctl.invalid/shop/web:1')], [['image'], []])
+})
+
+t.test('a step’s variables are in no error that a viewer reads', async (t) => {
+  const spec = stepped('web', 'ok', {}, [{ environment: { A: 'CANARYvalue' } }])
+  t.equal(withoutValues('cannot reach CANARYvalue', spec, { role: 'viewer' }), 'cannot reach <hidden>')
 })

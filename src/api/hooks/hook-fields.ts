@@ -17,6 +17,13 @@ export function hookObjects(text: string, most: number): readonly JsonObject[] {
   return list
 }
 
+/** The values of all variables in a label with hooks, for removing them from texts. */
+export function hookValues(text: string): readonly string[] {
+  const list = json(text)
+  const environments = Array.isArray(list) ? list.filter(isRecord).map(({ environment }) => environment) : []
+  return environments.filter(isRecord).flatMap((variables) => Object.values(variables).map(String))
+}
+
 /** The fields of one step. Null and the empty text count as absent. Every method throws a ValueError for an invalid field. */
 export class HookFields {
   readonly #object: JsonObject

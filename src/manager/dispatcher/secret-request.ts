@@ -34,14 +34,15 @@ export interface SecretDrivers {
 
 export function secretRequest({ spec }: Secret, task: Task): SecretRequest {
   const { Hostname = '', Image = '' } = task.spec.ContainerSpec ?? {}
+  const { serviceId, serviceName, serviceLabels } = task.standsFor ?? task
   return {
     SecretName: spec.Name ?? '',
     ...filled('SecretLabels', spec.Labels),
     ...filled('SecretDriverOptions', spec.Driver?.Options),
     ...filled('ServiceHostname', Hostname),
-    ...filled('ServiceID', task.serviceId),
-    ...filled('ServiceName', task.serviceName),
-    ...filled('ServiceLabels', task.serviceLabels),
+    ...filled('ServiceID', serviceId),
+    ...filled('ServiceName', serviceName),
+    ...filled('ServiceLabels', serviceLabels),
     TaskID: task.id,
     TaskName: taskName(task),
     ...filled('TaskImage', Image),

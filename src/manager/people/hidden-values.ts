@@ -1,6 +1,7 @@
 // The values in specs that restricted callers do not see. Docker's clients change a service by posting its whole spec back, so the same
 // walk through a spec hides values and puts them back.
 
+import { hookValues } from '../../api/hooks/hook-fields.ts'
 import { hasRole, type Rights } from '../../api/people/rights.ts'
 import { settingOf } from '../../api/settings/table.ts'
 import type { Driver, Labels, MountSpec, NetworkAttachmentConfig, ServiceSpec, TaskSpec } from '../../api/spec.ts'
@@ -51,7 +52,7 @@ export function hiddenValues(spec: ServiceSpec, rights: Rights): readonly string
   const hide = hiding(rights)
   const values: string[] = []
   inService(spec, (place, value, kind) => {
-    if (hide(place, value, kind) !== value) values.push(value)
+    if (hide(place, value, kind) !== value) values.push(value, ...(kind === 'environment' ? hookValues(value) : []))
     return value
   })
   return values
