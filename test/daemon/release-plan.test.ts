@@ -59,6 +59,18 @@ t.test('the plan names the outcome and the steps of the deployment that follows 
   await both([web(4), migrate], /Release 6 is running, and would be overtaken/)
 })
 
+t.test('a plan names the hooks that will run, and no run of a job on a schedule', async (t) => {
+  const { releases } = await start(t)
+  const hooked = (version: number) => web(version, { 'io.swarmctl.pre-start': '[{"command":["true"]}]' })
+  const nightly = (schedule: string) =>
+    shop('nightly', { labels: { 'io.swarmctl.schedule': schedule }, service: { Mode: { ReplicatedJob: {} } } })
+  await releases.deploy([web(1), nightly('@daily')])
+  const text = planText(await releases.plan([hooked(2), nightly('@daily')]))
+  t.match(text, /~ service shop_web .*; runs pre_start first\n/)
+  t.notMatch(text, 'shop_nightly')
+  t.match(planText(await releases.plan([web(1), nightly('@hourly')])), /~ service shop_nightly +restarts nothing\n/)
+})
+
 t.test('a release after a failed one is a change, even if it changes no service', async (t) => {
   const { releases } = await start(t)
   await releases.post([web(1), shop('db')])

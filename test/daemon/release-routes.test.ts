@@ -103,11 +103,13 @@ t.test('below the feature level of releases, every route answers 501 and the pla
 t.test('after the removal of its history, a running release creates nothing more', async (t) => {
   const { ci, releases, imageOf } = await start(t)
   await releases.deploy([web(1)])
-  await releases.post([web(2), shop('late', { labels: { 'io.swarmctl.depends-on': 'shop_web' } })])
+  const late = shop('late', { labels: { 'io.swarmctl.depends-on': 'shop_web:started' } })
+  t.equal((await releases.post([web(2), late])).status, 201)
   t.equal((await ci.ask('DELETE', RELEASES)).status, 204)
+  t.same((await ci.ask('GET', RELEASES)).json, [])
   await ci.ask('DELETE', '/services/shop_web')
   releases.applySteps()
-  t.same([imageOf('shop_late'), (await ci.ask('GET', RELEASES)).json], [undefined, []])
+  t.equal(imageOf('shop_late'), undefined)
 })
 
 t.test('no case of the rules passes as a release', async (t) => {

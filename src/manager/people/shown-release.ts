@@ -5,28 +5,40 @@ import type { Rights } from '../../api/people/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { StoreView } from '../store/types.ts'
+import { seesEnvironment } from './hidden-values.ts'
 import { withoutValues } from './shown-texts.ts'
 import { veil } from './veil.ts'
 
+const COPIES = { with: new WeakMap<Release, Release>(), without: new WeakMap<Release, Release>() }
+
 /** @param view the whole store */
 export function withShownReasons(view: StoreView, rights: Rights, release: Release): Release {
-  const explained = release.steps.filter(({ reason }) => reason)
-  if (release.reason === '' && explained.length === 0) return release
-  // A task of any version of the service may have caused the failure.
+  if (release.reason === '' && release.steps.every(({ reason }) => !reason)) return release
+  const copies = seesEnvironment(rights) ? COPIES.with : COPIES.without
+  const copy = copies.get(release) ?? withoutQuotedValues(view, rights, release)
+  copies.set(release, copy)
+  // Which names are hidden changes with the store. Many steps wait for the same reason.
+  const veiled = new Map<string, string>()
+  return withReasons(copy, (text) => {
+    const shown = veiled.get(text) ?? veil(view, rights, text)
+    veiled.set(text, shown)
+    return shown
+  })
+}
+
+/** A task of any version of a service may have caused its failure. */
+function withoutQuotedValues(view: StoreView, rights: Rights, release: Release): Release {
   const versions = groupBy(view.revisionsOf(release.stack), ({ spec }) => spec.Name ?? '')
-  const specsOf = (service: string): readonly ServiceSpec[] => (versions.get(service) ?? []).map(({ spec }) => spec)
-  const shown = (text: string, specs: readonly ServiceSpec[]): string =>
-    veil(
-      view,
-      rights,
-      [...specs, {}].reduce((rest, spec) => withoutValues(rest, spec, rights), text),
-    )
-  const named = [...versions.keys()].filter((service) => release.reason.includes(service))
-  return {
-    ...release,
-    reason: shown(release.reason, named.flatMap(specsOf)),
-    steps: release.steps.map((step) =>
-      step.reason ? { ...step, reason: shown(step.reason, specsOf(step.service)) } : step,
-    ),
-  }
+  return withReasons(release, (text, service) => {
+    const services = service === undefined ? [...versions.keys()].filter((name) => text.includes(name)) : [service]
+    const specs: readonly ServiceSpec[] = services.flatMap((name) => versions.get(name) ?? []).map(({ spec }) => spec)
+    return (specs.length > 0 ? specs : [{}]).reduce((rest, spec) => withoutValues(rest, spec, rights), text)
+  })
+}
+
+function withReasons(release: Release, change: (text: string, service?: string) => string): Release {
+  const steps = release.steps.map((step) =>
+    step.reason ? { ...step, reason: change(step.reason, step.service) } : step,
+  )
+  return { ...release, reason: change(release.reason), steps }
 }

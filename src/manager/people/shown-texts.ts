@@ -9,13 +9,17 @@ import { HIDDEN, hiddenValues, seesEnvironment } from './hidden-values.ts'
 const TELLING_LENGTH = 6
 /** These errors go on with a quote from the template. */
 const TEMPLATE_ERROR = { secret: /(failed to expand secret).*/s, any: /(failed to expand|expanding \w+ failed).*/s }
+/** A client polls a release, whose reasons are compared with every version of their services. */
+const VALUES = {
+  with: new WeakMap<ServiceSpec, readonly string[]>(),
+  without: new WeakMap<ServiceSpec, readonly string[]>(),
+}
 
 /** @param spec of the service or task that the text is about */
 export function withoutValues(text: string, spec: ServiceSpec, rights: Rights): string {
   if (text === '') return text
   let shown = text.replace(seesEnvironment(rights) ? TEMPLATE_ERROR.secret : TEMPLATE_ERROR.any, `$1: ${HIDDEN}`)
-  for (const value of hiddenValues(spec, rights))
-    if (value.length >= TELLING_LENGTH) shown = shown.replaceAll(value, HIDDEN)
+  for (const value of tellingValues(spec, rights)) shown = shown.replaceAll(value, HIDDEN)
   shown = shown.replace(/(the copy hook in [^:]*): .*/s, `$1: ${HIDDEN}`)
   const output = seesEnvironment(rights) ? -1 : shown.indexOf(BEFORE_HOOK_OUTPUT)
   if (output >= 0) shown = `${shown.slice(0, output)}${BEFORE_HOOK_OUTPUT}${HIDDEN}`
@@ -28,4 +32,11 @@ export function shownOrderText(text: string): string {
   return text
     .replace(/(the DNS hook failed).*/s, `$1: ${HIDDEN}`)
     .replace(/(https?:\/\/)(?:[^\s/@]*@)?([^\s/]+)\S*/g, '$1$2')
+}
+
+function tellingValues(spec: ServiceSpec, rights: Rights): readonly string[] {
+  const known = seesEnvironment(rights) ? VALUES.with : VALUES.without
+  const values = known.get(spec) ?? hiddenValues(spec, rights).filter(({ length }) => length >= TELLING_LENGTH)
+  known.set(spec, values)
+  return values
 }

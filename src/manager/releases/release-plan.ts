@@ -8,6 +8,7 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import type { PlannedAction, StackPlan, WantedStack } from '../../api/stack-plan.ts'
 import { objectsOf, specsOfReleases } from '../control/release-needs.ts'
+import { isScheduled } from '../cron/schedule-of.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import { wantedObjects } from '../people/judge-plan.ts'
 import { wholeView } from '../people/scoped-view.ts'
@@ -37,12 +38,13 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
   const withStep = (action: PlannedAction, step: ReleaseStep, spec: ServiceSpec): PlannedAction => {
     const current = services.get(step.service)
     const isSame = current !== undefined && isSameSpec(current.spec, spec)
+    const runsAgain = current !== undefined && isJob(spec) && !isScheduled(view, spec)
     const WaitsFor = holders(step).map(({ service }) => service)
     return {
       ...action,
-      ...(current && !isSame && isJob(spec) && { Again: 'job' }),
       // A label without a value is a change too, although the list of changes leaves it out.
-      ...(action.Action === 'none' && (isSame ? { Again: isJob(spec) ? 'job' : 'retry' } : { Action: 'update' })),
+      ...(action.Action === 'none' && !isSame && { Action: 'update' }),
+      ...(runsAgain ? { Again: 'job' } : isSame && { Again: 'retry' }),
       ...(WaitsFor.length > 0 && { WaitsFor }),
       ...(step.runsPreStart && { PreStart: true }),
     }
