@@ -1,13 +1,16 @@
 // What `--build` makes of a Compose file before docker runs, and the names of built images. test/soak/build.test.ts runs the builds.
 
+import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { builtImageName, builtPrefix, builtRepository, parseBuiltImage } from '../../src/api/images/built-image.ts'
 import { fingerprint, imageContent } from '../../src/api/images/image-content.ts'
 import { isImageReference } from '../../src/api/validation/image-reference.ts'
+import { loadCompose } from '../../src/cli/compose/load.ts'
+import { writeConfig } from '../../src/cli/compose/write-config.ts'
 import { recipeOf } from '../../src/cli/images/build-service.ts'
 import { modelForBuilds } from '../../src/cli/images/build-stack.ts'
-import { loadCompose } from '../../src/cli/compose/load.ts'
+import { findBuilder } from '../../src/cli/images/builder.ts'
 import type { Scope } from '../../src/manager/people/rules/breach.ts'
 import { imageBreaches } from '../../src/manager/people/rules/container-rules.ts'
 
@@ -35,12 +38,16 @@ t.test('each key of build becomes one argument, whatever it contains', async (t)
       extra_hosts: {db: 10.0.0.1}
       network: none
       shm_size: 64m
-      ulimits: {nproc: 9, nofile: {soft: 1, hard: 2}}
+      ulimits: {nproc: {soft: 9, hard: 9}, nofile: {soft: 1, hard: 2}}
       entitlements: [network.host]
       privileged: true
       no_cache: true
       pull: 'true'`
-  t.strictSame(callOf(web(build, 'secrets:\n  token: {environment: TOKEN}\n  key: {file: key.txt}\n')), {
+  const file = web(build, 'secrets:\n  token: {environment: TOKEN}\n  key: {file: key.txt}\n')
+  const printed = callOf(writeConfig(load([file]).model).replace('$(', '$$$('))
+  const lost = callOf(file).flags.filter((flag) => !printed.flags.includes(flag))
+  t.same(lost, ['--shm-size=64m'], '`stack config` leaves out only what `docker stack config` does')
+  t.strictSame(callOf(file), {
     context: '/project/-app',
     dockerfile: undefined,
     environment: { SWARMCTL_BUILD_SECRET_0: 'hush' },
@@ -51,7 +58,7 @@ t.test('each key of build becomes one argument, whatever it contains', async (t)
       ...['--ssh=default', '--ssh=git=/project/id_ed25519'],
       ...['--build-context=lib=/lib', '--build-context=base=docker-image://busybox'],
       ...['--cache-from=type=gha', '--cache-to=type=inline', '--no-cache-filter=deps', '--add-host=db:10.0.0.1'],
-      ...['--network=none', '--shm-size=64m', '--ulimit=nproc=9', '--ulimit=nofile=1:2'],
+      ...['--network=none', '--shm-size=64m', '--ulimit=nproc=9:9', '--ulimit=nofile=1:2'],
       ...['--allow=network.host', '--allow=security.insecure', '--no-cache', '--pull'],
     ],
   })
@@ -134,4 +141,24 @@ t.test('every stack has valid names of its own, and a deployer runs no other sta
     const refused = (image: string): boolean => imageBreaches(image, { stack: 'shop' } as Scope).length > 0
     t.same([refused(name), refused(`docker.io/${name}`)], [stack !== 'shop', true], stack)
   }
+})
+
+// The real docker would ask the engine of the machine that runs the tests.
+const DOCKER = `#!/bin/sh
+[ "$1" = version ] || exit 1
+case "$DOCKER_HOST/$LOCAL" in
+  cluster/*) echo '{"Client":{"Version":"20.10.1"},"Server":{"Os":"linux","Arch":"manager","Components":[{"Name":"swarmd"}]}}' ;;
+  /) echo '{"Server":null}'; echo Cannot connect >&2; exit 1 ;;
+  *) echo '{"Client":{"Version":"28.0.0"},"Server":{"Os":"linux","Arch":"'"\${DOCKER_HOST:-local}"'"}}' ;;
+esac`
+
+t.test('a build runs where docker points; if that is the cluster, this machine comes first', async (t) => {
+  const PATH = t.testdir({ docker: DOCKER })
+  chmodSync(join(PATH, 'docker'), 0o755)
+  const find = (environment: object, isAdmin = true) => findBuilder({ PATH, ...environment }, async () => isAdmin)
+  t.match(await find({ DOCKER_HOST: 'other', LOCAL: '1' }), { platform: 'linux/other', hasBuildx: false })
+  t.match(await find({ DOCKER_HOST: 'cluster', LOCAL: '1' }), { platform: 'linux/local' })
+  t.match(await find({ DOCKER_HOST: 'cluster' }), { platform: 'linux/manager', environment: { DOCKER_BUILDKIT: '1' } })
+  await t.rejects(find({ DOCKER_HOST: 'cluster' }, false), /docker reaches none: Cannot connect$/)
+  await t.rejects(find({ PATH: join(PATH, 'empty') }), /there is no docker in PATH/)
 })

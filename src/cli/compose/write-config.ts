@@ -2,7 +2,15 @@
 
 import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { parseBytes } from '../../lib/go-text/units.ts'
-import type { ComposeModel, EnvFileModel, FileObjectModel, NetworkModel, ServiceModel, VolumeModel } from './model.ts'
+import type {
+  BuildModel,
+  ComposeModel,
+  EnvFileModel,
+  FileObjectModel,
+  NetworkModel,
+  ServiceModel,
+  VolumeModel,
+} from './model.ts'
 import { compareKeys, writeYaml, type YamlMap, type YamlValue } from './write-yaml.ts'
 
 export function writeConfig(model: ComposeModel): string {
@@ -53,7 +61,8 @@ const BEYOND_DOCKER =
  */
 const SERVICE = `build cap_add cap_drop cgroupns_mode cgroup_parent command configs container_name credential_spec depends_on deploy devices dns dns_search domainname entrypoint environment env_file expose external_links extra_hosts hostname healthcheck! image init! ipc isolation labels links logging! mac_address network_mode networks pid ports privileged read_only restart secrets security_opt shm_size stdin_open stop_grace_period! stop_signal sysctls tmpfs tty ulimits user oom_score_adj userns_mode volumes working_dir ${BEYOND_DOCKER}`
 const NESTED: Readonly<Record<string, string>> = {
-  build: 'context dockerfile args labels cache_from extra_hosts network target',
+  build:
+    'context dockerfile args labels cache_from extra_hosts network target dockerfile_inline additional_contexts cache_to entitlements no_cache no_cache_filter platforms privileged pull secrets ssh ulimits',
   credential_spec: 'config file registry',
   deploy: 'mode replicas! labels update_config! rollback_config! resources restart_policy! placement endpoint_mode',
   update_config: 'parallelism! delay failure_action monitor max_failure_ratio order',
@@ -101,12 +110,14 @@ const DURATIONS = new Set([
 ])
 
 function service(model: ServiceModel): YamlValue {
-  const pairs = fields(model, SERVICE).map(([key, value]): Pair => {
-    if (key === 'networks') return [key, sorted(model.networks ?? new Map(), attachment)]
-    if (key === 'depends_on') return [key, dependencies(model.depends_on ?? new Map())]
-    if (key === 'env_file') return [key, (model.env_file ?? []).map(envFile)]
-    return key === 'ulimits' ? [key, sorted(model.ulimits ?? new Map(), ulimit)] : [key, value]
-  })
+  const pairs = fields({ ...model, build: model.build && writtenBuild(model.build) }, SERVICE).map(
+    ([key, value]): Pair => {
+      if (key === 'networks') return [key, sorted(model.networks ?? new Map(), attachment)]
+      if (key === 'depends_on') return [key, dependencies(model.depends_on ?? new Map())]
+      if (key === 'env_file') return [key, (model.env_file ?? []).map(envFile)]
+      return key === 'ulimits' ? [key, sorted(model.ulimits ?? new Map(), ulimit)] : [key, value]
+    },
+  )
   return entries([...pairs, ...extras(model.extensions)])
 }
 
@@ -121,6 +132,18 @@ function dependencies(needed: NonNullable<ServiceModel['depends_on']>): YamlValu
       ['required', required ? undefined : false],
     ]),
   )
+}
+
+function writtenBuild(build: BuildModel): object {
+  const limits = (build.ulimits ?? []).map((text): [string, YamlValue] => {
+    const [name = '', soft, hard] = text.split(/[=:]/)
+    return [name, ulimit({ soft: Number(soft), hard: Number(hard ?? soft) })]
+  })
+  return {
+    ...build,
+    secrets: build.secrets?.map(({ source, id }) => ({ source, target: id })),
+    ulimits: new Map(limits),
+  }
 }
 
 function envFile({ path, format, required, isPlain }: EnvFileModel): YamlValue {

@@ -4,6 +4,7 @@ import { builtImageName, builtRepository } from '../../api/images/built-image.ts
 import { fingerprint, type ImageContent, inspectedContent } from '../../api/images/image-content.ts'
 import type { BuildPlatformsJson } from '../../api/images/json.ts'
 import { LIMITS } from '../../api/limits.ts'
+import { ACTIONS } from '../../api/people/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
 import { SystemRandom } from '../../lib/random.ts'
@@ -52,8 +53,13 @@ export async function openBuildSite(
   const { Platforms } = await client
     .json<BuildPlatformsJson>('GET', `${imagesPath(stack)}/platforms`)
     .catch((error: unknown) => {
-      if (!(error instanceof DaemonError) || error.status !== 404) throw error
-      throw new CliError('--build needs a newer swarmd on the managers: this daemon is an older one, or a Docker Engine')
+      // A daemon leaves the requests that it does not know to admins.
+      const isUnknown = ({ status, message }: DaemonError): boolean =>
+        status === 404 || (status === 403 && message.includes(ACTIONS.administer.verb))
+      if (!(error instanceof DaemonError) || !isUnknown(error)) throw error
+      throw new CliError(
+        '--build needs a newer swarmd on the managers: this daemon is an older one, or a Docker Engine',
+      )
     })
   const builder = await findBuilder(context.environment, async () => (await restrictedRole(client)) === undefined)
   // Another platform needs emulation, which is slow, and which many builders lack.
