@@ -34,7 +34,7 @@ const create = (service: string, ...flags: string[]) =>
     'create',
     '-d',
     '--no-resolve-image',
-    '--restart-condition=none',
+    '--restart-condition=none', '--label=io.swarmctl.pull-policy=never',
     `--name=${service}`,
     ...flags,
     'hello:1',
@@ -60,18 +60,19 @@ function deploy(secret: string): Promise<string> {
   writeFileSync(
     join(folder, 'stack.yml'),
     `services:
-  db: {image: "hello:1", deploy: {placement: {constraints: [node.hostname==n1]}}}
+  db: {image: "hello:1", pull_policy: never, deploy: {placement: {constraints: [node.hostname==n1]}}}
   web:
     image: hello:1
+    pull_policy: never
     ports: ["8080:8080", {target: 8080, published: 8081, mode: host}]
     volumes: ["${shared}:/shared"]
     secrets: [{source: key, target: "env:KEY"}]
     deploy: {placement: {constraints: [node.hostname==n2]}}
     pre_start:
-      - {per_replica: true, image: "hello:2", command: [sh, -c, "until wget -qO- -T2 db:8080; do sleep 1; done"]}
+      - {per_replica: true, image: "hello:2", command: [node, -e, "require('http').get('http://db:8080', () => process.exit())"]}
       - {per_replica: true, command: ${gated('step', ' $$KEY')}}
     post_start: [{command: ${gated('post')}}]
-    pre_stop: [{command: ${gated('stop')}, x-timeout: 5m}, {command: [sh, -c, "wget -qO- 127.0.0.1:8080 && echo alive >> /shared/log"]}]
+    pre_stop: [{command: ${gated('stop')}, x-timeout: 5m}, {command: [sh, -c, "pidof node && echo alive >> /shared/log"]}]
 secrets: {key: {file: key}}
 `,
   )
@@ -87,6 +88,7 @@ async function crash(gate: string): Promise<void> {
 t.test('an older worker gets the task only after its upgrade', LONG, async (t) => {
   await deploy(FIRST)
   await shows('shop_web', 'swarmd too old for io.swarmctl.pre-start on 1 node')
+  await until('db runs', async () => /Running +Running/.test(await ps('shop_db')))
   await n2.restartSwarmd({})
   t.ok(await reached(`step ${FIRST}`), 'the first step has reached another service by its name')
 })
