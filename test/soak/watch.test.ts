@@ -104,6 +104,7 @@ function watch(t: Test, argv: readonly string[], env: NodeJS.ProcessEnv) {
       t.pass(patterns.join(' '))
     },
     async interrupt(): Promise<unknown> {
+      t.notMatch(output, /Warning:|internal error/)
       process.kill(-child.pid!, 'SIGINT')
       return (await closed)[0]
     },

@@ -77,8 +77,8 @@ export class Redeployer {
     const after = await stackServices(client, stack)
     for (const [service, deploys] of wanted) {
       const [old, now] = [before, after].map((all) => all.find(({ Spec }) => Spec.Name === scopedName(stack, service)))
-      if (!now || (!deploys.has('restart') && !deploys.has('rebuild'))) continue
-      if (!old || templateOf(old) !== templateOf(now)) output.say(`${service}: its tasks are replaced`)
+      if (!old || !now || (!deploys.has('restart') && !deploys.has('rebuild'))) continue
+      if (templateOf(old) !== templateOf(now)) output.say(`${service}: its tasks are replaced`)
       else if (deploys.has('restart')) await this.#restart(service, now)
       else output.say(`${service}: the image is the same, so its tasks stay`)
     }

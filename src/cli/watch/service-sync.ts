@@ -87,31 +87,36 @@ export class ServiceSync {
 
   /** @param group containers that lack the same */
   async #sendTo(group: readonly Receiver[]): Promise<void> {
-    const { clock, output, scope } = this.#options
+    const { clock, output } = this.#options
     const startMs = clock.nowMs()
     const { version } = this.#journal
     const copies = this.#journal.lacking(group[0]!.task.image, group[0]!.version)
     const commands = [...new Set(copies.flatMap(({ rule }) => rule.exec ?? []))]
     let batch: SyncBatch | undefined
-    const done: string[] = []
-    const serve = async (receiver: Receiver): Promise<void> => {
+    const applied = group.map(async (receiver) => {
+      batch ??= readBatch(copies, output.warn)
+      return await this.#apply(receiver, batch)
+    })
+    const report = async (): Promise<void> => {
+      const results = await Promise.all(applied.map((one) => one.catch(() => false)))
+      const names = group.filter((_, at) => results[at]).map(({ task }) => task.name)
+      const what = batch && batchText(batch)
+      if (!what || names.length === 0) return
+      output.say(`${this.#service}: ${what} in ${someOf(names.sort())} (${Math.round(clock.nowMs() - startMs)} ms)`)
+    }
+    const finish = async (receiver: Receiver, at: number): Promise<void> => {
       try {
-        batch ??= readBatch(copies, output.warn)
-        const isWhole = await this.#apply(receiver, batch)
-        if (isWhole) done.push(receiver.task.name)
+        await applied[at]
         for (const command of commands) await this.#run(receiver, command)
         receiver.version = version
         receiver.failure = undefined
       } catch (error) {
-        if (!scope.signal.aborted) this.#failed(receiver, problemOf(error))
+        if (!this.#options.scope.signal.aborted) this.#failed(receiver, problemOf(error))
       }
       receiver.isBusy = false
       this.#send()
     }
-    await Promise.all(group.map(serve))
-    const what = batch && batchText(batch)
-    if (!what || done.length === 0) return
-    output.say(`${this.#service}: ${what} in ${someOf(done.sort())} (${Math.round(clock.nowMs() - startMs)} ms)`)
+    await Promise.all([report(), ...group.map(finish)])
   }
 
   /** @returns false if paths could not be deleted, which another attempt would not change */

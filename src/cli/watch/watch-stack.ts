@@ -1,5 +1,6 @@
 // `swarmctl stack watch`: deploys, then brings changed files to the tasks and prints the logs, until Ctrl-C.
 
+import { setMaxListeners } from 'node:events'
 import type { InfoJson } from '../../api/docker-json.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { WhoamiJson } from '../../api/people/user-json.ts'
@@ -37,8 +38,8 @@ interface Setup {
   /** the services of the files, or those that the user has named */
   readonly services: readonly string[]
   readonly isWholeStack: boolean
-  /** the services that have `build` */
-  readonly built: ReadonlySet<string>
+  /** whether any service of the files has `build` */
+  readonly isBuilding: boolean
   readonly rules: readonly WatchRule[]
   readonly isAdmin: boolean
   readonly info: InfoJson & { readonly SystemTime?: string }
@@ -57,6 +58,8 @@ export async function watchStack(context: Context, flags: Flags, operands: reado
     warn: output.warn,
   })
   const scope = new Scope(context.interrupted())
+  // Each open request listens to this signal.
+  setMaxListeners(0, scope.signal)
   try {
     await new StackWatch(setup, scope).run(watcher)
   } finally {
@@ -84,9 +87,9 @@ async function prepare(context: Context, flags: Flags, [stack = '', ...only]: re
     throw new CliError(`nothing found in stack: ${stack}. Leave out --no-up to deploy it`)
   }
   const names = [...services.keys()]
-  const built = new Set(names.filter((name) => services.get(name)?.build))
+  const isBuilding = [...model.services.values()].some(({ build }) => build)
   const isWholeStack = only.length === 0
-  return { context, flags, client, output, stack, services: names, isWholeStack, built, rules, isAdmin, info }
+  return { context, flags, client, output, stack, services: names, isWholeStack, isBuilding, rules, isAdmin, info }
 }
 
 /** @returns whether the user is an admin @throws {CliError} */
@@ -178,9 +181,9 @@ class StackWatch {
 
   /** Runs `stack deploy` without a terminal, because its progress bars would overwrite the logs. */
   #deploy(some: readonly string[], signal: AbortSignal): Promise<void> {
-    const { context, flags, output, stack, services, isWholeStack, built } = this.#setup
+    const { context, flags, output, stack, services, isWholeStack, isBuilding } = this.#setup
     const values = new Map(flags.names().map((name) => [name, flags.list(name)]))
-    values.set('build', [String(some.some((service) => built.has(service)))])
+    values.set('build', [String(isBuilding)])
     values.set('detach', ['false'])
     values.set('message', ['stack watch'])
     const stderr = lineStream((line) => {
