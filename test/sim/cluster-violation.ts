@@ -55,6 +55,12 @@ export type ClusterProperty =
   | 'a node gets only images that its tasks may run'
   | 'a worker sends only images whose names prove them'
   | 'a node gets one image at a time'
+  | 'only due times run'
+  | 'a due time runs once'
+  | 'a due time is accounted for'
+  | 'a run is punctual'
+  | 'a run tells its result'
+  | 'runs do not overlap'
   | 'convergence'
 
 export class ClusterViolation extends Error {

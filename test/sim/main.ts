@@ -1,6 +1,6 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
 // RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `people` (one with restricted users),
-// `releases` (one with pipelines), `hooks` (one whose services have hooks), `certificates`, `routes` or `images`; without it, all simulators run the seed.
+// `releases` (one with pipelines), `hooks` (one whose services have hooks), `certificates`, `schedules`, `routes` or `images`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
 import { simulateCertificates } from './certificate-simulation.ts'
@@ -10,6 +10,7 @@ import { simulateImages } from './image-simulation.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 import { simulate } from './raft-simulation.ts'
 import { simulateRoutes } from './route-simulation.ts'
+import { simulateSchedules } from './schedule-simulation.ts'
 import type { Marks } from './simulated-cluster.ts'
 
 interface Outcome {
@@ -35,6 +36,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   releases: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
+  schedules: simulateSchedules,
   images: simulateImages,
 }
 
