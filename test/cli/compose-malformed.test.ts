@@ -74,16 +74,6 @@ const KEYS: readonly Case[] = [
     '4:28',
     'services.web.volumes.0 Additional property src is not allowed',
   ],
-  [
-    web('post_start: [{command: a}]'),
-    '4:5',
-    'services.web Additional property post_start is not allowed (the engine runs no commands',
-  ],
-  [
-    web('pre_stop: [{command: a}]'),
-    '4:5',
-    'services.web Additional property pre_stop is not allowed (the engine runs no commands',
-  ],
   [web('models: [llm]'), '4:5', 'services.web Additional property models is not allowed (a cluster runs no models;'],
   [
     web('provider: {type: x}'),

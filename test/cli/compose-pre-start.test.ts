@@ -1,4 +1,4 @@
-// The key `pre_start` of a Compose file. The merged steps are those that `docker compose config` 5.5 prints.
+// The keys `pre_start`, `post_start` and `pre_stop` of a Compose file. The merged steps are those that `docker compose config` 5.5 prints.
 
 import t from 'tap'
 import { withoutHostAccess } from '../../src/cli/commands/stack/host-access.ts'
@@ -54,4 +54,24 @@ t.test('a cluster without host access never gets the service without its steps',
   const { spec } = load(file(FULL))
   const { services } = withoutHostAccess([{ Spec: spec, Secrets: [], Configs: [], KeepImage: true }], {})
   t.equal(services[0]?.Spec.Labels?.[LABEL], spec.Labels?.[LABEL])
+})
+
+t.test('post_start and pre_stop become labels too, and are merged and written as pre_start is', async (t) => {
+  for (const [key, label] of [
+    ['post_start', 'io.swarmctl.post-start'],
+    ['pre_stop', 'io.swarmctl.pre-stop'],
+  ] as const) {
+    const hooks = (steps: string): string => file(steps).replace('pre_start', key)
+    const first = `[{command: "a 'b c'", environment: [TOKEN], user: root, x-timeout: 3s}, {command: [z]}]`
+    const { spec, model } = load(hooks(first), hooks('[{command: [z]}, {command: y}]'))
+    t.strictSame(JSON.parse(spec.Labels?.[label] ?? ''), [
+      { command: ['a', 'b c'], user: 'root', environment: { TOKEN: 't' }, 'x-timeout': '3s' },
+      { command: ['z'] },
+      { command: ['y'] },
+    ])
+    t.strictSame(load(writeConfig(model)).spec.Labels, spec.Labels)
+    t.throws(() => load(hooks('[{user: a}]')), /command is required/)
+    t.throws(() => load(hooks('[{command: []}]')), /0\.yml:4.*step 1: command must be given/)
+    t.throws(() => load(hooks('[{command: a, image: b}]')), /property image is not allowed/)
+  }
 })

@@ -34,7 +34,8 @@ const create = (service: string, ...flags: string[]) =>
     'create',
     '-d',
     '--no-resolve-image',
-    '--restart-condition=none', '--label=io.swarmctl.pull-policy=never',
+    '--restart-condition=none',
+    '--label=io.swarmctl.pull-policy=never',
     `--name=${service}`,
     ...flags,
     'hello:1',
@@ -108,7 +109,10 @@ t.test('swarmd is killed in pre_start and post_start, and the task gets traffic 
 t.test('the secret is a variable, and no answer or file of swarmd has its value', LONG, async (t) => {
   const id = (await cluster.docker(n2, 'ps', '-q', '--filter=name=shop_web')).trim()
   t.match(await cluster.docker(n2, 'exec', id, 'sh', '-c', 'echo "[$KEY]"'), `[${FIRST}]`)
-  const inspected = [await cluster.docker(n2, 'inspect', id), await swarmctl('container', 'inspect', id)]
+  const inspected = [
+    await cluster.docker(n2, 'inspect', id),
+    (await n1.exec(['docker', '-H', 'unix:///run/swarmd/cluster.sock', 'inspect', id])).stdout,
+  ]
   for (const text of inspected) t.match(text, /KEY=(<|\\u003c)hidden/)
   const others = [
     await swarmctl('service', 'inspect', 'shop_web'),

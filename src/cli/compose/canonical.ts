@@ -53,7 +53,9 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.networks': (node) => namesToMap(node, (at) => scalarNode(null, at)),
   'services.*.ports': (node, { size }) =>
     node.kind === 'list' ? { ...node, items: node.items.flatMap((item) => ports(item, size)) } : node,
+  'services.*.post_start': (node) => eachItem(node, withEnvironmentMap),
   'services.*.pre_start': (node) => eachItem(node, withEnvironmentMap),
+  'services.*.pre_stop': (node) => eachItem(node, withEnvironmentMap),
   'services.*.secrets': (node) => eachItem(node, fileReference),
   'services.*.security_opt': (node, { directory }) => eachItem(node, (item) => profilePath(item, directory)),
   'services.*.sysctls': pairsToMap,

@@ -10,10 +10,10 @@ import { ValueError } from '../../lib/go-text/strconv.ts'
 import { parseBytes, parseDuration } from '../../lib/go-text/units.ts'
 import { readText } from '../line/text-file.ts'
 import { compact, located } from './fields.ts'
+import { hookLabels } from './hooks.ts'
 import type { DependencyModel, DeviceRequestModel, Dictionary, ServiceModel, Texts } from './model.ts'
 import { scopedName } from './names.ts'
 import { ComposeError } from './node.ts'
-import { preStartLabel } from './pre-start.ts'
 
 /**
  * @param needed the services that this service's tasks wait for, each with its condition
@@ -25,7 +25,7 @@ export function extraLabels(
   needed: readonly (readonly [string, DependencyModel])[],
 ): Labels {
   const values = compact<Record<string, string>>(containerValues(service) as Record<string, string>)
-  const labels: Record<string, string> = { ...preStartLabel(service) }
+  const labels: Record<string, string> = { ...hookLabels(service) }
   for (const [name, value] of Object.entries(values)) {
     // A value is empty if the file uses a variable that is not set. Such a setting is left out.
     if (value === '') continue

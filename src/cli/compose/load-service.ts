@@ -23,6 +23,7 @@ import {
   textOf,
   texts,
 } from './fields.ts'
+import { loadHooks } from './hooks.ts'
 import { loadBuild } from './load-build.ts'
 import { deploy, deviceRequests } from './load-deploy.ts'
 import type { LoadOptions } from './load-objects.ts'
@@ -43,7 +44,6 @@ import type {
   VolumeMountModel,
 } from './model.ts'
 import { ComposeError, type MapNode, type Node, place } from './node.ts'
-import { loadPreStart } from './pre-start.ts'
 
 /** @throws {ComposeError} */
 export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
@@ -107,7 +107,9 @@ export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
     pids_limit: number(map, 'pids_limit'),
     platform: text(map, 'platform'),
     ports: itemsIn(map, 'ports')?.map(port),
-    pre_start: loadPreStart(map, options),
+    post_start: loadHooks(map, 'post_start', options),
+    pre_start: loadHooks(map, 'pre_start', options),
+    pre_stop: loadHooks(map, 'pre_stop', options),
     privileged: bool(map, 'privileged'),
     profiles: texts(map, 'profiles'),
     pull_policy: text(map, 'pull_policy'),

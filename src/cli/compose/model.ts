@@ -152,7 +152,8 @@ export interface UlimitModel {
   readonly hard?: number
 }
 
-export interface PreStartModel {
+/** `image` and `per_replica` are for `pre_start` only. */
+export interface HookModel {
   readonly command?: Texts
   readonly image?: string
   readonly user?: string
@@ -229,7 +230,9 @@ export interface ServiceModel {
   readonly pids_limit?: number
   readonly platform?: string
   readonly ports?: readonly PortModel[]
-  readonly pre_start?: readonly PreStartModel[]
+  readonly post_start?: readonly HookModel[]
+  readonly pre_start?: readonly HookModel[]
+  readonly pre_stop?: readonly HookModel[]
   readonly privileged?: boolean
   readonly profiles?: Texts
   readonly pull_policy?: string

@@ -1,6 +1,7 @@
 // The table of a service's keys: all keys of the v3 schemas and the Compose Specification, and how swarmctl treats each
 // key. A test compares the table with the schemas, and docs/compose.md is generated from the table.
 
+import { commandHookKey, preStartKey } from './hooks.ts'
 import {
   bool,
   command,
@@ -23,7 +24,6 @@ import {
   uniqueTexts,
   whatever,
 } from './key-types.ts'
-import { preStartKey } from './pre-start.ts'
 import {
   applied,
   choice,
@@ -273,8 +273,6 @@ const build = choice(
   ),
 )
 
-const NO_HOOKS = 'the engine runs no commands around a start or stop; let the image’s entrypoint do it'
-
 export const serviceShape: MapShape = map(
   {
     deploy,
@@ -367,9 +365,9 @@ export const serviceShape: MapShape = map(
     pids_limit: applied(number, 'the same as deploy.resources.limits.pids'),
     platform: applied(text, 'as constraints on node.platform.os and node.platform.arch'),
     ports: list(port, true),
-    post_start: refused(NO_HOOKS),
+    post_start: commandHookKey('post_start'),
     pre_start: preStartKey,
-    pre_stop: refused(NO_HOOKS),
+    pre_stop: commandHookKey('pre_stop'),
     privileged: applied(bool, HOST),
     profiles: applied(uniqueTexts, 'the service is deployed where one of them is active (--profile, COMPOSE_PROFILES)'),
     provider: refused('what a provider starts is no service of a cluster'),

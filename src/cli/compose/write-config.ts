@@ -53,7 +53,7 @@ function anything(value: unknown): YamlValue {
 
 /** Keys of the Compose Specification that docker's loader does not know. SERVICE explains the `!`. */
 const BEYOND_DOCKER =
-  'annotations blkio_config cgroup cpu_count! cpu_percent! cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares! cpus cpuset device_cgroup_rules dns_opt gpus group_add mem_limit mem_reservation mem_swappiness! memswap_limit oom_kill_disable pids_limit! platform pre_start profiles pull_policy runtime scale! storage_opt uts'
+  'annotations blkio_config cgroup cpu_count! cpu_percent! cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares! cpus cpuset device_cgroup_rules dns_opt gpus group_add mem_limit mem_reservation mem_swappiness! memswap_limit oom_kill_disable pids_limit! platform post_start pre_start pre_stop profiles pull_policy runtime scale! storage_opt uts'
 
 /**
  * The keys of a service in the order in which they are written. A key with `!` is written even if its value is 0, false
@@ -76,6 +76,8 @@ const NESTED: Readonly<Record<string, string>> = {
   placement: 'constraints preferences max_replicas_per_node',
   preferences: 'spread',
   healthcheck: 'test timeout! interval! retries! start_period! start_interval! disable',
+  post_start: 'command user privileged working_dir environment x-timeout',
+  pre_stop: 'command user privileged working_dir environment x-timeout',
   pre_start: 'command image user privileged working_dir environment per_replica x-timeout',
   logging: 'driver options',
   ports: 'mode host_ip target published protocol',

@@ -1,15 +1,18 @@
-// The key `pre_start`: its type, its model, and the label that it becomes.
+// The keys `pre_start`, `post_start` and `pre_stop`: their types, their model, and the labels that they become.
 
 import { DEFAULT_STEP_TIMEOUT, PRE_START_LABEL, type PreStartJson, parsePreStart } from '../../api/hooks/pre-start.ts'
+import { COMMAND_HOOKS, type CommandPhase, type HookPhase, parseCommandHooks } from '../../api/hooks/task-hooks.ts'
 import type { Labels } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import * as read from './fields.ts'
 import { bool, command, extensible, pairs, text } from './key-types.ts'
 import type { LoadOptions } from './load-objects.ts'
-import type { PreStartModel, ServiceModel } from './model.ts'
+import type { HookModel, ServiceModel } from './model.ts'
 import { ComposeError, type MapNode } from './node.ts'
 import { applied, list, map, type Row } from './shape.ts'
+
+const privileged = applied(bool, 'refused unless the cluster allows it (io.swarmctl.host-access)')
 
 export const preStartKey: Row = applied(
   list(
@@ -18,7 +21,7 @@ export const preStartKey: Row = applied(
         command,
         image: text,
         user: text,
-        privileged: applied(bool, 'refused unless the cluster allows it (io.swarmctl.host-access)'),
+        privileged,
         working_dir: text,
         environment: pairs,
         per_replica: bool,
@@ -30,14 +33,27 @@ export const preStartKey: Row = applied(
   'by a label of the service: steps that run once for a release, or in each new task (releases.md)',
 )
 
-export function loadPreStart(service: MapNode, { lookup, size }: LoadOptions): readonly PreStartModel[] | undefined {
-  return read.itemsIn(service, 'pre_start')?.map((item) => {
+export function commandHookKey(phase: CommandPhase): Row {
+  const timeout = applied(text, `the command fails after this time; ${COMMAND_HOOKS[phase].defaultTimeout} by default`)
+  const keys = { command, user: text, privileged, working_dir: text, environment: pairs, 'x-timeout': timeout }
+  return applied(
+    list(map(keys, { ...extensible, required: ['command'] })),
+    'by a label of the service: commands in each task’s container (releases.md)',
+  )
+}
+
+export function loadHooks(
+  service: MapNode,
+  phase: HookPhase,
+  { lookup, size }: LoadOptions,
+): readonly HookModel[] | undefined {
+  return read.itemsIn(service, phase)?.map((item) => {
     const step = item.kind === 'map' ? item : undefined
     // As in the service's environment, a variable without a value takes that of swarmctl's environment.
     const variables = [...(read.environment(step, 'environment') ?? [])].map(
       ([name, value]) => [name, value ?? size.counting(lookup)(name) ?? null] as const,
     )
-    return read.compact<PreStartModel>({
+    return read.compact<HookModel>({
       command: read.command(step, 'command'),
       image: read.text(step, 'image'),
       user: read.text(step, 'user'),
@@ -51,20 +67,26 @@ export function loadPreStart(service: MapNode, { lookup, size }: LoadOptions): r
 }
 
 /** @throws {ComposeError} */
-export function preStartLabel({ pre_start: steps = [], image, keyAt, at }: ServiceModel): Labels {
+export function hookLabels(service: ServiceModel): Labels {
+  return { ...labelOf(service, 'pre_start'), ...labelOf(service, 'post_start'), ...labelOf(service, 'pre_stop') }
+}
+
+function labelOf({ image, keyAt, at, ...service }: ServiceModel, phase: HookPhase): Labels {
+  const steps = service[phase] ?? []
   if (steps.length === 0) return {}
   const value = JSON.stringify(steps.map((step) => stepJson(step, image)))
   try {
-    parsePreStart(value)
+    if (phase === 'pre_start') parsePreStart(value)
+    else parseCommandHooks(phase, value)
   } catch (error) {
     if (!(error instanceof ValueError)) throw error
-    throw new ComposeError(keyAt.get('pre_start') ?? at, `pre_start: ${error.message}`)
+    throw new ComposeError(keyAt.get(phase) ?? at, `${phase}: ${error.message}`)
   }
-  return { [PRE_START_LABEL]: value }
+  return { [phase === 'pre_start' ? PRE_START_LABEL : COMMAND_HOOKS[phase].label]: value }
 }
 
 /** Equal steps give equal texts, because a changed label makes a release. */
-function stepJson(step: PreStartModel, serviceImage: string | undefined): PreStartJson {
+function stepJson(step: HookModel, serviceImage: string | undefined): PreStartJson {
   const variables = [...(step.environment ?? [])]
     .flatMap(([name, value]) => (value === null ? [] : [[name, value] as const]))
     .sort(([a], [b]) => compareText(a, b))
