@@ -9,6 +9,7 @@ import { isLocking, scopeOf } from '../../src/manager/people/rules/breach.ts'
 import { serviceBreaches } from '../../src/manager/people/rules/service-rules.ts'
 import { withoutValues } from '../../src/manager/people/shown-texts.ts'
 import { aNetwork, aSecret, aService } from '../support/objects.ts'
+import { variants } from '../support/soak.ts'
 import { after, ReleasedStack, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
 import {
@@ -122,7 +123,7 @@ t.test(
       { state: 'failed', reason: 'pre_start step 1 has failed: task: non-zero exit (137)', taskId: task.id },
       { state: 'waiting', reason: 'held back, because service web has failed' },
     ])
-    await shop.pass(60_000)
+    await shop.pass(15_000)
     t.match(shop.images, { web: 'ok:v1', front: 'ok:v1' })
     t.same([stepRuns(shop).length, shop.cluster.store.get('task', task.id)?.desiredState], [2, 'complete'])
     t.equal((await deployStepped(shop, stack('ok:v2'))).release.state, 'live')
@@ -161,7 +162,7 @@ t.test('the time limit stops a step, also one that never got a node', async (t) 
 })
 
 t.test('a new leader at any moment neither repeats nor loses a step', async (t) => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (const seed of variants([2, 1, 3, 4, 5, 6, 7, 8])) {
     const shop = await ReleasedStack.start(t, seed)
     const { release } = await shop.submit([stepped('web', 'ok', {}, [MIGRATE, MIGRATE])])
     const unrest = async (): Promise<void> => {
