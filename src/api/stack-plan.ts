@@ -93,8 +93,8 @@ export interface PlannedAction {
   readonly Again?: 'job' | 'retry'
   /** for services: the release leaves it as it is until these services have their new versions */
   readonly WaitsFor?: readonly string[]
-  /** for services: the release runs its `pre_start` steps first */
-  readonly PreStart?: true
+  /** for services: the `pre_start` steps that the release runs first, each as its own image and its command */
+  readonly PreStart?: readonly string[]
   /** for services: values that the files do not set, and that the service therefore keeps */
   readonly Kept?: {
     readonly ForceUpdate?: number

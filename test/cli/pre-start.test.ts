@@ -19,12 +19,14 @@ async function serve(test: Pick<typeof t, 'teardown'>, featureLevel?: number) {
 t.test('a failed step is reported, and the next plan names the steps and takes its job for no service', async (t) => {
   const { served, stack } = await serve(t)
   served.access.logs = async function* () {}
-  const failing = file('[{image: broken}]', ', volumes: ["data:/data"]')
+  const failing = file('[{image: broken, command: up}]', ', volumes: ["data:/data"]')
   const { exitCode, stderr } = await stack('deploy --resolve-image=never', failing)
   t.equal(exitCode, 1)
   t.match(stderr, 'shop_web: pre_start step 1 has failed: task: non-zero exit (1)')
   const plan = await stack('plan --resolve-image=never --prune', failing)
-  t.match(plan.stdout, /pre_start/)
+  t.match(plan.stdout, /runs pre_start first\n {4}> pre_start: "broken up"\n/)
+  const global = failing.replace('deploy: {', 'deploy: {mode: global, ')
+  t.match(await stack('plan --resolve-image=never', global), { exitCode: 1, stderr: /shop_web: .*a global service/ })
   t.notMatch(plan.stdout, /-pre-start-1-/)
   t.notMatch((await stack('plan --resolve-image=never', failing)).stderr, /-pre-start-1-/)
 })

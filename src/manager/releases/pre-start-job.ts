@@ -23,7 +23,8 @@ import { actingRights } from './step-writes.ts'
 
 const ID_DIGITS = 25
 /** The settings that say what a container gets and where its data is. Other programs' labels may announce the service, so none is kept. */
-const KEPT_SETTING = /^io\.swarmctl\.(container\.(?!privileged$|mac-address$)|docker-socket\.|pull-policy$|binds$|volumes\.wait$)/
+const KEPT_SETTING =
+  /^io\.swarmctl\.(container\.(?!privileged$|mac-address$)|docker-socket\.|pull-policy$|binds$|volumes\.wait$)/
 
 export interface StepRun {
   readonly release: Release

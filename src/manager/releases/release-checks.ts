@@ -119,7 +119,7 @@ export function checkTogether(view: StoreView, stack: string, specs: readonly Se
 }
 
 /** With the words of Docker's client. */
-function naming<T>(current: Service | undefined, name: string, check: () => T): T {
+export function naming<T>(current: Service | undefined, name: string, check: () => T): T {
   try {
     return check()
   } catch (error) {

@@ -1,12 +1,14 @@
 // Adds to the plan of a stack what its release will do beyond changing specs, and takes out the removals that would prevent a rollback.
 
 import { hasFeature } from '../../api/feature-levels.ts'
+import { type PreStartStep, releaseSteps } from '../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { Release } from '../../api/objects.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import type { PlannedAction, StackPlan, WantedStack } from '../../api/stack-plan.ts'
+import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { objectsOf, specsOfReleases } from '../control/release-needs.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
@@ -16,6 +18,8 @@ import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 import { releasedServices } from './history.ts'
+import { checkPreStart } from './pre-start-checks.ts'
+import { naming } from './release-checks.ts'
 import { holdersIn } from './step-order.ts'
 import { surplusReleases } from './trim-history.ts'
 
@@ -39,6 +43,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
     const current = services.get(step.service)
     const isSame = current !== undefined && isSameSpec(current.spec, spec)
     const runsAgain = current !== undefined && isJob(spec) && !isScheduled(view, spec)
+    if (step.runsPreStart) naming(current, step.service, () => checkPreStart(wholeView(view), spec, current))
     const WaitsFor = holders(step).map(({ service }) => service)
     return {
       ...action,
@@ -46,7 +51,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
       ...(action.Action === 'none' && !isSame && { Action: 'update' }),
       ...(runsAgain ? { Again: 'job' } : isSame && { Again: 'retry' }),
       ...(WaitsFor.length > 0 && { WaitsFor }),
-      ...(step.runsPreStart && { PreStart: true }),
+      ...(step.runsPreStart && { PreStart: releaseSteps(spec.Labels).map(stepText) }),
     }
   }
   const newest = view.releasesOf(stack).at(-1)
@@ -58,6 +63,10 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
       return action.Kind === 'service' && step && spec ? withStep(action, step, spec) : action
     }),
   }
+}
+
+function stepText({ image, command = [] }: PreStartStep): string {
+  return [...(image === undefined ? [] : [repositoryOfImage(image)]), ...command].join(' ')
 }
 
 /** Networks, secrets and configs stay while a release needs them that is still kept after this deployment. */

@@ -38,6 +38,9 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
   const lines = shown.flatMap((action) => [
     `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remarks(action)}`.trimEnd(),
     ...changeLines(action.Changes),
+    ...(action.PreStart ?? []).map(
+      (step) => `    > pre_start: ${step === '' ? 'the command of the image' : value(step)}`,
+    ),
   ])
   const head = `${subject}${plan.StoreVersion === undefined ? '' : `, planned against state ${plan.StoreVersion} of the cluster`}`
   const note = runningNote(plan)
