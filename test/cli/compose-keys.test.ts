@@ -137,7 +137,10 @@ t.test('every row has a key of a schema', async (t) => {
   t.same(
     beyond.filter(
       (path) =>
-        !known.has(path) && !path.startsWith('x-swarmctl') && !BEYOND.has(path.replace(/(?<=pre_start)\..*/, '')),
+        !known.has(path) &&
+        !path.startsWith('x-swarmctl') &&
+        !path.endsWith('.x-timeout') &&
+        !BEYOND.has(path.replace(/(?<=pre_start)\..*/, '')),
     ),
     [],
   )

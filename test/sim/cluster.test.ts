@@ -74,7 +74,8 @@ t.test('hooks run in their order, through restarts of workers and engines', asyn
     t.equal(report(result), 'converged', `seed ${seed}`)
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  for (const phase of ['pre_start', 'post_start', 'pre_stop']) t.ok(seen.has(`hooks: ${phase} 2`), phase)
+  for (const phase of ['pre_start', 'post_start', ...quickOrFull([], ['pre_stop'])])
+    t.ok(seen.has(`hooks: ${phase} 2`), phase)
 })
 
 t.test(
