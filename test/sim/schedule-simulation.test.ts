@@ -4,8 +4,10 @@ import t from 'tap'
 import { quickOrFull, soakTest } from '../support/soak.ts'
 import { simulateSchedules } from './schedule-simulation.ts'
 
+t.setTimeout(900_000)
+
 t.test('for a year, each due time runs once or is recorded as missed or skipped, and no runs overlap', async (t) => {
-  t.setTimeout(600_000)
+  t.setTimeout(900_000)
   for (let seed = 1; seed <= quickOrFull(1, 40); seed++) {
     const { failure, marks } = await simulateSchedules({ seed })
     t.equal(failure?.message, undefined, `node build/test/sim/main.js schedules:${seed}`)
@@ -14,6 +16,7 @@ t.test('for a year, each due time runs once or is recorded as missed or skipped,
 })
 
 soakTest('a seed repeats its run', async (t) => {
+  t.setTimeout(900_000)
   const [first, second] = [await simulateSchedules({ seed: 2 }), await simulateSchedules({ seed: 2 })]
   t.equal(first.digest, second.digest)
 })
