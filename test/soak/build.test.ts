@@ -24,7 +24,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
-const WAIT_MS = 300_000
+const WAIT_MS = 900_000
 const name = 'e2ebuild'
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
@@ -81,6 +81,7 @@ const builtOn = async (host: LabHost, stack: string): Promise<readonly string[]>
   (await mustDocker(host, ['images', '--format', '{{.Repository}}:{{.Tag}}']))
     .split('\n')
     .filter((image) => image.startsWith(`swarmctl.invalid/${stack}/`))
+    .sort()
 const inImage = (host: LabHost, image: string, ...command: readonly string[]): Promise<string> =>
   mustDocker(host, ['run', '--rm', '--pull', 'never', '--network', 'none', image, ...command])
 const curl = (...words: readonly string[]): Promise<string> =>

@@ -32,10 +32,9 @@ type Server = ServerContext<StreamAccess>
 type Handler = (server: Server, call: Call, state: ManagerState) => Promise<void>
 
 export function builtImageRoutes(server: Server): readonly Route[] {
-  const route = (method: 'GET' | 'POST', name: string, handle: Handler): Route => ({
+  const route = (name: Pick<Route, 'method' | 'path' | 'recorded' | 'streamsBody'>, handle: Handler): Route => ({
     place: 'manager',
-    method,
-    path: `/swarmd/stacks/{id}/images/${name}`,
+    ...name,
     action: 'deploy',
     object: 'stack',
     handle: async (call, state) => {
@@ -45,10 +44,10 @@ export function builtImageRoutes(server: Server): readonly Route[] {
     },
   })
   return [
-    route('GET', 'platforms', platforms),
-    { ...route('POST', 'offer', offer), recorded: false },
-    { ...route('POST', 'load', load), streamsBody: true },
-    route('POST', 'push', push),
+    route({ method: 'GET', path: '/swarmd/stacks/{id}/images/platforms' }, platforms),
+    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/offer', recorded: false }, offer),
+    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/load', streamsBody: true }, load),
+    route({ method: 'POST', path: '/swarmd/stacks/{id}/images/push' }, push),
   ]
 }
 
