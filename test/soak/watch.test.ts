@@ -103,7 +103,8 @@ function watch(t: Test, argv: readonly string[], env: NodeJS.ProcessEnv) {
       while (!patterns.every((pattern) => pattern.test(output.slice(from)))) await once(grown, 'grown', { signal })
       t.pass(patterns.join(' '))
     },
-    async interrupt(): Promise<unknown> {
+    /** @returns the exit code, unless the command runs through nsenter */
+    interrupt: async (): Promise<unknown> => {
       t.notMatch(output, /Warning:|internal error/)
       process.kill(-child.pid!, 'SIGINT')
       return (await closed)[0]
@@ -217,7 +218,7 @@ t.test('over ssh, with more logs than the pool has connections', async (t) => {
   const running = watch(t, onWorker(...swarmctl('-H', url, ...WATCH, '--no-up', 'shop')), worker.clientEnv('engine'))
   await running.after(() => {}, /(ran cat.*){2}/s)
   await measure(t, running, 'ssh')
-  t.equal(await running.interrupt(), 0)
+  await running.after(running.interrupt, /Stopped/)
 })
 
 t.test('as a deployer over TLS', async (t) => {
@@ -235,5 +236,5 @@ t.test('as a deployer over TLS', async (t) => {
   await eventually(t, Array(2).fill('link\ntimed'), 'web', 'ls', '/app')
   await running.after(() => save('few/b', ''), /cannot sync to \S+ will try again: the image has no tar/)
   await running.after(() => save('conf/level', 'three'), /(started with three.*){2}/s)
-  t.equal(await running.interrupt(), 0)
+  await running.after(running.interrupt, /Stopped/)
 })

@@ -1,6 +1,8 @@
-// Prints the logs of a stack's services as they come. The daemon follows the tasks of a service; this file follows services, and reconnects.
+// Prints the logs of a stack's tasks as they come. Each task has its own request, because the log of a service silently goes on without a
+// task whose node was out of reach for a moment.
 
-import type { ServiceJson } from '../../api/docker-json.ts'
+import type { TaskJson } from '../../api/docker-json.ts'
+import { isTerminal } from '../../api/spec.ts'
 import { parseTime, sleep } from '../../lib/clock.ts'
 import type { Scope } from '../../lib/scope.ts'
 import { LineFormat } from '../commands/service/logs.ts'
@@ -27,57 +29,53 @@ const LONGEST_LINE_BYTES = 64 * 1024
 export class StackLogs {
   readonly #options: StackLogsOptions
   readonly #format: LineFormat
-  /** by the service's id */
+  /** ids of tasks whose log is open, or has been printed to its end */
   readonly #followed = new Set<string>()
-  /** the time of the newest printed line, by the service's id */
+  /** the time of the newest printed line, by the task's id */
   readonly #newest = new Map<string, bigint>()
-  readonly #problems = new Map<string, string>()
+  #lastProblem = ''
 
   constructor(options: StackLogsOptions) {
     this.#options = options
     this.#format = new LineFormat(options.client, new Flags(new Map([['no-task-ids', ['true']]])), 1)
   }
 
-  /** Call this regularly for each service. */
-  follow({ ID, Spec }: ServiceJson): void {
-    const { scope, context, output } = this.#options
-    if (this.#followed.has(ID)) return
-    this.#followed.add(ID)
+  /** Call this regularly for each task that has had a container. */
+  follow(task: TaskJson): void {
+    const { scope, context, output, since } = this.#options
+    const hasEnded = isTerminal(task.Status.State ?? 'new')
+    if (this.#followed.has(task.ID) || (hasEnded && parseTime(task.Status.Timestamp ?? '') < parseTime(since))) return
+    this.#followed.add(task.ID)
     scope.spawn('logs', async (signal) => {
       try {
-        await this.#print(ID, signal)
+        await this.#print(task, signal)
       } catch (error) {
         if (signal.aborted) return
         const problem = problemOf(error)
-        if (problem !== this.#problems.get(ID)) output.warn(`the logs of ${Spec.Name ?? ID} have stopped: ${problem}`)
-        this.#problems.set(ID, problem)
+        if (!hasEnded && problem !== this.#lastProblem) output.warn(`cannot read logs, will try again: ${problem}`)
+        this.#lastProblem = problem
       }
+      if (hasEnded) return
       await sleep(context.clock, RECONNECT_MS, signal)
-      this.#followed.delete(ID)
+      this.#followed.delete(task.ID)
     })
   }
 
-  async #print(id: string, signal: AbortSignal): Promise<void> {
+  async #print({ ID: id, Spec }: TaskJson, signal: AbortSignal): Promise<void> {
     const { client, context } = this.#options
-    const path = `/services/${id}`
-    const service = await orUndefined(client.json<ServiceJson>('GET', path, { signal }))
-    if (!service) return
-    let newest = this.#newest.get(id) ?? nanosecondsOf(this.#options.since)
+    const newest = this.#newest.get(id) ?? nanosecondsOf(this.#options.since)
     const since = String(newest + 1n).replace(/\d{9}$/, '.$&')
     const query = { stdout: '1', stderr: '1', follow: '1', details: '1', timestamps: '1', since }
-    const body = await client.stream('GET', `${path}/logs`, { query, signal, lasts: 'endless' })
-    for await (const { stream, line } of service.Spec.TaskTemplate?.ContainerSpec?.TTY
-      ? rawLines(body)
-      : frames(body)) {
+    const body = await orUndefined(client.stream('GET', `/tasks/${id}/logs`, { query, signal, lasts: 'endless' }))
+    if (!body) return
+    for await (const { stream, line } of Spec?.ContainerSpec?.TTY ? rawLines(body) : frames(body)) {
       const space = line.indexOf(' ')
       const time = nanosecondsOf(line.toString('latin1', 0, space))
-      if (time > newest) newest = time
-      this.#newest.set(id, newest)
+      if (time > newest) this.#newest.set(id, time)
       // The task may have left the store, so that its name is unknown.
       const text = await this.#format.apply(line.subarray(space + 1)).catch(() => line)
       const out = stream === STDERR ? context.stderr : context.stdout
       out.write(text.at(-1) === NEWLINE ? text : Buffer.concat([text, Buffer.of(NEWLINE)]))
-      this.#problems.delete(id)
     }
   }
 }

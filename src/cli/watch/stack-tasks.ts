@@ -1,6 +1,7 @@
 // Finds a stack's services, and those of their tasks that have a container. The API has no events of tasks, so it is asked again and again.
 
 import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
+import { compareTaskStates } from '../../api/spec.ts'
 import { stackFilters, stackServices } from '../commands/stack/stack-objects.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { NameResolver } from '../docker/names.ts'
@@ -17,6 +18,8 @@ export interface StartedTask {
 export interface ServiceTasks {
   readonly service: ServiceJson
   readonly tasks: readonly StartedTask[]
+  /** also tasks that have ended */
+  readonly withLogs: readonly TaskJson[]
 }
 
 export class StackTasks {
@@ -45,7 +48,8 @@ export class StackTasks {
         .filter(({ ID }) => ids.has(ID))
         .map(async (service) => {
           const own = started.filter(({ ServiceID }) => ServiceID === service.ID)
-          return { service, tasks: await Promise.all(own.map((task) => this.#described(service, task))) }
+          const withLogs = all.filter((task) => task.ServiceID === service.ID && hasLogs(task))
+          return { service, withLogs, tasks: await Promise.all(own.map((task) => this.#described(service, task))) }
         }),
     )
   }
@@ -61,6 +65,10 @@ export class StackTasks {
       isRunning: Status.State === 'running',
     }
   }
+}
+
+function hasLogs({ Status: { State = 'new', ContainerStatus } }: TaskJson): boolean {
+  return compareTaskStates(State, 'starting') >= 0 && Boolean(ContainerStatus?.ContainerID)
 }
 
 function isStarted({ DesiredState, Status: { State, ContainerStatus } }: TaskJson): boolean {

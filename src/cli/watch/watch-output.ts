@@ -51,6 +51,7 @@ export function localPaths(paths: readonly string[]): string {
 
 /** The text of an error of operation. Any other error is thrown again. */
 export function problemOf(error: unknown): string {
+  if (errorCode(error) === 'ECONNRESET') return 'the connection to the daemon was lost'
   if (error instanceof CliError || errorCode(error) !== undefined) return errorMessage(error)
   throw error
 }

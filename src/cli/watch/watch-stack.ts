@@ -166,7 +166,8 @@ class StackWatch {
     while (!signal.aborted) {
       try {
         const found = new Map((await tasks.list(signal)).map((one) => [one.service.Spec.Name ?? '', one]))
-        for (const [name, { service }] of found) if (isWholeStack || names.has(name)) logs.follow(service)
+        for (const [name, { withLogs }] of found)
+          if (isWholeStack || names.has(name)) for (const task of withLogs) logs.follow(task)
         for (const [service, sync] of this.#syncs) sync.setTasks(found.get(scopedName(stack, service))?.tasks ?? [])
         lastProblem = ''
       } catch (error) {
