@@ -82,7 +82,7 @@ export const stackCommands: readonly Command[] = [
     summary: 'Deploy a new stack or update an existing stack',
     examples: `  swarmctl stack deploy -c compose.yml web
   swarmctl stack deploy -c base.yml -c production.yml --prune web
-  swarmctl stack deploy -c compose.yml --rollback-on-failure -m "new search" web
+  swarmctl stack deploy -c compose.yml --rollback-on-failure web
   swarmctl stack deploy -c compose.yml web api      # its service api alone
   swarmctl stack plan -c compose.yml -o plan.json web    # look first,
   swarmctl stack deploy --plan plan.json          # then do just that`,

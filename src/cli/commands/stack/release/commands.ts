@@ -45,7 +45,7 @@ export const releaseCommands: readonly Command[] = [
     name: 'rollback',
     usage: '[OPTIONS] STACK [RELEASE]',
     summary: 'Return all services of a stack to an earlier release',
-    examples: `  swarmctl stack rollback shop       # to the newest good release that differs from what runs
+    examples: `  swarmctl stack rollback shop       # to the good release before
   swarmctl stack rollback shop 12`,
     flags: [detachFlag, messageFlag, quietFlag('Suppress progress output'), timeoutFlag],
     operands: { min: 1, max: 2 },
