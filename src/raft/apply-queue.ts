@@ -55,16 +55,6 @@ export class ApplyQueue<Result> {
     this.#advance()
   }
 
-  /** Applies nothing before the next turn of the event loop. */
-  pauseForOneTurn(): void {
-    if (this.#paused) return
-    this.#paused = true
-    this.#options.clock.setTimer(0, () => {
-      this.#paused = false
-      this.#advance()
-    })
-  }
-
   stop(): void {
     this.#stopped = true
   }
@@ -96,7 +86,11 @@ export class ApplyQueue<Result> {
         continue
       }
       if (clock.nowMs() - startedMs >= sliceMs) {
-        this.pauseForOneTurn()
+        this.#paused = true
+        clock.setTimer(0, () => {
+          this.#paused = false
+          this.#advance()
+        })
         break
       }
       this.#position++

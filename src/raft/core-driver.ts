@@ -18,15 +18,13 @@ export interface CoreDriverOptions {
   readonly clock: Clock
   readonly metrics: RaftMetrics
   readonly snapshots: SnapshotKeeper
-  readonly apply: Pick<ApplyQueue<unknown>, 'pushEntries' | 'pushSnapshot' | 'pauseForOneTurn'>
+  readonly apply: Pick<ApplyQueue<unknown>, 'pushEntries' | 'pushSnapshot'>
   readonly onConf: (conf: ConfState) => void
   /**
    * how long the leader waits before it tells followers of a commit in a separate message; the next append often tells
    * them earlier
    */
   readonly commitNewsMs: number
-  /** see `RaftConfig.writesFirst` */
-  readonly writesFirst: boolean
   /** Called for each batch of the core's output, as soon as writing the batch to disk has begun. */
   readonly onReady: (ready: Ready) => void
   /** called with an error that stops the node */
@@ -104,7 +102,7 @@ export class CoreDriver {
   }
 
   #perform(ready: Ready): void {
-    const { storage, metrics, snapshots, apply, onReady, writesFirst } = this.#options
+    const { storage, metrics, snapshots, apply, onReady } = this.#options
     const { conf, snapshot, hardState, entries } = ready
     if (conf) this.#enterConf(conf, ready.messages)
     else this.#send(ready.messages)
@@ -120,9 +118,7 @@ export class CoreDriver {
     }
     onReady(ready)
     if (snapshot) apply.pushSnapshot(snapshot, durable)
-    if (ready.committed.length === 0) return
-    if (writesFirst && entries.length > 0) apply.pauseForOneTurn()
-    apply.pushEntries(ready.committed)
+    if (ready.committed.length > 0) apply.pushEntries(ready.committed)
   }
 
   /**

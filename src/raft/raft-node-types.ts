@@ -55,11 +55,6 @@ export interface RaftConfig {
    * The next append often tells them earlier. Reads do not wait for it.
    */
   readonly commitNewsMs: number
-  /**
-   * An append brings new entries and commits earlier ones. true: the disk write starts before those are applied, so that both run at the
-   * same time, and the leader gets its answer sooner.
-   */
-  readonly writesFirst: boolean
   /** random delay between the end of the leader's process and this node's first attempt to replace it */
   readonly leaderLossJitterMs: readonly [min: number, max: number]
   readonly limits: Partial<CoreLimits>
@@ -75,7 +70,6 @@ export const DEFAULT_RAFT_CONFIG: RaftConfig = {
   requestTimeoutMs: 10_000,
   maxPendingProposals: 4_096,
   commitNewsMs: 10,
-  writesFirst: true,
   leaderLossJitterMs: [10, 60],
   limits: {},
 }

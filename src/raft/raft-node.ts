@@ -364,7 +364,6 @@ export class RaftNode<Result> {
       snapshots,
       apply,
       commitNewsMs,
-      writesFirst: this.#config.writesFirst,
       onConf: (conf) => this.#onConf(conf),
       onReady: (ready) => this.#onReady(ready),
       onError,

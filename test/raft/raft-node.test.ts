@@ -4,7 +4,7 @@ import { ApplyQueue } from '../../src/raft/apply-queue.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { MAX_PROPOSAL_BYTES } from '../../src/raft/raft-node-types.ts'
 import { quickOrFull } from '../support/soak.ts'
-import { errorCodeOf, type RunningNode, SimulatedCluster } from './simulated-cluster.ts'
+import { errorCodeOf, SimulatedCluster } from './simulated-cluster.ts'
 import { chunks } from './storage-conformance.ts'
 
 const texts = (count: number, prefix = '') => Array.from({ length: count }, (_, i) => `${prefix}${i}`)
@@ -50,23 +50,6 @@ t.test('a sequential client costs four messages for each write, and the others l
   const sinceMs = cluster.clock.nowMs()
   await cluster.converged()
   t.ok(cluster.clock.nowMs() - sinceMs < 50, 'before the next heartbeat')
-})
-
-t.test('a follower starts to write new entries before it applies those that the same append commits', async (t) => {
-  const cluster = new SimulatedCluster(5)
-  cluster.network.faults = { ...cluster.network.faults, latencyMs: [0.1, 0.1] }
-  const [leader, { machine }] = (await cluster.grow(2)) as [RunningNode, RunningNode]
-  const disk = cluster.disk('n2')
-  const before = disk.syncs
-  const begunWrites: number[] = []
-  const apply = machine.apply.bind(machine)
-  machine.apply = (entry) => {
-    begunWrites.push(disk.syncs - before)
-    return apply(entry)
-  }
-  for (const text of texts(3)) await cluster.wait(leader.node.propose(Buffer.from(text)))
-  await cluster.converged()
-  t.same(begunWrites, [2, 3, 3])
 })
 
 t.test('proposals of one turn share a sync on each member', async (t) => {

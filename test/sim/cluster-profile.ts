@@ -6,8 +6,6 @@ import type { SeededRandom } from '../../src/lib/random.ts'
 export interface ClusterProfile {
   /** services get hooks */
   readonly hasHooks?: true
-  /** `RaftConfig.writesFirst`. It is off by default, because it changes the order of events, and with it the run of every known seed. */
-  readonly writesFirst?: true
   /** average time between the commands of a stack's pipelines; undefined means that there are none */
   readonly releaseEveryMs?: number
   readonly managers: number

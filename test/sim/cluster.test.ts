@@ -39,8 +39,8 @@ t.test('clusters with new seeds keep all guarantees and converge', async (t) => 
   const random = new SystemRandom()
   for (let run = 0; run < NEW_SEEDS; run++) {
     const seed = random.below(1_000_000)
-    const result = await simulateCluster({ seed, profile: { ...SHORT, writesFirst: true } })
-    t.equal(report(result), 'converged', `seed ${seed} (SHORT in test/sim/cluster.test.ts, with writesFirst)`)
+    const result = await simulateCluster({ seed, profile: SHORT })
+    t.equal(report(result), 'converged', `seed ${seed} (SHORT in test/sim/cluster.test.ts)`)
   }
 })
 

@@ -124,7 +124,7 @@ export class SimulatedCluster {
       random: random.fork(),
       network: this.network,
       registry: this.registry,
-      raftConfig: { snapshotInterval, keepEntries, writesFirst: this.profile.writesFirst === true },
+      raftConfig: { snapshotInterval, keepEntries },
       log: (isAlive) => transcriptLog(this.transcript, host, isAlive, unseen),
       onManager: ({ files }, manager) => this.#follow(host, files?.raftId ?? '', manager),
       onStopSignal: (_machine, taskId) => this.guard(() => this.onStopSignal(taskId)),
