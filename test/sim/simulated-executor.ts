@@ -23,6 +23,8 @@ export class SimulatedExecutor implements Executor {
   readonly #clock: Clock
   /** ids of tasks that have files on the machine */
   readonly #files = new Set<string>()
+  /** set while the watch waits for the engine */
+  #waiting: ContainerWatcher | undefined
 
   constructor(options: { readonly engine: SimulatedEngine; readonly clock: Clock }) {
     this.#engine = options.engine
@@ -41,6 +43,7 @@ export class SimulatedExecutor implements Executor {
 
   async watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
+      this.#waiting = this.#engine.up ? undefined : watcher
       if (this.#engine.up) await this.#engine.watch(watcher, signal)
       else await this.#wait(RECONNECT_MS, signal).catch(() => {}) // `signal` has aborted, which ends the loop
     }
@@ -67,6 +70,9 @@ export class SimulatedExecutor implements Executor {
     this.#check()
     if (behaviour?.startError) {
       this.#engine.refuseStart(container.containerId)
+      // As DockerExecutor does, it tells the exit code even if the engine has just returned and no events arrive yet.
+      const refused = this.#engine.containers().find(({ containerId }) => containerId === container.containerId)
+      if (refused) this.#waiting?.onChange(refused)
       throw taskFailed(`starting container failed: ${behaviour.startError}`)
     }
     const started = this.#engine.start(container.containerId)
