@@ -14,6 +14,7 @@ import type { Environment } from './line/flag.ts'
 import type { Flags } from './line/flags.ts'
 import { globalFlags } from './line/global-flags.ts'
 import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './line/help.ts'
+import { Interruption } from './line/interruption.ts'
 import { FlagError, type Parsed, parse } from './line/parse.ts'
 import { PROGRAM } from './line/program.ts'
 import { groups, topCommands } from './line/registry.ts'
@@ -34,18 +35,26 @@ const STREAM_CUT = 'the connection to the daemon was lost, or your rights have c
 
 /** Runs one command line and prints its errors. Throws only for a mistake in this program. */
 export async function run(words: readonly string[], environment: Environment, streams: Streams): Promise<number> {
+  const interruption = new Interruption()
   try {
-    await execute(words, environment, streams)
+    await execute(words, environment, streams, interruption)
     return 0
   } catch (thrown) {
     const error = errorCode(thrown) === 'ECONNRESET' ? new CliError(STREAM_CUT) : thrown
     if (!(error instanceof CliError)) throw error
     if (error.message !== '') streams.stderr.write(`${shortMessage(error.message)}\n`)
     return error.exitCode
+  } finally {
+    interruption.close()
   }
 }
 
-async function execute(words: readonly string[], environment: Environment, streams: Streams): Promise<void> {
+async function execute(
+  words: readonly string[],
+  environment: Environment,
+  streams: Streams,
+  interruption: Interruption,
+): Promise<void> {
   const globals = withUsage(
     () => parse(words, globalFlags, environment, { stopAtOperand: true }),
     PROGRAM,
@@ -59,7 +68,7 @@ async function execute(words: readonly string[], environment: Environment, strea
   if (first === '__manual') return void streams.stdout.write(await manual())
   if (first === '__complete') {
     const { complete } = await import('./line/complete.ts')
-    const contextOf = (flags: Flags) => makeContext(PROGRAM, flags, environment, streams)
+    const contextOf = (flags: Flags) => makeContext(PROGRAM, flags, environment, streams, interruption)
     return void streams.stdout.write(await complete(rest, contextOf))
   }
   const found = await find(first, rest)
@@ -76,7 +85,7 @@ async function execute(words: readonly string[], environment: Environment, strea
   if (command.helpWithoutFlags && flags.names().length === 0) {
     return void streams.stdout.write(commandHelp(commandPath, command))
   }
-  const context = makeContext(commandPath, globals.flags, environment, streams)
+  const context = makeContext(commandPath, globals.flags, environment, streams, interruption)
   await checkVersions(command, flags, context)
   await command.run(context, flags, operands)
 }
@@ -231,7 +240,13 @@ async function checkVersions(command: Command, flags: Flags, context: Context): 
   )
 }
 
-function makeContext(commandPath: string, globals: Flags, environment: Environment, streams: Streams): Context {
+function makeContext(
+  commandPath: string,
+  globals: Flags,
+  environment: Environment,
+  streams: Streams,
+  interruption: Interruption,
+): Context {
   const warn = (text: string): void => void streams.stderr.write(`${text}\n`)
   const config: DockerConfig = readDockerConfig(configDirectory(environment, globals.maybe('config')), warn)
   const address = resolveAddress(globals, environment, config)
@@ -245,7 +260,6 @@ function makeContext(commandPath: string, globals: Flags, environment: Environme
     const waitClock = streams.clock ?? new SystemClock()
     return new ApiClient(to, { apiVersion: environment.DOCKER_API_VERSION, as, note: warn, clock, waitClock })
   }
-  let abort: AbortController | undefined
   return {
     // a getter, because Node opens standard input on the first access, which takes 5 ms
     get stdin() {
@@ -258,14 +272,7 @@ function makeContext(commandPath: string, globals: Flags, environment: Environme
     commandPath,
     contextName: address.contextName,
     clock: streams.clock ?? new SystemClock(),
-    interrupted: () => {
-      if (!abort) {
-        const controller = new AbortController()
-        abort = controller
-        process.once('SIGINT', () => controller.abort())
-      }
-      return abort.signal
-    },
+    interrupted: () => interruption.signal(),
     client: () => {
       client ??= connect(address)
       return client

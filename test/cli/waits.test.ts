@@ -17,8 +17,9 @@ const MINUTE_MS = 60_000
 const folder = mkdtempSync(join(tmpdir(), 'cli-waits-'))
 const stackFile = join(folder, 'stack.yml')
 writeFileSync(stackFile, 'services: {web: {image: x}}')
+const watchedFile = join(folder, 'watched.yml')
+writeFileSync(watchedFile, 'services: {web: {image: x, develop: {watch: [{path: stack.yml, action: restart}]}}}')
 t.teardown(() => rmSync(folder, { recursive: true }))
-process.setMaxListeners(0)
 
 /** Polls are rare on this clock, so that half an hour takes few requests. */
 class CoarseClock extends VirtualClock {
@@ -100,6 +101,7 @@ const OPERANDS: Readonly<Record<string, string>> = {
   'service scale': 'x=1',
   'stack deploy': `-c ${stackFile} x`,
   'stack plan': `-c ${stackFile} x`,
+  'stack watch': `-c ${watchedFile} x`,
   'support-bundle': '-o -',
   'swarm backup': `--passphrase-file ${stackFile} -o -`,
   'swarm import': `--passphrase-file ${stackFile} -o -`,

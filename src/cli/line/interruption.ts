@@ -1,0 +1,17 @@
+/** Ctrl-C for one command. It ends the program as usual, unless the command has asked for the signal. */
+export class Interruption {
+  #controller: AbortController | undefined
+  readonly #abort = (): void => this.#controller?.abort()
+
+  signal(): AbortSignal {
+    if (!this.#controller) {
+      this.#controller = new AbortController()
+      process.once('SIGINT', this.#abort)
+    }
+    return this.#controller.signal
+  }
+
+  close(): void {
+    process.off('SIGINT', this.#abort)
+  }
+}
