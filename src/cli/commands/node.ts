@@ -29,7 +29,6 @@ import { goTimeText, sortedPairs } from '../output/pretty.ts'
 import { nodeShape } from '../output/shapes/swarm.ts'
 import { capitalize } from '../output/table.ts'
 import { warnAboutLabels } from './label-warnings.ts'
-import { followDrain } from './node-drain.ts'
 import { nodeRebalanceCommand } from './rebalance.ts'
 import { retire } from './retirement-wait.ts'
 import { refuseFormatAfterPretty, removeAll, removeEach } from './shared.ts'
@@ -233,7 +232,10 @@ async function update(context: Context, flags: Flags, [ref = '']: readonly strin
   }
   await updateNodes(context, [ref], change, () => ref)
   await warnAboutLabels(context, 'node', flags.list('label-add'))
-  if (drainedId && flags.changed('detach') && !flags.on('detach')) await followDrain(context, drainedId, ref)
+  if (drainedId && flags.changed('detach') && !flags.on('detach')) {
+    const { followDrain } = await import('./node-drain.ts')
+    await followDrain(context, drainedId, ref)
+  }
 }
 
 /** Applies the flags to a node's spec. @throws {CliError} if --label-rm names a missing label */
