@@ -128,7 +128,12 @@ t.test('a crash prints its error, and no line of the program', async (t) => {
 
 t.test('the manual states each limit', async (t) => {
   const manual = readFileSync('docs/limits.md', 'utf8')
-  const forms = (limit: number) => [limit.toLocaleString('en-US'), `${limit / 1024} KiB`, `${limit / 2 ** 20} Mi`]
+  const forms = (limit: number) => [
+    limit.toLocaleString('en-US'),
+    `${limit / 1024} KiB`,
+    `${limit / 2 ** 20} Mi`,
+    `${limit / 2 ** 30} GiB`,
+  ]
   for (const [name, limit] of Object.entries({ ...LIMITS, ...TEMPLATE_LIMITS })) {
     t.ok(
       forms(limit).some((form) => manual.includes(` ${form}`)),

@@ -154,6 +154,7 @@ export class FakeManager {
       case 'goodbye':
       case 'leaving':
       case 'witness':
+      case 'image-request':
       case 'applied':
         return
     }

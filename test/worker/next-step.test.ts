@@ -194,6 +194,10 @@ t.test(
             case 'remove':
               now = { ...now, container: 'absent' }
               break
+            case 'hooks':
+            case 'remove-steps':
+              // These tasks have no hooks.
+              return false
           }
         }
         return false

@@ -23,7 +23,8 @@ export function buildArguments(build: BuildModel, { secrets }: Pick<ComposeModel
   }
   const located = (path: string): string => (isRemoteContext(path) ? path : resolve(directory, path))
   const context = located(build.context || '.')
-  const file = dockerfile && (isRemoteContext(context) || isAbsolute(dockerfile) ? dockerfile : resolve(context, dockerfile))
+  const file =
+    dockerfile && (isRemoteContext(context) || isAbsolute(dockerfile) ? dockerfile : resolve(context, dockerfile))
   const environment: Record<string, string> = {}
   const secretFlags = (build.secrets ?? []).map(({ source, id }, number) => {
     const secret = secrets.get(source)
@@ -45,7 +46,10 @@ export function buildArguments(build: BuildModel, { secrets }: Pick<ComposeModel
     ...each('build-arg', pairs(build.argValues)),
     ...each('label', pairs(build.labels)),
     ...each('secret', secretFlags),
-    ...each('ssh', [...(build.ssh ?? [])].map(([id, path]) => (path ? `${id}=${resolve(directory, path)}` : id))),
+    ...each(
+      'ssh',
+      [...(build.ssh ?? [])].map(([id, path]) => (path ? `${id}=${resolve(directory, path)}` : id)),
+    ),
     ...each('build-context', contexts),
     ...each('cache-from', build.cache_from),
     ...each('cache-to', build.cache_to),

@@ -44,7 +44,9 @@ export async function buildStack(
   wanted: readonly WantedService[],
 ): Promise<BuiltStack> {
   const names = new Set(wanted.map(({ Spec }) => Spec.Name))
-  const keys = [...model.services].flatMap(([key, { build }]) => (build && names.has(scopedName(stack, key)) ? [key] : []))
+  const keys = [...model.services].flatMap(([key, { build }]) =>
+    build && names.has(scopedName(stack, key)) ? [key] : [],
+  )
   if (keys.length === 0) return { services: wanted, send: async () => {} }
   for (const key of keys) recipeOf(model, key)
   const site = await openBuildSite(context, client, stack, isQuiet)

@@ -30,7 +30,11 @@ export interface DockerResult {
 
 interface Version {
   readonly Client?: { readonly Version?: string }
-  readonly Server?: { readonly Os?: string; readonly Arch?: string; readonly Components?: readonly { Name?: string }[] } | null
+  readonly Server?: {
+    readonly Os?: string
+    readonly Arch?: string
+    readonly Components?: readonly { Name?: string }[]
+  } | null
 }
 
 const KEPT_CHARACTERS = 4 * 1024 * 1024
@@ -54,7 +58,11 @@ export async function findBuilder(given: Environment, mayUseCluster: () => Promi
   const hasOwnBuildKit = Number.parseInt(Client?.Version ?? '', 10) < FIRST_WITHOUT_BUILDKIT
   return {
     // An attestation has the time of the build, and no node needs it.
-    environment: { ...(hasOwnBuildKit && { DOCKER_BUILDKIT: '1' }), ...environment, BUILDX_NO_DEFAULT_ATTESTATIONS: '1' },
+    environment: {
+      ...(hasOwnBuildKit && { DOCKER_BUILDKIT: '1' }),
+      ...environment,
+      BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
+    },
     hasBuildx,
     platform: `${Server.Os}/${Server.Arch}`,
   }
@@ -90,7 +98,9 @@ export async function runDocker(
   } catch (error) {
     if (signal?.aborted) throw new CliError('the build was stopped')
     const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
-    throw new CliError(`--build needs the docker CLI: ${isMissing ? 'there is no docker in PATH' : errorMessage(error)}`)
+    throw new CliError(
+      `--build needs the docker CLI: ${isMissing ? 'there is no docker in PATH' : errorMessage(error)}`,
+    )
   }
 }
 

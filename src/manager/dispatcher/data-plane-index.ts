@@ -100,6 +100,8 @@ export class DataPlaneIndex {
       case 'certificate':
       case 'user':
       case 'stack':
+      case 'release':
+      case 'revision':
       case 'audit':
         break
     }

@@ -108,12 +108,10 @@ function tasksOf(view: StoreView, { id }: Service): readonly TaskJson[] {
 }
 
 function nodesOf(view: StoreView): readonly NodeJson[] {
-  return view
-    .list('node')
-    .map(({ id, spec, description, status }) => ({
-      ID: id,
-      Spec: spec,
-      Description: description,
-      Status: { State: status.state },
-    }))
+  return view.list('node').map(({ id, spec, description, status }) => ({
+    ID: id,
+    Spec: spec,
+    Description: description,
+    Status: { State: status.state },
+  }))
 }

@@ -12,9 +12,11 @@ export function watchCommand(deployFlags: readonly Flag[]): Command {
     usage: '[OPTIONS] STACK [SERVICE...]',
     summary: 'Deploy a stack, then bring changed files to its tasks and show its logs',
     examples: `  swarmctl stack watch -c compose.yml shop
-  swarmctl stack watch -c compose.yml --no-up shop web    # web alone, which already runs`,
+  swarmctl stack watch -c compose.yml --no-up shop web    # web already runs`,
     flags: [
-      ...composeFlags.map((flag) => (flag.name === 'compose-file' ? { ...flag, help: 'Path to a Compose file' } : flag)),
+      ...composeFlags.map((flag) =>
+        flag.name === 'compose-file' ? { ...flag, help: 'Path to a Compose file' } : flag,
+      ),
       { name: 'no-up', type: switchType, help: 'Do not build and deploy before the first change' },
       quietFlag('Suppress the progress of builds and deployments'),
       ...deployFlags,
