@@ -792,6 +792,23 @@ t.test('followed logs include tasks that start later', async (t) => {
   stream.close()
 })
 
+t.test('followed logs return to a task whose node was out of reach, and repeat no line', async (t) => {
+  const { socket, cluster } = await serveLogs(t)
+  const line = (second: number) =>
+    encodeFrame(STREAM.stdout, Buffer.from(`2026-01-01T00:00:0${second}Z line ${second}\n`))
+  let attempts = 0
+  cluster.logs = async function* () {
+    if (++attempts === 1) throw new CodedError('NODE_UNREACHABLE', 'not available')
+    yield line(1)
+    if (attempts === 2) throw new CodedError('STREAM_LOST', 'lost')
+    yield line(2)
+  }
+  const stream = await open(socket, '/services/web/logs?stdout=1&follow=1')
+  await stream.until(/line 2/)
+  t.same(stream.text().match(/line \d/g), ['line 1', 'line 2'])
+  stream.close()
+})
+
 t.test('events of the engine and of the cluster are one stream', async (t) => {
   const { socket, call, cluster } = await serveSwarm(t)
   const stream = await open(socket, '/events')

@@ -1,32 +1,25 @@
 // Keeps the end of what a hook prints, for the task's error. Secrets are taken out first, so that no cut leaves a part of one.
 
 import { StringDecoder } from 'node:string_decoder'
+import { SecretMask } from '../../lib/secret-mask.ts'
 import { payloadsOf } from './multiplexed.ts'
 
 const SHOWN_CHARACTERS = 500
-/** A shorter text stands in the output for other reasons. */
-const TELLING_LENGTH = 4
-const MASK = '***'
 
 export class HookOutput {
-  /** the longest first, because one may contain another */
-  readonly #hidden: readonly string[]
+  readonly #mask: SecretMask
   #text = ''
 
-  /** @param secrets each line is hidden by itself, because a log may begin in the middle of a secret */
   constructor(secrets: readonly string[]) {
-    const lines = secrets.flatMap((secret) => secret.split('\n').map((line) => line.trim()))
-    this.#hidden = [...new Set(lines)]
-      .filter((line) => line.length >= TELLING_LENGTH)
-      .sort((a, b) => b.length - a.length)
+    this.#mask = new SecretMask(secrets)
   }
 
   async read(frames: AsyncIterable<Uint8Array>): Promise<void> {
     const decoder = new StringDecoder()
-    const kept = SHOWN_CHARACTERS + (this.#hidden[0]?.length ?? 0)
+    const kept = SHOWN_CHARACTERS + this.#mask.longest
     for await (const payload of payloadsOf(frames)) {
       const whole = this.#text + decoder.write(payload)
-      this.#text = this.#hidden.reduce((text, secret) => text.replaceAll(secret, MASK), whole).slice(-kept)
+      this.#text = this.#mask.apply(whole).slice(-kept)
     }
   }
 

@@ -5,10 +5,12 @@ import type { LogOptions } from '../../../api/dispatcher.ts'
 import type { Task } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
+import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
-import { errorMessage } from '../../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
+import { SecretMask } from '../../../lib/secret-mask.ts'
 import { seesEnvironment } from '../../../manager/people/hidden-values.ts'
-import { isScoped } from '../../../manager/people/scoped-view.ts'
+import { isScoped, wholeView } from '../../../manager/people/scoped-view.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
@@ -24,6 +26,9 @@ const SORTED_TASKS_MAX = 500
 const PATIENCE_MS = 5_000
 /** A followed log does not end, so only its silence shows that its old lines are through. */
 const FOLLOW_PATIENCE_MS = 1_000
+/** A followed log is opened again after these errors, because its node may return. */
+const NODE_LOST: ReadonlySet<string | undefined> = new Set(['NODE_UNREACHABLE', 'STREAM_TIMEOUT', 'STREAM_LOST'])
+const REOPEN_MS = { first: 100, max: 5_000 }
 
 export interface LogSource {
   /** the id of the service; undefined for the logs of one task */
@@ -62,6 +67,9 @@ export async function streamLogs(
   source: LogSource,
 ): Promise<void> {
   const options = logOptions(call)
+  const isMasked = flagParameter(call, 'masked')
+  // A comparison with the plain log would tell which of its words are secrets.
+  if (isMasked && !seesEnvironment(call.rights)) throw new CodedError('FORBIDDEN', 'masked logs need the role deployer')
   const multiplexed = !source.tty
   call.response.writeHead(200, {
     'Content-Type':
@@ -72,10 +80,15 @@ export async function streamLogs(
   call.response.flushHeaders()
   endWhenHidden(call, state, source.serviceId ?? source.tasks[0]?.serviceId ?? '')
   const problems: string[] = []
+  const followedId = options.follow ? source.serviceId : undefined
   const logOf = (task: Task): Log =>
     async function* () {
+      const style = { multiplexed, mask: isMasked ? maskOf(state, task) : undefined }
+      const open = (asked: LogOptions) => linesOf(call, cluster, task, asked, style)
+      const isWanted = () => !call.signal.aborted && state.view.get('task', task.id) !== undefined
+      const pause = (delayMs: number) => sleep(clock, delayMs, call.signal)
       try {
-        yield* linesOf(call, cluster, task, options, multiplexed)
+        yield* followedId === undefined ? open(options) : reopening(open, options, isWanted, pause)
       } catch (error) {
         if (!call.signal.aborted) problems.push(`task ${task.id} on node ${task.nodeId}: ${errorMessage(error)}`)
       }
@@ -87,13 +100,46 @@ export async function streamLogs(
     for await (const chunk of mergeLogs(tasks.map(logOf), { clock, ...pace })) await writeChunk(call, chunk)
   }
   const tasks = source.tasks.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
-  if (options.follow && source.serviceId !== undefined) await followService(call, state, source.serviceId, tasks, relay)
+  if (followedId !== undefined) await followService(call, state, followedId, tasks, relay)
   else for (let at = 0; at < tasks.length; at += SORTED_TASKS_MAX) await relay(tasks.slice(at, at + SORTED_TASKS_MAX))
   if (problems.length > 0 && multiplexed && !call.signal.aborted) {
     const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.join(', ')}\n`
     call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
   }
   call.response.end()
+}
+
+/** Continues a followed log when its node returns, after the last line that was read. */
+async function* reopening(
+  open: (options: LogOptions) => AsyncIterable<readonly TimedLine[]>,
+  options: LogOptions,
+  isWanted: () => boolean,
+  pause: (delayMs: number) => Promise<void>,
+): AsyncIterable<readonly TimedLine[]> {
+  let reachedUs = 0
+  for (let pauseMs = REOPEN_MS.first; ; pauseMs = Math.min(pauseMs * 2, REOPEN_MS.max)) {
+    const sentUs = reachedUs
+    const rest = sentUs === 0 ? options : { ...options, tail: undefined, since: String(Math.floor(sentUs / 1e6)) }
+    try {
+      for await (const lines of open(rest)) {
+        for (const { timeUs } of lines) if (timeUs > reachedUs) reachedUs = timeUs
+        yield lines.filter(({ timeUs }) => Number.isNaN(timeUs) || timeUs > sentUs)
+      }
+      return
+    } catch (error) {
+      if (!NODE_LOST.has(errorCode(error))) throw error
+      await pause(pauseMs)
+      if (!isWanted()) throw error
+    }
+  }
+}
+
+/** The managers store no value of a secret that has a driver. */
+function maskOf({ view }: ManagerState, task: Task): SecretMask {
+  const values = (task.spec.ContainerSpec?.Secrets ?? []).map(
+    ({ SecretID = '' }) => wholeView(view).get('secret', SecretID)?.spec.Data ?? '',
+  )
+  return new SecretMask(values.map((data) => Buffer.from(data, 'base64').toString()))
 }
 
 /** An admin may move the service into a stack that the caller does not see. */
@@ -154,7 +200,7 @@ async function* linesOf(
   cluster: StreamAccess,
   task: Task,
   options: LogOptions,
-  multiplexed: boolean,
+  { multiplexed, mask }: { readonly multiplexed: boolean; readonly mask: SecretMask | undefined },
 ): AsyncIterable<readonly TimedLine[]> {
   const timestamps = flagParameter(call, 'timestamps')
   const details = options.details
@@ -176,7 +222,8 @@ async function* linesOf(
         hasDetails = true
         return []
       }
-      const line = styleLine(payload, { timestamps, details, hasDetails })
+      const styled = styleLine(payload, { timestamps, details, hasDetails })
+      const line = mask ? Buffer.from(mask.apply(styled.toString())) : styled
       return [{ timeUs: timeOfLine(payload), bytes: multiplexed ? encodeFrame(stream, line) : line }]
     })
     if (call.signal.aborted) return

@@ -1,16 +1,28 @@
 import { SECRET_VARIABLES_LABEL } from '../../../api/secret-variables.ts'
+import { SecretMask } from '../../../lib/secret-mask.ts'
 import { HIDDEN } from '../../../manager/people/hidden-values.ts'
 import { asList, asObject, asText, type JsonObject } from './engine-json.ts'
 
-/** Hides the variables that hold secrets, from admins too. @returns the same object if the container has none */
+/** Hides the variables that hold secrets, and their values in the output of health checks, from admins too. @returns the same object if the container has none */
 export function withoutSecretValues(container: JsonObject): JsonObject {
   const config = asObject(container.Config)
   const listed = asText(asObject(config.Labels)[SECRET_VARIABLES_LABEL])
   if (listed === '') return container
   const names = new Set(listed.split(','))
+  const values: string[] = []
   const Env = asList(config.Env).map((entry) => {
     const [name = ''] = asText(entry).split('=', 1)
-    return names.has(name) ? `${name}=${HIDDEN}` : entry
+    if (!names.has(name)) return entry
+    values.push(asText(entry).slice(name.length + 1))
+    return `${name}=${HIDDEN}`
   })
-  return { ...container, Config: { ...config, Env } }
+  const shown = { ...container, Config: { ...config, Env } }
+  const state = asObject(container.State)
+  const health = asObject(state.Health)
+  if (asList(health.Log).length === 0) return shown
+  const mask = new SecretMask(values)
+  const Log = asList(health.Log)
+    .map(asObject)
+    .map((check) => ({ ...check, Output: mask.apply(asText(check.Output)) }))
+  return { ...shown, State: { ...state, Health: { ...health, Log } } }
 }

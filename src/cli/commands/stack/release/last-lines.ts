@@ -13,7 +13,7 @@ const PATIENCE_MS = 5_000
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape begins a colour
 const COLOUR = /\x1b\[[\d;]*m/g
 
-/** The end of a task's output, safe for terminals. Empty if the user may not read it, or it does not arrive in time. */
+/** The end of a task's output, safe for terminals and without its secrets. Empty if the user may not read it, or it does not arrive in time. */
 export async function lastLines(context: Context, taskId: string): Promise<readonly string[]> {
   const client = await context.client()
   const path = `/tasks/${encodeURIComponent(taskId)}`
@@ -23,7 +23,7 @@ export async function lastLines(context: Context, taskId: string): Promise<reado
   try {
     const { signal } = late
     const task = await client.json<TaskJson>('GET', path, { signal })
-    const query = { stdout: '1', stderr: '1', tail: String(LINES) }
+    const query = { stdout: '1', stderr: '1', tail: String(LINES), masked: '1' }
     const body = await client.stream('GET', `${path}/logs`, { query, signal })
     let bytes = 0
     for await (const part of task.Spec?.ContainerSpec?.TTY ? body : frames(body)) {

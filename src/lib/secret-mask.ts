@@ -1,0 +1,27 @@
+// Takes known secrets out of what a program has printed.
+
+/** A shorter text stands in the output for other reasons. */
+const TELLING_LENGTH = 4
+const MASK = '***'
+
+export class SecretMask {
+  /** the longest first, because one may contain another */
+  readonly #hidden: readonly string[]
+
+  /** @param secrets each line is hidden by itself, because a log may begin in the middle of a secret */
+  constructor(secrets: readonly string[]) {
+    const lines = secrets.flatMap((secret) => secret.split('\n').map((line) => line.trim()))
+    this.#hidden = [...new Set(lines)]
+      .filter((line) => line.length >= TELLING_LENGTH)
+      .sort((a, b) => b.length - a.length)
+  }
+
+  /** the length of the longest hidden text */
+  get longest(): number {
+    return this.#hidden[0]?.length ?? 0
+  }
+
+  apply(output: string): string {
+    return this.#hidden.reduce((text, secret) => text.replaceAll(secret, MASK), output)
+  }
+}
