@@ -67,9 +67,12 @@ export class Redeployer {
     this.#running = undefined
   }
 
-  async #deploy(wanted: ReadonlyMap<string, ReadonlySet<Deploy>>, signal: AbortSignal): Promise<void> {
-    const { client, stack, deploy, onRebuild, output } = this.#options
+  async #deploy(wanted: Map<string, ReadonlySet<Deploy>>, signal: AbortSignal): Promise<void> {
+    const { client, stack, required, deploy, onRebuild, output } = this.#options
     const before = await stackServices(client, stack)
+    // Somebody may have removed the stack.
+    if (before.length === 0)
+      for (const service of required) if (!wanted.has(service)) wanted.set(service, new Set(['deploy']))
     this.#missing = []
     for (const [service, deploys] of wanted) if (deploys.has('rebuild')) onRebuild(service)
     await deploy([...wanted.keys()], signal)

@@ -24,6 +24,9 @@ interface Receiver {
   /** of the journal; undefined before the first sync */
   version: number | undefined
   isBusy: boolean
+  /** Commands run one after the other, beside the syncs, so that one that hangs holds up no file. */
+  readonly dueCommands: Set<WatchExec>
+  running: WatchExec | undefined
   failure: { readonly text: string; readonly pauseMs: number; readonly retryAtMs: number } | undefined
 }
 
@@ -68,7 +71,18 @@ export class ServiceSync {
       const known = this.#receivers.get(task.containerId)
       if (known) return [task.containerId, Object.assign(known, { task })]
       const container = new TaskContainer(this.#options.access, task.containerId)
-      return [task.containerId, { task, container, version: undefined, isBusy: false, failure: undefined }]
+      return [
+        task.containerId,
+        {
+          task,
+          container,
+          version: undefined,
+          isBusy: false,
+          dueCommands: new Set(),
+          running: undefined,
+          failure: undefined,
+        },
+      ]
     })
     this.#receivers = new Map(receivers)
     this.#send()
@@ -76,10 +90,17 @@ export class ServiceSync {
 
   #send(): void {
     const { scope, clock } = this.#options
-    const due = [...this.#receivers.values()].filter(
-      ({ version, isBusy, failure }) =>
-        !isBusy && version !== this.#journal.version && (!failure || failure.retryAtMs <= clock.nowMs()),
+    const ready = [...this.#receivers.values()].filter(
+      ({ isBusy, failure }) => !isBusy && (!failure || failure.retryAtMs <= clock.nowMs()),
     )
+    for (const receiver of ready) {
+      const [command] = receiver.dueCommands
+      if (!command || receiver.running) continue
+      receiver.dueCommands.delete(command)
+      receiver.running = command
+      scope.spawn(`command of ${this.#service}`, () => this.#runDue(receiver, command))
+    }
+    const due = ready.filter(({ version }) => version !== this.#journal.version)
     for (const receiver of due) receiver.isBusy = true
     for (const group of groupBy(due, ({ task, version }) => `${version} ${task.image}`).values())
       scope.spawn(`sync of ${this.#service}`, () => this.#sendTo(group))
@@ -107,7 +128,7 @@ export class ServiceSync {
     const finish = async (receiver: Receiver, at: number): Promise<void> => {
       try {
         await applied[at]
-        for (const command of commands) await this.#run(receiver, command)
+        for (const command of commands) this.#queue(receiver, command)
         receiver.version = version
         receiver.failure = undefined
       } catch (error) {
@@ -129,6 +150,26 @@ export class ServiceSync {
       `${this.#service}: ${wrote && `${wrote}, but `}cannot delete ${someOf(batch.deleted)} in ${task.name}: ${problem}`,
     )
     return false
+  }
+
+  #queue({ dueCommands, running, task }: Receiver, command: WatchExec): void {
+    dueCommands.add(command)
+    if (!running) return
+    const [next, other] = [command, running].map(({ Cmd }) => Cmd.join(' '))
+    this.#options.output.warn(`${this.#service}: ${next} waits in ${task.name}: ${other} has not ended`)
+  }
+
+  async #runDue(receiver: Receiver, command: WatchExec): Promise<void> {
+    try {
+      await this.#run(receiver, command)
+      receiver.failure = undefined
+    } catch (error) {
+      if (this.#options.scope.signal.aborted) return
+      receiver.dueCommands.add(command)
+      this.#failed(receiver, problemOf(error))
+    }
+    receiver.running = undefined
+    this.#send()
   }
 
   async #run({ container, task }: Receiver, command: WatchExec): Promise<void> {

@@ -57,6 +57,6 @@ export function problemOf(error: unknown): string {
 }
 
 function prefixed(text: string): string {
-  const lines = text.trimEnd().split('\n')
+  const lines = text.trimEnd().split(/\r*\n|\r+/)
   return lines.map((line) => `watch    | ${printable(line.replaceAll('\t', '  '))}\n`).join('')
 }
