@@ -1,13 +1,16 @@
 // Jobs on a schedule, on the leader's real loops. The clock begins at midnight, UTC.
 
 import t, { type Test } from 'tap'
+import { serviceGroups } from '../../src/api/kinds/groups.ts'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
+import type { Rights } from '../../src/api/people/rights.ts'
 import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
 import { jobEvents } from '../../src/manager/control/job-events.ts'
 import { jobJson } from '../../src/manager/control/job-json.ts'
 import { pauseJob, resumeJob, runJob, stopJob } from '../../src/manager/control/jobs.ts'
 import { createService, updateService } from '../../src/manager/control/services.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
+import { redacted } from '../../src/manager/people/redacted.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
 
@@ -83,6 +86,65 @@ t.test('deploying starts no run and stops none, and runs make no release', async
   t.same(history(), ['00:05 succeeded', '00:10 succeeded'])
   t.same(tasks().map(imageOf).sort(), ['exit-200', 'exit-90000'])
   t.same([stack.summary, stack.service('job').specVersion], [releases, specVersion])
+})
+
+t.test('a run keeps its spec for retries, later tasks, its node and its time limit', async (t) => {
+  const { history, pass, tasks, update, cluster, stack } = await start(t, scheduled('crash-20000', '*/5 * * * *'))
+  await pass(5.1)
+  const Mode = { ReplicatedJob: { MaxConcurrent: 3, TotalCompletions: 3 } }
+  const { nodeId } = tasks()[0]!
+  const TaskTemplate = { Placement: { Constraints: [`node.id!=${nodeId}`] } }
+  await update(scheduled('exit-200', '*/5 * * * *', {}, { Mode }))
+  await update(scheduled('exit-100', '*/5 * * * *', { timeout: '15s' }, { Mode, TaskTemplate }))
+  await cluster.changeNode(nodeId, ({ spec }) => ({ spec: { ...spec, Labels: { a: 'b' } } }))
+  await pass(4)
+  t.same(history(), ['00:05 failed'])
+  t.same(
+    tasks().map((task) => `${imageOf(task)} ${task.status.state}`),
+    Array(3).fill('crash-20000 failed'),
+  )
+  t.notMatch(JSON.stringify(stack.service('job')), 'crash-20000')
+  await pass(1.5)
+  t.same([history()[1], tasks().filter((task) => imageOf(task) === 'exit-100').length], ['00:10 succeeded', 3])
+})
+
+t.test('the spec of a run keeps its secrets in use, and is hidden from viewers', async (t) => {
+  const { pass, update, stack, cluster } = await start(t, scheduled('ok', '*/5 * * * *'))
+  const meta = stack.service('job').meta
+  await cluster.write([{ kind: 'create', object: { kind: 'secret', id: 'pw', meta, spec: { Name: 'pw', Data: '' } } }])
+  const Secrets = [{ SecretID: 'pw', SecretName: 'pw', File: { Name: 'pw', UID: '0', GID: '0', Mode: 0o444 } }]
+  const TaskTemplate = { ContainerSpec: { Image: 'exit-60000', Env: ['KEY=telling'], Secrets } }
+  await update({ ...scheduled('ok', '*/5 * * * *'), TaskTemplate })
+  await pass(5.1)
+  await update(scheduled('exit-100', '*/5 * * * *'))
+  const isUsed = () => serviceGroups(stack.service('job')).includes('secret/pw')
+  t.ok(isUsed())
+  t.notMatch(JSON.stringify(redacted(stack.service('job'), { role: 'viewer' } as Rights)), 'telling')
+  await pass(1.5)
+  t.notOk(isUsed())
+})
+
+t.test('a run that has ended in time does not time out because its node reports late', async (t) => {
+  const { history, pass, cluster, tasks } = await start(t, scheduled('ok', '*/5 * * * *', { timeout: '15s' }))
+  const mark = (state: 'unknown' | 'ready') =>
+    cluster.changeNode(tasks()[0]!.nodeId, ({ status }) => ({ status: { ...status, state } }))
+  await pass(5.1)
+  await cluster.stop()
+  await pass(1)
+  cluster.elect()
+  await pass(0.02)
+  await mark('unknown')
+  await pass(0.5)
+  await mark('ready')
+  await pass(0.02)
+  const { id, status } = tasks()[0]!
+  await cluster.write([{ kind: 'task-status', taskId: id, status: { ...status, state: 'complete' } }])
+  await pass(3.4)
+  await cluster.stop()
+  await pass(1)
+  cluster.elect()
+  await pass(0.5)
+  t.same(history(), ['00:05 succeeded', '00:10 timed out'])
 })
 
 t.test('a run that is due during another is skipped, waits or replaces it', async (t) => {
@@ -228,7 +290,7 @@ t.test('a job that gets a schedule finishes its run; one that loses it is an ord
 t.test('the labels of swarm-cronjob count only with the setting, and leave the spec as it is', async (t) => {
   const Labels = { ...CRONJOB, 'swarm.cronjob.replicas': '2' }
   const spec = shopService('job', 'exit-100', { Labels, Mode: { Replicated: { Replicas: 0 } } })
-  const { stack, cluster, history, pass, tasks, setCluster } = await start(t, spec)
+  const { stack, cluster, history, pass, tasks, setCluster, update } = await start(t, spec)
   const { specVersion } = stack.service('job')
   await pass(2.5)
   t.same(tasks(), [])
@@ -240,9 +302,30 @@ t.test('the labels of swarm-cronjob count only with the setting, and leave the s
   t.match(warnings, ['does not run server by its labels'])
   await setCluster({})
   await pass(2)
+  t.same(history(), ['00:03 succeeded'])
+  await update(spec)
+  await pass(1)
   t.same([tasks(), stack.service('job').jobStatus], [[], undefined])
   t.equal(cluster.running(stack.service('server').id).length, 2, 'a server that swarm-cronjob restarts stays up')
   t.match((await create({ ...spec, Name: 'other' })).warnings, ['--label-add io.swarmctl.schedules.swarm-cronjob=on'])
+})
+
+t.test('switching the labels of swarm-cronjob off starts nothing, and keeps pause and history', async (t) => {
+  const TaskTemplate = { RestartPolicy: { Condition: 'none' } } as const
+  const spec = shopService('job', 'exit-100', { Labels: CRONJOB, Mode: { Global: {} }, TaskTemplate })
+  const { stack, history, pass, tasks, job, setCluster } = await start(t, spec)
+  const turn = async (value: string, minutes: number) => {
+    await setCluster({ 'io.swarmctl.schedules.swarm-cronjob': value })
+    await pass(minutes)
+  }
+  await turn('on', 1.5)
+  const ids = tasks().map(({ id }) => id)
+  await turn('off', 3)
+  await turn('on', 0.1)
+  await stack.request((context) => pauseJob(context, 'job', 'ann'))
+  await turn('off', 1)
+  await turn('on', 1)
+  t.same([history(), job().PausedBy, tasks().map(({ id }) => id)], [['00:01 succeeded'], 'ann', ids])
 })
 
 t.test('the updates of a swarm-cronjob that still runs start nothing', async (t) => {

@@ -1,5 +1,15 @@
 // What the store keeps about the schedule and the runs of a job. It lies beside the spec, so that a run or a pause is no deployment.
 
+import type { ServiceSpec } from '../spec.ts'
+
+/** The fields of a service from which the tasks of a run are made. */
+export interface RunTemplate {
+  readonly spec: ServiceSpec
+  readonly specVersion: number
+  readonly registryAuth: string
+  readonly plainVolumes: readonly string[]
+}
+
 export interface ScheduleState {
   /** the expression and zone to which `settledMs` refers; empty until the leader has seen the schedule */
   readonly key: string
@@ -10,6 +20,8 @@ export interface ScheduleState {
   readonly pausedBy?: string | undefined
   /** The state comes from a backup or a forced cluster, so the lost managers may have run the due times since `settledMs`. */
   readonly mayBeOutdated?: true | undefined
+  /** what the open run began with, if the service was updated since */
+  readonly runTemplate?: RunTemplate | undefined
 }
 
 export const RUN_OUTCOMES = ['succeeded', 'failed', 'timed out', 'stopped', 'missed', 'skipped'] as const

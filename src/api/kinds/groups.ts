@@ -11,16 +11,18 @@ import { KEPT_LABEL } from '../volumes/labels.ts'
 export const VOLUME_TEMPLATES = 'volume-templates'
 
 /** the index groups of a service: each secret, config, network, mount, volume and port that it uses, its role in HTTP and its stack */
-export function serviceGroups({ spec, previousSpec, endpoint, httpRole }: Service): readonly string[] {
-  const container = spec.TaskTemplate?.ContainerSpec
+export function serviceGroups({ spec, previousSpec, endpoint, httpRole, schedule }: Service): readonly string[] {
   const keys = new Set<string>()
-  for (const { SecretID = '' } of container?.Secrets ?? []) keys.add(`secret/${SecretID}`)
-  for (const { ConfigID = '' } of container?.Configs ?? []) keys.add(`config/${ConfigID}`)
-  for (const { Target = '' } of spec.TaskTemplate?.Networks ?? []) keys.add(`network/${Target}`)
-  for (const { Target = '' } of spec.Networks ?? []) keys.add(`network/${Target}`)
+  const ofRun = schedule?.runTemplate?.spec
+  for (const { TaskTemplate, Networks = [] } of ofRun ? [spec, ofRun] : [spec]) {
+    const container = TaskTemplate?.ContainerSpec
+    for (const { SecretID = '' } of container?.Secrets ?? []) keys.add(`secret/${SecretID}`)
+    for (const { ConfigID = '' } of container?.Configs ?? []) keys.add(`config/${ConfigID}`)
+    for (const { Target = '' } of [...(TaskTemplate?.Networks ?? []), ...Networks]) keys.add(`network/${Target}`)
+    for (const { Source } of container?.Mounts ?? []) if (Source) keys.add(`mount/${Source}`)
+  }
   for (const { networkId } of endpoint?.virtualIps ?? []) keys.add(`network/${networkId}`)
-  for (const { Source } of container?.Mounts ?? []) if (Source) keys.add(`mount/${Source}`)
-  for (const { Source = '' } of [...namedVolumes(spec), ...namedVolumes(previousSpec)])
+  for (const { Source = '' } of [...namedVolumes(spec), ...namedVolumes(previousSpec), ...namedVolumes(ofRun)])
     keys.add(Source.includes('{{') ? VOLUME_TEMPLATES : `volume/${Source}`)
   for (const { Protocol = 'tcp', PublishedPort } of [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])])
     if (PublishedPort) keys.add(`port/${portKey(Protocol, PublishedPort)}`)

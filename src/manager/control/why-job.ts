@@ -21,7 +21,7 @@ export function jobAccount(view: StoreView, service: Service, nowMs: number): Jo
   const { Name, Schedule, TimeZone, Next, PausedBy, Runs } = jobSummaryJson(view, service, nowMs)
   const { waitingMs } = service.schedule
   const because = [
-    `its schedule is ${Schedule} (${TimeZone})`,
+    Schedule === undefined ? 'its schedule is switched off' : `its schedule is ${Schedule} (${TimeZone})`,
     ...(PausedBy === undefined ? [] : [`${PausedBy} has paused it: \`swarmctl job resume ${Name}\` ends the pause`]),
     ...Runs.map(({ Number: number, State, Started, Ended, Reason }) => {
       const how = Ended ? `${State} at ${Ended}` : `runs since ${Started}`

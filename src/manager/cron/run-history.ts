@@ -17,7 +17,7 @@ export function withStartedRun(
   nowMs: number,
 ): Service {
   const iteration = (service.jobStatus?.iteration ?? 0) + 1
-  const started = withRun(service, { ...cause, iteration, startedMs: nowMs })
+  const started = withRun(withoutTemplate(service), { ...cause, iteration, startedMs: nowMs })
   return { ...started, jobStatus: { iteration, lastExecution: formatTime(nowMs) } }
 }
 
@@ -28,7 +28,7 @@ export function withEndedRun(service: Service, end: RunEnd, nowMs: number): Serv
   if (!open || !runs) return service
   const history = runs.history.map((run) => (run === open ? { ...run, ...end, endedMs: nowMs } : run))
   return {
-    ...service,
+    ...withoutTemplate(service),
     runs: { ...counted(runs, end.outcome, 1), history, ...(end.outcome === 'succeeded' && { succeededMs: nowMs }) },
     jobStatus: schedule && jobStatus ? { ...jobStatus, isIdle: true } : jobStatus,
   }
@@ -54,6 +54,11 @@ export function withRun(service: Service, run: Omit<JobRun, 'number'> & { readon
   const kept = keptRuns(all)
   const dropped = all.length > LIMITS.jobRuns ? all.find((one) => !kept.includes(one)) : undefined
   return { ...service, runs: { ...runs, history: all.filter((one) => one !== dropped) } }
+}
+
+export function withoutTemplate(service: Service): Service {
+  const { schedule } = service
+  return schedule?.runTemplate ? { ...service, schedule: { ...schedule, runTemplate: undefined } } : service
 }
 
 export function nextRunNumber({ runs }: Service): number {

@@ -9,25 +9,35 @@ import { limitText } from '../../lib/standstill.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
-import { openRun } from '../orchestrator/job-runs.ts'
+import { asJob, openRun } from '../orchestrator/job-runs.ts'
 import { hasEnded, isLive } from '../orchestrator/slots.ts'
 import type { StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { nextDueMs } from './due-times.ts'
-import { withEndedRun, withRun } from './run-history.ts'
-import { deployedRun, hasWorkingTask, runResult } from './run-result.ts'
+import { withEndedRun, withoutTemplate, withRun } from './run-history.ts'
+import { deployedRun, hasWorkingTask, runResult, tasksOfIteration } from './run-result.ts'
 import { scheduleProblem } from './schedule-checks.ts'
 import { isScheduled, type Schedule, scheduleOf } from './schedule-of.ts'
-import { settleDueTimes, withState } from './settle-due-times.ts'
+import { settleDueTimes, withoutWaiting, withState } from './settle-due-times.ts'
 import { withSchedule } from './with-schedule.ts'
 
 /** Timers do not follow the wall clock when it is set. */
 const CLOCK_CHECK_MS = 30_000
+/** Time for a node that has found a new leader to report its tasks. */
+const REPORT_MS = 5_000
+
+interface Times {
+  readonly nowMs: number
+  /** No run times out earlier, because it may have ended in time while the cluster had no leader. */
+  readonly reportedMs: number
+}
 
 export class ScheduleController implements Controller {
   readonly name = 'schedules'
   readonly #clockCheckMs: number
   /** ids of the services that wait for the end of a run */
   readonly #waiting = new Set<string>()
+  /** For the runs from before this leader: by when their nodes have reported. Infinity while one has not returned. */
+  readonly #reportedMs = new Map<string, number>()
 
   constructor(clockCheckMs = CLOCK_CHECK_MS) {
     this.#clockCheckMs = clockCheckMs
@@ -35,6 +45,8 @@ export class ScheduleController implements Controller {
 
   start(view: StoreView): Iterable<string> {
     this.#waiting.clear()
+    this.#reportedMs.clear()
+    for (const service of view.list('service')) if (openRun(service)) this.#reportedMs.set(service.id, Infinity)
     return concerned(view)
   }
 
@@ -50,15 +62,16 @@ export class ScheduleController implements Controller {
   reconcile(view: StoreView, id: string, { nowMs }: ReconcileContext): Decision {
     this.#waiting.delete(id)
     const service = view.get('service', id)
+    const reportedMs = this.#reportedBy(view, id, nowMs)
     if (!service) return NOTHING
     const schedule = scheduleOf(view, service.spec)
-    const next = decided(view, service, schedule, nowMs)
+    const next = decided(view, service, schedule, { nowMs, reportedMs })
     if (next !== service)
       return { transactions: [[{ kind: 'update', object: next, expectedVersion: service.meta.version }]] }
     const open = openRun(service)
     if (open || service.schedule?.waitingMs !== undefined) this.#waiting.add(id)
     if (!schedule) return NOTHING
-    const limitMs = (open?.startedMs ?? Infinity) + (schedule.timeoutMs ?? Infinity)
+    const limitMs = Math.max((open?.startedMs ?? Infinity) + (timeLimitMs(view, service) ?? Infinity), reportedMs)
     const requeueAtMs = Math.min(nextRunMs(service, schedule, nowMs) ?? Infinity, limitMs, nowMs + this.#clockCheckMs)
     return { transactions: [], requeueAtMs }
   }
@@ -70,6 +83,22 @@ export class ScheduleController implements Controller {
     { nowMs }: ReconcileContext,
   ): Transaction | undefined {
     return serviceProblem(view.get('service', id), this.name, problem, nowMs)
+  }
+
+  #reportedBy(view: StoreView, id: string, nowMs: number): number {
+    const service = view.get('service', id)
+    const open = service && openRun(service)
+    const knownMs = this.#reportedMs.get(id)
+    if (!open || knownMs === undefined) {
+      this.#reportedMs.delete(id)
+      return 0
+    }
+    const isAwaited = tasksOfIteration(view, service, open.iteration).some(
+      (task) => !hasEnded(task) && view.get('node', task.nodeId)?.status.state === 'unknown',
+    )
+    const reportedMs = isAwaited ? Infinity : Math.min(knownMs, nowMs + REPORT_MS)
+    this.#reportedMs.set(id, reportedMs)
+    return reportedMs
   }
 }
 
@@ -87,14 +116,22 @@ function concerns(view: StoreView, service: Service): boolean {
 }
 
 /** @returns `service` itself if nothing changes */
-function decided(view: StoreView, service: Service, schedule: Schedule | undefined, nowMs: number): Service {
-  if (Boolean(schedule) !== Boolean(service.schedule)) {
-    const changed = withSchedule(view, service, service)
-    return schedule ? withKey(view, changed, schedule, nowMs) : changed
-  }
-  if (!schedule) return withRunJudged(view, service, undefined, nowMs)
-  const judged = withRunJudged(view, withDeployedRun(view, withKey(view, service, schedule, nowMs)), schedule, nowMs)
+function decided(view: StoreView, service: Service, schedule: Schedule | undefined, times: Times): Service {
+  const { nowMs } = times
+  if (!schedule) return withRunJudged(view, switchedOff(service), times)
+  if (!service.schedule) return withKey(view, withSchedule(view, service, service), schedule, nowMs)
+  const judged = withRunJudged(view, withDeployedRun(view, withKey(view, service, schedule, nowMs)), times)
   return settleDueTimes(judged, schedule, { nowMs, isBusy: hasWorkingTask(view, service) })
+}
+
+/**
+ * When the cluster stops reading the labels of swarm-cronjob, a service stays an idle job until its next update. As an ordinary service it
+ * would start at once.
+ */
+function switchedOff(service: Service): Service {
+  return service.schedule?.key
+    ? withState(withoutWaiting(service, 'its schedule was switched off'), { key: '' })
+    : service
 }
 
 /**
@@ -115,10 +152,14 @@ function withDeployedRun(view: StoreView, service: Service): Service {
   const run = deployedRun(view, service)
   if (!run) return service
   const recorded = withRun(service, run)
-  return run.outcome ? { ...recorded, jobStatus: { ...service.jobStatus!, isIdle: true } } : recorded
+  return run.outcome ? { ...withoutTemplate(recorded), jobStatus: { ...service.jobStatus!, isIdle: true } } : recorded
 }
 
-function withRunJudged(view: StoreView, service: Service, schedule: Schedule | undefined, nowMs: number): Service {
+function timeLimitMs(view: StoreView, service: Service): number | undefined {
+  return scheduleOf(view, asJob(service).spec)?.timeoutMs
+}
+
+function withRunJudged(view: StoreView, service: Service, { nowMs, reportedMs }: Times): Service {
   const open = openRun(service)
   if (!open) return service
   if (open.iteration !== service.jobStatus?.iteration)
@@ -126,13 +167,14 @@ function withRunJudged(view: StoreView, service: Service, schedule: Schedule | u
   const result = runResult(view, service)
   if (result) return withEndedRun(service, result, nowMs)
   const { startedMs = nowMs } = open
-  if (schedule?.timeoutMs === undefined) return service
+  const timeoutMs = timeLimitMs(view, service)
+  if (timeoutMs === undefined) return service
   if (isFromTheFuture(startedMs, nowMs)) {
     // The time limit begins again, because it could otherwise be hours away.
     const history = service.runs!.history.map((run) => (run === open ? { ...run, startedMs: nowMs } : run))
     return { ...service, runs: { ...service.runs!, history } }
   }
-  if (nowMs < startedMs + schedule.timeoutMs) return service
-  const reason = `its time limit is ${limitText(schedule.timeoutMs)}`
+  if (nowMs < Math.max(startedMs + timeoutMs, reportedMs)) return service
+  const reason = `its time limit is ${limitText(timeoutMs)}`
   return withEndedRun(service, { outcome: 'timed out', reason }, nowMs)
 }

@@ -1,5 +1,6 @@
 // Makes a service a scheduled job, or an ordinary service again, when its spec or the cluster's settings change.
 
+import type { RunTemplate } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
@@ -7,17 +8,23 @@ import { isScheduled } from './schedule-of.ts'
 import { withState } from './settle-due-times.ts'
 
 /**
- * A scheduled job keeps the iteration that it has, so deploying starts no run and stops none.
+ * A scheduled job keeps its iteration, and an open run keeps its spec, so deploying starts no run and stops none.
  * @param current undefined for a new service
  */
 export function withSchedule(view: StoreView, current: Service | undefined, next: Service): Service {
   if (isScheduled(view, next.spec)) {
     const jobStatus = current?.jobStatus ?? { iteration: 0, lastExecution: next.meta.createdAt, isIdle: true }
-    return withState({ ...next, jobStatus, updateStatus: undefined, updateProgress: undefined }, {})
+    const runTemplate =
+      current && current !== next && !jobStatus.isIdle ? templateOf(current) : current?.schedule?.runTemplate
+    return withState({ ...next, jobStatus, updateStatus: undefined, updateProgress: undefined }, { runTemplate })
   }
   if (!next.schedule) return next
   const { schedule: _schedule, ...plain } = next
   if (isJob(next.spec)) return plain
   const { runs: _runs, ...service } = plain
   return { ...service, jobStatus: undefined }
+}
+
+function templateOf({ schedule, spec, specVersion, registryAuth, plainVolumes = [] }: Service): RunTemplate {
+  return schedule?.runTemplate ?? { spec, specVersion, registryAuth, plainVolumes }
 }

@@ -9,6 +9,7 @@ import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
+import { loginOfTasks } from '../orchestrator/job-runs.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
@@ -38,7 +39,7 @@ function needsDependencies(task: Task): boolean {
 function dependencies(view: StoreView, task: Task, featureLevel: number): readonly AssignedKey[] {
   if (!needsDependencies(task)) return []
   const container = task.spec.ContainerSpec
-  const hasAuth = (view.get('service', task.serviceId)?.registryAuth ?? '') !== ''
+  const hasAuth = loginOfTasks(view.get('service', task.serviceId)) !== ''
   return [
     ...(container?.Secrets ?? []).flatMap(({ SecretID: id = '' }) => secretKey(view, task, id, featureLevel)),
     ...(container?.Configs ?? []).map((reference): AssignedKey => ({ kind: 'config', id: reference.ConfigID ?? '' })),
@@ -115,7 +116,7 @@ function load(
     }
     case 'registry-auth': {
       // also here, because an old worker passes the header on as it is
-      const auth = paddedLogin(view.get('service', key.id)?.registryAuth ?? '')
+      const auth = paddedLogin(loginOfTasks(view.get('service', key.id)))
       return auth ? { assigned: { kind: 'registry-auth', serviceId: key.id, auth }, version: auth } : undefined
     }
     case 'peer':

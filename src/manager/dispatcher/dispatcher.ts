@@ -25,6 +25,7 @@ import type { Random } from '../../lib/random.ts'
 import { Scope, untilAborted } from '../../lib/scope.ts'
 import { trustDigests } from '../ca/root-rotation.ts'
 import { OWN_FEATURE_LEVEL } from '../membership/feature-level.ts'
+import { loginOfTasks } from '../orchestrator/job-runs.ts'
 import { updateNode } from '../store/node-writer.ts'
 import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import { Attachments } from './attachments.ts'
@@ -523,8 +524,8 @@ export class Dispatcher {
 
   /** New registry credentials go to the nodes with tasks of the service. */
   #serviceChanged(event: StoreEvent): void {
-    const before = event.old?.kind === 'service' ? event.old.registryAuth : ''
-    const after = event.new?.kind === 'service' ? event.new.registryAuth : ''
+    const before = event.old?.kind === 'service' ? loginOfTasks(event.old) : ''
+    const after = event.new?.kind === 'service' ? loginOfTasks(event.new) : ''
     if (before === after) return
     for (const task of this.#view.tasksOfService(event.id)) this.#sessions.get(task.nodeId)?.taskChanged(task.id)
   }

@@ -47,7 +47,7 @@ export class KeptImages {
 /** No registry has a built image, so a service needs it kept even if it has no task and no release. */
 function builtImagesOf(object: StoreObject | undefined): readonly string[] {
   if (object?.kind !== 'service') return []
-  return [object.spec, object.previousSpec]
+  return [object.spec, object.previousSpec, object.schedule?.runTemplate?.spec]
     .map((spec) => spec?.TaskTemplate?.ContainerSpec?.Image ?? '')
     .filter((image) => parseBuiltImage(image))
 }

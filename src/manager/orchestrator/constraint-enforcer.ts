@@ -12,6 +12,7 @@ import { statusAfter } from '../loop/task-status.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import { FreeGenericResources } from '../scheduler/generic-resources.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import { asJob } from './job-runs.ts'
 import { serviceKind } from './service-settings.ts'
 import { hasEnded, isLive, isOlder, isRunning } from './slots.ts'
 import { SuccessorRoom } from './successor-room.ts'
@@ -74,7 +75,8 @@ function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonl
     .filter((task) => {
       // If an update changes only the placement, tasks whose nodes meet the new constraints are kept. The specs of
       // these tasks still contain the old constraints, so the service's constraints count here.
-      const placement = (view.get('service', task.serviceId)?.spec.TaskTemplate ?? task.spec).Placement
+      const service = view.get('service', task.serviceId)
+      const placement = ((service && asJob(service).spec.TaskTemplate) ?? task.spec).Placement
       if (!nodeMeetsExpressions(node, placement?.Constraints) && !awaitsRoom(view, task, node)) return true
       const { NanoCPUs = 0, MemoryBytes = 0 } = task.spec.Resources?.Reservations ?? {}
       if ((NanoCPUs > 0 && NanoCPUs > nanoCpus) || (MemoryBytes > 0 && MemoryBytes > memoryBytes))

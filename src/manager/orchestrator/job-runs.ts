@@ -6,13 +6,23 @@ import { LIMITS } from '../../api/limits.ts'
 import type { Service } from '../../api/objects.ts'
 import { isGlobal, isJob } from './service-settings.ts'
 
-/** A service of swarm-cronjob is stored with the mode that its user wrote, and acts as a job. Never store the result. */
-export function asJob(service: Service): Service {
+/**
+ * The service as its tasks see it: a run keeps the spec that it began with, and a service of swarm-cronjob acts as a job, although it is
+ * stored with the mode that its user wrote. Never store the result.
+ */
+export function asJob(stored: Service): Service {
+  const template = stored.schedule?.runTemplate
+  const service = template ? { ...stored, ...template } : stored
   const { spec } = service
   if (!service.schedule || isJob(spec)) return service
   const { replicas = 1 } = cronjobOf(spec) ?? {}
   const ReplicatedJob = { MaxConcurrent: replicas, TotalCompletions: replicas }
   return { ...service, spec: { ...spec, Mode: isGlobal(spec) ? { GlobalJob: {} } : { ReplicatedJob } } }
+}
+
+/** The login for the images of the service's tasks. That of a newer spec may be for another registry than the run's. */
+export function loginOfTasks(service: Service | undefined): string {
+  return (service?.schedule?.runTemplate ?? service)?.registryAuth ?? ''
 }
 
 /** The run of the current iteration, which may have ended; undefined if that iteration has no record. */

@@ -107,7 +107,8 @@ function node(stored: Node): Node {
 }
 
 function service(stored: Service, rights: Rights): Service {
-  const { spec, previousSpec, problem, rebalance, updateStatus, preStartOf } = stored
+  const { spec, previousSpec, problem, rebalance, updateStatus, preStartOf, schedule } = stored
+  const run = schedule?.runTemplate
   const shown = (text: string): string => withoutValues(text, spec, rights)
   return {
     ...stored,
@@ -115,6 +116,9 @@ function service(stored: Service, rights: Rights): Service {
     previousSpec: previousSpec && shownSpec(previousSpec, rights),
     registryAuth: '',
     previousRegistryAuth: '',
+    ...(run && {
+      schedule: { ...schedule, runTemplate: { ...run, spec: shownSpec(run.spec, rights), registryAuth: '' } },
+    }),
     ...(preStartOf && { preStartOf: { ...preStartOf, standsFor: shownReplica(preStartOf.standsFor) } }),
     ...(updateStatus?.Message && { updateStatus: { ...updateStatus, Message: shown(updateStatus.Message) } }),
     ...(problem && { problem: { ...problem, message: shown(problem.message) } }),

@@ -6,6 +6,7 @@ import { keptName } from '../../api/volumes/orders.ts'
 import type { VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import { asJob } from '../orchestrator/job-runs.ts'
 import { ServicePlan } from '../orchestrator/service-plan.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
@@ -26,7 +27,7 @@ export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
 
 /** Stops a task that has to follow its volume. Its successor waits until it can. The restart policy does not apply, because nothing has failed. */
 export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, context: ReconcileContext): Transaction {
-  const plan = new ServicePlan(view, view.get('service', task.serviceId)!, context)
+  const plan = new ServicePlan(view, asJob(view.get('service', task.serviceId)!), context)
   const nodeId = isOfGlobalService(view, task) ? task.nodeId : ''
   const hasSuccessor = view
     .tasksOfSlot(task.serviceId, task.slot)
