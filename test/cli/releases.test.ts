@@ -433,3 +433,36 @@ t.test('a failed pre_start step is a migration too, and stack rm takes the job o
   await served.pass(5_000)
   t.same([store.list('service'), store.list('network')], [[], []])
 })
+
+t.test('a deployment of one service keeps its dependencies, and names the migration that it leaves out', async (t) => {
+  const { deploy, stack, store } = await serve(t)
+  await deploy(shop())
+  const { exitCode, stderr } = await stack('deploy --resolve-image=never -c - shop web', {
+    stdin: shop({ web: 'ok:v2' }),
+  })
+  t.equal(exitCode, 0)
+  t.match(stderr, 'service web depends on the completion of migrate, which this deployment leaves out')
+  t.equal(store.byName('service', 'shop_web')?.spec.Labels?.['io.swarmctl.depends-on'], 'shop_migrate:completed')
+})
+
+t.test('a take-back says that a migration still runs', async (t) => {
+  const { deploy } = await serve(t)
+  await deploy(shop())
+  const { stderr } = await deploy(shop({ job: 'exit-600000' }), '--timeout=3s --rollback-on-failure')
+  t.match(stderr, /has returned to release 1\.\n.*\nThe job shop_migrate still runs/)
+})
+
+t.test('files without services still make their objects, and prune the stack', async (t) => {
+  const { deploy, store } = await serve(t)
+  await deploy(web('ok'))
+  t.equal((await deploy('services: {}\nconfigs: {conf: {content: a}}')).exitCode, 0)
+  t.equal((await deploy('services: {}', '--prune')).exitCode, 0)
+  t.same(store.servicesOfStack('shop'), [])
+})
+
+soakTest('a rollback to a release that was never live warns', async (t) => {
+  const { deploy, stack } = await serve(t)
+  await deploy(shop())
+  await deploy(shop({ web: 'ok:v2', job: 'crash-300' }))
+  t.match((await stack('rollback shop 2')).stderr, /^Release 2 was never live/)
+})

@@ -225,6 +225,17 @@ t.test('a restricted caller writes to the history only what deploy, rollback and
   for (const [what, change, roles] of cases) t.same(allowed(change), roles, what)
 })
 
+t.test('a viewer learns that two releases differ, but not in which value', async (t) => {
+  const { user, releases } = await start(t)
+  const viewer = await user('ann', { role: 'viewer', stacks: ['shop'] })
+  await releases.deploy([web(1, ['KEY=first-value']), shop('db')])
+  await releases.deploy([web(1, ['KEY=second-value']), shop('db')])
+  t.match(await viewer.swarmctl('stack', 'diff', 'shop'), {
+    code: 2,
+    stdout: /2\n\n~ service shop_web: in values that are hidden from you, or empty\n$/,
+  })
+})
+
 t.test('audit, why and events name the user of a release, and no value', async (t) => {
   const { admin, user, releases } = await start(t)
   const viewer = await user('ann', { role: 'viewer', stacks: ['shop'] })

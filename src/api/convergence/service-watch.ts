@@ -263,7 +263,9 @@ export function dependenciesIn(error = ''): readonly Dependency[] {
   return [...error.matchAll(/service (\S+) (to [^,]+)/g)].map(([, name = '', what = '']) => ({ name, what }))
 }
 
-function awaitsUpdate({ Spec, PreviousSpec, UpdateStatus }: ServiceJson): boolean {
+function awaitsUpdate({ Spec, PreviousSpec, UpdateStatus, JobStatus }: ServiceJson): boolean {
+  // A job has no updates, and its tasks say to which run they belong.
+  if (JobStatus) return false
   return !UpdateStatus?.State && !!PreviousSpec && !isDeepStrictEqual(Spec.TaskTemplate, PreviousSpec.TaskTemplate)
 }
 

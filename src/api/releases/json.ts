@@ -66,6 +66,8 @@ export interface ReleaseServiceJson {
   /** names, which end with the version: `shop_key.2` */
   readonly Secrets: readonly string[]
   readonly Configs: readonly string[]
+  /** Only with `?specs=1`. The same for equal specs, so that a difference shows even in values that are hidden from the caller. */
+  readonly SpecID?: string
   /** only with `?specs=1`; networks are named, not given by id */
   readonly Spec?: ServiceSpec
 }

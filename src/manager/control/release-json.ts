@@ -7,6 +7,9 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** The stack's releases, oldest first and without their services. */
@@ -31,7 +34,8 @@ export function releaseJson(view: StoreView, stack: string, input: string, withS
     throw new CodedError('NO_SUCH_OBJECT', `stack ${stack} ${problem}`)
   }
   const revisions = release.revisionIds.flatMap((id) => view.get('revision', id) ?? [])
-  const Services = revisions.map((revision) => serviceJson(view, revision, withSpecs))
+  const idOf = withSpecs ? specIds(wholeView(view), stack) : undefined
+  const Services = revisions.map((revision) => serviceJson(view, revision, idOf?.(revision.id)))
   return { ...outline(view, release, history[at + 1]), Services }
 }
 
@@ -68,14 +72,24 @@ function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseSte
   }
 }
 
-function serviceJson(view: StoreView, { spec }: Revision, withSpec: boolean): ReleaseServiceJson {
+/** Revisions also differ by their registry logins. */
+function specIds(view: StoreView, stack: string): (revisionId: string) => string {
+  const byName = groupBy(view.revisionsOf(stack), ({ spec }) => spec.Name ?? '')
+  return (id) => {
+    const { spec = {} } = view.get('revision', id) ?? {}
+    return byName.get(spec.Name ?? '')?.find((other) => isSameSpec(other.spec, spec))?.id ?? id
+  }
+}
+
+/** @param SpecID undefined: without the spec */
+function serviceJson(view: StoreView, { spec }: Revision, SpecID: string | undefined): ReleaseServiceJson {
   const { Image = '', Secrets = [], Configs = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
   return {
     Name: spec.Name ?? '',
     Image,
     Secrets: [...new Set(Secrets.map(({ SecretName = '' }) => SecretName))],
     Configs: [...new Set(Configs.map(({ ConfigName = '' }) => ConfigName))],
-    ...(withSpec && { Spec: withNetworkNames(view, spec) }),
+    ...(SpecID !== undefined && { SpecID, Spec: withNetworkNames(view, spec) }),
   }
 }
 

@@ -8,12 +8,13 @@ import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { lastGood, releasedServices, revisionsIn } from './history.ts'
+import { lastGood, releasedServices } from './history.ts'
 import { inState, judgedSteps, overtakingChange, type Sight } from './judged-steps.ts'
-import { type Draft, nextTransaction, overtaken, replaced } from './new-release.ts'
+import { overtaken, replaced } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
-import { restoringSteps } from './release-steps.ts'
+import { changeOfWaiting } from './outside-changes.ts'
 import type { StepWatches } from './step-watches.ts'
+import { takeBack } from './take-back.ts'
 
 /** Progress rewrites all steps, so that of a large release is stored less often. */
 const REST_MS_PER_STEP = 1
@@ -31,7 +32,7 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
     services: releasedServices(view, release.stack),
     takesBack: target !== undefined,
   }
-  const change = overtakingChange(sight)
+  const change = overtakingChange(sight) ?? changeOfWaiting(sight)
   if (change) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
 
   const judged = judgedSteps(sight, watches, nowMs)
@@ -45,7 +46,7 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
   const steps = shortened(next.steps.map((step) => (isLate && isOpen(step) ? inState(step, 'failed', late) : step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
-    return takenBack(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
+    return takeBack(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
   // The write of the release makes the store refuse a later release that was planned without these changes.
   if (next.transactions.length > 0 && !isLate)
     return { transactions: [...next.transactions, [replaced({ ...release, steps })]] }
@@ -71,25 +72,6 @@ function stored(release: Release): Decision {
   return {
     transactions: [[replaced({ ...release, reason })]],
     done: { message: 'release changed its state', fields: { stack, number, state } },
-  }
-}
-
-function takenBack(view: StoreView, failed: Release, target: Release, context: ReconcileContext): Decision {
-  const { stack, number, user, asker, isDetached } = failed
-  const draft: Draft = {
-    id: context.random.id(),
-    stack,
-    cause: 'take-back',
-    restores: target.number,
-    user,
-    ...(asker && { asker }),
-    isDetached,
-    steps: restoringSteps(view, target),
-    contents: [...revisionsIn(view, target).values()],
-  }
-  return {
-    transactions: [nextTransaction(view, draft, context, failed)],
-    done: { message: 'release is taken back', fields: { stack, number, to: target.number } },
   }
 }
 

@@ -1,6 +1,7 @@
 // Reads the history of a stack, and compares its services with it.
 
 import type { Release, Revision, Service } from '../../api/objects.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { isScoped } from '../people/scoped-view.ts'
 import { updateOf } from '../people/update-of.ts'
@@ -37,15 +38,25 @@ export function revisionsIn(
 export function differenceOf(service: Service, revision: Revision): Difference {
   const known = DIFFERENCES.get(revision)
   if (known?.specVersion === service.specVersion) return known.difference
-  const isAlike = updateOf(service, { spec: revision.spec }).kind === 'scale or restart'
-  const difference = !isAlike ? 'other' : specsEqual(service.spec.Mode, revision.spec.Mode) ? 'none' : 'scale'
-  DIFFERENCES.set(revision, { specVersion: service.specVersion, difference })
-  return difference
+  const found = difference(service, revision.spec)
+  DIFFERENCES.set(revision, { specVersion: service.specVersion, difference: found })
+  return found
 }
 
 /** Whether the updater has undone the service's last update. A user's rollback leaves a previous spec. */
 export function hasRolledBackItself({ updateStatus, previousSpec }: Service): boolean {
   return previousSpec === undefined && updateStatus?.State?.startsWith('rollback') === true
+}
+
+/** What a user has changed in a service that the release has not written yet. */
+export function changeSince({ baseIndex }: Release, service: Service): Difference {
+  const { specVersion, previousSpec } = service
+  return specVersion > baseIndex && previousSpec ? difference(service, previousSpec) : 'none'
+}
+
+function difference(service: Service, spec: ServiceSpec): Difference {
+  if (updateOf(service, { spec }).kind !== 'scale or restart') return 'other'
+  return specsEqual(service.spec.Mode, spec.Mode) ? 'none' : 'scale'
 }
 
 /** The newest release that was live. */

@@ -8,6 +8,7 @@ import { revisionsIn } from './history.ts'
 import { inState, type Sight } from './judged-steps.ts'
 import { preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
+import { runningMigration } from './running-migration.ts'
 import { holdersIn } from './step-order.ts'
 import { isRestoring, stepWrite } from './step-writes.ts'
 
@@ -39,6 +40,8 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
       return inState(step, 'waiting', waitText(others))
     }
     const current = services.get(step.service)
+    const migration = runningMigration(view, release, current)
+    if (migration) return inState(step, 'waiting', migration)
     const hooks = preStartOf(view, release, step, current)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }

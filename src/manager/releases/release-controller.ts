@@ -47,7 +47,11 @@ export class ReleaseController implements Controller {
     const object = next ?? old
     const stack = stackOf(object)
     if (object?.kind === 'task') {
-      if (stack && (object.standsFor || this.#watches.get(stack)?.touch(object.serviceId))) yield stack
+      if (
+        stack &&
+        (this.#watches.get(stack)?.touch(object.serviceId) || object.standsFor || object.jobIteration !== undefined)
+      )
+        yield stack
       return
     }
     const before = stackOf(old)

@@ -1,6 +1,6 @@
 // Decides what a release does with each service.
 
-import type { Release, Service } from '../../api/objects.ts'
+import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -10,7 +10,7 @@ import { isJob } from '../orchestrator/service-settings.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { differenceOf, releasedServices, revisionsIn } from './history.ts'
+import { differenceOf, releasedServices } from './history.ts'
 
 export interface PlannedSteps {
   /** An `update` to the same spec runs a job again, or tries a service again whose update has failed. */
@@ -47,10 +47,14 @@ export function plannedSteps(
   return { steps: [...removals, ...withJobs], makesRelease: true }
 }
 
-/** The steps from the present services back to an earlier release. */
-export function restoringSteps(view: StoreView, target: Release): readonly ReleaseStep[] {
-  const services = releasedServices(view, target.stack)
-  const own = [...revisionsIn(view, target)].map(([name, revision]): ReleaseStep => {
+/** The steps from the present services back to earlier revisions. */
+export function restoringSteps(
+  view: StoreView,
+  stack: string,
+  revisions: ReadonlyMap<string, Revision>,
+): readonly ReleaseStep[] {
+  const services = releasedServices(view, stack)
+  const own = [...revisions].map(([name, revision]): ReleaseStep => {
     const service = services.get(name)
     if (!service) return step(name, 'create')
     if (differenceOf(service, revision) !== 'none' || isPaused(service.updateStatus?.State)) return step(name, 'update')

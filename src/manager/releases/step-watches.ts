@@ -19,6 +19,8 @@ const REST_MS_PER_TASK = 0.5
 
 interface Watched {
   readonly watch: ServiceWatch
+  /** A watch follows one run of a job. */
+  readonly iteration: number | undefined
   stage: Stage
   elapsedMs: number
   lookedAtMs: number
@@ -52,7 +54,9 @@ export class StepWatches {
   ): (step: ReleaseStep, service: Service) => { readonly stage: Stage; readonly nextLookMs: number } {
     let nodes: readonly NodeJson[] | undefined
     return (step, service) => {
-      const watched = this.#watched.get(service.id) ?? this.#begin(view, release, step, service, nowMs)
+      const known = this.#watched.get(service.id)
+      const isCurrent = known !== undefined && known.iteration === service.jobStatus?.iteration
+      const watched = isCurrent ? known : this.#begin(view, release, step, service, nowMs)
       if (nowMs >= watched.lookedAtMs && nowMs < watched.nextLookMs) return watched
       nodes ??= nodesOf(view)
       const tasks = tasksOf(view, service)
@@ -85,7 +89,8 @@ export class StepWatches {
       hasDeadline: release.timeoutMs > 0,
     })
     const stage: Stage = { kind: 'coming', why: '' }
-    const watched = { watch, stage, elapsedMs: 0, lookedAtMs: nowMs, restsUntilMs: nowMs, nextLookMs: nowMs }
+    const iteration = service.jobStatus?.iteration
+    const watched = { watch, iteration, stage, elapsedMs: 0, lookedAtMs: nowMs, restsUntilMs: nowMs, nextLookMs: nowMs }
     this.#watched.set(service.id, watched)
     return watched
   }

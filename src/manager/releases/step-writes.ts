@@ -25,7 +25,7 @@ import { rightsOf } from '../people/rights-of.ts'
 import { visibleView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
-import { differenceOf, revisionsIn } from './history.ts'
+import { changeSince, differenceOf, revisionsIn } from './history.ts'
 import { unchanged } from './new-release.ts'
 
 /**
@@ -50,7 +50,7 @@ export function stepWrite(
   } else if (current) {
     const next = isRestoring(release.cause)
       ? restored(view, writer, release, current, revision)
-      : redeployed(writer, current, revision.spec, revision.registryAuth)
+      : redeployed(writer, current, withLaterScale(release, current, revision.spec), revision.registryAuth)
     acceptedSpec(view, next.spec, step.service, current)
     requireSameMode(current, next.spec)
     transaction = replacementOf(seen, current, { ...next, releaseId: release.id })
@@ -92,6 +92,12 @@ export function redeployed(writer: Writer, current: Service, spec: ServiceSpec, 
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = current
   if (!previousSpec || !isSameSpec(current.spec, spec)) return next
   return { ...next, previousSpec, previousSpecVersion, previousRegistryAuth }
+}
+
+/** The scale is newer than the release, although the service gets its spec only now. */
+function withLaterScale(release: Release, current: Service, spec: ServiceSpec): ServiceSpec {
+  const { Mode } = current.spec
+  return Mode?.Replicated && changeSince(release, current) === 'scale' ? { ...spec, Mode } : spec
 }
 
 function restored(view: StoreView, writer: Writer, { cause }: Release, current: Service, revision: Revision): Service {

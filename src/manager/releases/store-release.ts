@@ -94,7 +94,7 @@ export async function rollBackRelease(
     const history = now.releasesOf(stack)
     const target = targetOf(now, history, request.Number)
     requireRestorable(wholeView(now), target)
-    const steps = restoringSteps(now, target)
+    const steps = restoringSteps(now, stack, revisionsIn(now, target))
     const newest = history.at(-1)!
     if (newest.state === 'live' && steps.every(({ action }) => action === 'keep'))
       return { outcome: 'unchanged', release: newest }

@@ -16,7 +16,14 @@ import { PROGRAM } from '../../line/program.ts'
 import { buildImages, buildPlannedImages, modelToDeploy } from './builds.ts'
 import { carryOut, removeSurplus } from './carry-out.ts'
 import { checkImages, readCompose } from './compose-input.ts'
-import { type DesiredStack, desiredStack, type ImageChoice, pinImages, wantedStack } from './desired-stack.ts'
+import {
+  type DesiredStack,
+  desiredStack,
+  type ImageChoice,
+  pinImages,
+  skippedJobWarnings,
+  wantedStack,
+} from './desired-stack.ts'
 import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
 import { readPlan, requireUnmoved, withContents, writePlan } from './plan-file.ts'
@@ -99,7 +106,12 @@ async function prepare(
   const choice = imageChoice(flags)
   if (only.length > 0 && flags.on('prune')) throw new CliError('--prune cannot be combined with names of services')
   const keepsScale = switchOr(flags, 'keep-scale', releaseSetting(model, 'keep_scale'))
-  const asked = desiredStack(stack, model, { only, prune: flags.on('prune'), keepsScale })
+  const hasDependencies = only.some((name) => model.services.get(name)?.depends_on?.size)
+  const existing = new Set(
+    hasDependencies ? (await stackServices(client, stack)).map(({ Spec }) => Spec.Name ?? '') : [],
+  )
+  const asked = desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale })
+  for (const text of skippedJobWarnings(model, only)) context.stderr.write(`${text}\n`)
   const info = await requireManager(client)
   const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
   if (warning !== undefined) {

@@ -8,7 +8,9 @@ import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedS
 import { didYouMean } from '../../../lib/suggest.ts'
 import { convertConfigs, convertNetworks, convertSecrets, type StackNetworks } from '../../compose/convert-objects.ts'
 import { convertService } from '../../compose/convert-service.ts'
+import { awaited } from '../../compose/dependencies.ts'
 import type { ComposeModel } from '../../compose/model.ts'
+import { scopedName } from '../../compose/names.ts'
 import { releaseSetting } from '../../compose/release-settings.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
@@ -28,25 +30,29 @@ export interface DesiredStack {
   readonly rollsBackOnFailure?: boolean
 }
 
-/**
- * @param only deploys just these services and the objects that they need. Empty: all services.
- * @throws {CliError | ComposeError}
- */
+export interface Selection {
+  /** Deploys just these services and the objects that they need. Empty: all services. */
+  readonly only: readonly string[]
+  /** The full names of the stack's services. The chosen ones keep their dependencies on these. */
+  readonly existing?: ReadonlySet<string>
+  readonly prune: boolean
+  readonly keepsScale?: boolean
+}
+
+/** @throws {CliError | ComposeError} */
 export function desiredStack(
   stack: string,
   compose: ComposeModel,
-  {
-    only,
-    prune,
-    keepsScale = false,
-  }: { readonly only: readonly string[]; readonly prune: boolean; readonly keepsScale?: boolean },
+  { only, existing, prune, keepsScale = false }: Selection,
 ): DesiredStack {
   const model = only.length === 0 ? compose : { ...compose, services: chosen(compose, only) }
+  const isThere = (name: string): boolean => model.services.has(name) || existing?.has(scopedName(stack, name)) === true
+  const whole = { ...compose, services: new Map([...compose.services].filter(([name]) => isThere(name))) }
   const networks = convertNetworks(stack, model)
   const secrets = convertSecrets(stack, model)
   const configs = convertConfigs(stack, model)
   const services = [...model.services.keys()].sort().map((name): WantedService => {
-    const { spec, secrets, configs } = convertService(stack, name, model.services.get(name)!, model)
+    const { spec, secrets, configs } = convertService(stack, name, model.services.get(name)!, whole)
     const isKept = keepsScale && spec.Mode?.Replicated !== undefined && spec.Mode.Replicated.Replicas === undefined
     return { Spec: spec, Secrets: secrets, Configs: configs, KeepImage: true, ...(isKept && { KeepScale: true }) }
   })
@@ -70,6 +76,18 @@ export function chosen({ services }: ComposeModel, only: readonly string[]): Com
     throw new CliError(`no such service in the Compose file: ${name}${didYouMean(name, services.keys())}`)
   }
   return new Map([...services].filter(([name]) => only.includes(name)))
+}
+
+/** Warns of the jobs that the chosen services depend on, and that would have run in a deployment of the whole stack. */
+export function skippedJobWarnings({ services }: ComposeModel, only: readonly string[]): readonly string[] {
+  return only.flatMap((name) =>
+    awaited(services, name)
+      .filter(([other, { condition }]) => condition === 'service_completed_successfully' && !only.includes(other))
+      .map(
+        ([other]) =>
+          `service ${name} depends on the completion of ${other}, which this deployment leaves out and does not run: name it too`,
+      ),
+  )
 }
 
 export interface ImageChoice {

@@ -1,5 +1,6 @@
 // Waits for a stored release and tells its result. The command succeeds only if this very release is live.
 
+import type { TaskJson } from '../../../../api/docker-json.ts'
 import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
 import { compareText } from '../../../../lib/compare-text.ts'
 import { printable } from '../../../../lib/escape-units.ts'
@@ -7,7 +8,7 @@ import { shortMessage } from '../../../../lib/short-message.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Context } from '../../../line/command.ts'
 import { PROGRAM } from '../../../line/program.ts'
-import { stackServices } from '../stack-objects.ts'
+import { plannedFilters, stackServices } from '../stack-objects.ts'
 import { backgroundText, lateLines, waitForServices } from '../wait.ts'
 import { lastLines } from './last-lines.ts'
 import { migrationNote } from './migration-note.ts'
@@ -100,10 +101,34 @@ async function followTakeBack(context: Context, number: number, options: Awaitin
   const note = await migrationNote(releases, stored)
   const watched = detach ? { release: stored, open: [] } : await watch.follow(stored)
   const { release } = watched
-  if (isLive(release)) return [`Stack ${release.Stack} has returned to ${target}.`, ...note].join('\n')
+  if (isLive(release))
+    return [
+      `Stack ${release.Stack} has returned to ${target}.`,
+      ...note,
+      ...(await runningJobs(context, release)),
+    ].join('\n')
   if (release.State === 'running') return [`The return to ${target} goes on in the background.`, ...note].join('\n')
   const end = `The return to ${target} has ${release.State === 'failed' ? 'failed too' : 'not ended'}: \`${PROGRAM} stack ps ${release.Stack}\` shows what runs.`
   return [await failureText(context, watched, 0), end, ...note].join('\n')
+}
+
+/** A take-back lets a migration finish. */
+async function runningJobs(context: Context, { Stack }: ReleaseJson): Promise<readonly string[]> {
+  const client = await context.client()
+  const filters = plannedFilters(Stack)
+  try {
+    const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters })
+    const running = new Set(tasks.filter(({ Status }) => Status.State === 'running').map(({ ServiceID }) => ServiceID))
+    return (await stackServices(client, Stack))
+      .filter(({ ID, JobStatus }) => JobStatus && !JobStatus.Scheduled && running.has(ID))
+      .map(
+        ({ Spec: { Name } }) =>
+          `The job ${Name} still runs, and may finish: \`${PROGRAM} service logs ${Name}\` shows its output.`,
+      )
+  } catch (error) {
+    if (error instanceof CliError) return []
+    throw error
+  }
 }
 
 async function failureText(context: Context, { release, open }: Watched, timeoutMs: number): Promise<string> {

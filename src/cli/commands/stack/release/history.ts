@@ -133,12 +133,14 @@ async function whole({ releases }: History, number: number, withSpecs: boolean):
 }
 
 function differences(from: ReleaseJson, to: ReleaseJson): readonly string[] {
-  const specsOf = ({ Services = [] }: ReleaseJson) => new Map(Services.map(({ Name, Spec }) => [Name, Spec]))
+  const specsOf = ({ Services = [] }: ReleaseJson) => new Map(Services.map((service) => [service.Name, service]))
   const [before, after] = [specsOf(from), specsOf(to)]
   return [...new Set([...before.keys(), ...after.keys()])].sort(compareText).flatMap((name) => {
-    if (!before.has(name)) return [`+ service ${name}`]
-    if (!after.has(name)) return [`- service ${name}`]
-    const changes = changeLines(diffSpecs(before.get(name), after.get(name)))
-    return changes.length === 0 ? [] : [`~ service ${name}`, ...changes]
+    const [was, is] = [before.get(name), after.get(name)]
+    if (!was) return [`+ service ${name}`]
+    if (!is) return [`- service ${name}`]
+    const changes = changeLines(diffSpecs(was.Spec, is.Spec))
+    if (changes.length > 0) return [`~ service ${name}`, ...changes]
+    return was.SpecID === is.SpecID ? [] : [`~ service ${name}: in values that are hidden from you, or empty`]
   })
 }

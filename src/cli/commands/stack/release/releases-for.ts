@@ -22,12 +22,12 @@ export async function releasesFor(
   const areKept = isSwarmd && (await releases.areKept())
   const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
   const count = new Set([...others, ...services.map(({ Spec }) => Spec.Name)]).size
-  if (areKept && count > 0 && count <= LIMITS.releaseServices) return releases
+  if (areKept && services.length > 0 && count <= LIMITS.releaseServices) return releases
   // Steps with per_replica need no release, but a daemon without releases would store the label and ignore it.
   const hooked = services.find(({ Spec }) => (areKept ? releaseSteps : preStartSteps)(Spec.Labels).length > 0)
   const needs = [
-    ...(rollsBackOnFailure && count > 0 ? ['rollback on failure'] : []),
-    ...(message !== '' && count > 0 ? ['--message'] : []),
+    ...(rollsBackOnFailure && services.length > 0 ? ['rollback on failure'] : []),
+    ...(message !== '' && services.length > 0 ? ['--message'] : []),
     ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
     // An older swarmd plans without this field, and would reset the scale.
     ...(isSwarmd && !areKept && services.some(({ KeepScale }) => KeepScale) ? ['keeping the scale'] : []),

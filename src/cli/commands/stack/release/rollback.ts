@@ -15,6 +15,11 @@ export async function rollBackStack(context: Context, flags: Flags, operands: re
   const history = await readHistory(context, stack)
   const { releases } = history
   const asked = { ...(target !== undefined && { Number: keptNumber(history, target) }), Message: choice.message }
+  const { State } = history.kept.find((one) => one.Number === asked.Number) ?? {}
+  if (State === 'failed' || State === 'overtaken')
+    context.stderr.write(
+      `Release ${asked.Number} was never live. Its jobs and pre_start steps may not have run, and a rollback runs none.\n`,
+    )
   const watch = new ReleaseWatch(context, releases, choice)
   const answer = await watch.whenFree(() =>
     releases.rollBack({ ...asked, Detach: choice.detach, TimeoutMs: watch.timeoutMs }),

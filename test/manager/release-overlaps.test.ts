@@ -1,0 +1,81 @@
+// What people do while a release runs, or just before it, is not lost.
+
+import t from 'tap'
+import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
+import { imageOf } from './support/small-cluster.ts'
+
+const migrated = (migration: string, web: string) => [
+  shopJob('migrate', migration),
+  shopService('web', web, after('migrate:completed')),
+]
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } })
+
+t.test('a deployment lets the migration of the release that it overtakes finish', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(migrated('exit-100', 'ok:v1'))
+  await shop.submit(migrated('exit-20000', 'ok:v2'))
+  await shop.pass(3_000)
+  const { release } = await shop.submit(migrated('exit-200', 'ok:v3'))
+  await shop.pass(3_000)
+  t.match(shop.history.at(-1)?.steps[0], { state: 'waiting', reason: 'its earlier run has not ended' })
+  t.equal((await shop.endOf(release)).state, 'live')
+  const ends = shop.cluster.events.flatMap(({ new: next }) =>
+    next?.kind === 'task' && next.status.state === 'complete' ? imageOf(next) : [],
+  )
+  t.same([...new Set(ends)], ['exit-100', 'exit-20000', 'exit-200'])
+})
+
+t.test('an update of a service that still waits overtakes the release, and a scale stays', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(migrated('exit-100', 'ok:v1'))
+  const { id } = shop.service('web')
+  const second = await shop.submit(migrated('exit-9000', 'ok:v2'))
+  await shop.pass(1_000)
+  await shop.cluster.scale(id, 3)
+  t.equal((await shop.endOf(second.release)).state, 'live')
+  t.same(shop.cluster.running(id).map(imageOf), ['ok:v2', 'ok:v2', 'ok:v2'])
+
+  const third = await shop.submit(migrated('exit-9000', 'ok:v3'))
+  await shop.pass(1_000)
+  await shop.cluster.setImage(id, 'ok:hotfix')
+  t.match(await shop.endOf(third.release), { state: 'overtaken', reason: 'an update of service web' })
+  await shop.pass(60_000)
+  t.equal(shop.images.web, 'ok:hotfix')
+})
+
+t.test('a take-back keeps a scale by hand, and undoes that of the failed release', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const stack = (image: string, count: number) =>
+    ['a', 'b', 'c'].map((name) => shopService(name, image, replicas(count)))
+  await shop.deploy(stack('start-3000', 1))
+  await shop.cluster.scale(shop.service('a').id, 3)
+  await shop.submit(stack('broken:start-2000', 2), { RollbackOnFailure: true })
+  await shop.pass(500)
+  await shop.cluster.scale(shop.service('b').id, 4)
+  t.match(await shop.untilRelease(4), { state: 'live', restores: 1 })
+  t.same(
+    ['a', 'b', 'c'].map((name) => shop.cluster.running(shop.service(name).id).length),
+    [3, 4, 1],
+  )
+})
+
+t.test('a migration that ends before a new leader looks at it counts', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(migrated('exit-100', 'ok:v1'))
+  const { release } = await shop.submit(migrated('exit-2000', 'ok:v2'))
+  await shop.pass(1_000)
+  await shop.cluster.stop()
+  await shop.pass(5_000)
+  shop.cluster.elect()
+  t.equal((await shop.endOf(release)).state, 'live')
+})
+
+t.test('a failed release goes on when its migration succeeds in a forced run', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(migrated('exit-100', 'ok:v1'))
+  t.equal((await shop.deploy(migrated('missing:exit-100', 'ok:v2'))).state, 'failed')
+  shop.cluster.push('missing:exit-100')
+  await shop.cluster.force(shop.service('migrate').id)
+  await shop.pass(60_000)
+  t.same([shop.summary.at(-1), shop.images.web], ['2 deploy live', 'ok:v2'])
+})
