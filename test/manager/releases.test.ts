@@ -57,7 +57,9 @@ t.test('a failure takes all services back, and removes those that the release ha
   })
   const worker = failed.steps.find(({ service }) => service === 'worker')
   t.match(worker, { state: 'failed', reason: /^service update paused: update paused due to failure/ })
-  t.equal(imageOf(shop.cluster.store.get('task', worker?.taskId ?? '')!), 'broken')
+  const task = shop.cluster.store.get('task', worker?.taskId ?? '')!
+  t.equal(imageOf(task), 'broken')
+  t.match(worker?.reason, `${task.id} - ${task.status.error}`, 'the reason has the error of the task')
   await shop.untilRelease(3)
   await shop.pass(10_000)
   t.same(shop.summary, ['1 deploy live', '2 deploy failed', '3 take-back live'])

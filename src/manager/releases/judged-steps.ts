@@ -4,6 +4,7 @@ import { dependenciesIn, type Stage } from '../../api/convergence/service-watch.
 import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { hasEnded, newest } from '../orchestrator/slots.ts'
+import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
 import { differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
 import type { StepWatches } from './step-watches.ts'
@@ -62,7 +63,10 @@ export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): 
       newest(view.tasksOfService(service.id).filter(({ status }) => status.state === 'complete'))
     const isOfRelease =
       task !== undefined && (step.action === 'keep' || !release.asker || task.specVersion > release.baseIndex)
-    return { ...inState(step, 'failed', reason), ...(isOfRelease && { taskId: task.id }) }
+    if (!isOfRelease) return inState(step, 'failed', reason)
+    // Docker's text for a paused update names only the task, and says nothing about its error.
+    const cause = isPaused(service.updateStatus?.State) ? task.status.error.replaceAll('\n', ' ') : ''
+    return { ...inState(step, 'failed', cause ? `${reason} - ${cause}` : reason), taskId: task.id }
   })
   return { steps, nextLookMs }
 }
