@@ -1,7 +1,7 @@
 /** Measures the processor time of a short command of swarmctl, of the same with docker, and of a Node.js program that does nothing. */
 import { swarmctlProgram } from '../lab/lab-host.ts'
-import { run as runProgram } from '../lab/run.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
+import { processorMs } from './usage.ts'
 
 const BARE = 'node -e 0'
 const ROUNDS = 20
@@ -9,17 +9,8 @@ const TARGET = 1.5
 const DOCKER = 'docker'
 const LIMIT_MS = 100
 
-/** User and system time of the process and its children, in milliseconds. */
-async function processorMs(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
-  const script = 'TIMEFORMAT="%3U %3S"; time "$@" >/dev/null'
-  const { code, stderr } = await runProgram(['bash', '-c', script, 'bash', ...argv], { env })
-  const seconds = stderr.trim().split(' ').map(Number)
-  if (code !== 0 || seconds.length !== 2) throw new Error(`${argv.join(' ')} failed: ${stderr}`)
-  return seconds.reduce((sum, part) => sum + part * 1000, 0)
-}
-
 async function run(bench: Bench): Promise<readonly Figure[]> {
-  const env = { ...(await bench.ours.leader()).clientEnv('swarmd'), LC_ALL: 'C' }
+  const env = (await bench.ours.leader()).clientEnv('swarmd')
   const values = new Values()
   for (const _ of rounds(bench, ROUNDS)) {
     values.add(bench.ours.title, await processorMs([process.execPath, swarmctlProgram, 'node', 'ls'], env))

@@ -2,13 +2,13 @@
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
  *   --only NAME   standing, idle, command, writes, secrets, deploy, update, failover, loss, overlay, start, spread, tables, dns or
- *                 scale; may be repeated; endurance (ten minutes of full load) and routes run only if they are named
+ *                 scale; may be repeated; endurance (ten minutes of full load), routes and stack run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
  *   --save        also keeps the results of a run that is quick, partial or without the comparison
  *   --swarmd FILE another build of swarmd
- *   --against FILE compares with this build of swarmd instead of Docker's Swarm
+ *   --against FILE compares with this build of swarmd instead of Docker's Swarm; stack also uses the swarmctl.mjs beside it
  */
 import { parseArgs } from 'node:util'
 import { contained } from '../lab/contained.ts'
@@ -29,6 +29,7 @@ import { routes } from './routes.ts'
 import { SCALE_LAB, scale } from './scale.ts'
 import { secrets } from './secrets.ts'
 import { spreading } from './spread.ts'
+import { stack } from './stack.ts'
 import { standing } from './standing.ts'
 import { start } from './start.ts'
 import { tables } from './tables.ts'
@@ -42,7 +43,7 @@ import { writes } from './writes.ts'
 const MEASURES: readonly Measure[] = [
   ...[standing, idle, command, writes, secrets, deploy, update, failover, loss],
   ...[overlay, start, spreading, tables, dns, scale],
-  ...[endurance, routes],
+  ...[endurance, routes, stack],
 ]
 
 const OURS = 'bench'

@@ -1,6 +1,7 @@
-/** Reads from /proc what processes have used: processor time, memory and wake-ups. */
+/** Reads what processes have used: processor time, memory and wake-ups. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { childrenOf } from '../lab/processes.ts'
+import { run } from '../lab/run.ts'
 
 /** Processor times in /proc are in ticks of 10 ms: USER_HZ is 100 on every Linux that runs containers. */
 const MS_PER_TICK = 10
@@ -46,6 +47,15 @@ export function cpuMs(pids: readonly number[]): number {
     return fields.slice(11, 15).map(Number)
   })
   return sum(ticks) * MS_PER_TICK
+}
+
+/** Runs a program, and returns the user and system time of it and its children. @throws if it fails or warns */
+export async function processorMs(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
+  const script = 'TIMEFORMAT="%3U %3S"; time "$@" >/dev/null'
+  const { code, stderr } = await run(['bash', '-c', script, 'bash', ...argv], { env: { ...env, LC_ALL: 'C' } })
+  const seconds = stderr.trim().split(' ').map(Number)
+  if (code !== 0 || seconds.length !== 2) throw new Error(`${argv.join(' ')} failed: ${stderr}`)
+  return sum(seconds) * 1000
 }
 
 /** How often the threads of the processes have gone to sleep, and so how often they were woken. */
