@@ -9,6 +9,8 @@ export interface RunOptions {
   readonly cwd?: string
   /** Time until the whole process group gets SIGKILL. Default: 300,000, which only a program that hangs reaches. */
   readonly timeoutMs?: number
+  /** The program gets SIGKILL when this is aborted. */
+  readonly kill?: AbortSignal
 }
 
 export interface RunResult {
@@ -36,6 +38,7 @@ export function run(argv: readonly string[], options: RunOptions = {}): Promise<
       stderr.push(Buffer.from(`\n${argv.join(' ')}: still running after ${timeoutMs} ms, killed\n`))
       if (child.pid) process.kill(-child.pid, 'SIGKILL')
     }, timeoutMs)
+    options.kill?.addEventListener('abort', () => child.kill('SIGKILL'), { once: true })
     child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk))
     child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk))
     child.once('error', (error) => {

@@ -1,0 +1,120 @@
+// Stacks of version 0.2.0 get their first release through an upgrade, node by node, and no task restarts. Both versions of swarmctl deploy
+// during the upgrade and after it.
+
+import { join } from 'node:path'
+import t from 'tap'
+import type { LabHost } from '../../lab/lab-host.ts'
+import type { RunResult } from '../../lab/run.ts'
+import { readState } from '../../lab/state.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { bareLab } from '../e2e/support/fresh-cluster.ts'
+import { releasedBuild } from '../support/released-build.ts'
+import { type Deployment, ReleaseLab, serving } from './release-lab.ts'
+
+const LIMIT_MS = 1_800_000
+const PORTS = { shop: 8001, blog: 8002 } as const
+type Stack = keyof typeof PORTS
+
+const bare = await bareLab(t)
+t.setTimeout(LIMIT_MS)
+const [n1, n2, n3] = bare.hosts as [LabHost, LabHost, LabHost]
+const current = readState(bare.dir)?.hosts[0]?.swarmd ?? {}
+const programs = await releasedBuild(t, '57b85b2')
+const OLD = { program: join(programs, 'swarmctl.mjs') }
+t.teardown(async () => {
+  for (const host of bare.hosts) await host.restartSwarmd(current)
+})
+for (const host of bare.hosts) await host.restartSwarmd({ ...current, program: join(programs, 'swarmd.mjs') })
+const cluster = await Cluster.form(bare)
+const lab = new ReleaseLab(cluster)
+// On a busy machine, a restart of swarmd can take so long that its node counts as down.
+await cluster.swarmctl(n1, 'swarm', 'update', '--dispatcher-heartbeat', '2m')
+
+function deploy(stack: Stack, version: string, how: Omit<Deployment, 'files'> = {}): Promise<RunResult> {
+  const file = `services:
+  migrate:
+    image: busybox
+    command: 'true'
+    deploy: {mode: replicated-job}
+  web:
+    ${serving('echo $$VERSION $$(cat /page) $$(cat /run/secrets/key)')}
+    environment: {VERSION: ${version}}
+    configs: [{source: page, target: /page}]
+    secrets: [key]
+    ports: ['${PORTS[stack]}:80']
+    depends_on: {migrate: {condition: service_completed_successfully}}
+    deploy: {replicas: 2, update_config: {monitor: 1s}}
+  agent:
+    image: busybox
+    volumes: ['data:/data']
+    deploy: {mode: global}
+volumes: {data: {}}
+configs: {page: {file: version}}
+secrets: {key: {file: version}}`
+  return lab.deploy(stack, { files: { 'stack.yml': file, version }, ...how })
+}
+
+/** All tasks of the stack, and its running containers with the times of their starts. */
+async function tasks(stack: Stack): Promise<readonly string[]> {
+  const lists = [await cluster.swarmctl(lab.manager, 'stack', 'ps', '--quiet', stack)]
+  for (const host of bare.hosts) {
+    const ids = (await host.docker(['ps', '-q', '-f', `name=${stack}_`])).stdout.trim().split('\n')
+    lists.push((await host.docker(['inspect', '-f', '{{.Name}} {{.State.StartedAt}}', ...ids])).stdout)
+  }
+  return lists.join('').trim().split('\n').sort()
+}
+
+async function upgrade(host: LabHost): Promise<void> {
+  await host.restartSwarmd(current)
+  await lab.until(`${host.name} is back`, async () => {
+    const { stdout } = await host.swarmctl(['node', 'ls', '--format', '{{.Status}} {{.ManagerStatus}}'])
+    return stdout.match(/^Ready (Leader|Reachable)$/gm)?.length === bare.hosts.length
+  })
+}
+
+t.match(await deploy('shop', 'v0', OLD), { code: 0 })
+t.match(await deploy('shop', 'v1', OLD), { code: 0 })
+t.match(await deploy('blog', 'v1', OLD), { code: 0 })
+const shopTasks = await tasks('shop')
+t.equal(shopTasks.filter((line) => line.startsWith('/shop_')).length, 5)
+
+t.test('in a mixed cluster, swarmctl deploys the old way', { timeout: LIMIT_MS }, async (t) => {
+  for (const [host, version] of [
+    [n3, 'v2'],
+    [n1, 'v3'],
+  ] as const) {
+    await upgrade(host)
+    t.comment(`${host.name} is upgraded, and ${(await cluster.leader(host)).name} leads`)
+    const before = await tasks('blog')
+    for (const { paths } of [host, n2]) {
+      t.match(await deploy('blog', version, { socket: paths.swarmdSocket, flags: ['--rollback-on-failure'] }), {
+        code: 1,
+        stdout: /^$/,
+        stderr: /rollback on failure needs .* feature level 10\. Nothing was changed/,
+      })
+    }
+    t.same(await tasks('blog'), before)
+    const { code, stdout } = await deploy('blog', version, { socket: (host === n3 ? n3 : n2).paths.swarmdSocket })
+    t.equal(code, 0)
+    t.notMatch(stdout, /release/i)
+    t.equal(await lab.page(PORTS.blog), `${version} ${version} ${version}`)
+  }
+})
+
+t.test('each stack gets its first release, and keeps its tasks', { timeout: LIMIT_MS }, async (t) => {
+  const blogTasks = await tasks('blog')
+  await upgrade(n2)
+  t.same([await lab.settled('shop'), await lab.settled('blog')], [['found live'], ['found live']])
+  t.match(await deploy('shop', 'v1'), { code: 0, stdout: 'Stack shop is unchanged since release 1' })
+  t.same([await tasks('shop'), await tasks('blog')], [shopTasks, blogTasks])
+})
+
+t.test('the old swarmctl still deploys, and that can be rolled back', { timeout: LIMIT_MS }, async (t) => {
+  t.match(await deploy('shop', 'v2', { ...OLD, flags: ['--prune'] }), { code: 0 })
+  t.equal(await lab.page(PORTS.shop), 'v2 v2 v2')
+  t.same(await lab.settled('shop', 1), ['change live'])
+  t.match(await lab.swarmctl(['stack', 'history', 'shop']), { stdout: /^2 +live +change /m })
+  t.match(await lab.swarmctl(['stack', 'rollback', 'shop']), { code: 0 })
+  t.equal(await lab.page(PORTS.shop), 'v1 v1 v1')
+  t.same(await lab.settled('shop'), ['found superseded', 'change superseded', 'rollback live'])
+})
