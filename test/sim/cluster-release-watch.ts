@@ -72,6 +72,7 @@ export class ReleaseWatch {
     if (old?.kind === 'revision' && view.releasesOf(STACK).some(({ revisionIds }) => revisionIds.includes(old.id)))
       violate('a kept release can be restored', `the revision of ${old.spec.Name} is removed`)
     if (old?.kind === 'release' && !next) this.#cluster.mark('releases: one is removed')
+    if (next?.kind === 'release') checkFailedJobs(next, old?.kind === 'release' ? old : undefined, view)
     if (next?.kind !== 'release' || (old?.kind === 'release' && old.state === next.state)) return
     this.#cluster.mark(
       `releases: ${next.cause} ${old?.kind === 'release' && old.state === 'failed' ? 'recovers' : next.state}`,
@@ -139,6 +140,28 @@ export class ReleaseWatch {
       if (release.cause === 'deploy' && service.jobStatus && !imageOf(spec)?.startsWith('once'))
         wrong('cannot complete')
     }
+  }
+}
+
+/** A report that was on its way when the leader decided does not count, nor does the release's time limit. */
+function checkFailedJobs(next: Release, old: Release | undefined, view: StoreView): void {
+  for (const [at, { service: name, state, reason = '' }] of next.steps.entries()) {
+    const job = view.byName('service', name)
+    if (
+      state !== 'failed' ||
+      old?.steps[at]?.state === 'failed' ||
+      job?.releaseId !== next.id ||
+      reason.startsWith('not converged')
+    )
+      continue
+    const isComplete = view
+      .tasksOfService(job.id)
+      .filter(
+        ({ jobIteration, status }) =>
+          job.jobStatus && jobIteration === job.jobStatus.iteration && status.state === 'complete',
+      )
+      .some(({ meta }) => Date.parse(next.meta.updatedAt) - Date.parse(meta.updatedAt) > 20_000)
+    if (isComplete) violate('a completed job fails no release', `${name} in release ${next.number}: ${reason}`)
   }
 }
 

@@ -49,6 +49,7 @@ export type ClusterProperty =
   | 'a live release is what was asked for'
   | 'a release keeps its order'
   | 'a step runs once'
+  | 'a completed job fails no release'
   | 'a failed release is taken back'
   | 'a rollback runs no job'
   | 'a kept release can be restored'
