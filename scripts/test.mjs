@@ -70,7 +70,10 @@ function hasSoakPart(file) {
   return readFileSync(join(root, file), 'utf8').includes('/support/soak.js')
 }
 
-function unit(files) {
+function unit(all) {
+  // The simulators take longest, so they start first and none runs alone at the end.
+  const isSimulator = (file) => file.startsWith('build/test/sim/')
+  const files = all.toSorted((a, b) => isSimulator(b) - isSimulator(a))
   // Node.js reads these certificates at each start, which takes longer than many tests. Unit tests download nothing.
   return tap(files, [], [...ownProcesses(), 'env', '-u', 'NODE_EXTRA_CA_CERTS'])
 }
