@@ -15,6 +15,7 @@ import {
 } from '../../src/cli/commands/swarm/import/swarm-file.ts'
 import { CliError } from '../../src/cli/line/cli-error.ts'
 import { parseExactJson } from '../../src/lib/exact-json.ts'
+import { quickOrFull } from '../support/soak.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'swarm-file-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
@@ -117,7 +118,7 @@ t.test('every field of a service comes back, also those that nobody knows yet', 
       const { services } = read(writeSwarmFile({ ...EMPTY, services: new Map([[name, received]]) }))
       t.strictSame([...services], [[name, received]])
     }),
-    { numRuns: 300, seed: 11 },
+    { numRuns: quickOrFull(100, 300), seed: 11 },
   )
 })
 
@@ -136,7 +137,7 @@ t.test('every byte of a config comes back, and text stands there as text', async
         )
       },
     ),
-    { numRuns: 300, seed: 12 },
+    { numRuns: quickOrFull(100, 300), seed: 12 },
   )
   t.match(writeSwarmFile(SMALL), '  app.conf:\n    Text: |\n      first line\n      second: "ß"\n')
 })
@@ -157,7 +158,7 @@ t.test('a file with any change is read, or refused with its place, at once', asy
         t.match(error.message, /^swarm\.yml:\d+:\d+: ./)
       }
     }),
-    { numRuns: 2_000, seed: 13 },
+    { numRuns: quickOrFull(500, 2_000), seed: 13 },
   )
 })
 

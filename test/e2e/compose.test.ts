@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { run } from '../../lab/run.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
+import { variants } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 
 const WAIT_MS = 120_000
@@ -110,7 +111,8 @@ t.test('containers have the options in the file, and Docker’s own clients pres
     'io.swarmctl.network.contained_default.ip': '10.46.0.46',
     'io.swarmctl.pull-policy': 'missing',
   })
-  for (const [i, client] of DOCKER_CLIENTS.entries()) {
+  const clients = variants(DOCKER_CLIENTS)
+  for (const [i, client] of clients.entries()) {
     const argv = [client, 'service', 'update', '--env-add', `X=${i}`, '--no-resolve-image', 'contained_app']
     const { code, stderr } = await run(argv, { env: leader.clientEnv('swarmd'), timeoutMs: WAIT_MS })
     t.equal(code, 0, stderr)
@@ -118,7 +120,7 @@ t.test('containers have the options in the file, and Docker’s own clients pres
   }
   const after = await containerOf('contained_app')
   t.match(after, wanted)
-  t.match(after, { Config: { Env: /X=1/ } })
+  t.match(after, { Config: { Env: new RegExp(`X=${clients.length - 1}`) } })
   const { stdout } = await swarmctl('service', 'inspect', '--format', '{{json .Endpoint.VirtualIPs}}', 'contained_app')
   t.match(stdout, '"Addr":"10.46.0.46/24"', 'its own address stays')
 })

@@ -13,7 +13,7 @@ import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
 import { callControl } from '../../src/overlay/control/control-client.ts'
 import type { DesiredChange } from '../../src/overlay/records/desired-state.ts'
 import { NETWORK_ID_KEY } from '../../src/overlay/records/driver-options.ts'
-import { soakTest } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -285,7 +285,7 @@ t.test('a container starts while the server is being replaced', async (t) => {
 })
 
 t.test('after server and holder were both killed, ports stay open and another swarmd-net can start', async (t) => {
-  for (const pause of ['0', '0.02']) {
+  for (const pause of variants(['0', '0.02'])) {
     const { pid, holderPid } = await version()
     await host.exec(['sh', '-c', `kill -9 ${holderPid}; sleep ${pause}; kill -9 ${pid}`])
     t.match(await curl('127.0.0.1:8080'), 'hello version=1', 'the kernel continues')

@@ -14,6 +14,7 @@ import { why } from '../../src/manager/control/why.ts'
 import { whySubject } from '../../src/manager/control/why-subject.ts'
 import { ordinal, restartDelayMs } from '../../src/manager/orchestrator/restart-backoff.ts'
 import { aService, aTask } from '../support/objects.ts'
+import { variants } from '../support/soak.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 type RestartPolicy = NonNullable<NonNullable<ServiceSpec['TaskTemplate']>['RestartPolicy']>
@@ -314,7 +315,7 @@ t.test('neither an update nor its rollback restarts a failing slot without delay
     { Parallelism: 0, Order: 'stop-first', FailureAction: 'pause' },
     { Parallelism: 1, Order: 'start-first', FailureAction: 'continue' },
   ]
-  for (const [first, second] of images) {
+  for (const [first, second] of variants(images)) {
     for (const policy of policies) {
       for (const config of configs) {
         for (const Mode of [{ Replicated: { Replicas: 3 } }, { Global: {} }]) {

@@ -3,7 +3,7 @@ import type { CodedError } from '../../src/lib/errors.ts'
 import { ApplyQueue } from '../../src/raft/apply-queue.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { MAX_PROPOSAL_BYTES } from '../../src/raft/raft-node-types.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, variants } from '../support/soak.ts'
 import { errorCodeOf, SimulatedCluster } from './simulated-cluster.ts'
 import { chunks } from './storage-conformance.ts'
 
@@ -67,7 +67,7 @@ t.test('proposals of one turn share a sync on each member', async (t) => {
 })
 
 t.test('a killed leader is replaced within half a second, and no acknowledged write is lost', async (t) => {
-  for (let seed = 10; seed < quickOrFull(14, 22); seed++) {
+  for (let seed = 10; seed < quickOrFull(12, 22); seed++) {
     const cluster = new SimulatedCluster(seed)
     const nodes = await cluster.grow(3)
     await cluster.wait(proposeAll(nodes[1]!.node, texts(20)))
@@ -85,7 +85,7 @@ t.test('a killed leader is replaced within half a second, and no acknowledged wr
 })
 
 t.test('a leader that is killed and restarted at once is replaced as quickly', async (t) => {
-  for (let seed = 23; seed < 28; seed++) {
+  for (let seed = 23; seed < quickOrFull(25, 28); seed++) {
     const cluster = new SimulatedCluster(seed)
     const [, n2] = await cluster.grow(3)
     const { term } = n2!.node.status()
@@ -99,7 +99,7 @@ t.test('a leader that is killed and restarted at once is replaced as quickly', a
 })
 
 t.test('a leader whose machine fails is replaced after one to two seconds', async (t) => {
-  for (let seed = 30; seed < 36; seed++) {
+  for (let seed = 30; seed < quickOrFull(32, 36); seed++) {
     const cluster = new SimulatedCluster(seed)
     await cluster.grow(3)
     const failedAtMs = cluster.clock.nowMs()
@@ -527,7 +527,7 @@ t.test('a stopped node ends without errors', async (t) => {
 t.test(
   'with all kinds of faults no acknowledged write is lost or doubled, and a seed repeats the run exactly',
   async (t) => {
-    for (const seed of [101, 102, 103, 104]) {
+    for (const seed of variants([101, 102, 103, 104])) {
       const first = await runWithFaults(t, seed)
       t.equal(await runWithFaults(t, seed), first, `seed ${seed} twice`)
     }

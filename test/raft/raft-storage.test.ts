@@ -102,7 +102,7 @@ t.test('after a failed write, no write is acknowledged any more', async (t) => {
 })
 
 t.test('a crash between a snapshot and the deletion of its log leaves a log that recovers', async (t) => {
-  for (let seed = 1; seed <= quickOrFull(8, 30); seed++) {
+  for (let seed = 1; seed <= quickOrFull(4, 30); seed++) {
     const clock = new VirtualClock()
     const random = new SeededRandom(seed)
     const disk = new SimulatedDisk({ clock, random })
@@ -125,7 +125,7 @@ t.test('a crash between a snapshot and the deletion of its log leaves a log that
 t.test('kill -9 during a stream of proposals loses no acknowledged one', async (t) => {
   const directory = join(t.testdir(), 'raft')
   let acknowledged = 0
-  for (const stopAfter of [50, 400, 900])
+  for (const stopAfter of quickOrFull([50, 400], [50, 400, 900]))
     acknowledged = await proposeUntilKilled(t, directory, acknowledged + stopAfter)
   const { texts, abort, ended } = await recovered(directory)
   t.ok(texts.length >= acknowledged, `${acknowledged} acknowledged, ${texts.length} there`)

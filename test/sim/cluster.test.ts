@@ -4,7 +4,7 @@ import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, variants } from '../support/soak.ts'
 import { ClusterCheckers } from './cluster-checkers.ts'
 import { type ClusterProfile, drawDataProfile, drawPeopleProfile, drawReleaseProfile } from './cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
@@ -13,9 +13,9 @@ import { ClusterViolation } from './cluster-violation.ts'
 /** Shorter than the runs of `make sim`, with all other values from the seed. */
 const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000, stormMs: 20_000, maxServices: 4 }
 
-const FIXED_SEEDS = [4, 119, 134]
+const FIXED_SEEDS = variants([4, 119, 134])
 const NEW_SEEDS = quickOrFull(1, 2)
-const DATA_SEEDS = [2, 3, 4, 27, ...quickOrFull([], [1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
+const DATA_SEEDS = [2, 3, 27, ...quickOrFull([], [4, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
 const PEOPLE_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
 const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 1)
 

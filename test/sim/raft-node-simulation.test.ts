@@ -6,17 +6,18 @@ import { SystemRandom } from '../../src/lib/random.ts'
 import { variants } from '../support/soak.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 
-const FIXED_SEEDS = variants([1, 7])
+const FIXED_SEEDS = variants([1, 4, 7])
 /** New seeds run until this many events have passed. */
 const FRESH_EVENTS = 5_000
 
 t.setTimeout(0) // limited by events, because a busy machine is no failure
 
-t.test('complete nodes keep all guarantees with faults and recover', async (t) => {
+t.test('complete nodes keep all guarantees with faults and recover, and a seed repeats its run exactly', async (t) => {
   for (const seed of FIXED_SEEDS) {
-    const { failure, acknowledged } = await simulateNodes({ seed })
-    t.equal(failure, undefined, `seed ${seed}`)
-    t.ok(acknowledged > 0, `seed ${seed} does something`)
+    const result = await simulateNodes({ seed })
+    t.equal(result.failure, undefined, `seed ${seed}`)
+    t.ok(result.acknowledged > 0, `seed ${seed} does something`)
+    t.same(await simulateNodes({ seed }), result, `seed ${seed} again`)
   }
 })
 
@@ -30,8 +31,4 @@ t.test('complete nodes with new seeds keep all guarantees', async (t) => {
     t.equal(result.failure, undefined, `seed ${seed}`)
   }
   t.comment(`seeds ${first} to ${seed - 1}`)
-})
-
-t.test('a seed repeats its run exactly', async (t) => {
-  t.same(await simulateNodes({ seed: 4 }), await simulateNodes({ seed: 4 }))
 })

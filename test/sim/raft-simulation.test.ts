@@ -5,14 +5,14 @@ import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { SAFETY_RULES } from '../../src/raft/rules.ts'
 import { ScriptCluster } from '../raft/script-cluster.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, variants } from '../support/soak.ts'
 import { type Property, Violation } from './raft-checkers.ts'
 import { BROKEN_RULES, type BrokenRule, breakRule, provoke } from './raft-faults.ts'
 import { simulate } from './raft-simulation.ts'
 
-const FIXED_SEEDS = quickOrFull(6, 20)
+const FIXED_SEEDS = quickOrFull(3, 20)
 /** New seeds run until this many events have passed. */
-const FRESH_EVENTS = quickOrFull(80_000, 250_000)
+const FRESH_EVENTS = quickOrFull(30_000, 250_000)
 
 t.setTimeout(0) // limited by events, because a busy machine is no failure
 
@@ -37,7 +37,7 @@ t.test('new seeds keep all guarantees and recover', async (t) => {
 })
 
 t.test('a seed repeats its run exactly', async (t) => {
-  for (const seed of [3, 7, 11]) t.same(simulate({ seed }), simulate({ seed }), `seed ${seed}`)
+  for (const seed of variants([3, 7, 11])) t.same(simulate({ seed }), simulate({ seed }), `seed ${seed}`)
   t.not(simulate({ seed: 3 }).digest, simulate({ seed: 4 }).digest)
 })
 
