@@ -35,6 +35,8 @@ export class ServedCluster {
   readonly cluster: SmallCluster
   /** runs before each write of a request */
   beforeWrite: (transaction: Transaction) => Promise<unknown> | undefined = () => undefined
+  /** what the engine answers, by path */
+  engineAnswers: Map<string, unknown> = new Map()
   #turn: Promise<unknown> = Promise.resolve()
 
   private constructor(cluster: SmallCluster) {
@@ -55,6 +57,7 @@ export class ServedCluster {
     access.store = cluster.store
     access.become({ nodeId: 'n1', proposer: { propose } })
     const engine = await standInEngine(join(folder, 'engine.sock'))
+    served.engineAnswers = engine.answers
     const real = new SystemClock()
     const server = new ApiServer({
       cluster: access,

@@ -84,11 +84,14 @@ export async function rollBackRelease(
   caller: Caller,
   stack: string,
   request: RollbackRequest,
+  checkOnNodes?: (target: Release) => Promise<void>,
 ): Promise<StoredRelease> {
   const { view, rights = ADMIN } = context
   requireLevel(view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
   if (view.servicesOfStack(stack).length === 0)
     throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${stack}`)
+  const isRepeated = view.get('release', context.objectId) !== undefined
+  if (checkOnNodes && !isRepeated) await checkOnNodes(targetOf(view, view.releasesOf(stack), request.Number))
   const judged: Asker = { caller, rights: rightsFor('rollback', rights) }
   const stored = await store(context, caller, stack, (now): Wish => {
     const history = now.releasesOf(stack)

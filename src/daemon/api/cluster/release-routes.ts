@@ -16,17 +16,19 @@ import {
   rollBackRelease,
   type StoredRelease,
 } from '../../../manager/releases/store-release.ts'
+import type { StreamAccess } from '../access/stream-access.ts'
 import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'
 import { decodePart, type Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
+import { requireBuiltImages } from './lost-images.ts'
 import { specForVersion } from './spec-versions.ts'
 
 type ClusterRoute = Extract<Route, { readonly place: 'manager' | 'leader' }>
 
 const RELEASES = '/swarmd/stacks/{id}/releases'
 
-export function releaseRoutes(server: ServerContext): readonly Route[] {
+export function releaseRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   const routes: readonly ClusterRoute[] = [
     {
       place: 'manager',
@@ -69,7 +71,10 @@ export function releaseRoutes(server: ServerContext): readonly Route[] {
       handle: async (call, state) => {
         const request = decodeJson(call, rollbackDecoder)
         const context = repeatable(controlOf(server, state, call), call, request)
-        answer(call, state, await rollBackRelease(context, call.caller, call.id, request))
+        const stored = await rollBackRelease(context, call.caller, call.id, request, (target) =>
+          requireBuiltImages(server, state, target),
+        )
+        answer(call, state, stored)
       },
     },
     {
