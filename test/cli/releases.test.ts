@@ -11,7 +11,6 @@ import { type RunOptions, ServedCluster } from '../support/served-cluster.ts'
 import { soakTest } from '../support/soak.ts'
 import type { Ran } from './compose-run.ts'
 
-process.setMaxListeners(0)
 t.setTimeout(300_000)
 
 const QUICK = 'update_config: {monitor: 300ms}, restart_policy: {delay: 100ms}'
