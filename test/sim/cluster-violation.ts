@@ -61,6 +61,7 @@ export type ClusterProperty =
   | 'a due time is accounted for'
   | 'a run is punctual'
   | 'a run tells its result'
+  | 'a run has one spec'
   | 'runs do not overlap'
   | 'convergence'
 

@@ -278,6 +278,10 @@ class ScheduleSimulation {
   #observe({ old, new: next }: StoreEvent): void {
     if (next?.kind === 'task') {
       this.#judges.get(next.serviceName)!.onActivity(this.#clock.wallMs())
+      const differs = ({ jobIteration, specVersion }: Task): boolean =>
+        jobIteration === next.jobIteration && specVersion !== next.specVersion
+      if (!old && this.#store.tasksOfService(next.serviceId).some(differs))
+        throw new ClusterViolation('a run has one spec', `task ${next.id} of ${next.serviceName} has another`)
       this.#work(next)
     }
     if (old?.kind !== 'service' || next?.kind !== 'service') return

@@ -3,6 +3,7 @@
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Release, Service } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import { isScheduled } from '../cron/schedule-of.ts'
 import { hasEnded, isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { revisionsIn } from './history.ts'
@@ -10,7 +11,9 @@ import { revisionsIn } from './history.ts'
 /** Why the deployment must not run the job again yet; undefined if it may. */
 export function runningMigration(view: StoreView, release: Release, job: Service | undefined): string | undefined {
   if (!job?.jobStatus || release.cause !== 'deploy') return undefined
-  const { Name } = job.spec
+  const { Name = '' } = job.spec
+  // Deploying a scheduled job stops no run.
+  if (isScheduled(view, revisionsIn(view, release).get(Name)?.spec ?? {})) return undefined
   const runs = view
     .tasksOfService(job.id)
     .filter((task) => isLive(task) && !hasEnded(task) && !isDown(view.get('node', task.nodeId)))
