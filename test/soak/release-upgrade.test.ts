@@ -72,11 +72,13 @@ async function upgrade(host: LabHost): Promise<void> {
   })
 }
 
-t.match(await deploy('shop', 'v0', OLD), { code: 0 })
-t.match(await deploy('shop', 'v1', OLD), { code: 0 })
-t.match(await deploy('blog', 'v1', OLD), { code: 0 })
+const first = [await deploy('shop', 'v0', OLD), await deploy('shop', 'v1', OLD), await deploy('blog', 'v1', OLD)]
 const shopTasks = await tasks('shop')
-t.equal(shopTasks.filter((line) => line.startsWith('/shop_')).length, 5)
+
+t.test('the old version has deployed both stacks', async (t) => {
+  t.match(first, [{ code: 0 }, { code: 0 }, { code: 0 }])
+  t.equal(shopTasks.filter((line) => line.startsWith('/shop_')).length, 5)
+})
 
 t.test('in a mixed cluster, swarmctl deploys the old way', { timeout: LIMIT_MS }, async (t) => {
   for (const [host, version] of [
