@@ -157,6 +157,10 @@ class ScheduleSimulation {
         }
       },
       'a deployment': () => this.#deploy(job, { 'com.example.version': this.#random.id() }),
+      'a deployment during a run': async () => {
+        await untilDue(this.#random.below(5_000))
+        await this.#deploy(job, { 'com.example.version': this.#random.id() })
+      },
       'another schedule': async () => {
         const [plan, zone] = [this.#pick(PLANS), this.#pick(Object.keys(ZONES))]
         const text = `CRON_TZ=${zone} ${plan.text}`
