@@ -174,7 +174,9 @@ function ofTasks({ store }: Manager): readonly string[] {
     const text = `task ${task.id} of ${task.serviceName}`
     if (!store.get('service', task.serviceId) && !isAttachment(task)) return [`${text}, whose service is gone`]
     const ended = compareTaskStates(task.status.state, 'running') > 0
-    if (!ended && compareTaskStates(task.desiredState, 'running') > 0) return [`${text} has not stopped`]
+    const isWaitingJob = task.desiredState === 'complete' && task.status.state === 'pending'
+    if (!ended && !isWaitingJob && compareTaskStates(task.desiredState, 'running') > 0)
+      return [`${text} has not stopped`]
     if (task.nodeId !== '' && !ended && !store.get('node', task.nodeId)) return [`${text}, whose node is gone`]
     return []
   })

@@ -1,9 +1,11 @@
 // Judges releases by what the pipelines have asked for and what tasks have done. It uses none of the product's code for releases.
 
+import { dependenciesOf } from '../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
 import type { Release, Service, Task } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import type { StoreEvent, StoreView } from '../../src/manager/store/types.ts'
+import { mayWait } from './cluster-dependencies.ts'
 import { failsEarly } from './cluster-programs.ts'
 import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
@@ -49,6 +51,15 @@ export class ReleaseWatch {
     const newest = history.at(-1)
     if (!newest) return services.length > 0 ? ['the stack has no release'] : []
     if (view.servicesOfStack(STACK).length === 0) return ['a removed stack has a history']
+    // A release waits for half an hour for a dependency that it does not deploy itself.
+    const deployed = new Set(newest.steps.map(({ service }) => service))
+    const waitsForOther = services.some(
+      (one) =>
+        deployed.has(one.spec.Name ?? '') &&
+        mayWait(view, one) &&
+        !deployed.has(dependenciesOf(one.spec.Labels)[0]?.service ?? ''),
+    )
+    const isOpen = newest.state === 'overtaken' || (newest.state === 'running' && !waitsForOther)
     const describe = (specs: readonly ServiceSpec[]): string =>
       specs
         .map((spec) => `${spec.Name} ${imageOf(spec)} ${spec.Mode?.Replicated?.Replicas}`)
@@ -56,9 +67,7 @@ export class ReleaseWatch {
         .join()
     const [is, should] = [describe(services.map(({ spec }) => spec)), describe(specsOf(newest, view))]
     return [
-      ...(['running', 'overtaken'].includes(newest.state) && services.length > 0
-        ? [`release ${newest.number} is ${newest.state}`]
-        : []),
+      ...(isOpen && services.length > 0 ? [`release ${newest.number} is ${newest.state}`] : []),
       ...(history.length > MOST_RELEASES ? [`${history.length} releases are kept`] : []),
       ...(newest.state === 'live' && services.length > 0 && is !== should
         ? [`release ${newest.number} is ${should}, and the stack is ${is}`]
