@@ -12,7 +12,6 @@ import { lastGood, releasedServices } from './history.ts'
 import { inState, judgedSteps, overtakingChange, type Sight } from './judged-steps.ts'
 import { overtaken, replaced } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
-import { changeOfWaiting } from './outside-changes.ts'
 import type { StepWatches } from './step-watches.ts'
 import { takeBack } from './take-back.ts'
 
@@ -32,7 +31,7 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
     services: releasedServices(view, release.stack),
     takesBack: target !== undefined,
   }
-  const change = overtakingChange(sight) ?? changeOfWaiting(sight)
+  const change = overtakingChange(sight)
   if (change) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
 
   const judged = judgedSteps(sight, watches, nowMs)

@@ -6,7 +6,7 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import { hasEnded, newest } from '../orchestrator/slots.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
-import { differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
+import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
 import type { StepWatches } from './step-watches.ts'
 
 export interface Sight {
@@ -32,8 +32,10 @@ export function overtakingChange({ view, release, services }: Sight): string | u
     if (!revision) continue
     if (!service && (step.action !== 'create' || step.state === 'applied' || step.state === 'done'))
       return `the removal of service ${step.service}`
-    if (!service || !isApplied(release, step, service) || hasRolledBackItself(service)) continue
-    if (differenceOf(service, revision) === 'other') return `an update of service ${step.service}`
+    if (!service || hasRolledBackItself(service)) continue
+    // A step that still waits would undo the change.
+    const change = isApplied(release, step, service) ? differenceOf(service, revision) : changeSince(release, service)
+    if (change === 'other') return `an update of service ${step.service}`
   }
   return undefined
 }

@@ -6,15 +6,7 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import {
-  changeSince,
-  type Difference,
-  differenceOf,
-  hasRolledBackItself,
-  releasedServices,
-  revisionsIn,
-} from './history.ts'
-import type { Sight } from './judged-steps.ts'
+import { type Difference, differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
 import type { Draft } from './new-release.ts'
 
 /** By the names of services. */
@@ -29,16 +21,6 @@ export function outsideChanges(view: StoreView, stack: string): OutsideChanges |
   if (!newest) return new Map()
   const changes = changesSince(view, newest, services)
   return changes.size > 0 || newest.state === 'overtaken' ? changes : undefined
-}
-
-/** As `overtakingChange`, for the services that still wait for their specs: their steps would undo the change. */
-export function changeOfWaiting({ release, services }: Sight): string | undefined {
-  const step = release.steps.find(({ service: name, action, state }) => {
-    const service = services.get(name)
-    if (action !== 'update' || state !== 'waiting' || !service || service.releaseId === release.id) return false
-    return changeSince(release, service) === 'other'
-  })
-  return step && `an update of service ${step.service}`
 }
 
 /** A release whose steps are all applied. */
