@@ -79,3 +79,13 @@ t.test('a failed release goes on when its migration succeeds in a forced run', a
   await shop.pass(60_000)
   t.same([shop.summary.at(-1), shop.images.web], ['2 deploy live', 'ok:v2'])
 })
+
+t.test('a step that still waits at the time limit is applied later', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(migrated('exit-100', 'ok:v1'))
+  await shop.submit(migrated('exit-20000', 'ok:v2'))
+  await shop.pass(3_000)
+  await shop.submit(migrated('exit-200', 'ok:v3'), { TimeoutMs: 5_000 })
+  await shop.pass(60_000)
+  t.same([shop.summary.at(-1), shop.images.web], ['3 deploy live', 'ok:v3'])
+})

@@ -42,7 +42,10 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
     state === 'applied' || (state === 'waiting' && !next.held.has(service))
   const isLate = deadlineMs <= nowMs
   const late = `not converged after ${formatDuration(release.timeoutMs * 1e6)}`
-  const steps = shortened(next.steps.map((step) => (isLate && isOpen(step) ? inState(step, 'failed', late) : step)))
+  // A step that fails before it is applied never goes on, which is right only for a release that must be whole or nothing.
+  const isCut = (step: ReleaseStep): boolean =>
+    isLate && (release.rollsBackOnFailure ? isOpen(step) : step.state === 'applied')
+  const steps = shortened(next.steps.map((step) => (isCut(step) ? inState(step, 'failed', late) : step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
     return takeBack(view, ended({ ...release, steps }, 'failed', nowMs), target, context)
@@ -51,7 +54,7 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
     return { transactions: [...next.transactions, [replaced({ ...release, steps })]] }
 
   const state = hasFailed && !(isRunning && steps.some(isOpen)) ? 'failed' : steps.every(isDone) ? 'live' : 'running'
-  if (state !== release.state) return stored(ended({ ...release, steps }, state, nowMs))
+  if (state !== release.state || isLate) return stored(ended({ ...release, steps }, state, nowMs))
   const lookMs = Math.min(judged.nextLookMs, deadlineMs)
   if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
   const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
@@ -60,8 +63,8 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
 
 function ended(release: Release, state: ReleaseState, nowMs: number): Release {
   const endedAt = state === 'running' ? '' : formatTime(nowMs)
-  // A release that goes on after its failure must not fail again for the same time limit.
-  return { ...release, state, endedAt, reason: '', timeoutMs: state === 'failed' ? 0 : release.timeoutMs }
+  // A release that goes on after its failure or its time limit has no limit any more.
+  return { ...release, state, endedAt, reason: '', timeoutMs: 0 }
 }
 
 function stored(release: Release): Decision {
