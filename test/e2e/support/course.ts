@@ -206,7 +206,9 @@ export function courseByStacks(t: Test, cluster: Cluster): void {
     await votesAreCounted(5000, 5001)
     await swarmctl('node update --label-rm ssd n2')
     await until('and says why', async () =>
-      /no suitable node \(scheduling constraints/.test(await docker('service ps --no-trunc voteapp_db')),
+      /waiting for node n2, which has the volume voteapp_db-data .*: scheduling constraints not satisfied/.test(
+        await docker('service ps --no-trunc voteapp_db'),
+      ),
     )
     await swarmctl('stack rm voteapp')
   })
