@@ -21,6 +21,7 @@ try {
 }
 const steps = [
   [join(root, 'node_modules/.bin/tsc'), '-p', 'tsconfig.json'],
+  [join(root, 'node_modules/.bin/tsc'), '-p', 'src/ui/tsconfig.json'],
   [process.execPath, 'scripts/bundle.mjs'],
 ]
 for (const [program, ...args] of steps) {

@@ -52,6 +52,8 @@ export const LEVELS = {
   builtImages: 10,
   /** An older leader would run a scheduled job when it is deployed, and never again. */
   schedules: 10,
+  /** An older leader would send no notification. */
+  notifications: 11,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -1,0 +1,61 @@
+// `GET /swarmd/overview`: nodes, services and tasks in few bytes, as one line of JSON. With `follow=1`, further lines bring the changes.
+// Docker's lists would not do, because each task repeats its spec there, and no event reports its state.
+
+import type { NodeState, TaskState } from '../spec.ts'
+
+export interface OverviewJson {
+  /** true: replaces all earlier lines; false: has only the objects that are new or have changed */
+  readonly Complete: boolean
+  readonly Nodes: readonly OverviewNode[]
+  readonly Services: readonly OverviewService[]
+  /** those that should run or may still run, without the history */
+  readonly Tasks: readonly OverviewTask[]
+  /** ids of all three kinds */
+  readonly Removed: readonly string[]
+}
+
+export interface OverviewNode {
+  readonly ID: string
+  readonly Name: string
+  readonly Role: 'worker' | 'manager' | 'leader'
+  readonly State: NodeState
+  readonly Availability: 'active' | 'pause' | 'drain'
+  readonly Address: string
+  readonly Cores: number
+  readonly MemoryBytes: number
+}
+
+export interface OverviewService {
+  readonly ID: string
+  readonly Name: string
+  /** empty without a stack */
+  readonly Stack: string
+  readonly Mode: 'replicated' | 'global' | 'job'
+  readonly Image: string
+  /** as in `service ls` */
+  readonly Running: number
+  readonly Desired: number
+  /** Docker's `UpdateStatus.State`; empty before the first update */
+  readonly Update: string
+  /** Docker's `Version.Index` */
+  readonly Version: number
+  /** names, without the ingress network */
+  readonly Networks: readonly string[]
+  /** as `8080:80/tcp` */
+  readonly Ports: readonly string[]
+}
+
+export interface OverviewTask {
+  readonly ID: string
+  readonly ServiceID: string
+  /** empty while the task waits for a node */
+  readonly NodeID: string
+  /** 0 for a global service */
+  readonly Slot: number
+  readonly State: TaskState
+  readonly DesiredState: TaskState
+  /** an update would replace the task */
+  readonly Outdated?: true
+  /** how many tasks of the slot have failed in a row before it */
+  readonly Failures?: number
+}

@@ -1,0 +1,58 @@
+// The answer of `GET /swarmd/status`: what is wrong now. `swarmctl status`, the page, notifications and metrics all show this one list.
+
+export const PROBLEM_KINDS = [
+  'no-leader',
+  'manager-unreachable',
+  'node-down',
+  'node-fault',
+  'disk-full',
+  'replicas-missing',
+  'crash-loop',
+  'service-stuck',
+  'update-paused',
+  'release-failed',
+  'job-failed',
+  'volume',
+  'volume-copy',
+  'certificate',
+  'backup',
+  'notification',
+] as const
+export type ProblemKind = (typeof PROBLEM_KINDS)[number]
+
+/** `critical`: users of an application notice it, or data is in danger. */
+export type Severity = 'critical' | 'warning'
+
+export interface ProblemObject {
+  readonly Type: 'cluster' | 'node' | 'stack' | 'service' | 'volume' | 'host' | 'channel'
+  readonly ID: string
+  readonly Name: string
+}
+
+export interface ProblemJson {
+  /** the same for as long as the problem lasts, on every manager */
+  readonly Key: string
+  readonly Kind: ProblemKind
+  readonly Severity: Severity
+  readonly Object: ProblemObject
+  /** empty for what belongs to no stack */
+  readonly Stack: string
+  /** one sentence that names the object: "shop_web runs 1 of 3 replicas" */
+  readonly Summary: string
+  /** Why, in one line; empty if the summary says it. It never quotes a container's output, because viewers and chat rooms read it. */
+  readonly Cause: string
+  /** what to do, in one sentence */
+  readonly Advice: string
+  /** a command that helps, quoted for a shell; may be empty */
+  readonly Command: string
+  /** RFC 3339; empty if unknown */
+  readonly Since: string
+}
+
+export interface StatusJson {
+  /** of what the caller may see: critical ones first, then the oldest */
+  readonly Problems: readonly ProblemJson[]
+  readonly Nodes: { readonly Ready: number; readonly Total: number }
+  readonly Services: { readonly Whole: number; readonly Total: number }
+  readonly Tasks: { readonly Running: number; readonly Desired: number }
+}

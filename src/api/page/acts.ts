@@ -1,0 +1,48 @@
+// What the page can do. `swarmctl ui` carries out an act by running its command, so the command that the page shows is what happens.
+
+import type { Action } from '../people/rights.ts'
+
+export type Act =
+  | { readonly kind: 'scale'; readonly service: string; readonly replicas: number }
+  | { readonly kind: 'restart' | 'roll-back' | 'run-job'; readonly service: string }
+  | { readonly kind: 'roll-back-stack'; readonly stack: string; readonly release: number }
+  | { readonly kind: 'drain' | 'activate'; readonly node: string }
+  /** `file` is the text of a Compose file. `deploy` carries out the plan that `plan` has shown for the same fields, or fails. */
+  | { readonly kind: 'plan' | 'deploy'; readonly stack: string; readonly file: string; readonly prune: boolean }
+
+/** The right that each act needs. The cluster enforces it; the page only offers nothing in vain. */
+export const ACT_ACTIONS: Readonly<Record<Act['kind'], Action>> = {
+  scale: 'operate',
+  restart: 'operate',
+  'roll-back': 'operate',
+  'run-job': 'operate',
+  'roll-back-stack': 'operate',
+  drain: 'administer',
+  activate: 'administer',
+  plan: 'deploy',
+  deploy: 'deploy',
+}
+
+/** The arguments of `swarmctl`. */
+export function argumentsOf(act: Act): readonly string[] {
+  switch (act.kind) {
+    case 'scale':
+      return ['service', 'scale', `${act.service}=${act.replicas}`]
+    case 'restart':
+      return ['service', 'update', '--force', act.service]
+    case 'roll-back':
+      return ['service', 'rollback', act.service]
+    case 'run-job':
+      return ['job', 'run', act.service]
+    case 'roll-back-stack':
+      return ['stack', 'rollback', act.stack, String(act.release)]
+    case 'drain':
+      return ['node', 'update', '--availability', 'drain', '--detach=false', act.node]
+    case 'activate':
+      return ['node', 'update', '--availability', 'active', act.node]
+    case 'plan':
+      return ['stack', 'plan', '-c', 'compose.yml', ...(act.prune ? ['--prune'] : []), '-o', 'plan.json', act.stack]
+    case 'deploy':
+      return ['stack', 'deploy', '--plan', 'plan.json', '-c', 'compose.yml']
+  }
+}
