@@ -1,5 +1,6 @@
 // Responses of the Docker Engine API: the fields that swarmctl reads.
 
+import type { TaskCause } from './observe/task-cause.ts'
 import type {
   EndpointSpec,
   Labels,
@@ -60,6 +61,7 @@ export interface TaskJson extends ObjectJson {
     readonly State: TaskState
     readonly Message?: string
     readonly Err?: string
+    readonly Cause?: TaskCause
     readonly ContainerStatus?: { readonly ContainerID?: string }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }

@@ -33,6 +33,8 @@ export const LIMITS = {
   releaseServices: 2_000,
   /** Of one kind of hook, in one service. */
   hookSteps: 20,
+  /** Of a failed health check, in its task's status. */
+  checkOutputCharacters: 500,
   releaseMessageCharacters: 500,
   /** A registry login in a release: as much as fits into the headers of a request. */
   loginCharacters: 16 * KIB,

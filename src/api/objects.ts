@@ -5,6 +5,7 @@ import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'
 import type { StandsFor, StepJob } from './hooks/step-job.ts'
 import type { HttpRole } from './http/backend-address.ts'
+import type { TaskCause } from './observe/task-cause.ts'
 import type { StoredRecord } from './people/audit.ts'
 import type { StackRecord, UserRecord } from './people/records.ts'
 import type { ReleaseRecord, RevisionRecord } from './releases/records.ts'
@@ -286,6 +287,8 @@ export interface TaskStatus {
   readonly ports: readonly PortConfig[]
   /** TCP ports that the image exposes; only back ends of the HTTP proxy report them */
   readonly exposedPorts?: readonly number[]
+  /** An older follower stores it unread, and an older leader drops it from a worker's report. */
+  readonly cause?: TaskCause
 }
 
 export interface Attachment {

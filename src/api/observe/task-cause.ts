@@ -1,8 +1,59 @@
 // What a worker knows about a task's failure beyond Docker's text. In the API it is the task's field `Status.Cause`.
 
+import { printable } from '../../lib/escape-units.ts'
+import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
+
 export interface TaskCause {
-  /** set if the kernel has killed a process of the task for memory; `LimitBytes` is 0 if the node itself had none left */
+  /** set if the kernel has killed a process of the task for memory; `LimitBytes` is 0 if the task has no limit */
   readonly OutOfMemory?: { readonly LimitBytes: number }
-  /** the last failed health check; `Output` is empty for callers who may not read logs */
-  readonly HealthCheck?: { readonly ExitCode: number; readonly Output: string }
+  /** the last failed health check; a task that is still starting has it too */
+  readonly HealthCheck?: FailedCheck
+}
+
+export interface FailedCheck {
+  /** -1 if the check has timed out or could not start */
+  readonly ExitCode: number
+  /** without the task's secrets; empty for callers who may not read logs */
+  readonly Output: string
+  /** set if the check has timed out */
+  readonly TimeoutMs?: number
+}
+
+/** Whether a line may quote what the container has printed. Only callers with the right `logs` may read that. */
+export type Quoting = 'with-output' | 'without-output'
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the escape begins a colour
+const COLOUR = /\x1b\[[\d;]*m/g
+
+/** The cause in one line that is safe for terminals, such as "out of memory (limit 64MiB)"; empty if there is none. */
+export function causeLine(cause: TaskCause | undefined, quoting: Quoting): string {
+  const { OutOfMemory: memory, HealthCheck: check } = cause ?? {}
+  const parts = [memory && memoryText(memory.LimitBytes), check && checkText(check, quoting)]
+  return parts.filter((part) => part !== undefined).join('; ')
+}
+
+/** Docker's error of a task, led by its cause: "out of memory (limit 64MiB); task: non-zero exit (137)". Either may be empty. */
+export function withCause(error: string, cause: TaskCause | undefined, quoting: Quoting): string {
+  return [causeLine(cause, quoting), error].filter((part) => part !== '').join('; ')
+}
+
+export function withoutOutput(cause: TaskCause): TaskCause {
+  return cause.HealthCheck ? { ...cause, HealthCheck: { ...cause.HealthCheck, Output: '' } } : cause
+}
+
+/** What a program has printed, without colours and with its other escape codes as text. */
+export function plainOutput(output: string): string {
+  return printable(output.replace(COLOUR, ''))
+}
+
+function memoryText(limitBytes: number): string {
+  return `out of memory (${limitBytes > 0 ? `limit ${bytesSize(limitBytes)}` : 'no limit; the node had none left'})`
+}
+
+function checkText({ ExitCode, Output, TimeoutMs }: FailedCheck, quoting: Quoting): string {
+  const failure = ExitCode < 0 ? 'could not start' : `exited with ${ExitCode}`
+  const outcome = TimeoutMs === undefined ? failure : `timed out after ${formatDuration(TimeoutMs * 1e6)}`
+  const output = quoting === 'with-output' ? plainOutput(Output.replace(/\s+/g, ' ')).trim() : ''
+  return `health check ${outcome}${output === '' ? '' : `: ${output}`}`
 }

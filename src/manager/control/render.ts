@@ -125,6 +125,7 @@ export function taskJson(stored: Task): TaskJson {
       State: status.state,
       ...(status.message === '' ? {} : { Message: status.message }),
       ...withError(stored),
+      ...(status.cause && { Cause: status.cause }),
       ...(status.container === undefined
         ? {}
         : {

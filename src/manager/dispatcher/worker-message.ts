@@ -2,7 +2,9 @@
 
 import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
+import { LIMITS } from '../../api/limits.ts'
 import type { TaskStatus } from '../../api/objects.ts'
+import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { MAX_STOPPING_TASKS, type Testimony } from '../../api/witness.ts'
 import { parseCidr } from '../../lib/cidr.ts'
@@ -64,6 +66,24 @@ function parseStatus(value: unknown): TaskStatus {
         : (withText(fields(status.container, 'container'), 'ContainerID') as TaskStatus['container']),
     ports: Array.isArray(status.ports) ? (status.ports as TaskStatus['ports']) : [],
     ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
+    ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
+  }
+}
+
+function parseCause(value: unknown): TaskCause {
+  const { OutOfMemory: memory, HealthCheck: check } = fields(value, 'cause')
+  return {
+    ...(memory !== undefined && { OutOfMemory: { LimitBytes: number(fields(memory, 'cause').LimitBytes, 'limit') } }),
+    ...(check !== undefined && { HealthCheck: parseCheck(check) }),
+  }
+}
+
+function parseCheck(value: unknown): FailedCheck {
+  const { ExitCode, Output, TimeoutMs } = fields(value, 'check')
+  return {
+    ExitCode: number(ExitCode, 'exit code'),
+    Output: [...text(Output, 'output')].slice(0, LIMITS.checkOutputCharacters).join(''),
+    ...(TimeoutMs !== undefined && { TimeoutMs: number(TimeoutMs, 'timeout') }),
   }
 }
 

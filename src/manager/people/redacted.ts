@@ -16,7 +16,8 @@ import type {
   Task,
   Volume,
 } from '../../api/objects.ts'
-import type { Rights } from '../../api/people/rights.ts'
+import { withoutOutput } from '../../api/observe/task-cause.ts'
+import { may, type Rights } from '../../api/people/rights.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { CLUSTER_SCHEDULES } from '../../api/settings/schedules.ts'
 import type { Annotations } from '../../api/spec.ts'
@@ -32,7 +33,7 @@ import {
 } from './hidden-values.ts'
 import { shownOrderText, withoutValues } from './shown-texts.ts'
 
-/** Of the rights, a rule may depend only on `seesEnvironment`, because the copies are cached by that. */
+/** Of the rights, a rule may depend only on what `copiesFor` looks at, because the copies are cached by that. */
 const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], rights: Rights) => ObjectsByKind[K] } = {
   cluster,
   node,
@@ -50,14 +51,25 @@ const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], right
   revision: (stored, rights) => ({ ...stored, spec: shownSpec(stored.spec, rights), registryAuth: '' }),
 }
 
-const COPIES = { with: new WeakMap<StoreObject, StoreObject>(), without: new WeakMap<StoreObject, StoreObject>() }
+type Copies = WeakMap<StoreObject, StoreObject>
+const COPIES: Readonly<Record<'environment' | 'logs' | 'neither', Copies>> = {
+  environment: new WeakMap(),
+  logs: new WeakMap(),
+  neither: new WeakMap(),
+}
 
 export function redacted<T extends StoreObject>(object: T, rights: Rights): T {
-  const copies = seesEnvironment(rights) ? COPIES.with : COPIES.without
+  const copies = copiesFor(rights)
   const redact = REDACTIONS[object.kind] as (object: StoreObject, rights: Rights) => StoreObject
   const copy = copies.get(object) ?? redact(object, rights)
   copies.set(object, copy)
   return copy as T
+}
+
+/** Whoever sees the environment may also read logs. */
+function copiesFor(rights: Rights): Copies {
+  if (seesEnvironment(rights)) return COPIES.environment
+  return may(rights, 'logs') ? COPIES.logs : COPIES.neither
 }
 
 /** The settings that decide how a stack is deployed. The others name people, backups, ACME accounts and programs. */
@@ -134,7 +146,11 @@ function task(stored: Task, rights: Rights): Task {
     spec: shownTaskSpec(spec, rights),
     serviceLabels: shownServiceLabels(serviceLabels, rights),
     ...(standsFor && { standsFor: shownReplica(standsFor) }),
-    status: { ...status, error: shown(status.error) },
+    status: {
+      ...status,
+      error: shown(status.error),
+      ...(status.cause && !may(rights, 'logs') && { cause: withoutOutput(status.cause) }),
+    },
     ...(origin?.detail && { origin: { ...origin, detail: shown(origin.detail) } }),
     ...(logDriver && { logDriver: shownDriver(logDriver) }),
   }
