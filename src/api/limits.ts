@@ -83,4 +83,10 @@ export const LIMITS = {
   userRequests: 2_000,
   /** Twice his requests, so that he still gets their refusal. */
   userConnections: 4_000,
+  /** Open WebSockets of one `swarmctl ui`. A tab has a few. */
+  pageStreams: 200,
+  /** Acts that run at one time; also the plans that wait for their deployment. */
+  pageActs: 16,
+  /** Room for a Compose file of `textFileBytes`, as JSON. */
+  pageMessageBytes: 9 * MIB,
 } as const

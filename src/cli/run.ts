@@ -269,6 +269,7 @@ function makeContext(
     stderr: streams.stderr,
     environment,
     config,
+    globals,
     commandPath,
     contextName: address.contextName,
     clock: streams.clock ?? new SystemClock(),

@@ -159,6 +159,7 @@ const OPEN: Readonly<Record<string, Open>> = {
   },
   'GET /swarmd/whoami': { to: EVERYBODY },
   'GET /swarmd/stacks': { to: EVERYBODY, lists: 'STACK.example.com' },
+  'GET /swarmd/overview': { to: EVERYBODY },
   'GET /swarmd/why': { to: EVERYBODY, query: '?of=STACK_web' },
   'GET /swarmd/routes': { to: EVERYBODY, lists: 'STACK.example.com' },
   'GET /swarmd/routes/ca': { to: EVERYBODY },

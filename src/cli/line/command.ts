@@ -42,6 +42,8 @@ export interface Context {
   readonly stderr: Writable & { readonly isTTY?: boolean }
   readonly clock: Clock
   readonly config: DockerConfig
+  /** The flags before the name of the command. */
+  readonly globals: Flags
   /** "swarmctl service create", for messages that tell the user what to run. */
   readonly commandPath: string
   /** Name of the Docker context in use. */

@@ -141,6 +141,11 @@ export const topCommands: readonly TopEntry[] = [
     load: async () => (await import('../commands/support-bundle.ts')).supportBundleCommand,
   },
   {
+    name: 'ui',
+    summary: 'Show the cluster in a web browser',
+    load: async () => (await import('../ui/command.ts')).uiCommand,
+  },
+  {
     name: 'version',
     summary: 'Show the version information',
     load: async () => (await import('../commands/version.ts')).versionCommand,

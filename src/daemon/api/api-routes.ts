@@ -12,6 +12,7 @@ import { networkCheckRoutes } from './cluster/network-check-routes.ts'
 import { networkRoutes } from './cluster/network-routes.ts'
 import { nodeStreamRoutes } from './cluster/node-stream-routes.ts'
 import { configRoutes, nodeRoutes, secretRoutes } from './cluster/object-routes.ts'
+import { overviewRoutes } from './cluster/overview-route.ts'
 import { rebalanceRoutes } from './cluster/rebalance-routes.ts'
 import { releaseRoutes } from './cluster/release-routes.ts'
 import { restoreRoutes } from './cluster/restore-routes.ts'
@@ -60,6 +61,7 @@ export function apiRoutes(
     ...rebalanceRoutes(server),
     ...jobRoutes(server),
     ...whyRoutes(server),
+    ...overviewRoutes(server),
     ...auditRoutes(server, () => server.cluster.state()),
     ...httpRoutes(server),
     ...snapshotRoutes(server),

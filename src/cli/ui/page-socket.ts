@@ -1,0 +1,43 @@
+// One WebSocket of the page, as the three kinds of streams use it. Both directions wait for their reader.
+
+import { on } from 'node:events'
+import type { WebSocket } from 'ws'
+import type { StreamEnd } from '../../api/page/protocol.ts'
+
+/** With more unread messages than this, the socket is not read any further. */
+const QUEUED_MESSAGES = 16
+
+export class PageSocket {
+  readonly #socket: WebSocket
+  readonly #closed = new AbortController()
+  readonly #messages: AsyncIterator<unknown[]>
+
+  constructor(socket: WebSocket) {
+    this.#socket = socket
+    // An error closes the socket, and nobody is left to be told.
+    socket.on('error', () => {}).once('close', () => this.#closed.abort())
+    this.#messages = on(socket, 'message', { close: ['close'], highWaterMark: QUEUED_MESSAGES })
+  }
+
+  get closed(): AbortSignal {
+    return this.#closed.signal
+  }
+
+  /** @returns a text message as a string; undefined after the last message */
+  async receive(): Promise<string | Buffer | undefined> {
+    const next = await this.#messages.next().catch(() => undefined)
+    if (!next || next.done) return undefined
+    const [data, isBinary] = next.value as [Buffer, boolean]
+    return isBinary ? data : data.toString()
+  }
+
+  /** Resolves when the system has taken the bytes, or the socket has closed. */
+  send(bytes: Uint8Array): Promise<void> {
+    return new Promise((resolve) => this.#socket.send(bytes, { binary: true }, () => resolve()))
+  }
+
+  end(end: StreamEnd): void {
+    this.#socket.send(JSON.stringify(end), () => {})
+    this.#socket.close()
+  }
+}

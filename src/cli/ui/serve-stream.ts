@@ -1,0 +1,76 @@
+// Serves one WebSocket of the page: reads its order, sends the data, and says how the stream has ended.
+
+import type { WebSocket } from 'ws'
+import type { StreamOrder } from '../../api/page/protocol.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { ConnectionError } from '../docker/connection-error.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Acts } from './acts.ts'
+import type { Connection } from './connection.ts'
+import { readablePath } from './guards.ts'
+import { PageSocket } from './page-socket.ts'
+import { parseOrder } from './stream-order.ts'
+import { runTerminal } from './terminal.ts'
+
+export interface StreamSources {
+  readonly connection: Connection
+  readonly acts: Acts
+  readonly clock: Clock
+}
+
+export const NOT_READABLE = 'the page may not read this part of the API'
+
+/** An overview has a line at least every 10 s. */
+const OVERVIEW_SILENCE_MS = 15_000
+
+/** Never rejects. */
+export async function serveStream(opened: WebSocket, sources: StreamSources): Promise<void> {
+  const socket = new PageSocket(opened)
+  try {
+    const message = await socket.receive()
+    if (message !== undefined) socket.end({ exitCode: await serve(parseOrder(message), socket, sources) })
+  } catch (error) {
+    socket.end({ exitCode: 1, error: problemText(error) })
+  }
+}
+
+/** A daemon's refusal is shown in its own words. */
+export function problemText(error: unknown): string {
+  if (errorCode(error) === 'ECONNRESET') return 'the manager has gone or lost its cluster, or your rights have changed'
+  return errorMessage(error).replace(/^Error response from daemon: /, '')
+}
+
+/** @returns the exit code */
+function serve(order: StreamOrder, socket: PageSocket, sources: StreamSources): Promise<number> {
+  switch (order.kind) {
+    case 'get':
+      return relay(order.path, socket, sources)
+    case 'act':
+      return sources.acts.run(order.act, socket)
+    case 'terminal':
+      return sources.connection.use((client) => runTerminal(order, socket, client, sources.clock))
+  }
+}
+
+async function relay(target: string, socket: PageSocket, { connection, clock }: StreamSources): Promise<number> {
+  const path = readablePath(target.replace(/^\/?(api\/)?/, ''))
+  if (path === undefined) throw new CliError(NOT_READABLE)
+  await connection.use(async (client) => {
+    const answer = await client.stream('GET', path, { signal: socket.closed, lasts: 'endless' })
+    // A frozen manager or a dead link closes nothing, and the page would look live.
+    const giveUp = (): void => void answer.destroy(new ConnectionError('the manager does not answer any more'))
+    const watch = () => (path.startsWith('/swarmd/overview') ? clock.setTimer(OVERVIEW_SILENCE_MS, giveUp) : undefined)
+    let silence = watch()
+    try {
+      for await (const chunk of answer) {
+        silence?.cancel()
+        await socket.send(chunk as Buffer)
+        silence = watch()
+      }
+    } finally {
+      silence?.cancel()
+    }
+  })
+  return 0
+}

@@ -1,0 +1,94 @@
+// Reads the messages of the page.
+
+import { LIMITS } from '../../api/limits.ts'
+import type { Act } from '../../api/page/acts.ts'
+import type { StreamOrder, TerminalSize } from '../../api/page/protocol.ts'
+import { isRecord } from '../../api/spec-equality.ts'
+import { CliError } from '../line/cli-error.ts'
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** It cannot be taken for a flag, nor for the `=` of `service scale`. */
+const NAME = /^[^-\s=\p{Cc}][^=\p{Cc}]{0,254}$/u
+const MAX_TERMINAL_CELLS = 65_535
+
+/** @throws {CliError} */
+export function parseOrder(message: string | Buffer): StreamOrder {
+  const order = parseFields(message)
+  if (order.kind === 'get') return { kind: 'get', path: text(order, 'path') }
+  if (order.kind === 'act') return { kind: 'act', act: act(fields(order.act)) }
+  if (order.kind === 'terminal')
+    return { kind: 'terminal', taskId: name(order, 'taskId'), size: size(fields(order.size)) }
+  throw invalid('kind', 'get, act or terminal')
+}
+
+/** @throws {CliError} */
+export function parseSize(message: string): TerminalSize {
+  return size(parseFields(message))
+}
+
+function act(given: Fields): Act {
+  const kind = given.kind as Act['kind']
+  switch (kind) {
+    case 'scale':
+      return { kind, service: name(given, 'service'), replicas: whole(given, 'replicas', 0) }
+    case 'restart':
+    case 'roll-back':
+    case 'run-job':
+      return { kind, service: name(given, 'service') }
+    case 'roll-back-stack':
+      return { kind, stack: name(given, 'stack'), release: whole(given, 'release', 1) }
+    case 'drain':
+    case 'activate':
+      return { kind, node: name(given, 'node') }
+    case 'plan':
+    case 'deploy': {
+      const file = text(given, 'file')
+      if (Buffer.byteLength(file) > LIMITS.textFileBytes) throw invalid('file', `at most ${LIMITS.textFileBytes} bytes`)
+      if (typeof given.prune !== 'boolean') throw invalid('prune', 'true or false')
+      return { kind, stack: name(given, 'stack'), file, prune: given.prune }
+    }
+    default:
+      throw invalid('kind', 'an act of the page')
+  }
+}
+
+function size(given: Fields): TerminalSize {
+  return { columns: whole(given, 'columns', 1, MAX_TERMINAL_CELLS), rows: whole(given, 'rows', 1, MAX_TERMINAL_CELLS) }
+}
+
+function parseFields(message: string | Buffer): Fields {
+  try {
+    return fields(JSON.parse(message.toString()))
+  } catch {
+    throw invalid('message', 'a JSON object')
+  }
+}
+
+function fields(value: unknown): Fields {
+  if (!isRecord(value)) throw invalid('message', 'a JSON object')
+  return value
+}
+
+function text(given: Fields, key: string): string {
+  const value = given[key]
+  if (typeof value !== 'string') throw invalid(key, 'a text')
+  return value
+}
+
+function name(given: Fields, key: string): string {
+  const value = text(given, key)
+  if (!NAME.test(value))
+    throw invalid(key, 'a name of 1 to 255 characters, without "=" and without a "-" or blank at its start')
+  return value
+}
+
+function whole(given: Fields, key: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number {
+  const value = given[key]
+  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
+  throw invalid(key, `a whole number from ${min} to ${max}`)
+}
+
+function invalid(key: string, wanted: string): CliError {
+  return new CliError(`invalid ${key}: must be ${wanted}`)
+}
