@@ -33,7 +33,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
   const waits = taskWaits(view, task, options.nowMs)
   const because = [
     ...(placement ? [placementSummary(placement)] : []),
-    ...present(view, task),
+    ...taskObstacles(view, task),
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
     `${whyMade(view, task)}`,
     ...(task.placement ? [placementText(view, task)] : []),
@@ -69,7 +69,7 @@ function nowText(view: StoreView, task: Task): string {
 }
 
 /** Why a task that has not ended makes no progress. */
-function present(view: StoreView, task: Task): readonly string[] {
+export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   if (hasEnded(task)) return []
   if (!isLive(task)) return [`told to stop: ${whyStopped(view, task)}`]
   const node = view.get('node', task.nodeId)

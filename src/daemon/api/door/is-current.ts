@@ -12,7 +12,7 @@ const RETRY_MS = 50
 
 /** Whether this manager's store shows every acknowledged write within `withinMs`. */
 export async function isCurrent(
-  cluster: StateAccess,
+  cluster: Pick<StateAccess, 'readIndex'>,
   clock: Clock,
   withinMs: number,
   signal?: AbortSignal,

@@ -1,0 +1,44 @@
+// `GET /swarmd/status`: what is wrong now. It is the one request about the cluster that a manager answers without a leader.
+
+import { hasFeature } from '../../../api/feature-levels.ts'
+import { clusterStatus } from '../../../manager/problems/find-problems.ts'
+import type { ProblemFacts } from '../../../manager/problems/problem.ts'
+import { isCurrent } from '../door/is-current.ts'
+import { type Call, sendJson } from '../http/call.ts'
+import type { Route } from '../http/router.ts'
+import { type ManagerState, requireManager } from '../node-state.ts'
+import type { ServerContext } from '../server-context.ts'
+
+/** It outlasts a usual election. */
+const LEADER_WAIT_MS = 3_000
+
+export function statusRoutes(server: ServerContext): readonly Route[] {
+  return [
+    {
+      place: 'node',
+      method: 'GET',
+      path: '/swarmd/status',
+      action: 'read',
+      object: 'service',
+      handle: (call) => answer(server, call),
+    },
+  ]
+}
+
+/** The facts for `findProblems`, as this manager knows them. */
+export function problemFacts({ isLeader, leader, reachability }: ManagerState, nowMs: number): ProblemFacts {
+  return { nowMs, hasLeader: isLeader || leader !== undefined, reachability }
+}
+
+async function answer(server: ServerContext, call: Call): Promise<void> {
+  const { cluster, clock } = server
+  requireManager(call.state())
+  const hasLeader = await isCurrent(cluster, clock, LEADER_WAIT_MS, call.signal)
+  const send = async (state: ManagerState): Promise<void> =>
+    sendJson(call, 200, clusterStatus(state.view, { ...problemFacts(state, clock.wallMs()), hasLeader }))
+  const state = requireManager(call.state())
+  // Only the leader knows which managers are reachable, but an older leader does not know the request.
+  if (hasLeader && !state.isLeader && hasFeature(state.view.cluster(), 'notifications'))
+    await server.onLeader(call, send)
+  else await send(state)
+}

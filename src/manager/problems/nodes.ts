@@ -1,0 +1,97 @@
+// The problems of nodes and of the managers' quorum.
+
+import { spaceLeftText } from '../../api/disk-pressure.ts'
+import type { Node } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
+import { command, counted, type Finding, ofNode, type ProblemFacts } from './problem.ts'
+
+export function noLeader(view: StoreView): ProblemJson {
+  const managers = view.list('node').filter(({ manager }) => manager)
+  const names = managers.map(({ id }) => nodeName(view, id)).sort()
+  return {
+    Key: 'cluster/leader',
+    Object: { Type: 'cluster', ID: view.cluster()?.id ?? '', Name: view.cluster()?.spec.Name ?? '' },
+    Stack: '',
+    Kind: 'no-leader',
+    Severity: 'critical',
+    Summary: 'the cluster has no leader: containers keep running, but nothing is changed or replaced',
+    Cause: `a leader needs ${quorumOf(managers.length)} of the managers ${names.join(', ')}, and this manager reaches none`,
+    Advice: 'Start the missing managers, or repair the network between them.',
+    Command: '',
+    Since: '',
+  }
+}
+
+export function nodeProblems(view: StoreView, facts: ProblemFacts): readonly ProblemJson[] {
+  const nodes = view.list('node')
+  const managers = nodes.filter(({ manager }) => manager)
+  const reached = managers.filter((node) => !isUnreachable(node, facts)).length
+  return nodes.flatMap((node) => {
+    if (node.awayUntil !== undefined && parseTime(node.awayUntil) > facts.nowMs) return []
+    // What an absent node has last said about itself is outdated.
+    if (node.manager && isUnreachable(node, facts))
+      return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
+    if (node.status.state === 'down')
+      return node.spec.Availability === 'drain' ? [] : [ofNode(node, 'absent', down(view, node))]
+    return disks(view, node)
+  })
+}
+
+function isUnreachable(node: Node, { reachability }: ProblemFacts): boolean {
+  const sight = reachability(node.id)
+  return sight === 'unknown' ? node.status.state === 'down' : sight === 'unreachable'
+}
+
+function quorumOf(managers: number): number {
+  return Math.floor(managers / 2) + 1
+}
+
+function unreachable(view: StoreView, node: Node, reached: number, managers: number): Finding {
+  const isAtEdge = reached <= quorumOf(managers)
+  const state = node.status.state === 'down' ? 'down' : 'unreachable'
+  return {
+    Kind: 'manager-unreachable',
+    Severity: isAtEdge ? 'critical' : 'warning',
+    Summary: `manager ${nodeName(view, node.id)} is ${state}`,
+    Cause: `the leader reaches ${reached} of ${counted(managers, 'manager')}${isAtEdge ? ': the loss of one more ends the quorum' : ''}`,
+    Advice: 'Start its machine and swarmd; if it is gone for good, demote and remove it, and promote another node.',
+    Command: whyNode(view, node),
+    Since: node.downSince,
+  }
+}
+
+function down(view: StoreView, node: Node): Finding {
+  return {
+    Kind: 'node-down',
+    Severity: 'warning',
+    Summary: `node ${nodeName(view, node.id)} is down`,
+    Cause: node.status.message,
+    Advice: 'Start its machine, Docker and swarmd; drain it if it stays off, or remove it if it is gone for good.',
+    Command: whyNode(view, node),
+    Since: node.downSince,
+  }
+}
+
+function disks(view: StoreView, node: Node): readonly ProblemJson[] {
+  const { DiskPressure: full = [] } = node.description
+  if (full.length === 0) return []
+  const refusesWrites = full.some(({ RefusesWrites }) => RefusesWrites)
+  return [
+    ofNode(node, 'disk', {
+      Kind: 'disk-full',
+      Severity: refusesWrites ? 'critical' : 'warning',
+      Summary: `node ${nodeName(view, node.id)} is short of disk and ${refusesWrites ? 'refuses writes as a manager' : 'gets no new tasks'}`,
+      Cause: full.map(spaceLeftText).join('; '),
+      Advice: 'Free space on that node, for example with `docker image prune --all`.',
+      Command: whyNode(view, node),
+      Since: '',
+    }),
+  ]
+}
+
+function whyNode(view: StoreView, node: Node): string {
+  return command('why', '--type', 'node', nodeReference(view, node.id))
+}

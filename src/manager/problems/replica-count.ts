@@ -1,0 +1,65 @@
+// Sorts the slots of a service into those that run, those that lack a running task, and those that need none.
+
+import type { Service, Task } from '../../api/objects.ts'
+import { shouldRestart } from '../orchestrator/restart-policy.ts'
+import { isGlobal, replicas } from '../orchestrator/service-settings.ts'
+import { hasEnded, isDown, isInvalidNode, isLive, isRunning, newest, slotsOf } from '../orchestrator/slots.ts'
+import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
+import type { StoreView } from '../store/types.ts'
+import { type CrashLoop, crashLoopOf } from './crash-loop.ts'
+
+export interface ReplicaCount {
+  readonly service: Service
+  readonly running: number
+  readonly desired: number
+  /** slots that run and are in no crash loop */
+  readonly steady: number
+  /** the newest task of each slot in which none runs */
+  readonly lacking: readonly Task[]
+  readonly loops: readonly CrashLoop[]
+}
+
+export function replicaCount(view: StoreView, service: Service, nowMs: number): ReplicaCount {
+  const tasks = view.tasksOfService(service.id)
+  const byNode = isGlobal(service.spec)
+  const placeOf = (task: Task): string | number => (byNode ? task.nodeId : task.slot)
+  const running = new Set<string | number>()
+  const loops = new Map<string | number, CrashLoop>()
+  for (const task of tasks) {
+    if (!isLive(task)) continue
+    if (isRunning(task) && !isDown(view.get('node', task.nodeId))) running.add(placeOf(task))
+    const loop = crashLoopOf(view, task, nowMs)
+    if (loop) loops.set(placeOf(task), loop)
+  }
+  const lacking: Task[] = []
+  let finished = 0
+  const others = tasks.filter((task) => task.desiredState !== 'remove' && !running.has(placeOf(task)))
+  for (const slot of slotsOf(others, byNode)) {
+    const last = newest(slot.live) ?? newest(slot.tasks)!
+    if (byNode && !isWantedOnNode(view, service, last)) continue
+    if (hasFinished(service, last, slot.tasks)) finished++
+    else if (isLive(last) || !shouldRestart(service, last, slot.tasks)) lacking.push(last)
+  }
+  const desired = byNode ? running.size + lacking.length : Math.max(replicas(service.spec) - finished, 0)
+  return {
+    service,
+    running: Math.min(running.size, desired),
+    desired,
+    steady: running.size - [...loops.keys()].filter((place) => running.has(place)).length,
+    lacking: running.size < desired ? lacking : [],
+    loops: desired > 0 ? [...loops.values()] : [],
+  }
+}
+
+/** The task has done its work, and the restart policy wants no other. */
+function hasFinished(service: Service, last: Task, slotTasks: readonly Task[]): boolean {
+  return last.status.state === 'complete' && !shouldRestart(service, last, slotTasks)
+}
+
+/** A global service makes a task for a node of any platform, but needs none where its image cannot run. */
+function isWantedOnNode(view: StoreView, { spec }: Service, last: Task): boolean {
+  const node = view.get('node', last.nodeId)
+  if (!node || isInvalidNode(node) || node.spec.Availability === 'pause') return false
+  if (!hasEnded(last) && last.status.error.includes('unsupported platform')) return false
+  return nodeMeets(node, constraintsOf(spec.TaskTemplate?.Placement?.Constraints))
+}

@@ -1,0 +1,75 @@
+// The problem of a service that is no job. It has at most one: the first that applies in `serviceProblem`.
+
+import type { Service } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { failureText } from './failure-text.ts'
+import { lateSlot, STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
+import { command, counted, type Finding, ofService } from './problem.ts'
+import type { ReplicaCount } from './replica-count.ts'
+
+export function serviceProblem(view: StoreView, count: ReplicaCount, nowMs: number): ProblemJson | undefined {
+  const finding = crashLoop(count) ?? missingReplicas(view, count, nowMs) ?? stuck(count.service, nowMs)
+  return finding && ofService(count.service, finding)
+}
+
+function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding | undefined {
+  const loop = oldest(loops)
+  if (!loop) return undefined
+  const { Name = '' } = service.spec
+  const { ended, task, since } = loop
+  const hasOutput = ended?.status.state !== 'rejected'
+  return {
+    Kind: 'crash-loop',
+    Severity: steady === 0 ? 'critical' : 'warning',
+    Summary: `${Name} keeps failing in ${Math.min(loops.length, desired)} of ${counted(desired, 'replica')}`,
+    Cause: ended ? failureText(ended) : (task.origin?.detail ?? ''),
+    Advice: hasOutput ? 'Read what its tasks printed last.' : 'Correct the service, or the node that rejects it.',
+    Command: hasOutput ? command('service', 'logs', '--tail', '20', Name) : command('why', '--type', 'service', Name),
+    Since: since,
+  }
+}
+
+function missingReplicas(view: StoreView, count: ReplicaCount, nowMs: number): Finding | undefined {
+  const { service, running, desired, lacking } = count
+  if (running >= desired) return undefined
+  const { Name = '' } = service.spec
+  const late =
+    oldest(lacking.flatMap((task) => lateSlot(view, service, task, nowMs) ?? [])) ?? withoutTasks(count, nowMs)
+  if (!late) return undefined
+  return {
+    Kind: 'replicas-missing',
+    Severity: running === 0 ? 'critical' : 'warning',
+    Summary: `${Name} runs ${running} of ${counted(desired, 'replica')}`,
+    Cause: service.problem?.message ?? late.cause(),
+    Advice: 'Remove the cause, or change the service.',
+    Command: command('why', '--type', 'service', Name),
+    Since: late.since,
+  }
+}
+
+function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): ReturnType<typeof lateSlot> {
+  const since = service.problem?.since ?? service.meta.updatedAt
+  const isLate = service.problem
+    ? nowMs - parseTime(since) >= STALLED_PATIENCE_MS
+    : lacking.length === 0 && nowMs - parseTime(since) >= STARTING_PATIENCE_MS
+  return isLate ? { since, cause: () => 'the managers have not created its tasks' } : undefined
+}
+
+function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {
+  if (!problem || nowMs - parseTime(problem.since) < STALLED_PATIENCE_MS) return undefined
+  return {
+    Kind: 'service-stuck',
+    Severity: 'warning',
+    Summary: `${Name} does not get what its spec asks for`,
+    Cause: problem.message,
+    Advice: 'Remove the cause, or change the service.',
+    Command: command('why', '--type', 'service', Name),
+    Since: problem.since,
+  }
+}
+
+function oldest<T extends { readonly since: string }>(all: readonly T[]): T | undefined {
+  return all.reduce<T | undefined>((first, one) => (first && first.since <= one.since ? first : one), undefined)
+}
