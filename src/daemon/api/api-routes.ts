@@ -21,6 +21,7 @@ import { serviceRoutes } from './cluster/service-routes.ts'
 import { snapshotRoutes } from './cluster/snapshot-routes.ts'
 import { stackRoutes } from './cluster/stack-routes.ts'
 import { stackVolumeRoutes } from './cluster/stack-volumes.ts'
+import { statusRoutes } from './cluster/status-routes.ts'
 import { supportRoutes } from './cluster/support-routes.ts'
 import { swarmRoutes } from './cluster/swarm-routes.ts'
 import { userRoutes } from './cluster/user-routes.ts'
@@ -61,6 +62,7 @@ export function apiRoutes(
     ...rebalanceRoutes(server),
     ...jobRoutes(server),
     ...whyRoutes(server),
+    ...statusRoutes(server),
     ...overviewRoutes(server),
     ...auditRoutes(server, () => server.cluster.state()),
     ...httpRoutes(server),
