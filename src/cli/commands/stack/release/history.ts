@@ -1,9 +1,8 @@
 // `stack history`, `stack inspect` and `stack diff`.
 
+import { releaseDiff } from '../../../../api/releases/diff.ts'
 import type { ReleaseJson } from '../../../../api/releases/json.ts'
-import { diffSpecs } from '../../../../api/spec-diff.ts'
 import { parseTime } from '../../../../lib/clock.ts'
-import { compareText } from '../../../../lib/compare-text.ts'
 import { printable } from '../../../../lib/escape-units.ts'
 import { writeExactJson } from '../../../../lib/exact-json.ts'
 import { quote } from '../../../../lib/go-text/fmt.ts'
@@ -133,14 +132,8 @@ async function whole({ releases }: History, number: number, withSpecs: boolean):
 }
 
 function differences(from: ReleaseJson, to: ReleaseJson): readonly string[] {
-  const specsOf = ({ Services = [] }: ReleaseJson) => new Map(Services.map((service) => [service.Name, service]))
-  const [before, after] = [specsOf(from), specsOf(to)]
-  return [...new Set([...before.keys(), ...after.keys()])].sort(compareText).flatMap((name) => {
-    const [was, is] = [before.get(name), after.get(name)]
-    if (!was) return [`+ service ${name}`]
-    if (!is) return [`- service ${name}`]
-    const changes = changeLines(diffSpecs(was.Spec, is.Spec))
-    if (changes.length > 0) return [`~ service ${name}`, ...changes]
-    return was.SpecID === is.SpecID ? [] : [`~ service ${name}: in values that are hidden from you, or empty`]
+  return releaseDiff(from, to).flatMap(({ name, change, fields }) => {
+    if (change === 'hidden') return [`~ service ${name}: in values that are hidden from you, or empty`]
+    return [`${{ added: '+', removed: '-', changed: '~' }[change]} service ${name}`, ...changeLines(fields)]
   })
 }

@@ -1,0 +1,64 @@
+// Offers an act to those who may do it. The shell shows the dialog, because an act may remove its own button.
+
+import { type ComponentChildren, createContext, type VNode } from 'preact'
+import { useContext, useState } from 'preact/hooks'
+import { ACT_ACTIONS } from '../../api/page/acts.ts'
+import { useMay } from '../client/use-cluster.ts'
+import { Icon, type IconName } from '../parts/icon.tsx'
+import { ActDialog } from './act-dialog.tsx'
+import { actTexts, type PlainAct } from './act-texts.ts'
+import { DeployDialog } from './deploy-dialog.tsx'
+
+type Offer = PlainAct | { readonly kind: 'deploy'; readonly stack: string }
+
+const OpenContext = createContext<(offer: Offer) => void>(() => {})
+
+const ICONS: Partial<Record<PlainAct['kind'], IconName>> = {
+  scale: 'scale',
+  restart: 'restart',
+  'roll-back': 'back',
+  'roll-back-stack': 'back',
+  'run-job': 'run',
+}
+
+export function ActHost({ children }: { readonly children: ComponentChildren }): VNode {
+  const [offer, setOffer] = useState<Offer>()
+  const close = (): void => setOffer(undefined)
+  return (
+    <OpenContext.Provider value={setOffer}>
+      {children}
+      {offer?.kind === 'deploy' && <DeployDialog stack={offer.stack} onClose={close} />}
+      {offer && offer.kind !== 'deploy' && <ActDialog act={offer} onClose={close} />}
+    </OpenContext.Provider>
+  )
+}
+
+export function ActButton({ act, isSmall }: { readonly act: PlainAct; readonly isSmall?: boolean }): VNode | null {
+  const open = useContext(OpenContext)
+  if (!useMay(ACT_ACTIONS[act.kind])) return null
+  const { verb, object } = actTexts(act)
+  const icon = ICONS[act.kind]
+  return (
+    <button
+      type="button"
+      class={isSmall ? 'small' : undefined}
+      aria-label={`${verb} ${object}`}
+      onClick={() => open(act)}
+    >
+      {icon && <Icon name={icon} />}
+      {verb}
+    </button>
+  )
+}
+
+/** @param stack empty: the user names it */
+export function DeployButton({ stack }: { readonly stack: string }): VNode | null {
+  const open = useContext(OpenContext)
+  if (!useMay(ACT_ACTIONS.deploy)) return null
+  return (
+    <button type="button" class="primary" onClick={() => open({ kind: 'deploy', stack })}>
+      <Icon name="deploy" />
+      Deploy a file
+    </button>
+  )
+}

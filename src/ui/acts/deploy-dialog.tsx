@@ -1,0 +1,105 @@
+// Deploys a Compose file after its plan. Any edit discards the plan, so the user has always seen what is carried out.
+
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import { argumentsOf } from '../../api/page/acts.ts'
+import { shellText } from '../model/texts.ts'
+import { Command } from '../parts/command.tsx'
+import { Dialog } from '../parts/dialog.tsx'
+import { RunOutput } from './run-output.tsx'
+import { type Run, useRun } from './use-run.ts'
+
+/** of `stack plan`, if there is something to do */
+const CHANGES_EXIT_CODE = 2
+
+export function DeployDialog({ stack, onClose }: { readonly stack: string; readonly onClose: () => void }): VNode {
+  const [fields, setFields] = useState({ stack, file: '', prune: false })
+  const [run, start] = useRun()
+  const isBusy = run !== undefined && !run.end
+  const edit = (change: Partial<typeof fields>): void => {
+    setFields((before) => ({ ...before, ...change }))
+    start()
+  }
+  const next = planExitCode(run) === CHANGES_EXIT_CODE ? 'deploy' : 'plan'
+  const isDeployed = run?.act.kind === 'deploy' && run.end?.exitCode === 0
+  const submit = (event: Event): void => {
+    event.preventDefault()
+    if (isDeployed) onClose()
+    else if (!isBusy) start({ kind: next, ...fields })
+  }
+  const shown = run?.act.kind === 'deploy' ? 'deploy' : next
+  return (
+    <Dialog title={stack ? `Deploy a file to ${stack}` : 'Deploy a file'} isWide onClose={onClose}>
+      <form onSubmit={submit}>
+        <fieldset disabled={isBusy && run.act.kind === 'deploy'}>
+          <div class="fields">
+            {stack === '' && (
+              <label class="field">
+                Stack
+                <input
+                  required
+                  autocapitalize="off"
+                  value={fields.stack}
+                  onInput={({ currentTarget }) => edit({ stack: currentTarget.value.trim() })}
+                />
+              </label>
+            )}
+            <label class="field">
+              Open a file
+              <input
+                type="file"
+                accept=".yml,.yaml,.json"
+                onChange={({ currentTarget }) => void currentTarget.files?.[0]?.text().then((file) => edit({ file }))}
+              />
+            </label>
+          </div>
+          <label class="field">
+            Compose file
+            <textarea
+              required
+              rows={run ? 5 : 14}
+              spellcheck={false}
+              value={fields.file}
+              onInput={({ currentTarget }) => edit({ file: currentTarget.value })}
+            />
+          </label>
+          <label class="check">
+            <input
+              type="checkbox"
+              checked={fields.prune}
+              onChange={({ currentTarget }) => edit({ prune: currentTarget.checked })}
+            />
+            Remove services that the file does not name
+          </label>
+        </fieldset>
+        {run && <RunOutput run={run} success={planVerdict(run)} />}
+        <Command
+          line={shellText(['swarmctl', ...argumentsOf({ kind: shown, ...fields, stack: fields.stack || 'STACK' })])}
+        />
+        <div class="buttons">
+          {!isDeployed && (
+            <button type="button" onClick={onClose}>
+              {run?.act.kind === 'deploy' ? 'Close' : 'Cancel'}
+            </button>
+          )}
+          <button type="submit" class={isDeployed ? undefined : 'primary'} aria-disabled={isBusy}>
+            {isDeployed ? 'Close' : next === 'deploy' ? 'Deploy this plan' : 'Show the plan'}
+          </button>
+        </div>
+      </form>
+    </Dialog>
+  )
+}
+
+function planExitCode(run: Run | undefined): number | undefined {
+  return run?.act.kind === 'plan' && run.end?.error === undefined ? run.end?.exitCode : undefined
+}
+
+function planVerdict(run: Run): string | undefined {
+  const exitCode = planExitCode(run)
+  return exitCode === CHANGES_EXIT_CODE
+    ? 'Planned, nothing is changed yet'
+    : exitCode === 0
+      ? 'Nothing to do'
+      : undefined
+}

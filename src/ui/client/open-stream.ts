@@ -1,0 +1,49 @@
+// Opens a stream of `swarmctl ui`: a followed request, an act or a terminal.
+
+import { SOCKET, type StreamEnd, type StreamOrder, type TerminalSize } from '../../api/page/protocol.ts'
+import { ENDED } from './get-json.ts'
+
+export interface Stream {
+  /** Never rejects. It also resolves after the signal has aborted. */
+  readonly ended: Promise<StreamEnd>
+  /** for a terminal; does nothing while the stream is not open */
+  send(message: Uint8Array<ArrayBuffer> | TerminalSize): void
+}
+
+export function openStream(order: StreamOrder, onData: (data: Uint8Array) => void, signal: AbortSignal): Stream {
+  const token = location.pathname.split('/')[1] ?? ''
+  const socket = new WebSocket(`ws://${location.host}${SOCKET.path}`, [SOCKET.protocol, token])
+  socket.binaryType = 'arraybuffer'
+  const close = (): void => socket.close()
+  signal.addEventListener('abort', close)
+  let end: StreamEnd = { exitCode: 1, error: ENDED }
+  socket.onopen = () => socket.send(JSON.stringify(order))
+  socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
+    if (typeof data === 'string') end = JSON.parse(data) as StreamEnd
+    else if (!signal.aborted) onData(new Uint8Array(data))
+  }
+  const ended = new Promise<StreamEnd>((resolve) => {
+    socket.onclose = () => {
+      signal.removeEventListener('abort', close)
+      resolve(end)
+    }
+  })
+  return {
+    ended,
+    send(message) {
+      if (socket.readyState !== WebSocket.OPEN) return
+      socket.send(message instanceof Uint8Array ? message : JSON.stringify(message))
+    },
+  }
+}
+
+/** A receiver of chunks that gives whole lines to `onLines`. */
+export function byLines(onLines: (lines: readonly string[]) => void): (data: Uint8Array) => void {
+  const decoder = new TextDecoder()
+  let rest = ''
+  return (data) => {
+    const lines = (rest + decoder.decode(data, { stream: true })).split('\n')
+    rest = lines.pop() ?? ''
+    if (lines.length > 0) onLines(lines)
+  }
+}

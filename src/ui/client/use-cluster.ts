@@ -1,0 +1,32 @@
+// What every view knows about the cluster and about its user.
+
+import { createContext } from 'preact'
+import { useContext } from 'preact/hooks'
+import type { StatusJson } from '../../api/observe/problems.ts'
+import type { PageSession } from '../../api/page/protocol.ts'
+import type { Action } from '../../api/people/rights.ts'
+import type { WhoamiJson } from '../../api/people/user-json.ts'
+import { assert } from '../../lib/errors.ts'
+import type { Picture } from '../model/picture.ts'
+import type { Loaded } from './use-json.ts'
+
+export interface Cluster {
+  /** a new object after each change, so it serves as the trigger of `useJson` */
+  readonly picture: Picture
+  readonly status: Loaded<StatusJson>
+  readonly user: WhoamiJson
+  readonly session: PageSession
+}
+
+export const ClusterContext = createContext<Cluster | undefined>(undefined)
+
+export function useCluster(): Cluster {
+  const cluster = useContext(ClusterContext)
+  assert(cluster, 'a view is outside the shell')
+  return cluster
+}
+
+/** The page lists only what the user sees, so the stack of an object needs no check. */
+export function useMay(action: Action): boolean {
+  return useCluster().user.Actions.includes(action)
+}

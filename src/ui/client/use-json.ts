@@ -1,0 +1,50 @@
+// Keeps an answer of the API fresh while a component shows it.
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { sleep } from '../../lib/clock.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import { clock } from './clock.ts'
+import { getJson } from './get-json.ts'
+
+/** After an error, `value` is the last one that was read. */
+export interface Loaded<T> {
+  readonly value?: T | undefined
+  readonly error?: string | undefined
+}
+
+/** An update changes the cluster several times a second, and each change would ask again. */
+const LEAST_PAUSE_MS = 700
+
+/**
+ * @param path of the API, such as `/swarmd/status`; undefined reads nothing
+ * @param trigger a new value asks again before `everyMs` is over
+ */
+export function useJson<T>(path: string | undefined, everyMs: number, trigger?: unknown): Loaded<T> {
+  const [loaded, setLoaded] = useState<Loaded<T> & { readonly path?: string }>({})
+  const wake = useRef(new AbortController())
+  useEffect(() => wake.current.abort(), [trigger])
+  useEffect(() => {
+    if (path === undefined) return
+    const stop = new AbortController()
+    const onVisibility = (): void => wake.current.abort()
+    document.addEventListener('visibilitychange', onVisibility, { signal: stop.signal })
+    const read = async (): Promise<void> => {
+      const next = await getJson<T>(`api${path}`, stop.signal).then(
+        (value) => ({ value, error: undefined }),
+        (error: unknown) => ({ error: errorMessage(error) }),
+      )
+      if (!stop.signal.aborted) setLoaded((last) => ({ ...(last.path === path && last), ...next, path }))
+    }
+    const poll = async (): Promise<void> => {
+      while (!stop.signal.aborted) {
+        wake.current = new AbortController()
+        await read()
+        await sleep(clock, LEAST_PAUSE_MS, stop.signal)
+        await sleep(clock, document.hidden ? Math.max(everyMs, 60_000) : everyMs, stop.signal, wake.current.signal)
+      }
+    }
+    void poll()
+    return () => stop.abort()
+  }, [path, everyMs])
+  return loaded.path === path ? loaded : {}
+}

@@ -1,0 +1,53 @@
+// Follows the cluster's nodes, services and tasks, and connects again when the stream ends.
+
+import { useEffect, useState } from 'preact/hooks'
+import type { OverviewJson } from '../../api/observe/overview.ts'
+import { sleep, type Timer } from '../../lib/clock.ts'
+import { applyOverview, type Picture } from '../model/picture.ts'
+import { clock } from './clock.ts'
+import { byLines, openStream } from './open-stream.ts'
+
+export interface Followed {
+  readonly picture?: Picture | undefined
+  /** set while the picture is not live */
+  readonly lost?: { readonly reason: string; readonly sinceMs: number } | undefined
+}
+
+const RETRY_MS = 1_000
+/** A manager sends a line every 10 s. A pulled cable closes no connection, so only silence shows it. */
+const SILENCE_MS = 25_000
+
+export function usePicture(): Followed {
+  const [followed, setFollowed] = useState<Followed>({})
+  useEffect(() => {
+    const stop = new AbortController()
+    void follow(setFollowed, stop.signal)
+    return () => stop.abort()
+  }, [])
+  return followed
+}
+
+async function follow(show: (followed: Followed) => void, signal: AbortSignal): Promise<void> {
+  let picture: Picture | undefined
+  let heardMs = clock.wallMs()
+  while (!signal.aborted) {
+    const attempt = new AbortController()
+    const end = (): void => attempt.abort()
+    signal.addEventListener('abort', end)
+    let silence: Timer = clock.setTimer(SILENCE_MS, end)
+    const onLines = (lines: readonly string[]): void => {
+      silence.cancel()
+      silence = clock.setTimer(SILENCE_MS, end)
+      heardMs = clock.wallMs()
+      for (const line of lines) picture = applyOverview(picture, JSON.parse(line) as OverviewJson)
+      show({ picture })
+    }
+    const order = { kind: 'get', path: '/swarmd/overview?follow=1' } as const
+    const { error } = await openStream(order, byLines(onLines), attempt.signal).ended
+    silence.cancel()
+    signal.removeEventListener('abort', end)
+    const reason = attempt.signal.aborted ? 'The manager is silent.' : (error ?? 'The manager has ended the stream.')
+    show({ picture, lost: { reason, sinceMs: heardMs } })
+    await sleep(clock, RETRY_MS, signal)
+  }
+}

@@ -1,0 +1,48 @@
+// The word and the colour for the state of a task, a service or a node.
+
+import type { OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+
+/** `busy`: something happens, and will end by itself. */
+export type Tone = 'good' | 'busy' | 'warning' | 'critical' | 'idle'
+
+export interface Condition {
+  readonly word: string
+  readonly tone: Tone
+}
+
+export function taskCondition(task: OverviewTask, node: OverviewNode | undefined): Condition {
+  const { State, DesiredState, Outdated, Failures = 0 } = task
+  // A node that is down cannot report, so the stored state still says "running".
+  if (node?.State === 'down') return { word: 'lost', tone: 'critical' }
+  if (State === 'failed' || State === 'rejected') return { word: State, tone: 'critical' }
+  if (DesiredState === 'shutdown' || DesiredState === 'remove') return { word: 'stopping', tone: 'idle' }
+  if (State === 'complete') return { word: 'complete', tone: 'idle' }
+  if (State === 'running') return Outdated ? { word: 'outdated', tone: 'idle' } : { word: 'running', tone: 'good' }
+  if (Failures > 0) return { word: 'restarting', tone: 'warning' }
+  return task.NodeID === '' ? { word: 'waiting', tone: 'warning' } : { word: 'starting', tone: 'busy' }
+}
+
+/** @param problems of the whole cluster */
+export function serviceCondition(service: OverviewService, problems: readonly ProblemJson[]): Condition {
+  const { ID, Mode, Update, Running, Desired } = service
+  const tone = toneOf(problems.filter((problem) => problem.Object.ID === ID))
+  if (tone !== 'good') return { word: tone === 'critical' ? 'failing' : 'degraded', tone }
+  if (Update === 'updating') return { word: 'updating', tone: 'busy' }
+  if (Update === 'rollback_started') return { word: 'rolling back', tone: 'busy' }
+  if (Mode === 'job') return Running > 0 ? { word: 'running', tone: 'busy' } : { word: 'job', tone: 'idle' }
+  if (Running !== Desired) return { word: 'converging', tone: 'busy' }
+  return Desired === 0 ? { word: 'stopped', tone: 'idle' } : { word: 'running', tone: 'good' }
+}
+
+export function nodeCondition({ State, Availability }: OverviewNode): Condition {
+  if (State !== 'ready') return { word: State, tone: State === 'down' ? 'critical' : 'warning' }
+  if (Availability === 'active') return { word: 'ready', tone: 'good' }
+  return { word: Availability === 'drain' ? 'drained' : 'paused', tone: 'idle' }
+}
+
+/** The worst of the problems. */
+export function toneOf(problems: readonly ProblemJson[]): Tone {
+  if (problems.length === 0) return 'good'
+  return problems.some(({ Severity }) => Severity === 'critical') ? 'critical' : 'warning'
+}

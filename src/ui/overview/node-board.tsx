@@ -1,0 +1,140 @@
+// The nodes as columns, with their tasks as tiles.
+
+import type { VNode } from 'preact'
+import { useMemo, useState } from 'preact/hooks'
+import type { OverviewNode } from '../../api/observe/overview.ts'
+import type { UsageJson, UsageRowJson } from '../../api/observe/usage.ts'
+import { ActButton } from '../acts/act-button.tsx'
+import { useCluster } from '../client/use-cluster.ts'
+import { useJson } from '../client/use-json.ts'
+import { type Column, columnsOf, firstOf, type Tile } from '../model/board.ts'
+import { nodeCondition } from '../model/conditions.ts'
+import { linkTo } from '../model/place.ts'
+import { bytesText, coresText, countText } from '../model/texts.ts'
+import { Badge } from '../parts/badge.tsx'
+import { Card } from '../parts/card.tsx'
+import { Icon } from '../parts/icon.tsx'
+import { Meter } from '../parts/meter.tsx'
+import { moveFocus } from '../parts/move-focus.ts'
+import { USAGE_EVERY_MS } from '../parts/service-table.tsx'
+import { useShowMore } from '../parts/show-more.tsx'
+
+/** With more tasks on a node, tiles become squares, so that the whole cluster still fits on a screen. */
+const NAMED_TILES_MAX = 14
+const TILES_MAX = 140
+
+export function NodeBoard(): VNode {
+  const { picture } = useCluster()
+  const [filter, setFilter] = useState('')
+  const columns = useMemo(() => columnsOf(picture, filter), [picture, filter])
+  const { value } = useJson<UsageJson>('/swarmd/stats?by=node', USAGE_EVERY_MS)
+  const usage = new Map(value?.Rows.map((row) => [row.ID, row]))
+  const [most, more] = useShowMore(columns.length, 60, 'node')
+  // Tasks that come and go do not count, or an update would change the look back and forth.
+  const isDense = columns.some(({ tiles }) => tiles.filter(({ tone }) => tone !== 'busy').length > NAMED_TILES_MAX)
+  const search = (
+    <input
+      type="search"
+      aria-label="Filter by node or service"
+      placeholder="Filter by node or service"
+      value={filter}
+      onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+    />
+  )
+  return (
+    <Card title="Nodes" tools={search} isBare>
+      <div class={isDense ? 'board dense' : 'board'}>
+        {firstOf(columns, most, ({ node }) => node?.State !== 'ready').map((column) => (
+          <NodeColumn
+            key={column.node?.ID ?? ''}
+            {...column}
+            usage={usage.get(column.node?.ID ?? '')}
+            isDense={isDense}
+          />
+        ))}
+      </div>
+      {columns.length === 0 && <p class="empty">No node or service has such a name.</p>}
+      {more}
+    </Card>
+  )
+}
+
+interface NodeColumnProps extends Column {
+  readonly usage: UsageRowJson | undefined
+  readonly isDense: boolean
+}
+
+function NodeColumn({ node, tiles, usage, isDense }: NodeColumnProps): VNode {
+  const shown = firstOf(tiles, TILES_MAX, ({ tone }) => tone !== 'good')
+  const name = node?.Name ?? 'Without a node'
+  return (
+    <div class={`node ${node ? `is-${nodeCondition(node).tone}` : 'is-waiting'}`}>
+      <div class="node-head">
+        <h3 title={name}>{name}</h3>
+        {node && <Badge {...nodeCondition(node)} />}
+      </div>
+      {node ? <NodeFacts node={node} usage={usage} /> : <p class="muted">Open a task to see why it waits.</p>}
+      <ul class="tiles" aria-label={`Tasks: ${name}`} onKeyDown={(event) => moveFocus(event, 'a', 'both')}>
+        {shown.map((tile, index) => (
+          <TaskTile key={tile.id} tile={tile} isFirst={index === 0} isDense={isDense} />
+        ))}
+      </ul>
+      <div class="node-foot">
+        <span class="muted">
+          {shown.length < tiles.length && `${shown.length} of `}
+          {countText(tiles.length, 'task')}
+        </span>
+        {node && <NodeAct node={node} />}
+      </div>
+    </div>
+  )
+}
+
+function NodeFacts({ node, usage }: { readonly node: OverviewNode; readonly usage: UsageRowJson | undefined }): VNode {
+  const used = node.State === 'ready' ? usage : undefined
+  return (
+    <>
+      <p class="muted">{[node.Role, node.Address].filter(Boolean).join(' · ')}</p>
+      <dl class="usage">
+        <dt>CPU</dt>
+        <dd>{used ? <Meter used={used.Cores} limit={node.Cores} text={coresText} /> : '–'}</dd>
+        <dt>Memory</dt>
+        <dd>{used ? <Meter used={used.MemoryBytes} limit={node.MemoryBytes} text={bytesText} /> : '–'}</dd>
+      </dl>
+    </>
+  )
+}
+
+function NodeAct({ node }: { readonly node: OverviewNode }): VNode {
+  const { nodes } = useCluster().picture
+  // A machine that has joined again shares its name with its old node.
+  const isAmbiguous = [...nodes.values()].some(({ ID, Name }) => Name === node.Name && ID !== node.ID)
+  const kind = node.Availability === 'active' ? 'drain' : 'activate'
+  return <ActButton act={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall />
+}
+
+interface TaskTileProps {
+  readonly tile: Tile
+  /** Tab stops once in each node, and the arrow keys reach its other tasks. */
+  readonly isFirst: boolean
+  readonly isDense: boolean
+}
+
+function TaskTile({ tile: { service, slot, word, tone }, isFirst, isDense }: TaskTileProps): VNode {
+  const name = slot > 0 ? `${service}.${slot}` : service
+  const label = `${name} ${word}`
+  return (
+    <li>
+      <a
+        class={`tile ${tone}`}
+        href={linkTo('service', service)}
+        tabIndex={isFirst ? 0 : -1}
+        aria-label={label}
+        title={label}
+      >
+        {(!isDense || tone !== 'good') && <Icon name={tone} />}
+        {!isDense && <span class="name">{name}</span>} {!isDense && tone !== 'good' && <span class="word">{word}</span>}
+      </a>
+    </li>
+  )
+}

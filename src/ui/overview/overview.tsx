@@ -1,0 +1,58 @@
+// The first view: what is wrong, then where everything runs.
+
+import type { VNode } from 'preact'
+import type { StatusJson } from '../../api/observe/problems.ts'
+import { DeployButton } from '../acts/act-button.tsx'
+import { useCluster } from '../client/use-cluster.ts'
+import { countText } from '../model/texts.ts'
+import { Card } from '../parts/card.tsx'
+import { Icon } from '../parts/icon.tsx'
+import { PageHead } from '../parts/page-head.tsx'
+import { ProblemList } from '../parts/problem-list.tsx'
+import { ServiceTable } from '../parts/service-table.tsx'
+import { WhenLoaded } from '../parts/when-loaded.tsx'
+import { NodeBoard } from './node-board.tsx'
+
+export function Overview(): VNode {
+  const { picture, status } = useCluster()
+  const services = [...picture.services.values()]
+  const count = status.error === undefined ? status.value?.Problems.length : undefined
+  return (
+    <>
+      <PageHead title="Overview" facts={status.value ? totalsOf(status.value) : ['…']}>
+        <DeployButton stack="" />
+      </PageHead>
+      <p class="unseen" role="status">
+        {count !== undefined && countText(count, 'problem')}
+      </p>
+      <WhenLoaded loaded={status}>
+        {({ Problems }) =>
+          Problems.length > 0 ? (
+            <Card title="Problems">
+              <ProblemList problems={Problems} />
+            </Card>
+          ) : (
+            count === 0 && (
+              <p class="notice good">
+                <Icon name="good" />
+                <strong>Nothing is wrong.</strong>
+              </p>
+            )
+          )
+        }
+      </WhenLoaded>
+      <NodeBoard />
+      <Card title="Services">
+        {services.length > 0 ? <ServiceTable services={services} /> : <p class="empty">No service is deployed yet.</p>}
+      </Card>
+    </>
+  )
+}
+
+function totalsOf({ Nodes, Services, Tasks }: StatusJson): readonly string[] {
+  return [
+    `${Nodes.Ready} of ${countText(Nodes.Total, 'node')} ready`,
+    `${Services.Whole} of ${countText(Services.Total, 'service')} whole`,
+    `${Tasks.Running} of ${countText(Tasks.Desired, 'task')} running`,
+  ]
+}

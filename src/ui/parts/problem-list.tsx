@@ -1,0 +1,55 @@
+// Problems with their causes and what to do, as `swarmctl status` has them.
+
+import type { VNode } from 'preact'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { linkTo } from '../model/place.ts'
+import { Ago } from './ago.tsx'
+import { Command } from './command.tsx'
+import { Icon } from './icon.tsx'
+import { useShowMore } from './show-more.tsx'
+
+export function ProblemList({ problems }: { readonly problems: readonly ProblemJson[] }): VNode {
+  const [most, more] = useShowMore(problems.length, 5, 'problem')
+  return (
+    <>
+      <ul class="problems">
+        {problems.slice(0, most).map((problem) => (
+          <Problem key={problem.Key} {...problem} />
+        ))}
+      </ul>
+      {more}
+    </>
+  )
+}
+
+function Problem({
+  Severity,
+  Object: object,
+  Stack,
+  Summary,
+  Cause,
+  Advice,
+  Command: line,
+  Since,
+}: ProblemJson): VNode {
+  const link = object.Type === 'service' ? linkTo('service', object.Name) : Stack && linkTo('stack', Stack)
+  return (
+    <li class={Severity}>
+      <Icon name={Severity} />
+      <div>
+        <p class="summary">
+          <span class="unseen">{Severity}: </span>
+          <strong>{link && link !== location.hash ? <a href={link}>{Summary}</a> : Summary}</strong>
+          {Since && (
+            <span class="muted">
+              began <Ago time={Since} />
+            </span>
+          )}
+        </p>
+        {Cause && <p class="sentence">{Cause}</p>}
+        <p class="sentence muted">{Advice}</p>
+      </div>
+      {line && <Command line={line} />}
+    </li>
+  )
+}

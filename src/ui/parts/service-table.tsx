@@ -1,0 +1,62 @@
+// Services with their state and their usage.
+
+import type { VNode } from 'preact'
+import type { OverviewService } from '../../api/observe/overview.ts'
+import type { UsageJson } from '../../api/observe/usage.ts'
+import { apiPath } from '../client/get-json.ts'
+import { useCluster } from '../client/use-cluster.ts'
+import { useJson } from '../client/use-json.ts'
+import { serviceCondition } from '../model/conditions.ts'
+import { shortName } from '../model/picture.ts'
+import { linkTo } from '../model/place.ts'
+import { bytesText, coresText, imageText } from '../model/texts.ts'
+import { Badge } from './badge.tsx'
+import { Meter } from './meter.tsx'
+import { useShowMore } from './show-more.tsx'
+import { Table } from './table.tsx'
+
+interface ServiceTableProps {
+  readonly services: readonly OverviewService[]
+  /** set if all the services are of this stack */
+  readonly stack?: string
+}
+
+export const USAGE_EVERY_MS = 10_000
+
+export function ServiceTable({ services, stack = '' }: ServiceTableProps): VNode {
+  const problems = useCluster().status.value?.Problems ?? []
+  const path = stack ? apiPath`/swarmd/stats?by=service&stack=${stack}` : '/swarmd/stats?by=service'
+  const usage = new Map(useJson<UsageJson>(path, USAGE_EVERY_MS).value?.Rows.map((row) => [row.ID, row]))
+  const [most, more] = useShowMore(services.length, 30, 'service')
+  return (
+    <>
+      <Table label="services" columns={['Service', 'State', 'Replicas', 'CPU', 'Memory', 'Image', 'Ports']}>
+        {services.slice(0, most).map((service) => {
+          const { ID, Name, Mode, Running, Desired, Image, Ports } = service
+          const used = Running > 0 ? usage.get(ID) : undefined
+          return (
+            <tr key={ID}>
+              <th scope="row">
+                <a href={linkTo('service', Name)}>{shortName(Name, stack)}</a>
+              </th>
+              <td>
+                <Badge {...serviceCondition(service, problems)} />
+              </td>
+              <td>
+                {Mode === 'job' ? '–' : `${Running} of ${Desired}`}
+                {Mode === 'global' && <span class="muted"> global</span>}
+              </td>
+              <td>{used ? <Meter used={used.Cores} limit={used.Limits.Cores} text={coresText} /> : '–'}</td>
+              <td>{used ? <Meter used={used.MemoryBytes} limit={used.Limits.MemoryBytes} text={bytesText} /> : '–'}</td>
+              <td class="mono long" title={Image}>
+                {imageText(Image)}
+              </td>
+              <td class="mono long">{Ports.join(', ')}</td>
+            </tr>
+          )
+        })}
+      </Table>
+      {more}
+    </>
+  )
+}

@@ -1,0 +1,67 @@
+// What a release has changed, field by field, as `swarmctl stack diff` has it.
+
+import type { VNode } from 'preact'
+import { releaseDiff, type ServiceDiff } from '../../api/releases/diff.ts'
+import type { ReleaseJson } from '../../api/releases/json.ts'
+import { apiPath } from '../client/get-json.ts'
+import { useJson } from '../client/use-json.ts'
+import { shortName } from '../model/picture.ts'
+import { WhenLoaded } from '../parts/when-loaded.tsx'
+
+interface ReleaseChangesProps {
+  readonly release: ReleaseJson
+  readonly before: ReleaseJson | undefined
+}
+
+/** The specs of a release never change. */
+const EVERY_MS = 600_000
+
+const WORDS: Readonly<Record<ServiceDiff['change'], string>> = {
+  added: 'added',
+  removed: 'removed',
+  changed: 'changed',
+  hidden: 'changed in values that are hidden from you, or empty',
+}
+
+export function ReleaseChanges({ release, before }: ReleaseChangesProps): VNode {
+  const { Stack, Number: number } = release
+  const pathOf = (each: ReleaseJson): string => apiPath`/swarmd/stacks/${Stack}/releases/${each.Number}?specs=1`
+  const to = useJson<ReleaseJson>(pathOf(release), EVERY_MS)
+  const from = useJson<ReleaseJson>(before && pathOf(before), EVERY_MS)
+  if (!before && number > 1) return <p class="muted">The release before this one is not kept any more.</p>
+  const value = to.value && (from.value || !before) ? releaseDiff(from.value, to.value) : undefined
+  return (
+    <WhenLoaded loaded={{ value, error: to.error ?? from.error }}>
+      {(diffs) => (
+        <>
+          {before && before.Number !== number - 1 && <p class="muted">Compared with release {before.Number}:</p>}
+          {diffs.length === 0 && <p class="muted">No spec differs.</p>}
+          {diffs.map(({ name, change, fields }) => (
+            <div key={name} class="changes">
+              <p>
+                <strong>{shortName(name, Stack)}</strong> <span class="muted">{WORDS[change]}</span>
+              </p>
+              {fields.length > 0 && (
+                <dl>
+                  {fields.map(({ Path, Before, After }) => (
+                    <div key={Path}>
+                      <dt>{Path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '')}</dt>
+                      <dd>
+                        {Before !== undefined && <del class="critical">− {valueText(Before)}</del>}
+                        {After !== undefined && <ins class="good">+ {valueText(After)}</ins>}
+                      </dd>
+                    </div>
+                  ))}
+                </dl>
+              )}
+            </div>
+          ))}
+        </>
+      )}
+    </WhenLoaded>
+  )
+}
+
+function valueText(value: unknown): string {
+  return typeof value === 'string' && value !== '' ? value : JSON.stringify(value)
+}

@@ -1,0 +1,51 @@
+// A stack's HTTP routes with their certificates.
+
+import type { VNode } from 'preact'
+import type { RouteJson } from '../../api/http/route-json.ts'
+import { shortName } from '../model/picture.ts'
+import { linkTo } from '../model/place.ts'
+import { countText } from '../model/texts.ts'
+import { Ago } from '../parts/ago.tsx'
+import { Badge } from '../parts/badge.tsx'
+import { Table } from '../parts/table.tsx'
+
+export function RouteTable({
+  routes,
+  stack,
+}: {
+  readonly routes: readonly RouteJson[]
+  readonly stack: string
+}): VNode {
+  return (
+    <Table label="routes" columns={['Address', 'Service', 'Served by', 'Certificate']}>
+      {routes.map(({ URL, Service, ServiceID, Port, Tasks, Certificate, Problems }, index) => (
+        <tr key={`${ServiceID} ${index}`}>
+          <th scope="row">
+            {URL}
+            {Problems.map((problem) => (
+              <p key={problem} class="remark">
+                {problem}
+              </p>
+            ))}
+          </th>
+          <td>
+            <a href={linkTo('service', Service)}>{shortName(Service, stack)}</a>
+            {Port > 0 && <span class="muted"> port {Port}</span>}
+          </td>
+          <td>
+            <Badge word={countText(Tasks, 'task')} tone={Tasks > 0 ? 'good' : 'critical'} />
+          </td>
+          <td>
+            {Certificate ? (
+              <>
+                expires <Ago time={Certificate.Expires} /> <span class="muted">{Certificate.Issuer}</span>
+              </>
+            ) : (
+              '–'
+            )}
+          </td>
+        </tr>
+      ))}
+    </Table>
+  )
+}
