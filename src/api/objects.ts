@@ -5,6 +5,7 @@ import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'
 import type { StandsFor, StepJob } from './hooks/step-job.ts'
 import type { HttpRole } from './http/backend-address.ts'
+import type { ChannelRecord } from './notify/records.ts'
 import type { TaskCause } from './observe/task-cause.ts'
 import type { StoredRecord } from './people/audit.ts'
 import type { StackRecord, UserRecord } from './people/records.ts'
@@ -487,6 +488,10 @@ export interface Revision extends Base, RevisionRecord {
   readonly kind: 'revision'
 }
 
+export interface Channel extends Base, ChannelRecord {
+  readonly kind: 'channel'
+}
+
 /** Each kind has a row in `kinds/kinds.ts`. */
 export interface ObjectsByKind {
   readonly cluster: Cluster
@@ -503,6 +508,7 @@ export interface ObjectsByKind {
   readonly audit: Audit
   readonly release: Release
   readonly revision: Revision
+  readonly channel: Channel
 }
 
 export type ObjectKind = keyof ObjectsByKind

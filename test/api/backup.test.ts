@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import t from 'tap'
 import { packBackup, readBackup } from '../../src/api/backup/backup-archive.ts'
 import { parseManifest } from '../../src/api/backup/manifest.ts'
+import { NEWEST_FORMAT } from '../../src/api/kinds/kinds.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { errorCode } from '../../src/lib/errors.ts'
@@ -80,7 +81,7 @@ t.test('a truncated, modified or unrelated file is refused as damaged', async (t
 })
 
 t.test('a backup with a newer format is refused with the remedy', async (t) => {
-  const later = Buffer.from(JSON.stringify({ format: 5, version: '9.0.0' }))
+  const later = Buffer.from(JSON.stringify({ format: NEWEST_FORMAT + 1, version: '9.0.0' }))
   t.throws(() => parseManifest(later), { code: 'BACKUP_NEWER', message: /written by version 9\.0\.0.*install a newer/ })
 })
 

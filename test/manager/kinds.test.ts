@@ -53,6 +53,24 @@ const SAMPLES: { readonly [K in ObjectKind]: readonly [ObjectsByKind[K], format:
   audit: [{ ...base, kind: 'audit', user: 'ci', topic: 'deploy', json: '{}' }, 3],
   release: [aRelease('shop', 1, { id: 'one' }), 4],
   revision: [{ ...base, kind: 'revision', stack: 'shop', spec: { Name: 'shop_web' }, registryAuth: '' }, 4],
+  channel: [
+    {
+      ...base,
+      kind: 'channel',
+      name: 'ops',
+      type: 'slack',
+      address: 'http://127.0.0.1/hook',
+      clusterName: 'prod',
+      stacks: [],
+      severity: 'warning',
+      periodMs: 0,
+      alerts: [],
+      paceMs: 1,
+      remindedMs: 1,
+      mutedUntilMs: 0,
+    },
+    5,
+  ],
 }
 
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))

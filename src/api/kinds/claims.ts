@@ -22,7 +22,7 @@ export interface Claim {
 }
 
 /** The kinds in which no two objects have the same name. */
-export type NamedKind = 'service' | 'network' | 'secret' | 'config' | 'user' | 'stack'
+export type NamedKind = 'service' | 'network' | 'secret' | 'config' | 'user' | 'stack' | 'channel'
 
 /** Case does not matter in a name, as in Swarm. It does for stacks and users, whose names stand in labels and certificates. */
 export function nameKey(kind: NamedKind, name: string): string {

@@ -161,6 +161,14 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     events: 'none',
     backup: { file: 'revisions.jsonl', place: 13, field: 'spec' },
   },
+  channel: {
+    level: LEVELS.notifications,
+    format: 5,
+    groups: none,
+    claims: ({ name }) => nameClaim('channel', name),
+    events: 'none',
+    backup: { file: 'channels.jsonl', place: 15, field: 'address', isText: true },
+  },
 }
 
 export const OBJECT_KINDS = Object.keys(KINDS) as readonly ObjectKind[]

@@ -86,6 +86,7 @@ export function* secretsOf(view: StoreView): Iterable<string> {
     yield* [...wordsOf(spec), ...wordsOf(previousSpec)].filter((word) => word.length >= TELLING_LENGTH)
     for (const auth of [registryAuth, previousRegistryAuth]) if (auth !== '') yield* loginWords(auth)
   }
+  for (const { address } of view.list('channel')) yield address
   const cluster = view.cluster()
   if (cluster?.unlockKey) yield cluster.unlockKey
 }

@@ -56,6 +56,7 @@ const ENCODERS: {
   audit: undefined,
   release: undefined,
   revision: undefined,
+  channel: undefined,
 }
 
 /** The compressed archive. bundle.json lists the parts that could not be collected. */

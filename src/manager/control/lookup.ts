@@ -50,6 +50,7 @@ export function nameOf(object: ObjectsByKind[Findable]): string {
       return object.id
     case 'user':
     case 'stack':
+    case 'channel':
       return object.name
     case 'release':
       return `${object.stack} ${object.number}`

@@ -47,6 +47,7 @@ const REDACTIONS: { readonly [K in ObjectKind]: (object: ObjectsByKind[K], right
   user: unreadable,
   stack: (stored) => stored,
   audit: unreadable,
+  channel: unreadable,
   release: ({ asker: _asker, ...shown }) => shown,
   revision: (stored, rights) => ({ ...stored, spec: shownSpec(stored.spec, rights), registryAuth: '' }),
 }

@@ -30,6 +30,7 @@ const VISIBLE: { readonly [K in ObjectKind]: Rule<ObjectsByKind[K]> } = {
   audit: () => false,
   release: ({ stack }, rights) => sees(rights, stack),
   revision: ({ stack }, rights) => sees(rights, stack),
+  channel: () => false,
 }
 
 /** @param view of the whole store */

@@ -22,6 +22,7 @@ export type RequestObject =
   | 'event'
   | 'user'
   | 'audit'
+  | 'channel'
 
 /** One row of the table of requests. */
 export interface RequestName {
