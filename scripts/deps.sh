@@ -116,6 +116,8 @@ lab_programs() {
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
     from_conda prometheus 2.34.0 "the test of its discovery through a socket with a role is skipped"
+    from_conda ntfy 2.21.0 "the test of notifications with a real ntfy server is skipped"
+    have prometheus-alertmanager || need_unpacked prometheus-alertmanager prometheus-alertmanager
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
   fi
   if [ "${1-}" = --bench ]; then
