@@ -254,6 +254,14 @@ export interface LogOptions {
    * DETAILS_FRAME. Older workers ignore this option: they send neither details nor DETAILS_FRAME.
    */
   readonly details?: boolean
+  /** Only lines that match are sent, and `tail` counts these. Only for workers with LEVELS.keptLogs. */
+  readonly grep?: Grep
+}
+
+export interface Grep {
+  /** see LinearPattern */
+  readonly pattern: string
+  readonly ignoreCase: boolean
 }
 
 /**

@@ -54,6 +54,8 @@ export const LEVELS = {
   schedules: 10,
   /** An older leader would send no notification. */
   notifications: 11,
+  /** workers keep the logs of ended tasks, and search logs */
+  keptLogs: 11,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -50,6 +50,11 @@ export const LIMITS = {
   /** Entries in the history of one job. */
   jobRuns: 20,
   jobRunsWithLogs: 3,
+  /** A pattern of `--grep`, and its steps with all repetitions written out. They bound the work for each character of a log. */
+  grepCharacters: 500,
+  grepSteps: 500,
+  /** The lines that `--grep` with `--tail` holds of one task. */
+  grepTailBytes: 16 * MIB,
   textFileBytes: 4 * MIB,
   planFileBytes: 256 * MIB,
   fileValues: 200_000,

@@ -2,6 +2,7 @@
 
 import type { Duplex } from 'node:stream'
 import type { ManagerAddress, StreamRequest } from '../api/dispatcher.ts'
+import { LogSearch } from '../api/logs/log-search.ts'
 import type { Dialer } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -10,7 +11,7 @@ import { serveStream, serveTunnel, spliced } from './node-stream.ts'
 import { type StreamSourceOptions, streamSource } from './stream-source.ts'
 import { type NodeVolumes, serveOrder } from './volumes/node-volumes.ts'
 
-export interface StreamServerOptions extends StreamSourceOptions {
+export interface StreamServerOptions extends Omit<StreamSourceOptions, 'search'> {
   readonly dialer: Dialer
   readonly localApi: (() => Promise<Duplex>) | undefined
   readonly volumes: NodeVolumes | undefined
@@ -20,11 +21,11 @@ export interface StreamServerOptions extends StreamSourceOptions {
 const STREAMS_MAX = 128
 
 export class StreamServer {
-  readonly #options: StreamServerOptions
+  readonly #options: StreamServerOptions & StreamSourceOptions
   #streams = 0
 
   constructor(options: StreamServerOptions) {
-    this.#options = options
+    this.#options = { ...options, search: new LogSearch(options.clock) }
   }
 
   /** Connects to `manager` and serves the stream until it ends. */

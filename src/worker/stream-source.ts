@@ -2,6 +2,7 @@
 
 import type { LogOptions, StreamRequest } from '../api/dispatcher.ts'
 import { PROXY_SERVICE } from '../api/http/route.ts'
+import type { LogSearch } from '../api/logs/log-search.ts'
 import type { Clock } from '../lib/clock.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
@@ -15,19 +16,22 @@ export interface StreamSourceOptions {
   readonly dataPlane: Pick<DataPlane, 'probe'> | undefined
   readonly tasks: Pick<TaskManager, 'container' | 'waitForContainer'>
   readonly proxies: Pick<ProxyKeeper, 'lacksTable'> | undefined
+  readonly search: LogSearch
   readonly clock: Clock
 }
 
 /** @throws {CodedError} DATA_PLANE_UNAVAILABLE, STREAM_UNKNOWN, and errors of the source */
 export async function* streamSource(
-  { executor, dataPlane, tasks, proxies, clock }: StreamSourceOptions,
+  options: StreamSourceOptions,
   request: StreamRequest,
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
+  const { executor, dataPlane, tasks, proxies, search, clock } = options
   switch (request.kind) {
     case 'task-logs': {
       const container = await containerOf(tasks, request, signal)
-      if (container && !signal.aborted) yield* executor.logs(container, request.options, signal)
+      if (!container || signal.aborted) return
+      yield* search.read((asked) => executor.logs(container, asked, signal), request.options, signal)
       return
     }
     case 'access-log': {

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import t from 'tap'
-import { encodeFrame, STREAM } from '../../src/daemon/api/http/log-frames.ts'
+import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 t.test('the last lines of a failed task do not show its secrets', async (t) => {

@@ -1,10 +1,10 @@
 // `swarmctl job` and schedules through the API, with the leader's controller and a worker that the test plays.
 
 import t from 'tap'
+import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { Service, Task } from '../../src/api/objects.ts'
 import { notTaken } from '../../src/cli/commands/swarm/import/not-taken.ts'
 import type { SwarmFile } from '../../src/cli/commands/swarm/import/swarm-file.ts'
-import { encodeFrame, STREAM } from '../../src/daemon/api/http/log-frames.ts'
 import { JOB_METRICS } from '../../src/daemon/metrics/job-metrics.ts'
 import type { Scrape } from '../../src/daemon/metrics/metric.ts'
 import { ScheduleController } from '../../src/manager/cron/schedule-controller.ts'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { DETAILS_FRAME } from '../../src/api/dispatcher.ts'
-import { encodeFrame, FrameReader, STREAM, styleLine } from '../../src/daemon/api/http/log-frames.ts'
+import { encodeFrame, FrameReader, STREAM, styleLine } from '../../src/api/logs/log-frames.ts'
 import { ttyMessages } from '../../src/worker/docker/tty-messages.ts'
 
 const stamp = (number: number) => `2026-12-18T23:56:10.14362642${number}Z `

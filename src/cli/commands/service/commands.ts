@@ -244,10 +244,13 @@ export const logsCommand: Command = {
   usage: '[OPTIONS] SERVICE|TASK',
   summary: 'Fetch the logs of a service or task',
   examples: `  swarmctl service logs -f --tail 20 web
-  swarmctl service logs --since 10m --timestamps web.2`,
+  swarmctl service logs --since 10m --timestamps web.2
+  swarmctl service logs -i --grep 'error|timeout' web`,
   flags: [
     { name: 'details', type: switchType, help: 'Show extra details provided to logs' },
     { name: 'follow', short: 'f', type: switchType, help: 'Follow log output' },
+    { name: 'grep', type: textType, help: 'Show only lines that match a regular expression' },
+    { name: 'ignore-case', short: 'i', type: switchType, help: 'Let --grep ignore upper and lower case' },
     { name: 'no-resolve', type: switchType, help: 'Do not map IDs to Names in output' },
     { name: 'no-task-ids', type: switchType, help: 'Do not include task IDs in output' },
     { name: 'no-trunc', type: switchType, help: 'Do not truncate output' },
@@ -265,6 +268,7 @@ export const logsCommand: Command = {
       shownDefault: '"all"',
     },
     { name: 'timestamps', short: 't', type: switchType, help: 'Show timestamps' },
+    { name: 'until', type: textType, help: 'Show logs before a timestamp, or a relative time as for --since' },
   ],
   operands: OPERANDS_ONE,
   completeOperand: 'service',

@@ -1,12 +1,15 @@
 // `swarmctl service logs` prints the log lines of all tasks of a service, each with its task and node.
 
+import type { IncomingMessage } from 'node:http'
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import { GREP_HEADER } from '../../../api/logs/log-headers.ts'
 import { parseTime } from '../../../lib/clock.ts'
 import { cut, parseInt64 } from '../../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../../lib/go-text/units.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { DaemonError } from '../../docker/client.ts'
+import { isDockerEngine } from '../../docker/engine-swarm.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
@@ -21,11 +24,16 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
   const { path, tty, width } = await findTarget(client, target)
   const raw = flags.on('raw')
   if (tty && !raw) throw new CliError('tty service logs only supported with --raw')
+  const grep = flags.text('grep') || undefined
+  if (flags.on('ignore-case') && !flags.changed('grep')) throw new CliError('--ignore-case needs --grep')
   const body = await client.stream('GET', path, {
     query: {
       stdout: '1',
       stderr: '1',
       since: sinceSeconds(flags.text('since'), context.clock.wallMs()),
+      until: sinceSeconds(flags.text('until'), context.clock.wallMs(), 'until'),
+      grep,
+      ignorecase: flags.on('ignore-case') ? '1' : undefined,
       timestamps: flags.on('timestamps') ? '1' : undefined,
       follow: flags.on('follow') ? '1' : undefined,
       tail: flags.maybe('tail') ?? 'all',
@@ -35,6 +43,7 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
     },
     ...(flags.on('follow') ? { signal: context.interrupted(), lasts: 'endless' } : {}),
   })
+  requireHonoured(body, flags)
   try {
     if (tty) {
       for await (const chunk of body) context.stdout.write(chunk as Buffer)
@@ -49,6 +58,19 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
     if (flags.on('follow') && context.interrupted().aborted) return
     throw error
   }
+}
+
+/** A daemon that does not know a filter sends all lines. */
+function requireHonoured(body: IncomingMessage, flags: Flags): void {
+  const ignoresGrep = flags.text('grep') !== '' && body.headers[GREP_HEADER] === undefined
+  const ignoresUntil = flags.text('until') !== '' && isDockerEngine(String(body.headers.server))
+  if (!ignoresGrep && !ignoresUntil) return
+  body.destroy()
+  throw new CliError(
+    ignoresGrep
+      ? 'the leader does not know --grep: it is an older swarmd, or a Docker Engine'
+      : 'a Docker Engine does not know --until for the logs of services',
+  )
 }
 
 async function findTarget(

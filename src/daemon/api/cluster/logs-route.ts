@@ -2,6 +2,10 @@
 // connected to the leader.
 
 import type { LogOptions } from '../../../api/dispatcher.ts'
+import { LEVELS } from '../../../api/feature-levels.ts'
+import { encodeFrame, framesOf, STREAM, styleLine, timeOfLine } from '../../../api/logs/log-frames.ts'
+import { GREP_HEADER } from '../../../api/logs/log-headers.ts'
+import { compileGrep, LogSearch } from '../../../api/logs/log-search.ts'
 import type { Task } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
@@ -14,7 +18,6 @@ import { isScoped, wholeView } from '../../../manager/people/scoped-view.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
-import { encodeFrame, FrameReader, STREAM, styleLine, timeOfLine } from '../http/log-frames.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { type Log, mergeLogs, type TimedLine } from './merge-logs.ts'
@@ -52,7 +55,10 @@ function logOptions(call: Call): LogOptions {
   }
   if (lines !== undefined && lines < 0) throw refusal('negative tail values not supported')
   const details = flagParameter(call, 'details')
-  return { follow: flagParameter(call, 'follow'), tail: lines, since, until, stdout, stderr, details }
+  const grep = { pattern: parameter(call, 'grep'), ignoreCase: flagParameter(call, 'ignorecase') }
+  compileGrep(grep)
+  const follow = flagParameter(call, 'follow')
+  return { follow, tail: lines, since, until, stdout, stderr, details, ...(grep.pattern !== '' && { grep }) }
 }
 
 /** Only a task that has had a container can have logs. */
@@ -76,15 +82,22 @@ export async function streamLogs(
       multiplexed && call.version >= 42
         ? 'application/vnd.docker.multiplexed-stream'
         : 'application/vnd.docker.raw-stream',
+    ...(options.grep && { [GREP_HEADER]: '1' }),
   })
   call.response.flushHeaders()
   endWhenHidden(call, state, source.serviceId ?? source.tasks[0]?.serviceId ?? '')
   const problems: string[] = []
   const followedId = options.follow ? source.serviceId : undefined
+  const search = new LogSearch(clock)
+  const read = (task: Task, asked: LogOptions): AsyncIterable<Uint8Array> => {
+    const open = (plain: LogOptions) => cluster.taskLogs(task, plain, call.signal)
+    const isOld = (wholeView(state.view).get('node', task.nodeId)?.olderLevel ?? Infinity) < LEVELS.keptLogs
+    return isOld ? search.read(open, asked, call.signal) : open(asked)
+  }
   const logOf = (task: Task): Log =>
     async function* () {
       const style = { multiplexed, mask: isMasked ? maskOf(state, task) : undefined }
-      const open = (asked: LogOptions) => linesOf(call, cluster, task, asked, style)
+      const open = (asked: LogOptions) => linesOf(call, read, task, asked, style)
       const isWanted = () => !call.signal.aborted && state.view.get('task', task.id) !== undefined
       const pause = (delayMs: number) => sleep(clock, delayMs, call.signal)
       try {
@@ -197,7 +210,7 @@ export function followService(
 
 async function* linesOf(
   call: Call,
-  cluster: StreamAccess,
+  read: (task: Task, options: LogOptions) => AsyncIterable<Uint8Array>,
   task: Task,
   options: LogOptions,
   { multiplexed, mask }: { readonly multiplexed: boolean; readonly mask: SecretMask | undefined },
@@ -210,13 +223,10 @@ async function* linesOf(
         'com.docker.swarm.task.id': task.id,
       }
     : undefined
-  const reader = new FrameReader()
   let hasDetails = false
   // The engine's details can contain environment variables (the log option `env`).
   const asked = seesEnvironment(call.rights) ? options : { ...options, details: false }
-  for await (const chunk of cluster.taskLogs(task, asked, call.signal)) {
-    const frames = reader.push(chunk)
-    if (frames === undefined) throw new Error('the node sent a malformed log stream')
+  for await (const frames of framesOf(read(task, asked))) {
     yield frames.flatMap(({ stream, payload }) => {
       if (stream === STREAM.details) {
         hasDetails = true

@@ -1,7 +1,7 @@
 // The engine's multiplexed log stream. A frame has an 8-byte header (number of the stream, three zeros, length) and contains one line.
 // Workers send each line with the engine's timestamp; clients get the line with the timestamp and details that they asked for.
 
-import { parseTime } from '../../../lib/clock.ts'
+import { parseTime } from '../../lib/clock.ts'
 
 /**
  * Numbers of the streams. A worker sends an empty frame of stream 0 (DETAILS_FRAME) to announce that each later line
@@ -47,6 +47,32 @@ export class FrameReader {
   }
 }
 
+/** The frames of a stream, in the portions in which they arrive. @throws {Error} if the stream is malformed */
+export async function* framesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<readonly Frame[]> {
+  const reader = new FrameReader()
+  for await (const chunk of chunks) {
+    const frames = reader.push(chunk)
+    if (frames === undefined) throw new Error('the log stream is malformed')
+    yield frames
+  }
+}
+
+export function joinFrames(frames: readonly Frame[]): Buffer {
+  const bytes = Buffer.alloc(frames.reduce((sum, { payload }) => sum + HEADER_BYTES + payload.length, 0))
+  let at = 0
+  for (const { stream, payload } of frames) {
+    bytes[at] = stream
+    bytes.writeUInt32BE(payload.length, at + 4)
+    bytes.set(payload, at + HEADER_BYTES)
+    at += HEADER_BYTES + payload.length
+  }
+  return bytes
+}
+
+export function isLine(stream: number): boolean {
+  return stream === STREAM.stdout || stream === STREAM.stderr
+}
+
 export interface LineStyle {
   readonly timestamps: boolean
   /** ids of the task, its service and its node, to be added as details; undefined if the client did not ask for details */
@@ -71,6 +97,25 @@ export function styleLine(payload: Buffer, { timestamps, details, hasDetails }: 
 export function timeOfLine(payload: Buffer): number {
   const [, seconds, fraction = '', zone] = STAMP.exec(payload.toString('latin1', 0, STAMP_BYTES_MAX)) ?? []
   return parseTime(`${seconds}${zone}`) * 1000 + Number(fraction.padEnd(6, '0').slice(0, 6))
+}
+
+/** The timestamp of a worker's line as it stands there; '' if it has none. */
+export function stampOfLine(payload: Buffer): string {
+  return STAMP.exec(payload.toString('latin1', 0, STAMP_BYTES_MAX))?.[0].trimEnd() ?? ''
+}
+
+/** A timestamp in the form of `since`, with all its digits. */
+export function unixTimeOfStamp(stamp: string): string {
+  const [, seconds, fraction = '0', zone] = STAMP.exec(`${stamp} `) ?? []
+  return `${parseTime(`${seconds}${zone}`) / 1000}.${fraction}`
+}
+
+/** What the program has written, without timestamp, details and the end of the line. */
+export function messageOf(payload: Buffer, hasDetails: boolean): string {
+  const afterStamp = payload.indexOf(0x20) + 1
+  const start = hasDetails ? payload.indexOf(0x20, afterStamp) + 1 : afterStamp
+  const ending = payload.at(-1) !== 0x0a ? 0 : payload.at(-2) === 0x0d ? 2 : 1
+  return payload.toString('utf8', start, payload.length - ending)
 }
 
 function splitAtSpace(bytes: Buffer): readonly [string, Buffer] {

@@ -1,0 +1,162 @@
+// Searches logs for a pattern. A worker searches its own logs; the leader does the same with the lines of an older worker.
+
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError, errorMessage } from '../../lib/errors.ts'
+import { LinearPattern } from '../../lib/linear-pattern.ts'
+import { Turns } from '../../lib/turns.ts'
+import type { Grep, LogOptions } from '../dispatcher.ts'
+import { LIMITS } from '../limits.ts'
+import { refusal } from '../validation/refusal.ts'
+import {
+  encodeFrame,
+  type Frame,
+  framesOf,
+  isLine,
+  joinFrames,
+  messageOf,
+  STREAM,
+  stampOfLine,
+  unixTimeOfStamp,
+} from './log-frames.ts'
+
+const SLICE_MS = 10
+
+/** @throws {CodedError} INVALID_PARAMETER */
+export function compileGrep({ pattern, ignoreCase }: Grep): LinearPattern {
+  if (pattern.length > LIMITS.grepCharacters)
+    throw refusal(`invalid pattern: it has more than ${LIMITS.grepCharacters} characters`)
+  try {
+    return new LinearPattern(pattern, { ignoreCase, stepsMax: LIMITS.grepSteps })
+  } catch (error) {
+    throw refusal(`invalid pattern ${JSON.stringify(pattern)}: ${errorMessage(error)}`)
+  }
+}
+
+/** All searches of one instance take turns, and leave half of the time to the rest of the process. */
+export class LogSearch {
+  readonly #clock: Clock
+  readonly #turns = new Turns()
+  #busyMs = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  async filter<T>(items: readonly T[], isWanted: (item: T) => boolean, signal: AbortSignal): Promise<T[]> {
+    const found: T[] = []
+    let at = 0
+    const slice = (): boolean => {
+      if (isWanted(items[at]!)) found.push(items[at]!)
+      return ++at < items.length
+    }
+    while (at < items.length && !signal.aborted) await this.#inTurn(slice)
+    return found
+  }
+
+  /**
+   * The log as `open` gives it, but only the lines that match `options.grep`; `tail` counts these.
+   * @throws {CodedError} TAIL_TOO_LARGE, and the errors of `open`
+   */
+  async *read(
+    open: (options: LogOptions) => AsyncIterable<Uint8Array>,
+    { grep, ...options }: LogOptions,
+    signal: AbortSignal,
+  ): AsyncIterable<Uint8Array> {
+    if (!grep) return yield* open(options)
+    const pattern = compileGrep(grep)
+    let hasDetails = false
+    const matches = ({ stream, payload }: Frame): boolean => {
+      hasDetails ||= stream === STREAM.details
+      return !isLine(stream) || pattern.test(messageOf(payload, hasDetails))
+    }
+    const seam = new Seam()
+    let rest = options
+    if (options.tail) {
+      const last = new LastLines(options.tail)
+      for await (const frames of framesOf(open({ ...options, tail: undefined, follow: false }))) {
+        seam.pass(frames)
+        const found = await this.filter(frames, matches, signal)
+        yield joinFrames(found.filter(({ stream }) => !isLine(stream)))
+        for (const frame of found) if (isLine(frame.stream)) last.add(frame)
+      }
+      yield* last.all()
+      if (!options.follow || signal.aborted) return
+      rest = { ...options, tail: undefined, since: seam.since ?? options.since }
+    }
+    for await (const frames of framesOf(open(rest)))
+      yield joinFrames(await this.filter(seam.beyond(frames), matches, signal))
+  }
+
+  /** Calls `work` until it returns false or the slice is used up. */
+  #inTurn(work: () => boolean): Promise<void> {
+    const clock = this.#clock
+    return this.#turns.take(async () => {
+      if (this.#busyMs >= SLICE_MS) {
+        await sleep(clock, this.#busyMs)
+        this.#busyMs = 0
+      }
+      const startMs = clock.nowMs()
+      while (work() && clock.nowMs() - startMs < SLICE_MS);
+      this.#busyMs += clock.nowMs() - startMs
+    })
+  }
+}
+
+/** Where one read of a log has ended. A second read begins at that time, and so repeats the lines that have it. */
+class Seam {
+  #stamp = ''
+  #repeated = 0
+
+  get since(): string | undefined {
+    return this.#stamp === '' ? undefined : unixTimeOfStamp(this.#stamp)
+  }
+
+  pass(frames: readonly Frame[]): void {
+    for (const { payload } of frames) {
+      const stamp = stampOfLine(payload)
+      if (stamp === '' || stamp < this.#stamp) continue
+      this.#repeated = stamp === this.#stamp ? this.#repeated + 1 : 1
+      this.#stamp = stamp
+    }
+  }
+
+  beyond(frames: readonly Frame[]): readonly Frame[] {
+    if (this.#stamp === '') return frames
+    return frames.filter(({ payload }) => {
+      const stamp = stampOfLine(payload)
+      if (stamp > this.#stamp) this.#stamp = ''
+      return this.#stamp === '' || stamp === '' || (stamp === this.#stamp && this.#repeated-- <= 0)
+    })
+  }
+}
+
+class LastLines {
+  readonly #count: number
+  readonly #lines = new Map<number, Buffer>()
+  #added = 0
+  #sizeBytes = 0
+
+  constructor(count: number) {
+    this.#count = count
+  }
+
+  add({ stream, payload }: Frame): void {
+    const line = encodeFrame(stream, payload)
+    this.#lines.set(this.#added++, line)
+    this.#sizeBytes += line.length
+    while (this.#lines.size > this.#count || this.#sizeBytes > LIMITS.grepTailBytes) {
+      const oldest = this.#added - this.#lines.size
+      this.#sizeBytes -= this.#lines.get(oldest)!.length
+      this.#lines.delete(oldest)
+    }
+  }
+
+  *all(): Iterable<Buffer> {
+    if (this.#lines.size < Math.min(this.#count, this.#added))
+      throw new CodedError(
+        'TAIL_TOO_LARGE',
+        `the last ${this.#count} lines that match have more than ${LIMITS.grepTailBytes / 2 ** 20} MiB: ask for fewer, or for all`,
+      )
+    yield Buffer.concat([...this.#lines.values()])
+  }
+}
