@@ -199,6 +199,14 @@ export const ADDRESS_GONE = 'ADDRESS_GONE'
  */
 export const ADDRESS_NOT_HERE = 'ADDRESS_NOT_HERE'
 
+/** Codes of data plane problems that affect all networks. All other problems affect only one port or one network. */
+export const FATAL_PROBLEMS: ReadonlySet<string> = new Set([
+  'DATA_PLANE_FAILED',
+  'DATA_PLANE_DOWN',
+  'DATA_PLANE_UNAVAILABLE',
+  'NOT_IN_CLUSTER',
+])
+
 export interface DataPlaneProblem {
   /** PORT_IN_USE, ADDRESS_NOT_HERE, NETWORK_NAME_TAKEN, ENCRYPTION_UNAVAILABLE, DATA_PLANE_DOWN, … */
   readonly code: string

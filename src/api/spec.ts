@@ -314,6 +314,10 @@ export interface NodeDescription {
   readonly ApiAddress?: string
   /** Why this manager could not write its last scheduled backup; undefined if there is no problem. */
   readonly BackupProblem?: string
+  /** Why the Docker Engine does not answer; undefined if it does. */
+  readonly EngineProblem?: string
+  /** When the node's certificate expires (RFC 3339); only set while its renewal is overdue. */
+  readonly CertificateExpires?: string
   /** undefined if the node runs no HTTP proxy */
   readonly Proxy?: ProxyReport
   /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no orders about volumes. */

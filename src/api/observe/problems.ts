@@ -24,7 +24,7 @@ export type ProblemKind = (typeof PROBLEM_KINDS)[number]
 export type Severity = 'critical' | 'warning'
 
 export interface ProblemObject {
-  readonly Type: 'cluster' | 'node' | 'stack' | 'service' | 'volume' | 'host' | 'channel'
+  readonly Type: 'cluster' | 'node' | 'stack' | 'service' | 'volume' | 'host' | 'user' | 'channel'
   readonly ID: string
   readonly Name: string
 }

@@ -1,7 +1,8 @@
 // Renews this node's certificate at a random time after 50 to 80 % of its life, so that nodes that joined together do not renew together.
 // Renews it at once if the node's role or the cluster's root CA has changed.
 
-import { type Clock, sleep } from '../../lib/clock.ts'
+import type { NodeDescription } from '../../api/spec.ts'
+import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
@@ -25,6 +26,14 @@ const LOOK_AGAIN_MS = 3_600_000
 export function renewalTimeMs(certificate: NodeCertificate, random: Random): number {
   const { issuedMs, expiresMs } = certificate
   return issuedMs + (expiresMs - issuedMs) * (0.5 + 0.3 * random.float())
+}
+
+/** What a node's description says about its certificate: nothing, unless nine tenths of its life are over. */
+export function overdueCertificate(
+  { issuedMs, expiresMs }: NodeCertificate,
+  wallMs: number,
+): Pick<NodeDescription, 'CertificateExpires'> {
+  return wallMs > issuedMs + (expiresMs - issuedMs) * 0.9 ? { CertificateExpires: formatTime(expiresMs) } : {}
 }
 
 export interface CertificateRenewerOptions {

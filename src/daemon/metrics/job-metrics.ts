@@ -2,6 +2,7 @@
 
 import { RUN_OUTCOMES } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'
+import { failedRuns } from '../../manager/problems/jobs.ts'
 import type { Metric, Reading } from './metric.ts'
 
 function perJob(
@@ -35,10 +36,7 @@ export const JOB_METRICS: readonly Metric[] = [
       name: 'swarmctl_job_failed',
       help: '1 if a scheduled job has failed or timed out since its last success',
     },
-    ({ runs }) => {
-      const last = runs?.history.findLast(({ outcome = '' }) => ['succeeded', 'failed', 'timed out'].includes(outcome))
-      return [{ value: Number(last !== undefined && last.outcome !== 'succeeded') }]
-    },
+    (job) => [{ value: Number(failedRuns(job).length > 0) }],
   ),
   perJob(
     { kind: 'gauge', name: 'swarmctl_job_last_success_timestamp_seconds', help: 'When a scheduled job last succeeded' },

@@ -1,5 +1,6 @@
 // Decides whether this node can work now, and lists the reasons if it cannot. /readyz and support bundles show the result.
 
+import { FATAL_PROBLEMS } from '../../api/data-plane.ts'
 import type { Sample } from './node-facts.ts'
 
 export interface Readiness {
@@ -7,14 +8,6 @@ export interface Readiness {
   /** texts for people; empty if the node is ready */
   readonly reasons: readonly string[]
 }
-
-/** Codes of data plane problems that affect all networks. All other problems affect only one port or one network. */
-const FATAL_PROBLEMS: ReadonlySet<string> = new Set([
-  'DATA_PLANE_FAILED',
-  'DATA_PLANE_DOWN',
-  'DATA_PLANE_UNAVAILABLE',
-  'NOT_IN_CLUSTER',
-])
 
 export function readinessOf(sample: Pick<Sample, 'state' | 'membership' | 'engine' | 'dataPlane'>): Readiness {
   const reasons = [...clusterReasons(sample), ...engineReasons(sample)]

@@ -137,7 +137,7 @@ function loadProblems(view: StoreView, telling: Telling): readonly string[] {
   )
 }
 
-interface CertificateState {
+export interface CertificateState {
   readonly json: CertificateJson
   readonly problems: readonly string[]
 }
@@ -150,7 +150,7 @@ function told(state: CertificateState | undefined, telling: Telling): Certificat
   }
 }
 
-function certificateState(
+export function certificateState(
   view: StoreView,
   host: string,
   routes: HostRoutes,

@@ -39,7 +39,8 @@ function withText(value: Fields, name: string): Fields {
 }
 
 function description(value: unknown): Fields {
-  return ['Hostname', 'SwarmdVersion', 'ApiAddress', 'VolumeProblem'].reduce(withText, fields(value, 'description'))
+  const problems = ['VolumeProblem', 'BackupProblem', 'EngineProblem', 'CertificateExpires']
+  return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(withText, fields(value, 'description'))
 }
 
 function number(value: unknown, what: string): number {

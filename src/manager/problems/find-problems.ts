@@ -1,13 +1,20 @@
 // The one list of what is wrong now, for `swarmctl status`, the page, notifications and metrics.
 
+import type { Service } from '../../api/objects.ts'
 import type { ProblemJson, StatusJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeProblems, noLeader } from './nodes.ts'
+import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
+import { jobProblem } from './jobs.ts'
+import { nodeFaults } from './node-faults.ts'
+import { absentNodes, noLeader } from './nodes.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
-import { replicaCount } from './replica-count.ts'
+import { releaseProblems } from './releases.ts'
+import { type ReplicaCount, replicaCount } from './replica-count.ts'
 import { serviceProblem } from './services.ts'
+import { updateProblem } from './updates.ts'
+import { volumesInTrouble } from './volumes.ts'
 
 /**
  * Critical problems come first, then the oldest. A key stands in the list once.
@@ -17,20 +24,22 @@ export function findProblems(view: StoreView, facts: ProblemFacts): readonly Pro
   return clusterStatus(view, facts).Problems
 }
 
-/** The list, with the totals above it. Jobs count in no total. */
-export function clusterStatus(view: StoreView, facts: ProblemFacts): StatusJson {
+/**
+ * The list, with the totals above it. Jobs count in no total.
+ * @param stacks leaves out all that belongs to none of them, except the lack of a leader
+ */
+export function clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: readonly string[]): StatusJson {
+  const { nowMs, onsets } = facts
   const nodes = view.list('node')
-  const counts = view
-    .list('service')
-    .filter(({ spec, schedule }) => !isJob(spec) && !schedule)
-    .map((service) => replicaCount(view, service, facts.nowMs))
+  const services = stacks ? stacks.flatMap((stack) => view.servicesOfStack(stack)) : view.list('service')
+  const counts = services.filter((one) => !runsAsJob(one)).map((service) => replicaCount(view, service, nowMs))
   // An outdated store would show tasks as late that only wait for a leader, and problems that have ended.
   const found = facts.hasLeader
-    ? [...nodeProblems(view, facts), ...counts.flatMap((count) => serviceProblem(view, count, facts.nowMs) ?? [])]
+    ? problemsOf(view, facts, counts, services.filter(runsAsJob)).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
   return {
     Problems: firstOfEachKey(found)
-      .map((problem) => ({ ...problem, Cause: oneLine(problem.Cause) }))
+      .map((problem) => ({ ...(onsets?.keep(problem, nowMs) ?? problem), Cause: oneLine(problem.Cause) }))
       .sort(byUrgency),
     Nodes: { Ready: nodes.filter(({ status }) => status.state === 'ready').length, Total: nodes.length },
     Services: { Whole: counts.filter(({ running, desired }) => running >= desired).length, Total: counts.length },
@@ -39,6 +48,31 @@ export function clusterStatus(view: StoreView, facts: ProblemFacts): StatusJson 
       Desired: counts.reduce((sum, { desired }) => sum + desired, 0),
     },
   }
+}
+
+/** One fault may show in several ways, which share a key. The way that says most about it comes first. */
+function problemsOf(
+  view: StoreView,
+  facts: ProblemFacts,
+  counts: readonly ReplicaCount[],
+  jobs: readonly Service[],
+): readonly ProblemJson[] {
+  const { nowMs } = facts
+  return [
+    ...absentNodes(view, facts),
+    ...nodeFaults(view, nowMs),
+    ...counts.flatMap((count) => serviceProblem(view, count, nowMs) ?? []),
+    ...jobs.flatMap((job) => jobProblem(view, job, nowMs) ?? []),
+    ...releaseProblems(view, nowMs),
+    ...counts.flatMap(({ service }) => updateProblem(view, service, nowMs) ?? []),
+    ...volumesInTrouble(view, nowMs),
+    ...webCertificateProblems(view, nowMs),
+    ...userCertificateProblems(view, nowMs),
+  ]
+}
+
+function runsAsJob({ spec, schedule }: Service): boolean {
+  return isJob(spec) || schedule !== undefined
 }
 
 function firstOfEachKey(problems: readonly ProblemJson[]): readonly ProblemJson[] {

@@ -1,7 +1,8 @@
 // Decides whether a slot without a running task is late. Updates, drains and deployments leave slots empty for a while.
 
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
-import type { Service, Task } from '../../api/objects.ts'
+import type { Service, Task, Volume } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
 import { isVolumeWait } from '../../api/volumes/json.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { slotName } from '../control/why-history.ts'
@@ -53,7 +54,7 @@ function patienceMs(view: StoreView, service: Service, task: Task, before: Task 
 }
 
 /** A move takes as long as its data needs, and a failed one is a problem of the volume. */
-function isOnItsWay({ move, problem }: { readonly move?: unknown; readonly problem?: unknown }): boolean {
+function isOnItsWay({ move, problem }: Volume): boolean {
   return move !== undefined && problem === undefined
 }
 
@@ -65,5 +66,5 @@ function waitingText(view: StoreView, task: Task, before: Task | undefined): str
   const failed = hasEnded(task) ? task : task.failures && before
   if (failed && !awaitsNode(task)) return `${slotName(view, task)} has failed: ${failureText(failed)}`
   const [obstacle = task.status.state] = taskObstacles(view, task)
-  return task.status.error || `${slotName(view, task)}: ${obstacle}`
+  return withCause(task.status.error, task.status.cause, 'without-output') || `${slotName(view, task)}: ${obstacle}`
 }

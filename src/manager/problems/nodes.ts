@@ -1,12 +1,10 @@
-// The problems of nodes and of the managers' quorum.
+// Nodes that are absent, and what that means for the managers' quorum.
 
-import { spaceLeftText } from '../../api/disk-pressure.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { parseTime } from '../../lib/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
-import { command, counted, type Finding, ofNode, type ProblemFacts } from './problem.ts'
+import { command, counted, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
 
 export function noLeader(view: StoreView): ProblemJson {
   const managers = view.list('node').filter(({ manager }) => manager)
@@ -25,18 +23,16 @@ export function noLeader(view: StoreView): ProblemJson {
   }
 }
 
-export function nodeProblems(view: StoreView, facts: ProblemFacts): readonly ProblemJson[] {
+export function absentNodes(view: StoreView, facts: ProblemFacts): readonly ProblemJson[] {
   const nodes = view.list('node')
   const managers = nodes.filter(({ manager }) => manager)
   const reached = managers.filter((node) => !isUnreachable(node, facts)).length
   return nodes.flatMap((node) => {
-    if (node.awayUntil !== undefined && parseTime(node.awayUntil) > facts.nowMs) return []
-    // What an absent node has last said about itself is outdated.
+    if (isAway(node, facts.nowMs)) return []
     if (node.manager && isUnreachable(node, facts))
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
-    if (node.status.state === 'down')
-      return node.spec.Availability === 'drain' ? [] : [ofNode(node, 'absent', down(view, node))]
-    return disks(view, node)
+    const isMissed = node.status.state === 'down' && node.spec.Availability !== 'drain'
+    return isMissed ? [ofNode(node, 'absent', down(view, node))] : []
   })
 }
 
@@ -75,23 +71,6 @@ function down(view: StoreView, node: Node): Finding {
   }
 }
 
-function disks(view: StoreView, node: Node): readonly ProblemJson[] {
-  const { DiskPressure: full = [] } = node.description
-  if (full.length === 0) return []
-  const refusesWrites = full.some(({ RefusesWrites }) => RefusesWrites)
-  return [
-    ofNode(node, 'disk', {
-      Kind: 'disk-full',
-      Severity: refusesWrites ? 'critical' : 'warning',
-      Summary: `node ${nodeName(view, node.id)} is short of disk and ${refusesWrites ? 'refuses writes as a manager' : 'gets no new tasks'}`,
-      Cause: full.map(spaceLeftText).join('; '),
-      Advice: 'Free space on that node, for example with `docker image prune --all`.',
-      Command: whyNode(view, node),
-      Since: '',
-    }),
-  ]
-}
-
-function whyNode(view: StoreView, node: Node): string {
+export function whyNode(view: StoreView, node: Node): string {
   return command('why', '--type', 'node', nodeReference(view, node.id))
 }

@@ -2,8 +2,11 @@
 
 import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
+import type { Rights } from '../../api/people/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { parseTime } from '../../lib/clock.ts'
 import { withoutValues } from '../people/shown-texts.ts'
+import type { Onsets } from './onsets.ts'
 
 /** What the list needs besides the store. */
 export interface ProblemFacts {
@@ -13,11 +16,18 @@ export interface ProblemFacts {
   readonly hasLeader: boolean
   /** Whether this manager reaches another one. A follower knows this only of the leader. */
   readonly reachability: (nodeId: string) => 'reachable' | 'unreachable' | 'unknown'
+  /** Without it, `Since` of a long crash loop is the oldest failure that the store still has. */
+  readonly onsets?: Onsets
 }
 
 /** A problem without the fields that follow from its object. */
 export type Finding = Omit<ProblemJson, 'Key' | 'Object' | 'Stack'>
 
+/** Everybody who reads the list gets the texts that a viewer may read, because they also go to chat rooms. */
+export const VIEWER: Rights = { role: 'viewer' }
+
+/** How long the list shows a mishap that the cluster has already mended, such as an update that it has rolled back. */
+const NOTICE_MS = 3_600_000
 const MAX_CAUSE_LENGTH = 400
 
 /** A service has at most one problem, so the key stays when one kind turns into another. */
@@ -28,8 +38,10 @@ export function ofService(service: Service, finding: Finding): ProblemJson {
     Object: { Type: 'service', ID: service.id, Name },
     Stack: Labels?.[STACK_LABEL] ?? '',
     ...finding,
-    // Everybody who reads the list gets what a viewer may read.
-    Cause: withoutValues(finding.Cause, service.spec, { role: 'viewer' }),
+    Cause: [service.spec, service.previousSpec ?? {}].reduce(
+      (text, spec) => withoutValues(text, spec, VIEWER),
+      finding.Cause,
+    ),
   }
 }
 
@@ -41,6 +53,19 @@ export function serviceKey(name: string): string {
 export function ofNode(node: Node, part: string, finding: Finding): ProblemJson {
   const object: ProblemObject = { Type: 'node', ID: node.id, Name: node.description.Hostname || node.id }
   return { Key: `node/${node.id}/${part}`, Object: object, Stack: '', ...finding }
+}
+
+export function isRecent(time: string, nowMs: number): boolean {
+  return nowMs - parseTime(time) < NOTICE_MS
+}
+
+/** Whether swarmd was stopped on purpose, and its time to return has not passed. */
+export function isAway(node: Node | undefined, nowMs: number): boolean {
+  return node?.awayUntil !== undefined && parseTime(node.awayUntil) > nowMs
+}
+
+export function oldest<T extends { readonly since: string }>(all: readonly T[]): T | undefined {
+  return all.reduce<T | undefined>((first, one) => (first && first.since <= one.since ? first : one), undefined)
 }
 
 /** A command of swarmctl, quoted for a shell. */

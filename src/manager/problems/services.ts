@@ -1,30 +1,34 @@
-// The problem of a service that is no job. It has at most one: the first that applies in `serviceProblem`.
+// Services that lack replicas, keep failing, or do not get what their spec asks for.
 
 import type { Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
-import { failureText } from './failure-text.ts'
-import { lateSlot, STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
-import { command, counted, type Finding, ofService } from './problem.ts'
+import { loopText } from './failure-text.ts'
+import { type LateSlot, lateSlot, STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
+import { command, counted, type Finding, ofService, oldest } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 
 export function serviceProblem(view: StoreView, count: ReplicaCount, nowMs: number): ProblemJson | undefined {
-  const finding = crashLoop(count) ?? missingReplicas(view, count, nowMs) ?? stuck(count.service, nowMs)
-  return finding && ofService(count.service, finding)
+  const { service } = count
+  const finding = crashLoop(count) ?? missingReplicas(view, count, nowMs) ?? stuck(service, nowMs)
+  if (!finding) return undefined
+  const paused = isPaused(service.updateStatus?.State) ? ', and its update is paused' : ''
+  return ofService(service, { ...finding, Summary: `${finding.Summary}${paused}` })
 }
 
 function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding | undefined {
   const loop = oldest(loops)
   if (!loop) return undefined
   const { Name = '' } = service.spec
-  const { ended, task, since } = loop
+  const { ended, since } = loop
   const hasOutput = ended?.status.state !== 'rejected'
   return {
     Kind: 'crash-loop',
     Severity: steady === 0 ? 'critical' : 'warning',
     Summary: `${Name} keeps failing in ${Math.min(loops.length, desired)} of ${counted(desired, 'replica')}`,
-    Cause: ended ? failureText(ended) : (task.origin?.detail ?? ''),
+    Cause: loopText(loop),
     Advice: hasOutput ? 'Read what its tasks printed last.' : 'Correct the service, or the node that rejects it.',
     Command: hasOutput ? command('service', 'logs', '--tail', '20', Name) : command('why', '--type', 'service', Name),
     Since: since,
@@ -49,7 +53,7 @@ function missingReplicas(view: StoreView, count: ReplicaCount, nowMs: number): F
   }
 }
 
-function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): ReturnType<typeof lateSlot> {
+function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSlot | undefined {
   const since = service.problem?.since ?? service.meta.updatedAt
   const isLate = service.problem
     ? nowMs - parseTime(since) >= STALLED_PATIENCE_MS
@@ -57,7 +61,7 @@ function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): Return
   return isLate ? { since, cause: () => 'the managers have not created its tasks' } : undefined
 }
 
-function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {
+export function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {
   if (!problem || nowMs - parseTime(problem.since) < STALLED_PATIENCE_MS) return undefined
   return {
     Kind: 'service-stuck',
@@ -68,8 +72,4 @@ function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Findin
     Command: command('why', '--type', 'service', Name),
     Since: problem.since,
   }
-}
-
-function oldest<T extends { readonly since: string }>(all: readonly T[]): T | undefined {
-  return all.reduce<T | undefined>((first, one) => (first && first.since <= one.since ? first : one), undefined)
 }

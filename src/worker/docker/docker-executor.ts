@@ -42,6 +42,7 @@ import { containerLogs } from './container-logs.ts'
 import { ContainerTracker } from './container-tracker.ts'
 import { type EngineInfo, type EnginePlugin, nodeDescription } from './describe-engine.ts'
 import { EngineClient, isEngineError } from './engine-client.ts'
+import { EngineDescriber } from './engine-describer.ts'
 import { EngineExits } from './engine-exits.ts'
 import { apiRank, checkFeatures } from './engine-features.ts'
 import { engineSecurity } from './engine-security.ts'
@@ -109,6 +110,7 @@ const DEPARTURES_RETRY_MS = 1_000
 export class DockerExecutor implements Executor {
   readonly #options: DockerExecutorOptions
   readonly #engine: EngineClient
+  readonly #describer: EngineDescriber
   readonly #puller: ImagePuller
   readonly #files: TaskFiles
   readonly #hooks: ContainerHooks
@@ -132,6 +134,7 @@ export class DockerExecutor implements Executor {
   #watcher: ContainerWatcher | undefined
 
   constructor(options: DockerExecutorOptions) {
+    this.#describer = new EngineDescriber((signal) => this.#askForDescription(signal), options.clock)
     this.#options = options
     this.#engine = new EngineClient(options.engine)
     this.#puller = new ImagePuller({ engine: this.#engine, clock: options.clock })
@@ -146,8 +149,12 @@ export class DockerExecutor implements Executor {
     this.#networks = new LocalNetworks(this.#engine, options)
   }
 
-  async describe(): Promise<NodeDescription> {
-    const info = this.#engine.json<EngineInfo>({ method: 'GET', path: '/info' })
+  describe(): Promise<NodeDescription> {
+    return this.#describer.describe()
+  }
+
+  async #askForDescription(signal: AbortSignal): Promise<NodeDescription> {
+    const info = this.#engine.json<EngineInfo>({ method: 'GET', path: '/info', signal })
     const [told, more] = await Promise.all([info, this.#options.plugins?.()])
     this.#options.onInfo?.(told)
     return nodeDescription(told, more)

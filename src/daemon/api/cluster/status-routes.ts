@@ -1,10 +1,15 @@
 // `GET /swarmd/status`: what is wrong now. It is the one request about the cluster that a manager answers without a leader.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { printable } from '../../../lib/escape-units.ts'
+import { wholeView } from '../../../manager/people/scoped-view.ts'
 import { clusterStatus } from '../../../manager/problems/find-problems.ts'
+import { Onsets } from '../../../manager/problems/onsets.ts'
 import type { ProblemFacts } from '../../../manager/problems/problem.ts'
+import type { StoreView } from '../../../manager/store/types.ts'
 import { isCurrent } from '../door/is-current.ts'
-import { type Call, sendJson } from '../http/call.ts'
+import { type Call, parameter, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
@@ -26,19 +31,31 @@ export function statusRoutes(server: ServerContext): readonly Route[] {
 }
 
 /** The facts for `findProblems`, as this manager knows them. */
-export function problemFacts({ isLeader, leader, reachability }: ManagerState, nowMs: number): ProblemFacts {
-  return { nowMs, hasLeader: isLeader || leader !== undefined, reachability }
+export function problemFacts({ view, isLeader, leader, reachability }: ManagerState, nowMs: number): ProblemFacts {
+  return { nowMs, hasLeader: isLeader || leader !== undefined, reachability, onsets: Onsets.of(wholeView(view)) }
 }
 
+/** `?stacks=a,b` restricts the answer to these stacks. */
 async function answer(server: ServerContext, call: Call): Promise<void> {
   const { cluster, clock } = server
   requireManager(call.state())
   const hasLeader = await isCurrent(cluster, clock, LEADER_WAIT_MS, call.signal)
-  const send = async (state: ManagerState): Promise<void> =>
-    sendJson(call, 200, clusterStatus(state.view, { ...problemFacts(state, clock.wallMs()), hasLeader }))
+  const send = async (state: ManagerState): Promise<void> => {
+    const facts = { ...problemFacts(state, clock.wallMs()), hasLeader }
+    sendJson(call, 200, clusterStatus(state.view, facts, hasLeader ? namedStacks(call, state.view) : undefined))
+  }
   const state = requireManager(call.state())
   // Only the leader knows which managers are reachable, but an older leader does not know the request.
   if (hasLeader && !state.isLeader && hasFeature(state.view.cluster(), 'notifications'))
     await server.onLeader(call, send)
   else await send(state)
+}
+
+/** An unknown name is refused, because a misspelt stack would look healthy. */
+function namedStacks(call: Call, view: StoreView): readonly string[] | undefined {
+  if (!call.query.has('stacks')) return undefined
+  const stacks = [...new Set(parameter(call, 'stacks').split(','))]
+  const unknown = stacks.find((stack) => view.servicesOfStack(stack).length === 0)
+  if (unknown !== undefined) throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${printable(unknown)}`)
+  return stacks
 }

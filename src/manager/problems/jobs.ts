@@ -1,0 +1,88 @@
+// Jobs whose last run has failed or was missed, and jobs whose run makes no progress.
+
+import type { JobRun } from '../../api/cron/records.ts'
+import type { Service } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { formatTime } from '../../lib/clock.ts'
+import { deployedRun, tasksOfIteration } from '../cron/run-result.ts'
+import { hasEnded, isLive, isStarting, newest } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { crashLoopOf } from './crash-loop.ts'
+import { failureText, loopText } from './failure-text.ts'
+import { lateSlot } from './late-slot.ts'
+import { command, type Finding, ofService, oldest } from './problem.ts'
+import { stuck } from './services.ts'
+
+export function jobProblem(view: StoreView, job: Service, nowMs: number): ProblemJson | undefined {
+  // The release reports a failed `pre_start` step. Who pauses a job knows about it.
+  if (job.preStartOf || job.schedule?.pausedBy !== undefined) return undefined
+  const finding = failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
+  return finding && ofService(job, finding)
+}
+
+/** The recorded runs that have failed or timed out since the last success, oldest first. */
+export function failedRuns({ runs }: Service): readonly JobRun[] {
+  const history = runs?.history ?? []
+  return history
+    .slice(history.findLastIndex(({ outcome }) => outcome === 'succeeded') + 1)
+    .filter(({ outcome }) => outcome === 'failed' || outcome === 'timed out')
+}
+
+function failed(view: StoreView, job: Service): Finding | undefined {
+  const deployed = deployedRun(view, job)
+  const runs = deployed ? [deployed].filter(({ outcome }) => outcome === 'failed') : failedRuns(job)
+  const [first, last] = [runs[0], runs.at(-1)]
+  if (!first || !last) return undefined
+  const { Name = '' } = job.spec
+  const tasks = tasksOfIteration(view, job, last.iteration)
+  const task = last.outcome === 'failed' ? newest(tasks.filter(({ status }) => status.state === 'failed')) : undefined
+  return {
+    Kind: 'job-failed',
+    Severity: 'warning',
+    Summary: `run ${last.number} of job ${Name} has ${last.outcome}${runs.length > 1 ? ` (${runs.length} in a row)` : ''}`,
+    Cause: task ? failureText(task) : (last.reason ?? ''),
+    Advice: `Remove the cause, and run it again with \`${command('job', 'run', Name)}\`.`,
+    Command: task ? command('job', 'logs', Name, String(last.number)) : command('job', 'history', Name),
+    Since: timeOf(first.endedMs),
+  }
+}
+
+/** Without a limit of attempts a job never fails for good, and it waits for a node without end. */
+function stalled(view: StoreView, job: Service, nowMs: number): Finding | undefined {
+  const { Name = '' } = job.spec
+  const open = view.tasksOfService(job.id).filter((task) => isLive(task) && task.status.state !== 'complete')
+  const loop = oldest(open.flatMap((task) => crashLoopOf(view, task, nowMs) ?? []))
+  const waiting = open.filter((task) => isStarting(task) || hasEnded(task))
+  // The tasks of a large job may take turns on full nodes.
+  const late =
+    waiting.length < open.length ? undefined : oldest(waiting.flatMap((task) => lateSlot(view, job, task, nowMs) ?? []))
+  if (!loop && !late) return undefined
+  return {
+    Kind: 'job-failed',
+    Severity: 'warning',
+    Summary: `job ${Name} ${loop ? 'keeps failing' : 'does not start'}`,
+    Cause: loop ? loopText(loop) : (job.problem?.message ?? late?.cause() ?? ''),
+    Advice: 'Remove the cause, or change the job.',
+    Command: command('why', '--type', 'service', Name),
+    Since: (loop ?? late)?.since ?? '',
+  }
+}
+
+/** A skipped run is no problem, because the job's rule for overlaps asks for it. */
+function missed({ spec: { Name = '' }, runs }: Service): Finding | undefined {
+  const last = runs?.history.at(-1)
+  if (last?.outcome !== 'missed') return undefined
+  return {
+    Kind: 'job-failed',
+    Severity: 'warning',
+    Summary: `job ${Name} has missed its last run`,
+    Cause: last.reason ?? '',
+    Advice: 'Run it now, or wait for its next run.',
+    Command: command('job', 'run', Name),
+    Since: timeOf(last.dueMs),
+  }
+}
+
+function timeOf(wallMs: number | undefined): string {
+  return wallMs === undefined ? '' : formatTime(wallMs)
+}

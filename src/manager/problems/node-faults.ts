@@ -1,0 +1,112 @@
+// What nodes report about themselves: engine, network, proxy, disks, certificate and backups.
+
+import { ADDRESS_NOT_HERE, FATAL_PROBLEMS } from '../../api/data-plane.ts'
+import { spaceLeftText } from '../../api/disk-pressure.ts'
+import { PROXY_SERVICE } from '../../api/http/route.ts'
+import type { Node } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { toSecond } from '../volumes/volume-texts.ts'
+import { whyNode } from './nodes.ts'
+import { command, type Finding, isAway, ofNode } from './problem.ts'
+
+/** `Summary` follows the node's name. */
+type Fault = Omit<Finding, 'Since' | 'Command'> & { readonly Command?: string }
+
+const FAULTS: Readonly<Record<string, (node: Node, nowMs: number) => Fault | undefined>> = {
+  engine,
+  network,
+  proxy,
+  disk,
+  certificate,
+  backup,
+}
+
+/** The service that publishes the port has these problems. */
+const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
+
+export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
+  // What an absent node has last said is outdated.
+  const present = view.list('node').filter((node) => node.status.state !== 'down' && !isAway(node, nowMs))
+  return present.flatMap((node) =>
+    Object.entries(FAULTS).flatMap(([part, faultOf]) => {
+      const fault = faultOf(node, nowMs)
+      if (!fault) return []
+      const Summary = `node ${node.description.Hostname || node.id} ${fault.Summary}`
+      return ofNode(node, part, { ...fault, Summary, Command: fault.Command ?? whyNode(view, node), Since: '' })
+    }),
+  )
+}
+
+function engine({ description: { EngineProblem } }: Node): Fault | undefined {
+  if (!EngineProblem) return undefined
+  return {
+    Kind: 'node-fault',
+    Severity: 'critical',
+    Summary: 'has a Docker Engine that does not answer, so its tasks may be gone',
+    Cause: EngineProblem,
+    Advice: 'Restart Docker on that node, or drain the node.',
+  }
+}
+
+function network({ dataPath }: Node): Fault | undefined {
+  // Every data plane says NOT_IN_CLUSTER until it has its first records.
+  const problems = (dataPath?.problems ?? []).filter(({ code }) => !OF_PORTS.has(code) && code !== 'NOT_IN_CLUSTER')
+  if (problems.length === 0) return undefined
+  return {
+    Kind: 'node-fault',
+    Severity: problems.some(({ code }) => FATAL_PROBLEMS.has(code)) ? 'critical' : 'warning',
+    Summary: 'has a fault in its network',
+    Cause: problems.map(({ message }) => message).join('; '),
+    Advice: 'Remove the cause on that node; swarmd-net then repairs the network.',
+  }
+}
+
+/** The proxy's own words may quote anybody's routes, so they are left to `why`. */
+function proxy({ description }: Node): Fault | undefined {
+  if (!description.Proxy?.Problem) return undefined
+  return {
+    Kind: 'node-fault',
+    Severity: 'critical',
+    Summary: 'has an HTTP proxy that does not serve all routes',
+    Cause: '',
+    Advice: 'Read what the proxy reports.',
+    Command: command('why', '--type', 'service', PROXY_SERVICE),
+  }
+}
+
+function disk({ description: { DiskPressure: full = [] } }: Node): Fault | undefined {
+  if (full.length === 0) return undefined
+  const refusesWrites = full.some(({ RefusesWrites }) => RefusesWrites)
+  return {
+    Kind: 'disk-full',
+    Severity: refusesWrites ? 'critical' : 'warning',
+    Summary: `is short of disk and ${refusesWrites ? 'refuses writes as a manager' : 'gets no new tasks'}`,
+    Cause: full.map(spaceLeftText).join('; '),
+    Advice: 'Free space on that node, for example with `docker image prune`.',
+  }
+}
+
+function certificate({ description: { CertificateExpires } }: Node, nowMs: number): Fault | undefined {
+  if (!CertificateExpires) return undefined
+  return {
+    Kind: 'certificate',
+    Severity: parseTime(CertificateExpires) - nowMs < 24 * 3_600_000 ? 'critical' : 'warning',
+    Summary: 'has not renewed its certificate',
+    Cause: `it is valid until ${toSecond(CertificateExpires)}`,
+    Advice: 'Look for "could not renew the certificate" in the log of its swarmd, and check its clock.',
+    Command: '',
+  }
+}
+
+function backup({ description: { BackupProblem } }: Node): Fault | undefined {
+  if (!BackupProblem) return undefined
+  return {
+    Kind: 'backup',
+    Severity: 'warning',
+    Summary: 'writes no backups of the cluster',
+    Cause: BackupProblem,
+    Advice: 'Remove the cause on that manager; it tries again by itself.',
+  }
+}

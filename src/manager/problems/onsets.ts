@@ -1,0 +1,36 @@
+// Remembers when problems began. The store forgets old tasks and runs, so the beginning that it shows of a long series moves on.
+
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { parseTime } from '../../lib/clock.ts'
+import type { StoreView } from '../store/types.ts'
+
+const FORGET_AFTER_MS = 24 * 3_600_000
+
+const OF_STORE = new WeakMap<StoreView, Onsets>()
+
+export class Onsets {
+  readonly #known = new Map<string, { readonly since: string; readonly seenMs: number }>()
+
+  /** All who read the list on one manager share one memory, so that they agree. */
+  static of(store: StoreView): Onsets {
+    const onsets = OF_STORE.get(store) ?? new Onsets()
+    OF_STORE.set(store, onsets)
+    return onsets
+  }
+
+  /** A problem that reaches back to its last sighting is the same one, so it keeps its `Since`. */
+  keep(problem: ProblemJson, nowMs: number): ProblemJson {
+    const { Key, Since } = problem
+    if (Since === '') return problem
+    const known = this.#known.get(Key)
+    const since = known && parseTime(Since) <= known.seenMs ? known.since : Since
+    // The map stays in the order of the last sightings.
+    this.#known.delete(Key)
+    this.#known.set(Key, { since, seenMs: nowMs })
+    for (const [key, { seenMs }] of this.#known) {
+      if (nowMs - seenMs < FORGET_AFTER_MS) break
+      this.#known.delete(key)
+    }
+    return { ...problem, Since: since }
+  }
+}

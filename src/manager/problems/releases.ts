@@ -1,0 +1,41 @@
+// Stacks whose newest release has failed, or takes a failed one back.
+
+import type { Release } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import { withShownReasons } from '../people/shown-release.ts'
+import type { StoreView } from '../store/types.ts'
+import { command, isRecent, serviceKey, VIEWER } from './problem.ts'
+
+export function releaseProblems(view: StoreView, nowMs: number): readonly ProblemJson[] {
+  const failed = wholeView(view)
+    .list('release')
+    .filter(({ state }) => state === 'failed')
+  return [...new Set(failed.map(({ stack }) => stack))].flatMap((stack) => {
+    const history = view.releasesOf(stack)
+    const [before, last] = [history.at(-2), history.at(-1)]
+    // `docker stack rm` leaves the history behind.
+    if (!last || view.servicesOfStack(stack).length === 0) return []
+    if (last.state === 'failed') return failure(view, last, undefined)
+    const isTakenBack = last.cause === 'take-back' && before?.state === 'failed'
+    return isTakenBack && isRecent(before.endedAt, nowMs) ? failure(view, before, last) : []
+  })
+}
+
+/** It has the key of the service that has failed, so that it gives way to that service's own problem. */
+function failure(view: StoreView, failed: Release, takeBack: Release | undefined): ProblemJson {
+  const { stack, number, steps, reason, endedAt } = withShownReasons(wholeView(view), VIEWER, failed)
+  const step = steps.find(({ state }) => state === 'failed')
+  return {
+    Key: step ? serviceKey(step.service) : `stack/${stack}`,
+    Object: { Type: 'stack', ID: stack, Name: stack },
+    Stack: stack,
+    Kind: 'release-failed',
+    Severity: 'warning',
+    Summary: `release ${number} of stack ${stack} has failed${takeBack ? ` and was taken back to ${takeBack.restores}` : ''}`,
+    Cause: step ? `${step.service}: ${step.reason ?? 'failed'}` : reason,
+    Advice: `Correct the stack and deploy it again${takeBack ? '' : ', or roll it back'}.`,
+    Command: command('stack', 'inspect', stack, String(number)),
+    Since: endedAt,
+  }
+}

@@ -1,0 +1,110 @@
+// Volumes whose data is gone or in doubt, and volumes that lack the copies that their service asks for.
+
+import type { Volume } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { withoutValues } from '../people/shown-texts.ts'
+import type { StoreView } from '../store/types.ts'
+import { rivalsOf } from '../volumes/lines.ts'
+import { hasOutdatedCopy, volumeProblems } from '../volumes/problems.ts'
+import { nodeName, recoveryText, volumeReference } from '../volumes/volume-texts.ts'
+import { isLost, settingsOf } from '../volumes/volume-users.ts'
+import { command, type Finding, isRecent, VIEWER } from './problem.ts'
+
+/** A copy is tried again soon, and its target may only be restarting. */
+const COPY_PATIENCE_MS = 2 * 60_000
+
+export function volumesInTrouble(view: StoreView, nowMs: number): readonly ProblemJson[] {
+  return view.list('volume').flatMap((volume) => {
+    const isDiverged = volume.rivals !== undefined && rivalsOf(view, volume).length > 0
+    const finding =
+      isDiverged || volume.presence === 'missing'
+        ? inDoubt(view, volume, isDiverged, nowMs)
+        : (uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs) ?? recovered(view, volume, nowMs))
+    if (!finding) return []
+    const { id, spec, slots } = volume
+    return {
+      // Rivals share one problem.
+      Key: `volume/${isDiverged ? spec.Name : id}`,
+      Object: { Type: 'volume', ID: id, Name: spec.Name },
+      Stack: spec.Labels[STACK_LABEL] ?? slots[0]?.stack ?? '',
+      ...finding,
+      Cause: withoutValues(finding.Cause, {}, VIEWER),
+    }
+  })
+}
+
+function inDoubt(view: StoreView, volume: Volume, isDiverged: boolean, nowMs: number): Finding {
+  return {
+    Kind: 'volume',
+    Severity: 'critical',
+    Summary: isDiverged ? `volume ${volume.spec.Name} has diverged` : `${named(view, volume)} is missing`,
+    Cause: volumeProblems(view, volume, nowMs).join('; '),
+    Advice: 'Choose the data with which its service goes on.',
+    Command: command('volume', 'check'),
+    Since: '',
+  }
+}
+
+function uncopied(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
+  // Nobody can copy a volume whose node is down, and that node has its own problem.
+  if (isLost(view, volume)) return undefined
+  const since = copyLateSince(view, volume, nowMs)
+  const isOutdated = hasOutdatedCopy(view, volume, nowMs)
+  if (since === undefined && !isOutdated) return undefined
+  return {
+    Kind: 'volume-copy',
+    Severity: isOutdated || volume.copies.length === 0 ? 'critical' : 'warning',
+    Summary: `${named(view, volume)} lacks a fresh copy`,
+    Cause: volumeProblems(view, volume, nowMs).join('; '),
+    Advice: 'Remove the cause; the cluster tries again by itself.',
+    Command: command('volume', 'inspect', volumeReference(view, volume)),
+    Since: since ?? volume.copies[0]?.takenAt ?? '',
+  }
+}
+
+function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string | undefined {
+  const { problem, copies, meta } = volume
+  if (problem?.action !== 'copy') return undefined
+  const { copies: wanted, everyMs } = settingsOf(view, [volume])
+  // The user has seen the failure of a copy that he has asked for by hand.
+  if (wanted === 0) return undefined
+  if (problem.nodeId === '') return nowMs - parseTime(problem.at) > COPY_PATIENCE_MS ? problem.at : undefined
+  const last = copies.find(({ nodeId }) => nodeId === problem.nodeId)
+  const since = last?.takenAt ?? meta.createdAt
+  return nowMs - parseTime(since) > (last ? everyMs : 0) + COPY_PATIENCE_MS ? since : undefined
+}
+
+/** Nothing repeats a user's move, and its failure stays in the record. */
+function unmoved(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
+  const { problem } = volume
+  if (!problem || problem.action === 'copy' || (problem.nodeId !== '' && !isRecent(problem.at, nowMs))) return undefined
+  return {
+    Kind: 'volume',
+    Severity: 'warning',
+    Summary: `${named(view, volume)} ${problem.action === 'move' ? 'could not move' : 'has old data on another node'}`,
+    Cause: problem.message,
+    Advice: 'Remove the cause; its data is unharmed.',
+    Command: command('volume', 'inspect', volumeReference(view, volume)),
+    Since: problem.at,
+  }
+}
+
+function recovered(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
+  const { recovery, spec } = volume
+  if (!recovery || !isRecent(recovery.at, nowMs)) return undefined
+  return {
+    Kind: 'volume',
+    Severity: 'warning',
+    Summary: `volume ${spec.Name} was replaced by its copy`,
+    Cause: `its service ${recoveryText(spec.Name, recovery)}`,
+    Advice: 'Check whether the application misses the last writes.',
+    Command: command('volume', 'inspect', volumeReference(view, volume)),
+    Since: recovery.at,
+  }
+}
+
+function named(view: StoreView, { spec, nodeId, awaits }: Volume): string {
+  return `volume ${spec.Name}${awaits === 'copies' ? '' : ` on node ${nodeName(view, nodeId)}`}`
+}
