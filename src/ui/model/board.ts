@@ -39,7 +39,8 @@ export function columnsOf({ nodes, services, tasks }: Picture, filter: string): 
       }),
   )
   const ofNode = groupBy(placed, ({ nodeId }) => nodeId)
-  return [undefined, ...nodes.values()].flatMap((node) => {
+  // The column of waiting tasks comes and goes, so at the front it would move all others.
+  return [...nodes.values(), undefined].flatMap((node) => {
     const isWanted = node !== undefined && matches(node.Name)
     const all = (ofNode.get(node?.ID ?? '') ?? []).map(({ tile }) => tile)
     const tiles = isWanted ? all : all.filter(({ service }) => matches(service))

@@ -26,18 +26,13 @@ export function Overview(): VNode {
         {count !== undefined && countText(count, 'problem')}
       </p>
       <WhenLoaded loaded={status}>
-        {({ Problems }) =>
+        {({ Problems, Services }) =>
           Problems.length > 0 ? (
             <Card title="Problems">
               <ProblemList problems={Problems} />
             </Card>
           ) : (
-            count === 0 && (
-              <p class="notice good">
-                <Icon name="good" />
-                <strong>Nothing is wrong.</strong>
-              </p>
-            )
+            count === 0 && <NoProblem changing={Services.Total - Services.Whole} />
           )
         }
       </WhenLoaded>
@@ -46,6 +41,20 @@ export function Overview(): VNode {
         {services.length > 0 ? <ServiceTable services={services} /> : <p class="empty">No service is deployed yet.</p>}
       </Card>
     </>
+  )
+}
+
+/** A service that lacks a replica is no problem until it has had its time. */
+function NoProblem({ changing }: { readonly changing: number }): VNode {
+  const tone = changing > 0 ? 'busy' : 'good'
+  return (
+    <p class={`notice ${tone}`}>
+      <Icon name={tone} />
+      <span>
+        <strong>{changing > 0 ? 'No problem so far.' : 'Nothing is wrong.'}</strong>
+        {changing > 0 && ` Tasks of ${countText(changing, 'service')} do not run yet.`}
+      </span>
+    </p>
   )
 }
 

@@ -46,7 +46,7 @@ function Problem({
             </span>
           )}
         </p>
-        {Cause && <p class="sentence">{Cause}</p>}
+        {Cause && <p>{Cause}</p>}
         <p class="sentence muted">{Advice}</p>
       </div>
       {line && <Command line={line} />}

@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { releaseDiff, type ServiceDiff } from '../../api/releases/diff.ts'
 import type { ReleaseJson } from '../../api/releases/json.ts'
+import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
 import { apiPath } from '../client/get-json.ts'
 import { useJson } from '../client/use-json.ts'
 import { shortName } from '../model/picture.ts'
@@ -43,7 +44,7 @@ export function ReleaseChanges({ release, before }: ReleaseChangesProps): VNode 
               </p>
               {fields.length > 0 && (
                 <dl>
-                  {fields.map(({ Path, Before, After }) => (
+                  {withoutRepeatedImage(fields).map(({ Path, Before, After }) => (
                     <div key={Path}>
                       <dt>{Path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '')}</dt>
                       <dd>
@@ -60,6 +61,12 @@ export function ReleaseChanges({ release, before }: ReleaseChangesProps): VNode 
       )}
     </WhenLoaded>
   )
+}
+
+/** The stack's label repeats the image's name. */
+function withoutRepeatedImage(fields: ServiceDiff['fields']): ServiceDiff['fields'] {
+  const hasImage = fields.some(({ Path }) => Path.endsWith('.Image'))
+  return hasImage ? fields.filter(({ Path }) => Path !== `Labels["${STACK_IMAGE_LABEL}"]`) : fields
 }
 
 function valueText(value: unknown): string {

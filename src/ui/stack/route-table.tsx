@@ -17,7 +17,7 @@ export function RouteTable({
   readonly stack: string
 }): VNode {
   return (
-    <Table label="routes" columns={['Address', 'Service', 'Served by', 'Certificate']}>
+    <Table label="routes" columns={['Address', 'Service', 'Port', 'Served by', 'Certificate']}>
       {routes.map(({ URL, Service, ServiceID, Port, Tasks, Certificate, Problems }, index) => (
         <tr key={`${ServiceID} ${index}`}>
           <th scope="row">
@@ -30,8 +30,8 @@ export function RouteTable({
           </th>
           <td>
             <a href={linkTo('service', Service)}>{shortName(Service, stack)}</a>
-            {Port > 0 && <span class="muted"> port {Port}</span>}
           </td>
+          <td>{Port > 0 ? Port : '–'}</td>
           <td>
             <Badge word={countText(Tasks, 'task')} tone={Tasks > 0 ? 'good' : 'critical'} />
           </td>

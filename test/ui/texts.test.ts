@@ -1,0 +1,27 @@
+// The page's numbers, addresses and commands.
+
+import { execFileSync } from 'node:child_process'
+import fc from 'fast-check'
+import t from 'tap'
+import { linkTo, placeOf } from '../../src/ui/model/place.ts'
+import { bytesText, coresText, shellText, spanText } from '../../src/ui/model/texts.ts'
+
+t.test('numbers are short', async (t) => {
+  t.same([0, 0.4, 1023, 1536, 64 * 2 ** 20].map(bytesText), ['0 B', '0 B', '1023 B', '1.5 KiB', '64 MiB'])
+  t.same([0, 0.0123, 0.5, 2].map(coresText), ['0 %', '1.2 %', '50 %', '200 %'])
+  t.same([5e3, -12e4, 72e5, 2592e5].map(spanText), ['5 s', '2 min', '2 h', '3 days'])
+})
+
+t.test('a real shell reads a shown command as the same words', async (t) => {
+  const word = fc.string({ unit: fc.constantFrom(...'a ~$`"\'\\*;&|<>(){}#!\n=-é') })
+  const words = fc.sample(word, { seed: 1, numRuns: 300 })
+  const printed = execFileSync('sh', ['-c', shellText(['printf', '%s\\0', ...words])], { encoding: 'utf8' })
+  t.same(printed.split('\0').slice(0, -1), words)
+})
+
+t.test('every name has an address, and a damaged address leads to the overview', async (t) => {
+  for (const name of ['shop', 'a/b', '100%', '#?', 'ü x'])
+    t.same(placeOf(linkTo('stack', name)), { view: 'stack', name })
+  for (const fragment of ['', '#/', '#/stack/', '#/stack/%', '#/node/n1'])
+    t.same(placeOf(fragment), { view: 'overview' })
+})
