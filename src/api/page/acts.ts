@@ -8,7 +8,18 @@ export type Act =
   | { readonly kind: 'roll-back-stack'; readonly stack: string; readonly release: number }
   | { readonly kind: 'drain' | 'activate'; readonly node: string }
   /** `file` is the text of a Compose file. `deploy` carries out the plan that `plan` has shown for the same fields, or fails. */
-  | { readonly kind: 'plan' | 'deploy'; readonly stack: string; readonly file: string; readonly prune: boolean }
+  | ({ readonly kind: 'plan' | 'deploy'; readonly stack: string; readonly file: string } & PlanChoices)
+
+/** The flags of `stack plan` for each choice. */
+export const PLAN_FLAGS = {
+  prune: ['--prune'],
+  keepScale: ['--keep-scale'],
+  sendLogins: ['--with-registry-auth'],
+  keepTags: ['--resolve-image', 'never'],
+} as const
+export type PlanChoice = keyof typeof PLAN_FLAGS
+export type PlanChoices = { readonly [Choice in PlanChoice]?: boolean }
+export const PLAN_CHOICES = Object.keys(PLAN_FLAGS) as readonly PlanChoice[]
 
 /** The right that each act needs. The cluster enforces it; the page only offers nothing in vain. */
 export const ACT_ACTIONS: Readonly<Record<Act['kind'], Action>> = {
@@ -40,9 +51,20 @@ export function argumentsOf(act: Act): readonly string[] {
       return ['node', 'update', '--availability', 'drain', '--detach=false', act.node]
     case 'activate':
       return ['node', 'update', '--availability', 'active', act.node]
-    case 'plan':
-      return ['stack', 'plan', '-c', 'compose.yml', ...(act.prune ? ['--prune'] : []), '-o', 'plan.json', act.stack]
+    case 'plan': {
+      const flags = PLAN_CHOICES.flatMap((choice) => (act[choice] ? PLAN_FLAGS[choice] : []))
+      return ['stack', 'plan', '-c', 'compose.yml', ...flags, '-o', 'plan.json', act.stack]
+    }
     case 'deploy':
-      return ['stack', 'deploy', '--plan', 'plan.json', '-c', 'compose.yml']
+      // A plan holds no logins.
+      return [
+        'stack',
+        'deploy',
+        '--plan',
+        'plan.json',
+        '-c',
+        'compose.yml',
+        ...(act.sendLogins ? PLAN_FLAGS.sendLogins : []),
+      ]
   }
 }

@@ -51,7 +51,7 @@ export class Acts {
 
   async #withFile(act: FileAct, folder: string, socket: PageSocket): Promise<number> {
     const key = createHash('sha256')
-      .update(JSON.stringify([act.stack, act.prune, act.file]))
+      .update(JSON.stringify([argumentsOf({ ...act, kind: 'plan' }), act.file]))
       .digest('hex')
     const planFile = join(folder, 'plan.json')
     writeFileSync(join(folder, 'compose.yml'), act.file)

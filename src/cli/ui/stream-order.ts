@@ -1,7 +1,7 @@
 // Reads the messages of the page.
 
 import { LIMITS } from '../../api/limits.ts'
-import type { Act } from '../../api/page/acts.ts'
+import { type Act, PLAN_CHOICES } from '../../api/page/acts.ts'
 import type { StreamOrder, TerminalSize } from '../../api/page/protocol.ts'
 import { isRecord } from '../../api/spec-equality.ts'
 import { CliError } from '../line/cli-error.ts'
@@ -45,12 +45,18 @@ function act(given: Fields): Act {
     case 'deploy': {
       const file = text(given, 'file')
       if (Buffer.byteLength(file) > LIMITS.textFileBytes) throw invalid('file', `at most ${LIMITS.textFileBytes} bytes`)
-      if (typeof given.prune !== 'boolean') throw invalid('prune', 'true or false')
-      return { kind, stack: name(given, 'stack'), file, prune: given.prune }
+      const choices = PLAN_CHOICES.map((choice) => [choice, flag(given, choice)] as const)
+      return { kind, stack: name(given, 'stack'), file, ...Object.fromEntries(choices) }
     }
     default:
       throw invalid('kind', 'an act of the page')
   }
+}
+
+function flag(given: Fields, field: string): boolean {
+  const value = given[field] ?? false
+  if (typeof value !== 'boolean') throw invalid(field, 'true or false')
+  return value
 }
 
 function size(given: Fields): TerminalSize {

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { argumentsOf } from '../../api/page/acts.ts'
+import { argumentsOf, PLAN_CHOICES, type PlanChoice, type PlanChoices } from '../../api/page/acts.ts'
 import { shellText } from '../model/texts.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
@@ -12,8 +12,15 @@ import { type Run, useRun } from './use-run.ts'
 /** of `stack plan`, if there is something to do */
 const CHANGES_EXIT_CODE = 2
 
+const CHOICE_TEXTS: Readonly<Record<PlanChoice, string>> = {
+  prune: 'Remove services that the file does not name',
+  keepScale: 'Keep the replicas where the file states none',
+  sendLogins: 'Send my registry logins to the nodes',
+  keepTags: 'Do not ask registries for digests',
+}
+
 export function DeployDialog({ stack, onClose }: { readonly stack: string; readonly onClose: () => void }): VNode {
-  const [fields, setFields] = useState({ stack, file: '', prune: false })
+  const [fields, setFields] = useState<PlanChoices & { stack: string; file: string }>({ stack, file: '' })
   const [run, start] = useRun()
   const isBusy = run !== undefined && !run.end
   const edit = (change: Partial<typeof fields>): void => {
@@ -63,14 +70,18 @@ export function DeployDialog({ stack, onClose }: { readonly stack: string; reado
               onInput={({ currentTarget }) => edit({ file: currentTarget.value })}
             />
           </label>
-          <label class="check">
-            <input
-              type="checkbox"
-              checked={fields.prune}
-              onChange={({ currentTarget }) => edit({ prune: currentTarget.checked })}
-            />
-            Remove services that the file does not name
-          </label>
+          <div class="choices">
+            {PLAN_CHOICES.map((choice) => (
+              <label key={choice} class="check">
+                <input
+                  type="checkbox"
+                  checked={fields[choice] === true}
+                  onChange={({ currentTarget }) => edit({ [choice]: currentTarget.checked })}
+                />
+                {CHOICE_TEXTS[choice]}
+              </label>
+            ))}
+          </div>
         </fieldset>
         {run && <RunOutput run={run} success={planVerdict(run)} />}
         <Command
