@@ -10,6 +10,7 @@ import type { SitesMessage } from './http/site.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { NodeRanges } from './node-ranges.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
+import type { UsageQuery } from './observe/usage-report.ts'
 import type { NodeDescription } from './spec.ts'
 import type { VolumeNote, VolumeOrder } from './volumes/orders.ts'
 import type { Testimony } from './witness.ts'
@@ -274,6 +275,8 @@ export type StreamRequest =
   | { readonly kind: 'task-logs'; readonly taskId: string; readonly options: LogOptions }
   /** the requests of a proxy's task, as `accessLogStream` sends them */
   | { readonly kind: 'access-log'; readonly taskId: string; readonly query: AccessQuery }
+  /** answered with an encoded UsageReport */
+  | { readonly kind: 'usage'; readonly query: UsageQuery }
   /** a test for `swarmctl network check`, answered with a ProbeAnswer in JSON */
   | { readonly kind: 'probe'; readonly request: ProbeRequest }
   /**

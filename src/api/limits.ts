@@ -88,6 +88,10 @@ export const LIMITS = {
   userRequests: 2_000,
   /** Twice his requests, so that he still gets their refusal. */
   userConnections: 4_000,
+  /** Services in the history of usage of one node. Those that still run there are kept beyond it. */
+  usageServices: 500,
+  /** One node's answer about usage. A row with the series of a day has 13 KiB. */
+  usageReportBytes: 32 * MIB,
   /** Open WebSockets of one `swarmctl ui`. A tab has a few. */
   pageStreams: 200,
   /** Acts that run at one time; also the plans that wait for their deployment. */

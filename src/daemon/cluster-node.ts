@@ -30,12 +30,15 @@ import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
 import { NetworkKeeper } from '../worker/docker/network-keeper.ts'
 import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
+import { KernelMeter } from '../worker/usage/kernel-meter.ts'
+import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import { type AddressNews, AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { hostOf, localAddress } from './addresses.ts'
 import { Engine } from './api/engine/engine.ts'
 import { ContainerAttachments } from './container-attachments.ts'
 import { unusedImagesFile } from './disk/unused-images-file.ts'
+import { usageFile } from './disk/usage-file.ts'
 import { CurrentIdentity, certificateOf, type Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'
@@ -80,6 +83,7 @@ export class ClusterNode {
   /** attachments of plain containers (`docker run --network`) to cluster networks */
   readonly attachments: ContainerAttachments
   readonly volumes: EngineVolumes
+  readonly usage: UsageMonitor
   /** The manager that `rejoin` is connecting to; undefined at other times. */
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
@@ -142,6 +146,13 @@ export class ClusterNode {
       random,
       log,
     })
+    this.usage = new UsageMonitor({
+      meter: new KernelMeter(),
+      storage: usageFile(directory),
+      isShortOfDisk: () => disk.state.pressure.length > 0,
+      clock,
+      log,
+    })
     this.#agent = new Agent({
       nodeId: identity.nodeId,
       dialer: this.#withLocalManager(new WsDialer({ credentials, clock })),
@@ -161,6 +172,7 @@ export class ClusterNode {
         dismiss: () => dataPlane.dismissWitness(),
       },
       volumes: this.volumes,
+      usage: this.usage,
       storage: new LevelWorkerStorage(join(directory, 'worker'), { clock, onFull: () => disk.full() }),
       clock,
       random,
@@ -243,6 +255,7 @@ export class ClusterNode {
       heartbeats: this.#agent.heartbeats,
       cleanedUp: this.#cleanUp.removed,
       routes: this.#agent.requests.counts,
+      usage: this.usage.totals(),
       manager: manager && {
         metrics: manager.metrics(),
         raft: manager.status(),

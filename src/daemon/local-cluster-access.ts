@@ -7,6 +7,7 @@ import type { LogOptions, ManagerAddress } from '../api/dispatcher.ts'
 import type { AccessQuery } from '../api/http/access-log.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
+import type { UsageQuery } from '../api/observe/usage-report.ts'
 import type { HoldJson } from '../api/retirement.ts'
 import { Histogram } from '../lib/histogram.ts'
 import { unlessAborted } from '../lib/scope.ts'
@@ -145,6 +146,10 @@ export class LocalClusterAccess implements ClusterAccess {
 
   accessLog(task: Task, query: AccessQuery, signal: AbortSignal): AsyncIterable<Uint8Array> {
     return this.#manager().accessLog(task, query, signal)
+  }
+
+  usage(nodeId: string, query: UsageQuery, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.#manager().dispatcher.openStream(nodeId, { kind: 'usage', query }, signal)
   }
 
   probe(nodeId: string, request: ProbeRequest, signal: AbortSignal): Promise<ProbeAnswer> {

@@ -184,6 +184,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   const sampler = new Sampler({
     facts: () => cluster.facts(),
     engine: new Engine(engineAddress, clock),
+    refreshUsage: () => swarmd.node?.usage.refresh(),
     dataPlane: (kernel, signal) => dataPlane.statistics(kernel, signal),
     dataRoot: options.dataRoot,
     disk: () => disk.state,

@@ -9,7 +9,7 @@ import type { AttachmentRequest, ManagerAddress, ManagerMessage } from '../api/d
 import { LEVELS } from '../api/feature-levels.ts'
 import { completeRanges } from '../api/node-ranges.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
-import type { NodeDescription } from '../api/spec.ts'
+import { isTerminal, type NodeDescription } from '../api/spec.ts'
 import { AwakeClock } from '../lib/awake-clock.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
@@ -40,6 +40,7 @@ import { StatusSender } from './status-sender.ts'
 import { StorageWriter } from './storage-writer.ts'
 import { StreamServer } from './stream-server.ts'
 import { TaskManager } from './task-manager.ts'
+import type { UnfinishedTasks, UsageMonitor } from './usage/usage-monitor.ts'
 import type { NodeVolumes } from './volumes/node-volumes.ts'
 import type { WorkerState, WorkerStorage } from './worker-storage.ts'
 
@@ -53,6 +54,8 @@ export interface AgentOptions {
   readonly dataPlane?: DataPlane
   /** undefined if the node takes no orders about volumes */
   readonly volumes?: NodeVolumes
+  /** run by the agent; undefined if the node measures no usage */
+  readonly usage?: UsageMonitor
   /** undefined: managers wait a minute for a node that has stopped as planned */
   readonly witness?: WitnessHost
   /** opened and closed by `run` */
@@ -248,7 +251,7 @@ export class Agent {
    *   WORKER_STORAGE_UNKNOWN_FORMAT
    */
   async run(options: { readonly signal: AbortSignal }): Promise<void> {
-    const { nodeId, storage, executor, dataPlane, volumes, dialer, localApi, clock, random, log } = this.#options
+    const { nodeId, storage, executor, dataPlane, volumes, usage, dialer, localApi, clock, random, log } = this.#options
     const known = await storage.open()
     const scope = new Scope(options.signal)
     setMaxListeners(0, scope.signal) // 0 means no limit: every stream and every waiting step adds a listener
@@ -296,7 +299,18 @@ export class Agent {
       sendsRecords: () => this.#managerKnowsDataPlane,
       onComplete: () => scope.spawn('sweep', () => removeTaskFiles(this.#options, (id) => tasks.taskIds().has(id))),
     })
-    const streams = new StreamServer({ dialer, executor, dataPlane, tasks, proxies, localApi, volumes, clock, log })
+    const streams = new StreamServer({
+      dialer,
+      executor,
+      dataPlane,
+      tasks,
+      proxies,
+      usage,
+      localApi,
+      volumes,
+      clock,
+      log,
+    })
     const writing = new AbortController()
     const written = this.#writer.run(writing.signal)
     try {
@@ -307,6 +321,7 @@ export class Agent {
       scope.spawn('proxies', (signal) => proxies.run(signal))
       scope.spawn('engine', (signal) => executor.watch(this.#watcher(tasks), signal))
       scope.spawn('session', (signal) => this.#runSessions({ scope, tasks, receiver, streams }, signal))
+      if (usage) scope.spawn('usage', (signal) => usage.run(() => this.#unfinished(tasks), signal))
       const { attachmentsInUse } = this.#options
       if (attachmentsInUse)
         scope.spawn('attachments', (signal) =>
@@ -346,6 +361,13 @@ export class Agent {
       if (!isAttachment(task)) tasks.assign(task, known.statuses.get(task.id))
   }
 
+  #unfinished(tasks: TaskManager): ReturnType<UnfinishedTasks> {
+    return this.#assignments.tasks().flatMap((task) => {
+      const { state } = tasks.status(task.id) ?? task.status
+      return isTerminal(state) ? [] : [{ task, state, container: tasks.container(task.id) }]
+    })
+  }
+
   #order(task: Task) {
     const { description } = this.#describer
     return description && this.#assignments.order(task, { id: this.#options.nodeId, description })
@@ -356,6 +378,7 @@ export class Agent {
       onList: (containers, withSteps) => {
         tasks.onList(containers, withSteps)
         this.#proxies?.poke()
+        this.#options.usage?.poke()
         // The engine may have restarted as another version or with other plugins.
         this.#describer.refresh()
       },
@@ -368,6 +391,7 @@ export class Agent {
   #onStatus(task: Task, status: TaskStatus, unhealthy: boolean): void {
     this.#writer.add([{ kind: 'status', taskId: task.id, known: { status, unhealthy } }])
     if (task.httpRole === 'proxy') this.#proxies?.poke()
+    if (status.state === 'starting') this.#options.usage?.poke()
     this.#statuses.add(task.id, status)
   }
 

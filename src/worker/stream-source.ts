@@ -1,21 +1,24 @@
-// Provides the data of streams that managers can request from this node: logs of tasks and of proxies, and results of network probes.
+// Provides the data of streams that managers can request from this node: logs of tasks and of proxies, usage, and results of network probes.
 
 import type { LogOptions, StreamRequest } from '../api/dispatcher.ts'
 import { PROXY_SERVICE } from '../api/http/route.ts'
 import type { LogSearch } from '../api/logs/log-search.ts'
 import type { Clock } from '../lib/clock.ts'
+import { encode } from '../lib/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import type { Executor } from './executor.ts'
 import { accessLogStream } from './proxy/access-log-stream.ts'
 import type { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import type { TaskManager } from './task-manager.ts'
+import type { UsageMonitor } from './usage/usage-monitor.ts'
 
 export interface StreamSourceOptions {
   readonly executor: Pick<Executor, 'logs' | 'accessLogFolder'>
   readonly dataPlane: Pick<DataPlane, 'probe'> | undefined
   readonly tasks: Pick<TaskManager, 'container' | 'waitForContainer'>
   readonly proxies: Pick<ProxyKeeper, 'lacksTable'> | undefined
+  readonly usage?: Pick<UsageMonitor, 'report'> | undefined
   readonly search: LogSearch
   readonly clock: Clock
 }
@@ -52,6 +55,10 @@ export async function* streamSource(
         )
       return
     }
+    case 'usage':
+      if (!options.usage) break
+      yield encode(await options.usage.report(request.query, signal))
+      return
     case 'probe':
       if (!dataPlane) throw new CodedError('DATA_PLANE_UNAVAILABLE', 'this node has no data plane')
       yield Buffer.from(JSON.stringify(await dataPlane.probe(request.request, signal)))

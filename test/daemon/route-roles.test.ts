@@ -161,6 +161,7 @@ const OPEN: Readonly<Record<string, Open>> = {
   'GET /swarmd/stacks': { to: EVERYBODY, lists: 'STACK.example.com' },
   'GET /swarmd/overview': { to: EVERYBODY },
   'GET /swarmd/why': { to: EVERYBODY, query: '?of=STACK_web' },
+  'GET /swarmd/stats': { to: EVERYBODY, query: '?service=STACK_web&since=1h' },
   'GET /swarmd/status': { to: EVERYBODY },
   'GET /swarmd/routes': { to: EVERYBODY, lists: 'STACK.example.com' },
   'GET /swarmd/routes/ca': { to: EVERYBODY },

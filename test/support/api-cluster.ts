@@ -12,6 +12,7 @@ import type { AttachmentAccess } from '../../src/daemon/api/access/network-acces
 import type { ClusterAccess } from '../../src/daemon/api/cluster-access.ts'
 import type { ClusterState } from '../../src/daemon/api/node-state.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
+import { encode } from '../../src/lib/codec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -58,6 +59,9 @@ export class ApiCluster implements ClusterAccess {
   dialed: (nodeId: string) => Promise<Duplex> = () => Promise.reject(new Error('there is no other node'))
   logs: (task: Task, options: LogOptions) => AsyncIterable<Uint8Array> = async function* () {}
   accessLog: ClusterAccess['accessLog'] = async function* () {}
+  usage: ClusterAccess['usage'] = async function* () {
+    yield encode({ tasks: [], history: [], problem: '' })
+  }
   attachmentAccess: AttachmentAccess | undefined
   /** socket of the leader's control port, if this manager follows */
   leaderSocket = ''

@@ -1,5 +1,5 @@
-// The answer of `GET /swarmd/stats`. Parameters: `by` (a UsageGroup), the filters `service`, `stack` and `node`, and `since` (a duration of
-// up to 24h), which adds `Series` to each row.
+// The answer of `GET /swarmd/stats`. Parameters: `by` (a UsageGroup), the filters `service` (may be repeated), `stack` and `node`, and
+// `since` (a duration of up to 24h), which adds `Series` to each row.
 
 export const USAGE_GROUPS = ['service', 'stack', 'task', 'node'] as const
 export type UsageGroup = (typeof USAGE_GROUPS)[number]
@@ -13,10 +13,31 @@ export interface UsageValues {
   readonly SentBytesPerSecond: number
 }
 
-/** Value `i` is the mean of the step that begins at `StartMs + i * StepMs`; null where no node has a sample. */
-export type UsageSeries = { readonly [K in keyof UsageValues]: readonly (number | null)[] } & {
+export const USAGE_FIELDS = ['Cores', 'MemoryBytes', 'ReceivedBytesPerSecond', 'SentBytesPerSecond'] as const
+
+export function usageValues(read: (field: keyof UsageValues) => number): UsageValues {
+  return {
+    Cores: read('Cores'),
+    MemoryBytes: read('MemoryBytes'),
+    ReceivedBytesPerSecond: read('ReceivedBytesPerSecond'),
+    SentBytesPerSecond: read('SentBytesPerSecond'),
+  }
+}
+
+/**
+ * The mean of each step; null where no node has a sample. `PeakMemoryBytes` adds up the highest sample of each service on each node, which
+ * need not have been at the same moment of the step.
+ */
+export type UsageColumns = { readonly [K in keyof UsageValues | 'PeakMemoryBytes']: readonly (number | null)[] }
+
+/** Step `i` begins at `StartMs + i * StepMs`. The last one is unfinished. */
+export interface UsageSeries extends UsageColumns {
   readonly StartMs: number
   readonly StepMs: number
+  /** over the time with samples */
+  readonly Mean: UsageValues
+  /** the most that a single task has used, which is what a limit applies to */
+  readonly TaskPeakMemoryBytes: number
 }
 
 /** Sums over the running tasks. A limit is 0 if one of them has none. The limits of a node are its capacity. */
@@ -32,6 +53,12 @@ export interface UsageRowJson extends UsageValues {
   readonly Tasks: number
   readonly Limits: UsageBounds
   readonly Reservations: UsageBounds
+  /** for a service or a task: the limits of one task */
+  readonly TaskLimits?: UsageBounds
+  /** for a task: the name of its node */
+  readonly Node?: string
+  /** for a service of which only the history is left */
+  readonly Removed?: boolean
   readonly Series?: UsageSeries
 }
 

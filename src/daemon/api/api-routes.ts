@@ -21,6 +21,7 @@ import { serviceRoutes } from './cluster/service-routes.ts'
 import { snapshotRoutes } from './cluster/snapshot-routes.ts'
 import { stackRoutes } from './cluster/stack-routes.ts'
 import { stackVolumeRoutes } from './cluster/stack-volumes.ts'
+import { statsRoutes } from './cluster/stats-routes.ts'
 import { statusRoutes } from './cluster/status-routes.ts'
 import { supportRoutes } from './cluster/support-routes.ts'
 import { swarmRoutes } from './cluster/swarm-routes.ts'
@@ -62,6 +63,7 @@ export function apiRoutes(
     ...rebalanceRoutes(server),
     ...jobRoutes(server),
     ...whyRoutes(server),
+    ...statsRoutes(server),
     ...statusRoutes(server),
     ...overviewRoutes(server),
     ...auditRoutes(server, () => server.cluster.state()),

@@ -6,6 +6,7 @@ import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
 import type { CleanUpCounts } from '../../worker/docker/clean-up.ts'
 import type { RouteCounts } from '../../worker/proxy/request-counter.ts'
+import type { ServiceTotals } from '../../worker/usage/usage-totals.ts'
 import type { ClusterState } from '../api/node-state.ts'
 import type { BackupFacts } from '../backup/scheduled-backups.ts'
 import type { DiskState } from '../disk/disk-watch.ts'
@@ -24,6 +25,8 @@ export interface MembershipFacts {
   readonly cleanedUp: CleanUpCounts
   /** the requests that this node's proxies have served */
   readonly routes?: readonly RouteCounts[]
+  /** what the services have used on this node */
+  readonly usage?: readonly ServiceTotals[]
   readonly manager:
     | {
         readonly metrics: ManagerMetrics

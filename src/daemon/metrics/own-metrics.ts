@@ -12,6 +12,7 @@ import { each, type Metric, one, type Reading, type Scrape } from './metric.ts'
 import { readinessOf } from './readiness.ts'
 import { RELEASE_METRICS } from './release-metrics.ts'
 import { ROUTE_METRICS } from './route-metrics.ts'
+import { USAGE_METRICS } from './usage-metrics.ts'
 import { VOLUME_METRICS } from './volume-metrics.ts'
 
 function managerOf({ membership }: Scrape): ManagerMetrics | undefined {
@@ -409,6 +410,7 @@ export const OWN_METRICS: readonly Metric[] = [
   ...RAFT,
   ...ROUTE_METRICS,
   ...WRITES,
+  ...USAGE_METRICS,
   ...VOLUME_METRICS,
   ...JOB_METRICS,
   ...RELEASE_METRICS,

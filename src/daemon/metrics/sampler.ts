@@ -14,6 +14,8 @@ export interface SamplerOptions {
   readonly engine: Engine
   /** @throws {CodedError} if swarmd-net does not answer */
   readonly dataPlane: (kernel: boolean, signal: AbortSignal) => Promise<DataPlaneStatistics>
+  /** Brings the usage in `facts` up to date. Counters that lag by a varying time would make each rate jump. */
+  readonly refreshUsage?: () => Promise<void> | undefined
   readonly dataRoot: string
   readonly disk: () => DiskState
   readonly clock: Clock
@@ -37,6 +39,7 @@ export class Sampler {
       this.#within(async () => versionOf((await engine.get('/version')).body)),
       this.#within((signal) => dataPlane(counted, signal)),
       this.#within(() => statfs(dataRoot)),
+      counted && this.#options.refreshUsage?.(),
     ])
     return {
       ...facts(),

@@ -1,9 +1,10 @@
-// Streams from other nodes: logs, and tunnels to their APIs.
+// Streams from other nodes: logs, usage, and tunnels to their APIs.
 
 import type { Duplex } from 'node:stream'
 import type { LogOptions, ManagerAddress } from '../../../api/dispatcher.ts'
 import type { AccessQuery } from '../../../api/http/access-log.ts'
 import type { Task } from '../../../api/objects.ts'
+import type { UsageQuery } from '../../../api/observe/usage-report.ts'
 
 export interface StreamAccess {
   /**
@@ -13,6 +14,8 @@ export interface StreamAccess {
   taskLogs(task: Task, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** On the leader: the requests that a proxy's task has served. Throws like `taskLogs`. */
   accessLog(task: Task, query: AccessQuery, signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** On the leader: a node's UsageReport, encoded. Throws like `taskLogs`. */
+  usage(nodeId: string, query: UsageQuery, signal: AbortSignal): AsyncIterable<Uint8Array>
   /**
    * On a manager: connects to the Docker API of swarmd on any node, including this one.
    * @throws {CodedError} NODE_UNREACHABLE, NO_LEADER, STREAM_TIMEOUT, NOT_MANAGER

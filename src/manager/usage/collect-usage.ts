@@ -1,0 +1,88 @@
+// Asks nodes for their usage. A node that is down, silent or too old costs the answer only its own part, and little time.
+
+import { LEVELS } from '../../api/feature-levels.ts'
+import { LIMITS } from '../../api/limits.ts'
+import type { Node } from '../../api/objects.ts'
+import { USAGE_FIELDS, type UsageValues } from '../../api/observe/usage.ts'
+import type { UsageQuery, UsageReport } from '../../api/observe/usage-report.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { decode } from '../../lib/codec.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { readStreamStart } from '../../lib/read-file.ts'
+import type { UsagePlan } from './usage-plan.ts'
+import type { NodeAnswers } from './usage-rows.ts'
+
+export type OpenUsage = (nodeId: string, query: UsageQuery, signal: AbortSignal) => AsyncIterable<Uint8Array>
+
+export const NODES_AT_ONCE = 32
+export const NODE_MS = 3_000
+/** After this time, no further node is asked. */
+export const ASKING_MS = 7_000
+
+const TOO_OLD = 'its swarmd is too old to measure usage'
+const REASONS: Readonly<Record<string, string>> = {
+  NODE_UNREACHABLE: 'it is not connected to the leader',
+  STREAM_UNKNOWN: TOO_OLD,
+}
+
+export async function collectUsage(
+  { asked, query }: UsagePlan,
+  options: { readonly open: OpenUsage; readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<NodeAnswers> {
+  const { open, clock, signal } = options
+  const endMs = clock.nowMs() + ASKING_MS
+  const answers = new Map<string, UsageReport | string>()
+  const ask = async (node: Node): Promise<UsageReport | string> => {
+    if (node.status.state === 'down') return 'it is down'
+    if ((node.olderLevel ?? Infinity) < LEVELS.notifications) return TOO_OLD
+    if (signal.aborted || clock.nowMs() >= endMs) return 'it was not asked, because other nodes took too long'
+    const late = new AbortController()
+    const timer = clock.setTimer(NODE_MS, () => late.abort())
+    try {
+      const bytes = await readStreamStart(open(node.id, query, late.signal), LIMITS.usageReportBytes)
+      if (late.signal.aborted) return `it did not answer within ${NODE_MS / 1e3} s`
+      return bytes.length < LIMITS.usageReportBytes ? reportOf(bytes) : 'its answer is too large: name fewer services'
+    } catch (error) {
+      return REASONS[errorCode(error) ?? ''] ?? errorMessage(error)
+    } finally {
+      timer.cancel()
+    }
+  }
+  const waiting = [...asked]
+  const work = async (): Promise<void> => {
+    for (let node = waiting.shift(); node; node = waiting.shift()) answers.set(node.id, await ask(node))
+  }
+  await Promise.all(Array.from({ length: NODES_AT_ONCE }, work))
+  return answers
+}
+
+/** One node with a wrong answer must not spoil the sums of the others. */
+function reportOf(bytes: Uint8Array): UsageReport | string {
+  const report = decode(bytes) as UsageReport
+  try {
+    return isReport(report) ? report : MALFORMED
+  } catch {
+    return MALFORMED
+  }
+}
+
+const MALFORMED = 'its answer is malformed'
+
+/** @throws {TypeError} if a part is absent */
+function isReport({ tasks, history, problem }: UsageReport): boolean {
+  const isAmount = (value: unknown): boolean => Number.isFinite(value) && (value as number) >= 0
+  const areValues = (values: UsageValues): boolean => USAGE_FIELDS.every((name) => isAmount(values[name]))
+  return (
+    typeof problem === 'string' &&
+    tasks.every((task) => typeof task.taskId === 'string' && areValues(task)) &&
+    history.every(
+      ({ key, name, livedMs, taskPeakBytes, mean, columns }) =>
+        [key, name].every((text) => typeof text === 'string') &&
+        [livedMs, taskPeakBytes].every(isAmount) &&
+        areValues(mean) &&
+        [...USAGE_FIELDS, 'PeakMemoryBytes' as const].every((field) =>
+          columns[field].every((value) => value === null || isAmount(value)),
+        ),
+    )
+  )
+}

@@ -1,0 +1,84 @@
+// Decides what a request for usage covers: which services count, which nodes are asked, and for which steps.
+
+import { occupiesNode } from '../../api/object-facts.ts'
+import type { Node, Service } from '../../api/objects.ts'
+import type { UsageGroup } from '../../api/observe/usage.ts'
+import { USAGE_TIERS, type UsageQuery, type UsageWindow } from '../../api/observe/usage-report.ts'
+import type { Rights } from '../../api/people/rights.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { find } from '../control/lookup.ts'
+import type { StoreView } from '../store/types.ts'
+
+export interface UsageRequest {
+  readonly by: UsageGroup
+  /** names, ids or their beginnings; empty: all */
+  readonly services: readonly string[]
+  /** '' for all */
+  readonly stack: string
+  readonly node: string
+  /** at most the span of the last tier; undefined: no history */
+  readonly sinceMs: number | undefined
+}
+
+export interface UsagePlan {
+  readonly query: UsageQuery
+  /** the services that count */
+  readonly services: readonly Service[]
+  /** those of them that have a row even without usage */
+  readonly listed: readonly Service[]
+  /** the nodes that pass the filter */
+  readonly nodes: readonly Node[]
+  /** those of them that may have something to report */
+  readonly asked: readonly Node[]
+}
+
+/**
+ * @param view the caller's
+ * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
+ */
+export function usagePlan(view: StoreView, rights: Rights, request: UsageRequest, nowMs: number): UsagePlan {
+  const { by, stack, sinceMs } = request
+  const isNamed = request.services.length > 0
+  const all = view.list('service')
+  const named = new Set(request.services.map((name) => find(view, 'service', name).id))
+  if (stack !== '' && view.servicesOfStack(stack).length === 0)
+    throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${stack}`)
+  const counts = (service: Service): boolean =>
+    (!isNamed || named.has(service.id)) && (stack === '' || stackOf(service) === stack)
+  const services = all.filter(counts)
+  const nodes = request.node === '' ? view.list('node') : [find(view, 'node', request.node)]
+  const occupied = new Set(
+    services.flatMap(({ id }) => view.tasksOfService(id).filter(occupiesNode)).map(({ nodeId }) => nodeId),
+  )
+  // A node keeps the history of a service for longer than the store keeps its tasks.
+  const mayHaveHistory = ({ downSince }: Node): boolean =>
+    sinceMs !== undefined && by !== 'task' && !(parseTime(downSince) < nowMs - sinceMs)
+  // A node knows only the stack in which a task began. The service may have left it, so its members must not see what is removed.
+  const hasRemoved = sinceMs !== undefined && !isNamed && rights.stacks === undefined
+  const existing = all.filter((service) => !counts(service)).map(({ id }) => id)
+  return {
+    query: {
+      by,
+      services: services.map((service) => [service.id, stackOf(service)]),
+      ...(hasRemoved && { removed: { existing, ...(stack !== '' && { stack }) } }),
+      ...(sinceMs !== undefined && { window: windowOf(sinceMs, nowMs) }),
+    },
+    services,
+    listed: isNamed || request.node === '' ? services : [],
+    nodes,
+    asked: nodes.filter(
+      (node) => occupied.has(node.id) || mayHaveHistory(node) || (by === 'node' && node.status.state !== 'ready'),
+    ),
+  }
+}
+
+export function stackOf(service: Service): string {
+  return service.spec.Labels?.[STACK_LABEL] ?? ''
+}
+
+function windowOf(sinceMs: number, nowMs: number): UsageWindow {
+  const { stepMs } = USAGE_TIERS.find(({ spanMs }) => sinceMs <= spanMs)!
+  return { nowMs, stepMs, steps: Math.ceil(sinceMs / stepMs) + 1 }
+}

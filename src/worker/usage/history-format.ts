@@ -1,0 +1,38 @@
+// The bytes in which a node keeps its history of usage: the format's number, a SHA-256 of the rest, and the rest in MessagePack.
+
+import { createHash } from 'node:crypto'
+import { decode, encodeTransient } from '../../lib/codec.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { StoredHistory } from './usage-history.ts'
+
+export interface SavedHistory {
+  /** the same moment on the history's axis and on the wall clock */
+  readonly axisMs: number
+  readonly wallMs: number
+  readonly history: StoredHistory
+}
+
+/** Other tiers or fields of a Track need another number. */
+const FORMAT = 1
+const BODY_AT = 1 + 32
+
+export function encodeHistory(saved: SavedHistory): Uint8Array {
+  const body = encodeTransient(saved)
+  return Buffer.concat([Uint8Array.of(FORMAT), digest(body), body])
+}
+
+/** @throws {CodedError} USAGE_HISTORY_UNREADABLE */
+export function decodeHistory(bytes: Uint8Array): SavedHistory {
+  const body = bytes.subarray(BODY_AT)
+  if (!digest(body).equals(bytes.subarray(1, BODY_AT))) throw unreadable('the file is damaged')
+  if (bytes[0] !== FORMAT) throw unreadable(`the file has format ${bytes[0]}, and this version knows ${FORMAT}`)
+  return decode(body) as SavedHistory
+}
+
+function digest(body: Uint8Array): Buffer {
+  return createHash('sha256').update(body).digest()
+}
+
+function unreadable(reason: string): CodedError {
+  return new CodedError('USAGE_HISTORY_UNREADABLE', reason)
+}

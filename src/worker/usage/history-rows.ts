@@ -1,0 +1,115 @@
+// Answers a query from a node's history: adds up the tracks of each row, and turns their amounts into means.
+
+import { type UsageColumns, type UsageValues, usageValues } from '../../api/observe/usage.ts'
+import type { HistoryRow, UsageQuery, UsageWindow } from '../../api/observe/usage-report.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import type { Steps } from '../../lib/slices.ts'
+import { type Field, stepBefore, type Track } from './track.ts'
+import type { Owner, UsageHistory } from './usage-history.ts'
+
+/** The node's steps that make one step of the window, and how many of their seconds have samples. */
+interface Span {
+  readonly first: number
+  readonly last: number
+  readonly seconds: number
+}
+
+const AMOUNT_OF: Readonly<Record<keyof UsageValues, Field>> = {
+  Cores: 'cpuSeconds',
+  MemoryBytes: 'byteSeconds',
+  ReceivedBytesPerSecond: 'receivedBytes',
+  SentBytesPerSecond: 'sentBytes',
+}
+
+/** @param nowMs the time of the last sample of all tasks, on the history's axis */
+export function* historyRows(
+  history: UsageHistory,
+  query: UsageQuery,
+  window: UsageWindow,
+  nowMs: number,
+): Steps<readonly HistoryRow[]> {
+  const { by } = query
+  const stackOf = stackFinder(query)
+  const chosen = [...(by === 'task' ? history.tasks : history.services)].flatMap(([id, owned]) => {
+    const stack = stackOf(owned)
+    return stack === undefined ? [] : [{ ...owned, key: { service: id, task: id, stack, node: '' }[by] }]
+  })
+  const groups = groupBy(chosen, ({ key }) => key)
+  if (by === 'node' && groups.size === 0) groups.set('', [])
+  const { stepMs } = window
+  const spans = spansOf(history.watched, window, nowMs)
+  const [first, last] = [spans[0]!.first, spans.at(-1)!.last]
+  const rows: HistoryRow[] = []
+  for (const [key, members] of groups) {
+    const tracks = members.map(({ track }) => track)
+    const firstMs = by === 'node' ? history.watched.firstMs : Math.min(...tracks.map((track) => track.firstMs))
+    const whole = (field: Field): readonly number[] => tracks.map((track) => track.read(field, stepMs, first, last))
+    const seconds = secondsSince(history.watched, firstMs, stepMs, first)
+    rows.push({
+      key,
+      name: by === 'service' ? members[0]!.name : '',
+      livedMs: seconds * 1e3,
+      mean: usageValues((name) => (seconds > 0 ? whole(AMOUNT_OF[name]).reduce((a, b) => a + b, 0) / seconds : 0)),
+      taskPeakBytes: Math.max(0, ...whole('taskPeakBytes')),
+      columns: yield* columnsOf(tracks, spans, stepMs, firstMs),
+    })
+  }
+  return rows
+}
+
+/** The function returns undefined for a service that does not count. */
+function stackFinder({ services, removed }: UsageQuery): (owner: Owner) => string | undefined {
+  const stacks = new Map(services)
+  const existing = new Set(removed?.existing)
+  return ({ serviceId, stack }) =>
+    stacks.get(serviceId) ??
+    (removed && !existing.has(serviceId) && (removed.stack ?? stack) === stack ? stack : undefined)
+}
+
+/** The node's axis may differ from the leader's clock by any amount, so each step of the window takes the node's nearest one. */
+function spansOf(watched: Track, { nowMs: leaderMs, stepMs, steps }: UsageWindow, nowMs: number): readonly Span[] {
+  const newest = stepBefore(nowMs, stepMs)
+  const end = Math.floor(leaderMs / stepMs) + Math.round((nowMs - leaderMs) / stepMs)
+  return Array.from({ length: steps }, (_, at) => {
+    const step = end - (steps - 1 - at)
+    const first = Math.min(step, newest)
+    // The last step always reaches to the present: a node that is a little behind or ahead must not be absent from it.
+    const last = step === end ? newest : first
+    return { first, last, seconds: watched.read('seconds', stepMs, first, last) }
+  })
+}
+
+/** How many seconds have samples, after `sinceMs` and from the step `first` on. */
+function secondsSince(watched: Track, sinceMs: number, stepMs: number, first: number): number {
+  const step = Math.floor(sinceMs / stepMs)
+  const later = watched.read('seconds', stepMs, Math.max(first, step + 1), Infinity)
+  const restMs = Math.max(0, Math.min(watched.lastMs, (step + 1) * stepMs) - sinceMs)
+  return later + (step < first ? 0 : Math.min(restMs / 1e3, watched.read('seconds', stepMs, step, step)))
+}
+
+function* columnsOf(
+  tracks: readonly Track[],
+  spans: readonly Span[],
+  stepMs: number,
+  firstMs: number,
+): Steps<UsageColumns> {
+  const isKnown = spans.map(({ last, seconds }) => seconds > 0 && (last + 1) * stepMs > firstMs)
+  function* column(field: Field): Steps<(number | null)[]> {
+    const sums = spans.map(() => 0)
+    for (const track of tracks) {
+      for (const [at, { first, last }] of spans.entries()) sums[at]! += track.read(field, stepMs, first, last)
+      yield
+    }
+    return sums.map((sum, at) => (isKnown[at] ? sum / (field === 'peakBytes' ? 1 : spans[at]!.seconds) : null))
+  }
+  const means = yield* column(AMOUNT_OF.MemoryBytes)
+  const peaks = yield* column('peakBytes')
+  return {
+    Cores: yield* column(AMOUNT_OF.Cores),
+    MemoryBytes: means,
+    // Young tasks are sampled between the others, so no sample may have seen the sum that the mean implies.
+    PeakMemoryBytes: peaks.map((peak, at) => (peak === null ? null : Math.max(peak, means[at]!))),
+    ReceivedBytesPerSecond: yield* column(AMOUNT_OF.ReceivedBytesPerSecond),
+    SentBytesPerSecond: yield* column(AMOUNT_OF.SentBytesPerSecond),
+  }
+}

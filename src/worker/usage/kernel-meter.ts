@@ -1,0 +1,106 @@
+// Reads a container's usage from the kernel's files, with the formulas of `docker stats`. The engine's own stats would cost a request and a
+// second for each container. The reads are synchronous: these files are in memory, and the thread pool would cost more than they do.
+
+import { closeSync, openSync, readSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { CodedError } from '../../lib/errors.ts'
+import type { ObservedContainer } from '../executor.ts'
+import { type CgroupFolder, cgroupFolder } from './cgroup-folder.ts'
+import type { Counters, Gauge, Meter } from './meter.ts'
+
+/** USER_HZ is 100 on all architectures that Node.js supports. */
+const TICK_MS = 10
+/** The 22nd field of /proc/PID/stat, counted from the one after the program's name. */
+const START_TIME_FIELD = 19
+const NO_TRAFFIC = { receivedBytes: 0, sentBytes: 0 }
+
+export class KernelMeter implements Meter {
+  readonly #proc: string
+  #buffer = Buffer.allocUnsafe(16 * 1024)
+
+  constructor(proc = '/proc') {
+    this.#proc = proc
+  }
+
+  gauge({ containerId, pid }: Pick<ObservedContainer, 'containerId' | 'pid'>): Gauge {
+    const process = join(this.#proc, String(pid))
+    const membership = statSync(process, { throwIfNoEntry: false }) ? this.#text(join(process, 'cgroup')) : ''
+    if (!membership.includes(containerId))
+      throw unreadable("swarmd does not see the containers' processes: it must run in the engine's PID namespace")
+    const texts = { membership, mounts: this.#text(join(this.#proc, 'self/mountinfo')) }
+    const cpu = cgroupFolder(texts, containerId, 'cpuacct')
+    const memory = cgroupFolder(texts, containerId, 'memory')
+    if (!cpu || !memory)
+      throw unreadable("swarmd does not see the containers' cgroups: it needs the machine's /sys/fs/cgroup")
+    if (memory.version === 2 && !this.#text(join(memory.path, 'cgroup.controllers')).includes('memory'))
+      throw unreadable('the kernel does not count memory: enable its cgroup controller (cgroup_enable=memory)')
+    const devices = join(process, 'net/dev')
+    // Each network namespace has an inode of its own for this file. The link ns/net would need the right to trace the process.
+    const isOnHost = statSync(devices).ino === statSync(join(this.#proc, 'self/net/dev')).ino
+    return {
+      ageMs: this.#ageMs(process),
+      // The cgroup is read last: if it still exists, the pid did not yet belong to another process.
+      read: () => ({
+        ...(isOnHost ? NO_TRAFFIC : traffic(this.#text(devices))),
+        cpuSeconds: this.#cpuSeconds(cpu),
+        memoryBytes: this.#memoryBytes(memory),
+      }),
+    }
+  }
+
+  #ageMs(process: string): number {
+    const stat = this.#text(join(process, 'stat'))
+    const startTicks = Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[START_TIME_FIELD])
+    return Number.parseFloat(this.#text(join(this.#proc, 'uptime'))) * 1e3 - startTicks * TICK_MS
+  }
+
+  #cpuSeconds({ version, path }: CgroupFolder): number {
+    return version === 1 ? this.#number(`${path}/cpuacct.usage`) / 1e9 : this.#number(`${path}/cpu.stat`, CPU) / 1e6
+  }
+
+  #memoryBytes({ version, path }: CgroupFolder): number {
+    const all = this.#number(`${path}/${version === 1 ? 'memory.usage_in_bytes' : 'memory.current'}`)
+    const cache = this.#number(`${path}/memory.stat`, CACHE[version])
+    return cache < all ? all - cache : all
+  }
+
+  #number(path: string, pattern = /^(\d+)$/m): number {
+    const digits = pattern.exec(this.#text(path))?.[1]
+    if (digits === undefined) throw unreadable(`${path} has an unknown format`)
+    return Number(digits)
+  }
+
+  /** `readFileSync` would allocate 64 KiB for each of these files, because they state no size. */
+  #text(path: string): string {
+    const file = openSync(path, 'r')
+    try {
+      for (let size = 0; ; ) {
+        if (size === this.#buffer.length) this.#buffer = Buffer.concat([this.#buffer], 2 * size)
+        const count = readSync(file, this.#buffer, size, this.#buffer.length - size, null)
+        if (count === 0) return this.#buffer.toString('utf8', 0, size)
+        size += count
+      }
+    } finally {
+      closeSync(file)
+    }
+  }
+}
+
+const CPU = /^usage_usec (\d+)$/m
+const CACHE = { 1: /^total_inactive_file (\d+)$/m, 2: /^inactive_file (\d+)$/m }
+/** a line of /proc/net/dev: the name, then eight columns for each direction, of which the first has the bytes */
+const DEVICE = /^ *([^\s:]+): *(\d+)(?: +\d+){7} +(\d+)/gm
+
+function traffic(devices: string): Omit<Counters, 'cpuSeconds'> {
+  const sum = { ...NO_TRAFFIC }
+  for (const [, name, received, sent] of devices.matchAll(DEVICE)) {
+    if (name === 'lo') continue
+    sum.receivedBytes += Number(received)
+    sum.sentBytes += Number(sent)
+  }
+  return sum
+}
+
+function unreadable(reason: string): CodedError {
+  return new CodedError('USAGE_UNREADABLE', reason)
+}

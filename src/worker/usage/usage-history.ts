@@ -1,0 +1,94 @@
+// What a node remembers of the last day: a track for each service that has run here, and one for each task that still runs. Tasks that have
+// ended live on in their service's track, so a crash loop needs no more memory than a quiet service.
+//
+// Times are on the history's own axis, which never jumps (see UsageMonitor).
+
+import { LIMITS } from '../../api/limits.ts'
+import { USAGE_TIERS } from '../../api/observe/usage-report.ts'
+import type { Use } from './task-sampler.ts'
+import { type StoredTrack, stepBefore, Track } from './track.ts'
+
+/** The service of a task, as the task names it. */
+export interface Owner {
+  readonly serviceId: string
+  readonly name: string
+  readonly stack: string
+}
+
+export interface OwnedTrack extends Owner {
+  readonly track: Track
+}
+
+type StoredTracks = readonly (Owner & { readonly id: string; readonly track: StoredTrack })[]
+
+export interface StoredHistory {
+  readonly watched: StoredTrack
+  readonly services: StoredTracks
+  readonly tasks: StoredTracks
+}
+
+const [, COARSE] = USAGE_TIERS
+
+export class UsageHistory {
+  /** Its `seconds` say how much of each step the samples cover. Without them, a stopped swarmd would look like idle tasks. */
+  readonly watched: Track
+  readonly #services: Map<string, OwnedTrack>
+  readonly #tasks: Map<string, OwnedTrack>
+
+  constructor(nowMs: number, stored?: StoredHistory) {
+    const restored = (tracks: StoredTracks = []): Map<string, OwnedTrack> =>
+      new Map(tracks.map(({ id, track, ...owner }) => [id, { ...owner, track: Track.restored(track) }]))
+    this.watched = stored ? Track.restored(stored.watched) : new Track(nowMs)
+    this.#services = restored(stored?.services)
+    this.#tasks = restored(stored?.tasks)
+  }
+
+  get services(): ReadonlyMap<string, OwnedTrack> {
+    return this.#services
+  }
+
+  get tasks(): ReadonlyMap<string, OwnedTrack> {
+    return this.#tasks
+  }
+
+  stored(): StoredHistory {
+    const stored = (tracks: ReadonlyMap<string, OwnedTrack>): StoredTracks =>
+      [...tracks].map(([id, owned]) => ({ ...owned, id, track: owned.track.stored() }))
+    return { watched: this.watched.stored(), services: stored(this.#services), tasks: stored(this.#tasks) }
+  }
+
+  /** Records that the samples of all tasks cover this interval. */
+  cover(fromMs: number, toMs: number): void {
+    this.watched.add(fromMs, toMs, { seconds: (toMs - fromMs) / 1e3 })
+  }
+
+  /** @param serviceBytes the memory of all tasks of the service on this node at `toMs` */
+  add(taskId: string, owner: Owner, use: Use, toMs: number, serviceBytes: number): void {
+    const fromMs = toMs - use.durationMs
+    const seconds = use.durationMs / 1e3
+    const entry = { ...use, seconds, byteSeconds: use.memoryBytes * seconds, taskPeakBytes: use.memoryBytes }
+    const addTo = (tracks: Map<string, OwnedTrack>, id: string, peakBytes: number): void => {
+      const track = tracks.get(id)?.track ?? new Track(fromMs)
+      track.add(fromMs, toMs, { ...entry, peakBytes })
+      tracks.set(id, { ...owner, track })
+    }
+    addTo(this.#tasks, taskId, use.memoryBytes)
+    addTo(this.#services, owner.serviceId, serviceBytes)
+  }
+
+  /** Drops the tracks of ended tasks, those without a sample of the last day, and the surplus of services that no longer run here. */
+  trim(isUnfinished: (taskId: string) => boolean, nowMs: number): void {
+    for (const taskId of this.#tasks.keys()) if (!isUnfinished(taskId)) this.#tasks.delete(taskId)
+    for (const [id, { track }] of this.#services) if (nowMs - track.lastMs > COARSE.spanMs) this.#services.delete(id)
+    if (this.#services.size <= LIMITS.usageServices) return
+    const running = new Set([...this.#tasks.values()].map(({ serviceId }) => serviceId))
+    const newest = stepBefore(nowMs, COARSE.stepMs)
+    const oldest = newest - COARSE.spanMs / COARSE.stepMs
+    // Those with the shortest run go first, so that a flood of one-off jobs does not push out a service that has just moved away.
+    const former = [...this.#services]
+      .filter(([id]) => !running.has(id))
+      .map(([id, { track }]) => ({ id, seconds: track.read('seconds', COARSE.stepMs, oldest, newest) }))
+      .sort((a, b) => a.seconds - b.seconds)
+    for (const { id } of former.slice(0, this.#services.size - LIMITS.usageServices)) this.#services.delete(id)
+  }
+}
