@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import t from 'tap'
 import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '../../src/api/observe/overview.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
-import { columnsOf, firstOf } from '../../src/ui/model/board.ts'
+import { columnsOf, firstOf, tally } from '../../src/ui/model/board.ts'
 import { serviceCondition, taskCondition } from '../../src/ui/model/conditions.ts'
 import { jumpTargets } from '../../src/ui/model/jump-targets.ts'
 import { applyOverview, type Picture, shortName } from '../../src/ui/model/picture.ts'
@@ -44,6 +44,11 @@ t.test('nodes and tiles are in natural order, and waiting tasks come last', asyn
     'n10: shop_api.1 running, shop_web.2 running, shop_web.10 running',
     '-: shop_api.3 waiting',
   ])
+})
+
+t.test('the tally counts the tiles of all columns', async (t) => {
+  const counts = tally(columnsOf(PICTURE, '')).map(({ count, word }) => `${count} ${word}`)
+  t.same(counts, ['3 running', '1 lost', '1 waiting'])
 })
 
 t.test('the filter finds whole nodes, or the tasks of a service', async (t) => {

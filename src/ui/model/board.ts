@@ -54,3 +54,14 @@ export function firstOf<T>(items: readonly T[], most: number, isUrgent: (item: T
   const kept = new Set([...items.filter(isUrgent), ...items.filter((item) => !isUrgent(item))].slice(0, most))
   return items.filter((item) => kept.has(item))
 }
+
+/** How many tiles have each word, the most first. */
+export function tally(columns: readonly Column[]): readonly (Condition & { readonly count: number })[] {
+  const ofWord = groupBy(
+    columns.flatMap(({ tiles }) => tiles),
+    ({ word }) => word,
+  )
+  return [...ofWord]
+    .map(([word, tiles]) => ({ word, tone: tiles[0]!.tone, count: tiles.length }))
+    .sort((a, b) => b.count - a.count)
+}

@@ -7,7 +7,7 @@ import type { UsageJson, UsageRowJson } from '../../api/observe/usage.ts'
 import { ActButton } from '../acts/act-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
-import { type Column, columnsOf, firstOf, type Tile } from '../model/board.ts'
+import { type Column, columnsOf, firstOf, type Tile, tally } from '../model/board.ts'
 import { nodeCondition } from '../model/conditions.ts'
 import { linkTo } from '../model/place.ts'
 import { bytesText, coresText, countText } from '../model/texts.ts'
@@ -32,17 +32,22 @@ export function NodeBoard(): VNode {
   const [most, more] = useShowMore(columns.length, 60, 'node')
   // Tasks that come and go do not count, or an update would change the look back and forth.
   const isDense = columns.some(({ tiles }) => tiles.filter(({ tone }) => tone !== 'busy').length > NAMED_TILES_MAX)
-  const search = (
-    <input
-      type="search"
-      aria-label="Filter by node or service"
-      placeholder="Filter by node or service"
-      value={filter}
-      onInput={({ currentTarget }) => setFilter(currentTarget.value)}
-    />
+  const tools = (
+    <>
+      {tally(columns).map(({ word, tone, count }) => (
+        <Badge key={word} word={`${count} ${word}`} tone={tone} />
+      ))}
+      <input
+        type="search"
+        aria-label="Filter by node or service"
+        placeholder="Filter by node or service"
+        value={filter}
+        onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+      />
+    </>
   )
   return (
-    <Card title="Nodes" tools={search} isBare>
+    <Card title="Nodes" tools={tools} isBare>
       <div class={isDense ? 'board dense' : 'board'}>
         {firstOf(columns, most, ({ node }) => node?.State !== 'ready').map((column) => (
           <NodeColumn

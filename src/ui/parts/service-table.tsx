@@ -1,8 +1,9 @@
 // Services with their state and their usage.
 
 import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
 import type { OverviewService } from '../../api/observe/overview.ts'
-import type { UsageJson } from '../../api/observe/usage.ts'
+import type { UsageJson, UsageValues } from '../../api/observe/usage.ts'
 import { apiPath } from '../client/get-json.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
@@ -23,15 +24,25 @@ interface ServiceTableProps {
 
 export const USAGE_EVERY_MS = 10_000
 
+const ORDERS: Readonly<Record<string, keyof UsageValues>> = { CPU: 'Cores', Memory: 'MemoryBytes' }
+
 export function ServiceTable({ services, stack = '' }: ServiceTableProps): VNode {
   const problems = useCluster().status.value?.Problems ?? []
   const path = stack ? apiPath`/swarmd/stats?by=service&stack=${stack}` : '/swarmd/stats?by=service'
   const usage = new Map(useJson<UsageJson>(path, USAGE_EVERY_MS).value?.Rows.map((row) => [row.ID, row]))
+  const [by, choose] = useState('')
+  const field = ORDERS[by]
+  const amount = ({ ID }: OverviewService): number => (field && usage.get(ID)?.[field]) ?? 0
+  const ordered = field ? services.toSorted((a, b) => amount(b) - amount(a)) : services
   const [most, more] = useShowMore(services.length, 30, 'service')
   return (
     <>
-      <Table label="services" columns={['Service', 'State', 'Replicas', 'CPU', 'Memory', 'Image', 'Ports']}>
-        {services.slice(0, most).map((service) => {
+      <Table
+        label="services"
+        columns={['Service', 'State', 'Replicas', 'CPU', 'Memory', 'Image', 'Ports']}
+        order={{ columns: Object.keys(ORDERS), by, choose }}
+      >
+        {ordered.slice(0, most).map((service) => {
           const { ID, Name, Mode, Running, Desired, Image, Ports } = service
           const used = Running > 0 ? usage.get(ID) : undefined
           return (

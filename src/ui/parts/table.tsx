@@ -1,15 +1,18 @@
 // A table that scrolls sideways on a narrow screen.
 
 import type { ComponentChildren, VNode } from 'preact'
+import { Icon } from './icon.tsx'
 
 interface TableProps {
   readonly label: string
   readonly columns: readonly string[]
+  /** lets the user order the rows by one of `columns`, the largest first */
+  readonly order?: { readonly columns: readonly string[]; readonly by: string; readonly choose: (by: string) => void }
   /** the rows */
   readonly children: ComponentChildren
 }
 
-export function Table({ label, columns, children }: TableProps): VNode {
+export function Table({ label, columns, order, children }: TableProps): VNode {
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: a keyboard can scroll only what takes the focus
     <section class="scroller" aria-label={`Table of ${label}`} tabIndex={0}>
@@ -17,8 +20,15 @@ export function Table({ label, columns, children }: TableProps): VNode {
         <thead>
           <tr>
             {columns.map((column) => (
-              <th key={column} scope="col">
-                {column}
+              <th key={column} scope="col" aria-sort={order?.by === column ? 'descending' : undefined}>
+                {order?.columns.includes(column) ? (
+                  <button type="button" class="order" onClick={() => order.choose(order.by === column ? '' : column)}>
+                    {column}
+                    <Icon name={order.by === column ? 'descending' : 'order'} />
+                  </button>
+                ) : (
+                  column
+                )}
               </th>
             ))}
           </tr>
