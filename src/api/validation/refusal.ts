@@ -28,3 +28,8 @@ export function managerRefusal(code: keyof typeof GRPC_NAMES, message: string): 
 export function invalidArgument(message: string): CodedError {
   return managerRefusal('INVALID_ARGUMENT', message)
 }
+
+/** For a refusal that becomes a part of another text. */
+export function withoutGrpcPrefix(message: string): string {
+  return message.replace(/^rpc error: code = \w+ desc = /, '')
+}

@@ -7,7 +7,7 @@ import { type PlannedAction, type WantedStack, withReferences } from '../../api/
 import { validateFileName } from '../../api/validation/names.ts'
 import { networkCreateDecoder } from '../../api/validation/object-decoders.ts'
 import { validateNetworkSpec } from '../../api/validation/payload.ts'
-import { invalidArgument } from '../../api/validation/refusal.ts'
+import { invalidArgument, withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
 import { checkCount, validateLabelSize, validateServiceSize } from '../../api/validation/sizes.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -78,7 +78,7 @@ function naming(kind: string, name: string | undefined, check: () => void): void
     check()
   } catch (error) {
     if (!(error instanceof CodedError)) throw error
-    throw invalidArgument(`${kind} ${name}: ${error.message.replace(/^rpc error: code = \w+ desc = /, '')}`)
+    throw invalidArgument(`${kind} ${name}: ${withoutGrpcPrefix(error.message)}`)
   }
 }
 

@@ -8,6 +8,7 @@ import type { Node, Service } from '../../api/objects.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
+import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { checkIngress, checkPorts } from '../control/service-checks.ts'
 import { hasEndpoints, isServing } from '../dispatcher/data-plane-records.ts'
@@ -99,6 +100,6 @@ export function proxyObstacle(view: StoreView): string | undefined {
     checkIngress(view, FIRST_SPEC)
     return undefined
   } catch (error) {
-    return `no proxy runs: ${errorMessage(error).replace(/^rpc error: .*? desc = /, '')}`
+    return `no proxy runs: ${withoutGrpcPrefix(errorMessage(error))}`
   }
 }

@@ -1,6 +1,7 @@
 // Decides which waiting steps of a release are applied now, and says for the others what they wait for.
 
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Transaction } from '../store/types.ts'
@@ -57,7 +58,7 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
       return inState(
         step,
         removes || error.code === 'FORBIDDEN' ? 'failed' : 'waiting',
-        error.message.replace(/^rpc error: code = \w+ desc = /, ''),
+        withoutGrpcPrefix(error.message),
       )
     }
   })
