@@ -5,11 +5,12 @@ import { build } from 'esbuild'
 
 /** @returns the text of each file by its name */
 export async function bundlePage() {
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     entryPoints: { page: 'src/ui/main.tsx', terminal: 'src/ui/terminal/screen.ts' },
     tsconfig: 'src/ui/tsconfig.json',
     outdir: 'page',
     write: false,
+    metafile: true,
     bundle: true,
     minify: true,
     format: 'esm',
@@ -19,5 +20,18 @@ export async function bundlePage() {
   return Object.fromEntries([
     ...['index.html', 'icon.svg'].map((name) => [name, readFileSync(`src/ui/${name}`, 'utf8')]),
     ...outputFiles.map(({ path, text }) => [basename(path), text]),
+    ['licenses.txt', licenses(Object.keys(metafile.inputs))],
   ])
+}
+
+/** The page's libraries have their licenses in files, not in comments that esbuild would keep. */
+function licenses(inputs) {
+  const packages = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []))
+  return [...packages]
+    .sort()
+    .map(
+      (folder) =>
+        `\n${folder.replace(/^.*node_modules\//, '')}:\n${readFileSync(`${folder}/LICENSE`, 'utf8').trim()}\n`,
+    )
+    .join('')
 }

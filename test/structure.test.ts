@@ -10,6 +10,7 @@ const ROOT = process.cwd()
 /** What each folder of src/ may import from the others. */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   cli: ['api', 'lib'],
+  ui: ['api', 'lib'],
   daemon: ['manager', 'worker', 'overlay', 'raft', 'api', 'lib'],
   manager: ['raft', 'api', 'lib'],
   worker: ['overlay', 'api', 'lib'],
@@ -20,7 +21,13 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** Programs that are started, not imported. */
-const ENTRY_POINTS = ['src/cli/main.ts', 'src/daemon/main.ts', 'src/overlay/main.ts']
+const ENTRY_POINTS = [
+  'src/cli/main.ts',
+  'src/daemon/main.ts',
+  'src/overlay/main.ts',
+  'src/ui/main.tsx',
+  'src/ui/terminal/screen.ts',
+]
 
 /** Sources of time, chance and locale that a simulation could not repeat. */
 const AMBIENT: readonly (readonly [string, RegExp])[] = [
@@ -34,6 +41,8 @@ const AMBIENT: readonly (readonly [string, RegExp])[] = [
   ['nanoid', /['"]nanoid['"]/],
   ['locale', /\.(localeCompare|toLocaleString)\(|\bIntl\./],
 ]
+
+const NODE_MODULE = /^import\s(?!type\b)[^'"]*['"]node:/m
 
 interface SourceFile {
   readonly path: string
@@ -51,7 +60,7 @@ function withoutComments(source: string): string {
 
 function filesBelow(folder: string): readonly string[] {
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
+    .filter((name) => /\.tsx?$/.test(name))
     .map((name) => join(folder, name))
     .sort()
 }
@@ -103,9 +112,20 @@ t.test('time, chance and locale come from src/lib only', async (t) => {
   const found = source
     .filter((file) => layerOf(file.path) !== 'lib')
     .flatMap((file) =>
-      AMBIENT.filter(([, pattern]) => pattern.test(file.code)).map(([name]) => `${file.path}: ${name}`),
+      AMBIENT.filter(([, pattern]) => pattern.test(file.code))
+        .filter(([name]) => name !== 'locale' || layerOf(file.path) !== 'ui') // the page writes times as its reader does
+        .map(([name]) => `${file.path}: ${name}`),
     )
   t.same(found, [])
+})
+
+t.test('the page loads nothing of Node.js', async (t) => {
+  const loaded = new Set(source.filter(({ path }) => layerOf(path) === 'ui'))
+  for (const { loads } of loaded) for (const file of source) if (loads.includes(file.path)) loaded.add(file)
+  t.same(
+    [...loaded].filter(({ code }) => NODE_MODULE.test(code)).map(({ path }) => path),
+    [],
+  )
 })
 
 t.test('the programs use every source file', async (t) => {
@@ -151,6 +171,7 @@ t.test('the checks above detect violations', async (t) => {
   t.same(sees('const a = Date.now()'), ['Date'])
   t.same(sees('// Date.now() is not allowed\nclock.setTimer(5, f)'), [])
   t.same(sees("import { nanoid } from 'nanoid'; setTimeout(f, 1)"), ['timers', 'nanoid'])
+  t.match("import { join } from 'node:path'", NODE_MODULE)
   const file = (path: string, code: string, ...imports: string[]): SourceFile => ({ path, code, imports, loads: [] })
   const exported = [
     'type Options = 1',

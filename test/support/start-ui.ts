@@ -14,6 +14,8 @@ export interface RunningUi {
 }
 
 export interface UiOptions {
+  /** the first words of the command, such as `lab.clientArgv([])` */
+  readonly before?: readonly string[]
   readonly environment?: NodeJS.ProcessEnv
   /** default: `--no-open` */
   readonly flags?: readonly string[]
@@ -27,10 +29,11 @@ export interface UiOptions {
 export async function startUi(
   t: Pick<Test, 'teardown'>,
   globalFlags: readonly string[],
-  { environment, flags = ['--no-open'] }: UiOptions = {},
+  { before = [], environment, flags = ['--no-open'] }: UiOptions = {},
 ): Promise<RunningUi> {
   const env = { PATH: process.env.PATH, DOCKER_CONFIG: '/nonexistent', ...environment }
-  const child = spawn(process.execPath, [swarmctlProgram, ...globalFlags, 'ui', ...flags], { env })
+  const [program = '', ...args] = [...before, process.execPath, swarmctlProgram, ...globalFlags, 'ui', ...flags]
+  const child = spawn(program, args, { env })
   let stderr = ''
   child.stderr.on('data', (chunk: Buffer) => {
     stderr += chunk.toString()

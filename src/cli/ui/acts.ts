@@ -11,6 +11,7 @@ import { type Act, argumentsOf } from '../../api/page/acts.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flag.ts'
 import type { PageSocket } from './page-socket.ts'
+import { COMPOSE_FILE, requireSelfContained } from './self-contained.ts'
 
 export interface ActsOptions {
   /** swarmctl with its global flags */
@@ -32,7 +33,9 @@ export class Acts {
   #running = 0
 
   constructor(options: ActsOptions) {
-    this.#options = options
+    // It would select services of a file without the user seeing it.
+    const { COMPOSE_PROFILES: _profiles, ...environment } = options.environment
+    this.#options = { ...options, environment }
   }
 
   /** @returns the command's exit code */
@@ -54,7 +57,8 @@ export class Acts {
       .update(JSON.stringify([argumentsOf({ ...act, kind: 'plan' }), act.file]))
       .digest('hex')
     const planFile = join(folder, 'plan.json')
-    writeFileSync(join(folder, 'compose.yml'), act.file)
+    requireSelfContained(act.file, { stack: act.stack, environment: this.#options.environment })
+    writeFileSync(join(folder, COMPOSE_FILE), act.file)
     if (act.kind === 'deploy') {
       const plan = this.#plans.get(key)
       if (!plan) throw new CliError('there is no plan for this file: make the plan first')

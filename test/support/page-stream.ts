@@ -1,0 +1,40 @@
+// One stream of `swarmctl ui`, read as the page reads it.
+
+import { once } from 'node:events'
+import { WebSocket } from 'ws'
+import { SOCKET, type StreamEnd } from '../../src/api/page/protocol.ts'
+
+export interface PageStream {
+  readonly socket: WebSocket
+  /** the exit code is -1 if the socket closed without one */
+  readonly ended: Promise<StreamEnd & { readonly output: string }>
+  /** @returns all output so far, as soon as it matches */
+  until(pattern: RegExp): Promise<string>
+}
+
+/** @param order is sent as JSON */
+export async function openStream(address: string, order: unknown): Promise<PageStream> {
+  const socket = new WebSocket(new URL(SOCKET.path, address), [SOCKET.protocol, address.split('/')[3] ?? ''])
+  let output = ''
+  let end: StreamEnd = { exitCode: -1 }
+  socket.on('message', (data: Buffer, isBinary) => {
+    if (isBinary) output += data.toString()
+    else end = JSON.parse(data.toString()) as StreamEnd
+  })
+  await once(socket, 'open')
+  socket.send(JSON.stringify(order))
+  const ended = once(socket, 'close').then(() => ({ ...end, output }))
+  const until = async (pattern: RegExp): Promise<string> => {
+    while (!pattern.test(output)) {
+      if (socket.readyState === WebSocket.CLOSED)
+        throw new Error(`ended before ${pattern}: ${JSON.stringify(await ended)}`)
+      await Promise.race([once(socket, 'message'), ended])
+    }
+    return output
+  }
+  return { socket, ended, until }
+}
+
+export async function streamResult(address: string, order: unknown): PageStream['ended'] {
+  return await (await openStream(address, order)).ended
+}
