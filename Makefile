@@ -50,7 +50,7 @@ e2e: deps-tests ## build, and run the end-to-end tests; FILE=name for some of th
 test: deps-tests ## all: build, check, unit tests, end-to-end tests
 	@node scripts/test.mjs build check unit e2e
 
-demo: deps build ## five hosts, a stack, an update, a rollback, a killed leader: on real containers
+demo: deps build ## five hosts, a stack, an update, a rollback, a killed leader; ARGS=--ui with the page
 	@node build/lab/demo.js $(ARGS)
 
 lab-up: deps build ## bring up five hosts and leave them running; ARGS="--managers 1 --workers 1"

@@ -3,12 +3,17 @@
  * networks; votes through every node arrive in the result page. While people keep voting, an update rolls out, a broken release is
  * taken back, the leader is killed, and a worker loses power. Each row of the table at the end is a checked result; a failure ends the
  * demo with exit code 1.
+ *   --ui     serves the page of `swarmctl ui` during the demo, and afterwards until Ctrl-C
+ *   --keep   leaves the hosts running
  */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { relative } from 'node:path'
 import { contained } from './contained.ts'
 import { expect, say, step, swarmctl, table, until } from './demo-steps.ts'
+import { firstOutput } from './first-output.ts'
 import { Lab } from './lab.ts'
-import type { LabHost } from './lab-host.ts'
+import { type LabHost, swarmctlProgram } from './lab-host.ts'
 import { projectRoot } from './layout.ts'
 import { Visitors, type Visits } from './visitors.ts'
 
@@ -135,10 +140,26 @@ async function castThroughAll(lab: Lab): Promise<number> {
   })
 }
 
+interface OpenPage {
+  readonly address: string
+  readonly ended: Promise<unknown>
+}
+
+/** The demo shares this machine's loopback, so its user reaches the page. It opens no browser, which would run as root. */
+async function openPage(host: LabHost): Promise<OpenPage> {
+  say(`\n# the page shows what follows\n  ${host.name}$ swarmctl ui --no-open`)
+  const child = spawn(process.execPath, [swarmctlProgram, 'ui', '--no-open'], {
+    env: host.clientEnv('swarmd'),
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const address = (await firstOutput(child, child.stdout)).toString().trim()
+  say(`  ${address}`)
+  return { address, ended: once(child, 'exit') }
+}
+
 async function demo(lab: Lab): Promise<void> {
   const [first, second] = lab.managers
   if (!first || !second) throw new Error('the demo needs a manager')
-  await form(lab, first)
   await deploy(lab, first)
   let votes = await castThroughAll(lab)
 
@@ -267,29 +288,36 @@ async function demo(lab: Lab): Promise<void> {
 }
 
 const keep = process.argv.includes('--keep')
+const showsPage = process.argv.includes('--ui')
 
 async function main(): Promise<number> {
   process.chdir(projectRoot)
   let lab: Lab | undefined
+  let page: OpenPage | undefined
+  let exitCode = 0
   try {
     lab = await step('five hosts, each with its own network, Docker Engine and swarmd', async () => {
       const log = (text: string) => say(`  ${text}`)
       const value = await Lab.up({ name: NAME, managers: 3, workers: 2, images: 'voting-app', log })
       return { seen: value.hosts.map((host) => `${host.name} ${host.address}`).join(', '), value }
     })
+    const first = lab.host('n1')
+    await form(lab, first)
+    if (showsPage) page = await openPage(first)
     await demo(lab)
     say(`\n${table()}`)
-    return 0
   } catch (error) {
     const tasks = await lab?.managers[0]?.swarmctl(['stack', 'ps', '--no-trunc', STACK]).catch(() => undefined)
     if (tasks) say(`\n${tasks.stdout}${tasks.stderr}`)
     say(`\n${table()}\n\nThe demo failed: ${error instanceof Error ? error.message : String(error)}`)
     if (lab && keep) say(`Logs: ${relative(projectRoot, lab.dir)}/n*/swarmd.log`)
-    return 1
-  } finally {
-    if (keep)
-      say(`\nThe lab runs on: node build/lab/main.js status --name ${NAME}; remove it with: … down --name ${NAME}`)
+    exitCode = 1
   }
+  if (keep)
+    say(`\nThe lab runs on: node build/lab/main.js status --name ${NAME}; remove it with: … down --name ${NAME}`)
+  if (page) say(`\nThe page stays open until Ctrl-C: ${page.address}`)
+  await page?.ended
+  return exitCode
 }
 
 process.exitCode = keep ? await main() : await contained(main, () => Lab.down({ name: NAME }))
