@@ -88,6 +88,11 @@ export const LIMITS = {
   userRequests: 2_000,
   /** Twice his requests, so that he still gets their refusal. */
   userConnections: 4_000,
+  channels: 20,
+  channelAddressCharacters: 2_000,
+  /** Open problems of one channel. They are stored in one transaction. */
+  channelAlerts: 1_000,
+  muteDays: 30,
   /** Services in the history of usage of one node. Those that still run there are kept beyond it. */
   usageServices: 500,
   /** One node's answer about usage. A row with the series of a day has 13 KiB. */

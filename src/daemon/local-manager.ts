@@ -39,6 +39,7 @@ import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership } from './identity/membership-file.ts'
 import { RecordKeyFile } from './identity/record-key-file.ts'
 import { serveCaOn } from './identity/serve-ca.ts'
+import { httpSender } from './notify/http-sender.ts'
 import { peerImages } from './peer-images.ts'
 import { askMember, serveMembers } from './raft-membership.ts'
 import { serveRetirement } from './retirement-question.ts'
@@ -102,6 +103,7 @@ export class LocalManager {
       transport: this.#transport,
       secretDrivers: options.secretDrivers,
       copyImage: peerImages(() => this.manager, clock),
+      send: httpSender(clock),
       acme: {
         order: async (request, signal) =>
           (await import('./acme/order-certificate.ts')).orderCertificate(request, clock, signal),

@@ -3,19 +3,23 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Clock } from '../lib/clock.ts'
-import { errorCode, errorMessage } from '../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope } from '../lib/scope.ts'
 import { Allocator } from './allocator/allocator.ts'
 import type { VolumeLoops } from './control/volume-upkeep.ts'
-import { createControlLoops } from './control-loops.ts'
+import { type ControlLoopOptions, createControlLoops } from './control-loops.ts'
 import type { Dispatcher } from './dispatcher/dispatcher.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { AcmeOrders } from './http/acme-orders.ts'
 import { RenewalWatch } from './http/renewal-watch.ts'
 import type { KeyedLoop } from './loop/keyed-loop.ts'
 import { type Consensus, RoleManager } from './membership/role-manager.ts'
+import { Notifier } from './notify/notifier.ts'
+import type { Sender } from './notify/sender.ts'
+import { findProblems } from './problems/find-problems.ts'
+import type { ProblemFacts } from './problems/problem.ts'
 import type { Store } from './store/store.ts'
 import type { Proposer } from './store/types.ts'
 import { NodeOrders } from './volumes/node-orders.ts'
@@ -28,6 +32,10 @@ export interface LeadershipOptions {
   readonly dispatcher: Dispatcher
   readonly consensus: Consensus
   readonly acme: AcmeClient | undefined
+  readonly send: Sender | undefined
+  readonly reachability: ProblemFacts['reachability']
+  /** Resolves when a quorum has confirmed the current leader. @throws {CodedError} NO_LEADER */
+  readonly readIndex: () => Promise<unknown>
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -109,7 +117,25 @@ export class Leadership {
     this.#volumes = { orders, surveyor, keeper }
     this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...web, surveyor, keeper, ...this.#loops]
-    for (const loop of loops) scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))
+    for (const loop of [...loops, ...this.#notifiers(shared)])
+      scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))
+  }
+
+  #notifiers(shared: ControlLoopOptions): readonly Notifier[] {
+    const { store, send, reachability, readIndex, clock } = this.#options
+    const term = this.#term
+    const problems = () => findProblems(store, { nowMs: clock.wallMs(), hasLeader: true, reachability })
+    const stillLeads = async (): Promise<boolean> => {
+      try {
+        await readIndex()
+      } catch (error) {
+        if (error instanceof CodedError) return false
+        throw error
+      }
+      // A follower gets an index too, from the new leader.
+      return this.#term === term
+    }
+    return send ? [new Notifier({ ...shared, send, problems, stillLeads })] : []
   }
 
   async #watch(scope: Scope, onFailure: (error: unknown) => void): Promise<void> {

@@ -32,6 +32,7 @@ import type { Problem } from './loop/controller.ts'
 import { admitLevel } from './membership/feature-level.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
 import { newHistory } from './membership/new-history.ts'
+import type { Sender } from './notify/sender.ts'
 import { SchedulingDelay } from './scheduling-delay.ts'
 import { updateNode } from './store/node-writer.ts'
 import { Store } from './store/store.ts'
@@ -67,6 +68,8 @@ export interface ManagerOptions {
   readonly secretDrivers?: SecretDrivers | undefined
   /** used while this manager leads; undefined: this manager has no ACME client */
   readonly acme?: AcmeClient
+  /** used while this manager leads; undefined: this manager sends no notifications */
+  readonly send?: Sender
   /** used while this manager leads; undefined: nodes get no images from other nodes */
   readonly copyImage?: ImageCopier
   readonly clock: Clock
@@ -193,6 +196,9 @@ export class Manager {
       proposer: this.proposer,
       dispatcher: this.dispatcher,
       acme: options.acme,
+      send: options.send,
+      reachability: (nodeId) => this.reachability(nodeId),
+      readIndex: () => this.raft.readIndex(),
       consensus: {
         ownRaftId: options.raftId,
         members: () => this.status()?.conf.members.map(({ id }) => ({ raftId: id, nodeId: nodeOfRaftId(id) })) ?? [],

@@ -97,6 +97,7 @@ const OPERANDS: Readonly<Record<string, string>> = {
   exec: 'x true',
   'network prune': '-f',
   'node update': '--availability drain x',
+  'notify create': '--type slack x',
   'secret create': 'x -',
   'service scale': 'x=1',
   'stack deploy': `-c ${stackFile} x`,

@@ -166,7 +166,7 @@ async function objectNames(
       const services = await client.json<ServiceJson[]>('GET', '/services')
       return [...new Set(services.flatMap(({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? []))].map((value) => ({ value }))
     }
-    const path = kind === 'user' ? '/swarmd/users' : `/${kind}s`
+    const path = kind === 'user' || kind === 'channel' ? `/swarmd/${kind}s` : `/${kind}s`
     const objects = await client.json<(ServiceJson | SecretJson)[]>('GET', path)
     return objects.map(({ Spec }) => ({ value: Spec.Name ?? '' }))
   } catch (error) {

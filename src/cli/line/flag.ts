@@ -32,7 +32,17 @@ export interface Flag {
 }
 
 /** `release`: a stack, and after it the numbers of its releases */
-export type ObjectKind = 'node' | 'service' | 'secret' | 'config' | 'network' | 'context' | 'user' | 'stack' | 'release'
+export type ObjectKind =
+  | 'node'
+  | 'service'
+  | 'secret'
+  | 'config'
+  | 'network'
+  | 'context'
+  | 'user'
+  | 'channel'
+  | 'stack'
+  | 'release'
 
 /** The settings of a scope, as `NAME=VALUE` or only by name. */
 export interface LabelChoice {

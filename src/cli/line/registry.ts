@@ -55,6 +55,12 @@ export const groups: readonly GroupEntry[] = [
     load: async () => (await import('../commands/node.ts')).nodeCommands,
   },
   {
+    name: 'notify',
+    summary: 'Manage where the cluster tells of its problems',
+    section: 'Management Commands',
+    load: async () => (await import('../commands/notify.ts')).notifyCommands,
+  },
+  {
     name: 'route',
     summary: 'Show the HTTP routes of services',
     section: 'Swarm Commands',

@@ -4,6 +4,7 @@ import { accessRoutes } from './cluster/access-routes.ts'
 import { auditRoutes } from './cluster/audit-routes.ts'
 import { backupRoutes } from './cluster/backup-routes.ts'
 import { builtImageRoutes } from './cluster/built-image-routes.ts'
+import { channelRoutes } from './cluster/channel-routes.ts'
 import { exceptionRoutes } from './cluster/exception-routes.ts'
 import { httpRoutes } from './cluster/http-routes.ts'
 import { imagePushRoutes } from './cluster/image-push.ts'
@@ -72,6 +73,7 @@ export function apiRoutes(
     ...backupRoutes(server),
     ...accessRoutes(server),
     ...userRoutes(server),
+    ...channelRoutes(server),
     ...restoreRoutes(server),
     ...supportRoutes(supportBundle),
     ...containerRoutes(server),

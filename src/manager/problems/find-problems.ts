@@ -6,6 +6,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
+import { channelProblems } from './channels.ts'
 import { jobProblem } from './jobs.ts'
 import { nodeFaults } from './node-faults.ts'
 import { absentNodes, noLeader } from './nodes.ts'
@@ -67,6 +68,7 @@ function problemsOf(
     ...counts.flatMap(({ service }) => updateProblem(view, service, nowMs) ?? []),
     ...volumesInTrouble(view, nowMs),
     ...webCertificateProblems(view, nowMs),
+    ...channelProblems(view),
     ...userCertificateProblems(view, nowMs),
   ]
 }

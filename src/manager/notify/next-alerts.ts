@@ -1,0 +1,61 @@
+// Decides what a channel is told: which problems become alerts, and which alerts end.
+
+import { LIMITS } from '../../api/limits.ts'
+import type { Alert } from '../../api/notify/records.ts'
+import type { Channel } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { clipped } from './clipped.ts'
+import { type LastingProblem, type ProblemWatch, SETTLE_MS } from './problem-watch.ts'
+
+/** News waits this long for other news of the same cause. */
+const GATHER_MS = 5_000
+/** With these, the most alerts that a channel may have fit into one transaction. */
+const NAME_BYTES = 128
+const SUMMARY_BYTES = 300
+
+/** Returns the channel's alerts with the news; undefined while there is none. */
+export function nextAlerts(channel: Channel, watch: ProblemWatch, wallMs: number): readonly Alert[] | undefined {
+  const alerts = new Map(channel.alerts.map((alert) => [alert.id, alert]))
+  let isDue = false
+  for (const alert of channel.alerts) {
+    const forMs = watch.endedForMs(alert.id)
+    if (alert.state === 'ended' || forMs < 0) continue
+    alerts.set(alert.id, { ...alert, state: 'ended', endedMs: Math.max(alert.startedMs, wallMs - SETTLE_MS) })
+    isDue ||= forMs >= GATHER_MS
+  }
+  for (const lasting of problemsOf(channel, watch)) {
+    const known = alerts.get(lasting.id)
+    if (known ? !isNews(lasting.problem, known) : alerts.size >= LIMITS.channelAlerts) continue
+    alerts.set(lasting.id, newAlert(lasting, known, wallMs))
+    isDue ||= lasting.forMs >= GATHER_MS
+  }
+  return isDue ? [...alerts.values()] : undefined
+}
+
+/** The lasting problems that pass the channel's filters. Its own failure does not: that message could only arrive when it is over. */
+export function problemsOf({ id, stacks, severity }: Channel, watch: ProblemWatch): readonly LastingProblem[] {
+  return watch
+    .lasting()
+    .filter(({ problem }) => problem.Object.ID !== id && (severity === 'warning' || problem.Severity === 'critical'))
+    .filter(({ problem }) => stacks.length === 0 || stacks.includes(problem.Stack))
+}
+
+function isNews({ Severity }: ProblemJson, known: Alert): boolean {
+  return known.state === 'ended' || (Severity === 'critical' && known.severity === 'warning')
+}
+
+function newAlert({ id, problem, forMs }: LastingProblem, known: Alert | undefined, wallMs: number): Alert {
+  return {
+    id,
+    state: 'new',
+    kind: problem.Kind,
+    severity: problem.Severity,
+    objectType: problem.Object.Type,
+    objectName: clipped(problem.Object.Name, NAME_BYTES),
+    stack: clipped(problem.Stack, NAME_BYTES),
+    summary: clipped(problem.Summary, SUMMARY_BYTES),
+    startedMs: known?.startedMs ?? (parseTime(problem.Since) || Math.round(wallMs - forMs - SETTLE_MS)),
+    endedMs: 0,
+  }
+}

@@ -1,0 +1,146 @@
+// The leader's loop that tells channels about problems, and sends heartbeats. It stores news before it sends it, and the delivery
+// afterwards. So the next leader repeats only a message that was under way, and knows of every problem that a receiver may have heard of.
+
+import type { ChannelState } from '../../api/notify/records.ts'
+import type { Channel } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { sleep } from '../../lib/clock.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { Scope, unlessAborted, untilAborted } from '../../lib/scope.ts'
+import { changeChannel } from '../control/channels.ts'
+import type { ControlLoopOptions } from '../control-loops.ts'
+import { channelRequest } from './channel-request.ts'
+import { afterDelivery, dueMessage, type Message } from './message.ts'
+import { nextAlerts } from './next-alerts.ts'
+import { nextOutcome, waitMs } from './outcome.ts'
+import { hasTurn } from './pace.ts'
+import { ProblemWatch } from './problem-watch.ts'
+import type { Sender } from './sender.ts'
+
+export interface NotifierOptions extends Omit<ControlLoopOptions, 'random'> {
+  readonly send: Sender
+  /** what is wrong now */
+  readonly problems: () => readonly ProblemJson[]
+  /** Asks a quorum whether this manager still leads. */
+  readonly stillLeads: () => Promise<boolean>
+}
+
+const LOOK_MS = 5_000
+/** Some problems begin and end without a change of the store. */
+const OLDEST_LIST_MS = 30_000
+/** For this long at most, a new leader ends no problem while it has not heard from all nodes. */
+const LEARNING_MS = 600_000
+const STORE_RETRY_MS = 1_000
+
+export class Notifier {
+  readonly #options: NotifierOptions
+  readonly #sinceMs: number
+  readonly #busy = new Set<string>()
+  /** by channel: the monotonic time of its last request */
+  readonly #attemptsMs = new Map<string, number>()
+  #watch = new ProblemWatch()
+  #list: { readonly problems: readonly ProblemJson[]; readonly index: number; readonly atMs: number } | undefined
+
+  constructor(options: NotifierOptions) {
+    this.#options = options
+    this.#sinceMs = options.clock.nowMs()
+  }
+
+  async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+    const { view, subscribe, clock } = this.#options
+    const scope = new Scope(signal)
+    let added = new AbortController()
+    const unsubscribe = subscribe((events) => {
+      if (events.some(({ kind, objectKind }) => objectKind === 'channel' && kind === 'create')) added.abort()
+    })
+    try {
+      while (!scope.signal.aborted) {
+        added = new AbortController()
+        const delayMs = this.#look(scope)
+        if (view.count('channel') > 0) await sleep(clock, delayMs, added.signal, scope.signal)
+        else await unlessAborted(untilAborted(added.signal), scope.signal)
+      }
+      await scope.wait()
+    } finally {
+      unsubscribe()
+      await scope.close()
+    }
+  }
+
+  /** Returns the time until the next look. */
+  #look(scope: Scope): number {
+    const { view } = this.#options
+    const channels = view.list('channel')
+    if (channels.some(({ type }) => type !== 'heartbeat')) this.#observe()
+    else this.#watch = new ProblemWatch()
+    for (const id of this.#attemptsMs.keys()) if (!view.get('channel', id)) this.#attemptsMs.delete(id)
+    let delayMs = LOOK_MS
+    for (const channel of channels) {
+      if (this.#waitMs(channel) > 0) delayMs = Math.min(delayMs, this.#waitMs(channel))
+      if (this.#busy.has(channel.id)) continue
+      this.#busy.add(channel.id)
+      scope.spawn('channel', (signal) => this.#serve(channel, signal).finally(() => this.#busy.delete(channel.id)))
+    }
+    return Math.ceil(delayMs)
+  }
+
+  #observe(): void {
+    const { view, clock, problems } = this.#options
+    const nowMs = clock.nowMs()
+    if (this.#list?.index !== view.index || nowMs - this.#list.atMs >= OLDEST_LIST_MS || this.#watch.isSettling)
+      this.#list = { problems: problems(), index: view.index, atMs: nowMs }
+    const isLearning =
+      nowMs - this.#sinceMs < LEARNING_MS && view.list('node').some(({ status }) => status.state === 'unknown')
+    this.#watch.observe(this.#list.problems, nowMs, !isLearning)
+  }
+
+  async #serve(stored: Channel, signal: AbortSignal): Promise<void> {
+    const { view, clock } = this.#options
+    if (stored.type === 'heartbeat') return this.#attempt(stored, undefined, signal)
+    if (stored.mutedUntilMs > clock.wallMs() || !hasTurn(stored.paceMs, clock.wallMs())) return
+    const alerts = nextAlerts(stored, this.#watch, clock.wallMs())
+    if (alerts) await this.#store(stored.id, () => ({ alerts }), signal)
+    const channel = view.get('channel', stored.id)
+    const message = channel && dueMessage(channel, this.#watch, clock.wallMs())
+    if (message && channel.mutedUntilMs <= clock.wallMs()) await this.#attempt(channel, message, signal)
+  }
+
+  async #attempt(channel: Channel, message: Message | undefined, signal: AbortSignal): Promise<void> {
+    const { view, clock, log, send, stillLeads } = this.#options
+    if (this.#waitMs(channel) > 0 || signal.aborted) return
+    const startMs = clock.nowMs()
+    const leads = await unlessAborted(stillLeads(), signal)
+    // Meanwhile the channel may have been muted or removed.
+    if (!leads || signal.aborted || view.get('channel', channel.id) !== channel) return
+    this.#attemptsMs.set(channel.id, startMs)
+    const result = await send(channelRequest(channel, message), signal)
+    if (signal.aborted) return
+    if (result.kind === 'failed' && result.error !== channel.outcome?.error)
+      log.warn({ channel: channel.name, reason: result.error }, 'could not deliver a notification')
+    const delivered = result.kind === 'delivered' ? message : undefined
+    if (delivered) log.info({ channel: channel.name, alerts: delivered.alerts.length }, 'delivered a notification')
+    const wallMs = clock.wallMs()
+    const change = (current: Channel): Partial<ChannelState> => ({
+      ...(delivered && afterDelivery(current, delivered, wallMs)),
+      outcome: nextOutcome(current, result, wallMs),
+    })
+    await this.#store(channel.id, change, signal)
+  }
+
+  #waitMs(channel: Channel): number {
+    const { clock } = this.#options
+    return waitMs(channel, clock.nowMs() - (this.#attemptsMs.get(channel.id) ?? -Infinity), clock.wallMs())
+  }
+
+  /** Tries for as long as this manager leads: without the record of a delivery, the message would go out again. */
+  async #store(id: string, change: (channel: Channel) => Partial<ChannelState>, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        return await changeChannel(this.#options, id, change)
+      } catch (error) {
+        if (!(error instanceof CodedError)) throw error
+        await sleep(this.#options.clock, STORE_RETRY_MS, signal)
+      }
+    }
+  }
+}
