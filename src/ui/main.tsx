@@ -6,6 +6,7 @@ import './style/shell.css'
 import './style/parts.css'
 import './style/board.css'
 import './style/stack.css'
+import './style/service.css'
 import { render } from 'preact'
 import { Shell } from './shell/shell.tsx'
 

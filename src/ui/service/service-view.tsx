@@ -1,9 +1,81 @@
-// One service: its state and the reasons for it.
+// One service: its state and the reasons for it, its tasks, usage, log and history.
 
 import type { VNode } from 'preact'
+import { useMemo } from 'preact/hooks'
+import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
+import type { WhyJson } from '../../api/why.ts'
+import { ActButton } from '../acts/act-button.tsx'
+import { apiPath } from '../client/get-json.ts'
+import { useCluster, useMay } from '../client/use-cluster.ts'
+import { useJson } from '../client/use-json.ts'
+import { serviceCondition } from '../model/conditions.ts'
+import { linkTo, OVERVIEW_LINK } from '../model/place.ts'
+import { slotsOf } from '../model/slots.ts'
+import { countText, imageText } from '../model/texts.ts'
+import { Card } from '../parts/card.tsx'
 import { PageHead } from '../parts/page-head.tsx'
+import { ProblemList } from '../parts/problem-list.tsx'
+import { WhenLoaded } from '../parts/when-loaded.tsx'
+import { ChangeCard } from './change-card.tsx'
+import { HistoryCard } from './history-card.tsx'
+import { LogCard } from './log-card.tsx'
+import { TaskTable } from './task-table.tsx'
+import { UpdateCard } from './update-card.tsx'
+import { UsageCard } from './usage-card.tsx'
+import { WhyCard } from './why-card.tsx'
+
+/** The live picture triggers a read at each change. This interval only finds what the picture lacks, such as a failing health check. */
+const EVERY_MS = 10_000
 
 export function ServiceView({ service }: { readonly service: OverviewService }): VNode {
-  return <PageHead title={service.Name} />
+  const { picture, status } = useCluster()
+  const { ID, Name, Stack, Mode, Image, Ports, Running, Desired, Version } = service
+  const problems = status.value?.Problems.filter((problem) => problem.Object.ID === ID) ?? []
+  const changes = JSON.stringify([service, [...picture.tasks.values()].filter(({ ServiceID }) => ServiceID === ID)])
+  const details = useJson<ServiceJson>(apiPath`/services/${ID}`, EVERY_MS, Version).value
+  const filters = JSON.stringify({ service: { [ID]: true } })
+  const tasks = useJson<readonly TaskJson[]>(apiPath`/tasks?filters=${filters}`, EVERY_MS, changes)
+  const why = useJson<WhyJson>(apiPath`/swarmd/why?type=service&of=${ID}&limit=100`, EVERY_MS, changes)
+  const slots = useMemo(() => slotsOf(tasks.value ?? [], picture), [tasks.value, picture.nodes])
+  const mayReadLogs = useMay('logs')
+  const isAdmin = useMay('administer')
+  return (
+    <>
+      <PageHead
+        title={Name}
+        parents={[
+          { name: 'Overview', link: OVERVIEW_LINK },
+          ...(Stack ? [{ name: Stack, link: linkTo('stack', Stack) }] : []),
+        ]}
+        condition={serviceCondition(service, problems)}
+        facts={[
+          Mode === 'job' ? `${countText(Running, 'task')} running` : `${Running} of ${countText(Desired, 'replica')}`,
+          Mode === 'global' && 'global',
+          <code key="image" title={Image}>
+            {imageText(Image)}
+          </code>,
+          Ports.length > 0 && <code>{Ports.join(', ')}</code>,
+        ]}
+      >
+        {Mode === 'replicated' && <ActButton act={{ kind: 'scale', service: Name, replicas: Desired }} />}
+        <ActButton act={{ kind: Mode === 'job' ? 'run-job' : 'restart', service: Name }} />
+        {details?.PreviousSpec && <ActButton act={{ kind: 'roll-back', service: Name }} />}
+      </PageHead>
+      {problems.length > 0 && (
+        <Card title="Problems">
+          <ProblemList problems={problems} />
+        </Card>
+      )}
+      {why.value && <WhyCard why={why.value} />}
+      {details && <UpdateCard service={service} details={details} slots={slots} />}
+      <Card title="Tasks">
+        <WhenLoaded loaded={tasks}>{() => <TaskTable service={service} slots={slots} />}</WhenLoaded>
+      </Card>
+      <UsageCard service={service} />
+      {mayReadLogs && <LogCard service={service} slots={slots} />}
+      <HistoryCard why={why} stack={Stack} />
+      {isAdmin && <ChangeCard service={service} />}
+    </>
+  )
 }

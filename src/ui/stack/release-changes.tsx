@@ -3,10 +3,10 @@
 import type { VNode } from 'preact'
 import { releaseDiff, type ServiceDiff } from '../../api/releases/diff.ts'
 import type { ReleaseJson } from '../../api/releases/json.ts'
-import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
 import { apiPath } from '../client/get-json.ts'
 import { useJson } from '../client/use-json.ts'
 import { shortName } from '../model/picture.ts'
+import { FieldChanges } from '../parts/field-changes.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 
 interface ReleaseChangesProps {
@@ -38,37 +38,15 @@ export function ReleaseChanges({ release, before }: ReleaseChangesProps): VNode 
           {before && before.Number !== number - 1 && <p class="muted">Compared with release {before.Number}:</p>}
           {diffs.length === 0 && <p class="muted">No spec differs.</p>}
           {diffs.map(({ name, change, fields }) => (
-            <div key={name} class="changes">
+            <div key={name}>
               <p>
                 <strong>{shortName(name, Stack)}</strong> <span class="muted">{WORDS[change]}</span>
               </p>
-              {fields.length > 0 && (
-                <dl>
-                  {withoutRepeatedImage(fields).map(({ Path, Before, After }) => (
-                    <div key={Path}>
-                      <dt>{Path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '')}</dt>
-                      <dd>
-                        {Before !== undefined && <del class="critical">− {valueText(Before)}</del>}
-                        {After !== undefined && <ins class="good">+ {valueText(After)}</ins>}
-                      </dd>
-                    </div>
-                  ))}
-                </dl>
-              )}
+              <FieldChanges fields={fields} />
             </div>
           ))}
         </>
       )}
     </WhenLoaded>
   )
-}
-
-/** The stack's label repeats the image's name. */
-function withoutRepeatedImage(fields: ServiceDiff['fields']): ServiceDiff['fields'] {
-  const hasImage = fields.some(({ Path }) => Path.endsWith('.Image'))
-  return hasImage ? fields.filter(({ Path }) => Path !== `Labels["${STACK_IMAGE_LABEL}"]`) : fields
-}
-
-function valueText(value: unknown): string {
-  return typeof value === 'string' && value !== '' ? value : JSON.stringify(value)
 }

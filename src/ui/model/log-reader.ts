@@ -1,0 +1,75 @@
+// Turns the bytes of a log with timestamps and details into lines. It keeps only the start of a long line, also while that line arrives.
+
+export interface LogLine {
+  /** RFC 3339 with nine digits, so the order of the texts is the order in time */
+  readonly stamp: string
+  readonly taskId: string
+  /** `notice` is the manager's report of logs that it could not read */
+  readonly kind: 'stdout' | 'stderr' | 'notice'
+  readonly text: string
+  readonly isCut: boolean
+}
+
+/** with the timestamp and the details, which take about 200 */
+export const LINE_BYTES_MAX = 4_096
+
+const HEADER_BYTES = 8
+const NEWLINE = 0x0a
+const KINDS: readonly LogLine['kind'][] = ['stdout', 'stdout', 'stderr', 'notice']
+const PREFIX = /^(\d{4}-\S+) \S*?com\.docker\.swarm\.task\.id=(\w+)\S* /
+
+export class LogReader {
+  readonly #decoder = new TextDecoder()
+  readonly #header = new Uint8Array(HEADER_BYTES)
+  readonly #kept = new Uint8Array(LINE_BYTES_MAX)
+  /** An engine splits a line of more than 16 KiB into frames with one timestamp. This is that timestamp, by task and stream. */
+  readonly #unfinished = new Map<string, string>()
+  /** The log of a service with a TTY has no frames. It begins with a timestamp's digit. */
+  #isFramed: boolean | undefined
+  #headerBytes = 0
+  #lineBytes = 0
+
+  /** Chunks may begin and end anywhere. */
+  push(chunk: Uint8Array): readonly LogLine[] {
+    const lines: LogLine[] = []
+    for (let at = 0; at < chunk.length; ) {
+      this.#isFramed ??= chunk[0]! < KINDS.length
+      if (this.#isFramed && this.#headerBytes < HEADER_BYTES) {
+        this.#header[this.#headerBytes++] = chunk[at++]!
+        continue
+      }
+      const end = this.#isFramed
+        ? at + this.#frameBytes() - this.#lineBytes
+        : chunk.indexOf(NEWLINE, at) + 1 || Infinity
+      this.#keep(chunk.subarray(at, end))
+      if (end <= chunk.length) this.#finish(chunk[end - 1] === NEWLINE, lines)
+      at = end
+    }
+    return lines
+  }
+
+  #frameBytes(): number {
+    return this.#header.subarray(4).reduce((size, byte) => size * 256 + byte, 0)
+  }
+
+  #keep(bytes: Uint8Array): void {
+    const room = LINE_BYTES_MAX - this.#lineBytes
+    if (room > 0) this.#kept.set(bytes.subarray(0, room), this.#lineBytes)
+    this.#lineBytes += bytes.length
+  }
+
+  #finish(hasNewline: boolean, lines: LogLine[]): void {
+    const whole = this.#decoder.decode(this.#kept.subarray(0, this.#lineBytes))
+    const isCut = this.#lineBytes > LINE_BYTES_MAX
+    const kind = KINDS[this.#header[0]!] ?? 'notice'
+    this.#headerBytes = 0
+    this.#lineBytes = 0
+    const [prefix = '', stamp = '', taskId = ''] = PREFIX.exec(whole) ?? []
+    const source = kind + taskId
+    const isRest = this.#unfinished.get(source) === stamp
+    if (hasNewline) this.#unfinished.delete(source)
+    else this.#unfinished.set(source, stamp)
+    if (whole !== '' && !isRest)
+      lines.push({ stamp, taskId, kind, text: whole.slice(prefix.length).replace(/\r?\n$/, ''), isCut })
+  }
+}

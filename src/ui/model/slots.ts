@@ -1,0 +1,73 @@
+// A service's tasks by their slots, and the steps of its update.
+
+import type { TaskJson } from '../../api/docker-json.ts'
+import type { UpdateStatus } from '../../api/spec.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { type Condition, taskCondition } from './conditions.ts'
+import type { Picture } from './picture.ts'
+
+export interface Slot {
+  /** the slot's number; for a global service, the node's name */
+  readonly name: string
+  /** the newest first */
+  readonly tasks: readonly TaskJson[]
+}
+
+export interface UpdateStep {
+  readonly slot: string
+  /** undefined if the slot is new, or the history has lost its old task */
+  readonly from: TaskJson | undefined
+  /** undefined until the update reaches the slot */
+  readonly to: TaskJson | undefined
+  readonly condition: Condition
+}
+
+export function nodeName({ nodes }: Picture, { NodeID = '' }: TaskJson): string {
+  return nodes.get(NodeID)?.Name ?? NodeID.slice(0, 12)
+}
+
+export function slotsOf(tasks: readonly TaskJson[], picture: Picture): readonly Slot[] {
+  const slots = new Map<string, TaskJson[]>()
+  for (const task of tasks.toSorted((a, b) => createdMs(b) - createdMs(a))) {
+    const name = task.Slot === undefined ? nodeName(picture, task) : String(task.Slot)
+    slots.set(name, [...(slots.get(name) ?? []), task])
+  }
+  return [...slots].map(([name, all]) => ({ name, tasks: all })).sort((a, b) => compareNatural(a.name, b.name))
+}
+
+/** The live picture is newer than the list of tasks, but has no task that has ended. */
+export function conditionOf({ ID, Status }: TaskJson, { tasks, nodes }: Picture): Condition {
+  const live = tasks.get(ID)
+  if (live) return taskCondition(live, nodes.get(live.NodeID))
+  if (hasFailed(Status)) return { word: Status.State, tone: 'critical' }
+  return { word: Status.State === 'complete' ? 'complete' : 'stopped', tone: 'idle' }
+}
+
+/** Leaves out the slots that the update does not touch. */
+export function updateSteps(slots: readonly Slot[], update: UpdateStatus, picture: Picture): readonly UpdateStep[] {
+  const startMs = parseTime(update.StartedAt ?? '')
+  const isOver = update.State === 'completed' || update.State === 'rollback_completed'
+  const endMs = isOver ? parseTime(update.CompletedAt ?? '') : Infinity
+  return slots.flatMap(({ name, tasks }): readonly UpdateStep[] => {
+    const known = tasks.filter((task) => createdMs(task) <= endMs)
+    const [newest] = known
+    if (!newest) return []
+    if (!isOver && picture.tasks.get(newest.ID)?.Outdated)
+      return [{ slot: name, from: newest, to: undefined, condition: { word: 'to do', tone: 'idle' } }]
+    if (createdMs(newest) < startMs) return []
+    // A rollback continues the failed update, and replaces the tasks of that update.
+    const from = update.State?.startsWith('rollback') ? known[1] : known.find((task) => createdMs(task) < startMs)
+    const now = conditionOf(newest, picture)
+    const condition: Condition = isOver || now.tone === 'good' ? { word: 'done', tone: 'good' } : now
+    return [{ slot: name, from, to: newest, condition }]
+  })
+}
+
+function hasFailed({ State }: TaskJson['Status']): boolean {
+  return State === 'failed' || State === 'rejected' || State === 'orphaned'
+}
+
+function createdMs({ CreatedAt = '' }: TaskJson): number {
+  return parseTime(CreatedAt)
+}

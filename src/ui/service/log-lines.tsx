@@ -1,0 +1,150 @@
+// The lines of a log. Only the visible ones are in the document. While the user is not at the end, the lines stand still.
+
+import type { VNode } from 'preact'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { parseTime } from '../../lib/clock.ts'
+import { clock } from '../client/clock.ts'
+import { momentText } from '../model/local-times.ts'
+import type { LogBuffer } from '../model/log-buffer.ts'
+import type { LogLine } from '../model/log-reader.ts'
+import { linePieces } from '../model/log-text.ts'
+import { countText } from '../model/texts.ts'
+
+interface LogLinesProps {
+  readonly buffer: LogBuffer | undefined
+  /** of tasks, by their ids */
+  readonly names: ReadonlyMap<string, string>
+  readonly search: string
+  readonly emptyText: string
+}
+
+/** A copy of the lines, because a flood would soon push those that the user reads out of the buffer. */
+interface Held {
+  readonly buffer: LogBuffer
+  readonly lines: readonly LogLine[]
+  readonly dropped: number
+}
+
+const ROW_PX = 20
+const VISIBLE_ROWS = 22
+/** above and below the visible rows, so that fast scrolling shows no gap */
+const SPARE_ROWS = 30
+
+export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): VNode {
+  const scroller = useRef<HTMLDivElement>(null)
+  const [held, setHeld] = useState<Held>()
+  const [topRow, setTopRow] = useState(0)
+  /** where the page itself has scrolled to */
+  const placedPx = useRef(0)
+  const rowToKeep = useRef<number | undefined>(undefined)
+  const lines = held?.lines ?? buffer?.lines ?? []
+  useLayoutEffect(() => {
+    const element = scroller.current!
+    if (held && buffer && held.buffer !== buffer) {
+      const { stamp, taskId } = held.lines[topRow] ?? {}
+      rowToKeep.current = Math.max(
+        0,
+        buffer.lines.findIndex((line) => line.stamp === stamp && line.taskId === taskId),
+      )
+      setTopRow(rowToKeep.current)
+      return setHeld(hold(buffer))
+    }
+    if (rowToKeep.current !== undefined) element.scrollTop = rowToKeep.current * ROW_PX
+    rowToKeep.current = undefined
+    // The event of a scroll arrives a frame late, and a render before it must not undo the scroll.
+    if (held || hasLeftTheEnd(element, placedPx.current)) return
+    element.scrollTop = element.scrollHeight
+    placedPx.current = element.scrollTop
+  })
+  const follow = (): void => {
+    placedPx.current = 0
+    setHeld(undefined)
+  }
+  const onScroll = (): void => {
+    const element = scroller.current!
+    setTopRow(Math.floor(element.scrollTop / ROW_PX))
+    if (held && isAtTheEnd(element)) follow()
+    else if (!held && buffer && hasLeftTheEnd(element, placedPx.current)) setHeld(hold(buffer))
+  }
+  const first = Math.max(0, (held ? topRow : lines.length - VISIBLE_ROWS) - SPARE_ROWS)
+  const rows = lines.slice(first, first + VISIBLE_ROWS + 2 * SPARE_ROWS)
+  const offset = first + ((held ?? buffer)?.dropped ?? 0)
+  const unseen = held && buffer ? buffer.dropped + buffer.lines.length - held.dropped - held.lines.length : 0
+  const nameWidth = Math.max(0, ...rows.map(({ taskId }) => names.get(taskId)?.length ?? 0))
+  return (
+    <div class="log">
+      <div
+        ref={scroller}
+        role="log"
+        aria-label="Lines of the log"
+        aria-live="off"
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: a keyboard can scroll only what takes the focus
+        tabIndex={0}
+        style={{ height: VISIBLE_ROWS * ROW_PX }}
+        onScroll={onScroll}
+      >
+        <div style={{ height: lines.length * ROW_PX, paddingTop: first * ROW_PX, lineHeight: `${ROW_PX}px` }}>
+          {rows.map((line, index) => (
+            <Row
+              key={offset + index}
+              line={line}
+              name={(names.get(line.taskId) ?? '').padEnd(nameWidth)}
+              search={search}
+            />
+          ))}
+        </div>
+        {lines.length === 0 && <p class="empty">{emptyText}</p>}
+      </div>
+      {held && (
+        <button
+          type="button"
+          class="primary"
+          onClick={() => {
+            follow()
+            scroller.current?.focus()
+          }}
+        >
+          Follow{unseen > 0 && ` (${countText(unseen, 'new line')})`}
+        </button>
+      )}
+    </div>
+  )
+}
+
+function Row({
+  line,
+  name,
+  search,
+}: {
+  readonly line: LogLine
+  readonly name: string
+  readonly search: string
+}): VNode {
+  const { stamp, taskId, kind, text, isCut } = line
+  return (
+    <p class={kind} style={{ height: ROW_PX }}>
+      <span class="muted" title={stamp}>
+        {momentText(parseTime(stamp), clock.wallMs())}
+      </span>{' '}
+      <span class="source">
+        {name} <span class="muted">{taskId.slice(0, 6)}</span>
+      </span>{' '}
+      {kind === 'stderr' && <span class="stream">stderr </span>}
+      {linePieces(text, search).map((piece, index) => (index % 2 === 1 ? <mark key={index}>{piece}</mark> : piece))}
+      {isCut && <span class="muted"> … (the command below prints the whole line)</span>}
+    </p>
+  )
+}
+
+function hold(buffer: LogBuffer): Held {
+  return { buffer, lines: [...buffer.lines], dropped: buffer.dropped }
+}
+
+function isAtTheEnd({ scrollTop, scrollHeight, clientHeight }: Element): boolean {
+  return scrollHeight - scrollTop - clientHeight < 2
+}
+
+/** The browser also scrolls up when old lines are dropped, but then it stays at the end. */
+function hasLeftTheEnd(element: Element, placedPx: number): boolean {
+  return element.scrollTop < placedPx && !isAtTheEnd(element)
+}

@@ -1,0 +1,143 @@
+// A service's tasks, slot by slot. The tasks that have ended are folded below their successor.
+
+import type { ComponentChildren, VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import type { TaskJson } from '../../api/docker-json.ts'
+import type { OverviewService } from '../../api/observe/overview.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
+import { clock } from '../client/clock.ts'
+import { useCluster, useMay } from '../client/use-cluster.ts'
+import { localTimes } from '../model/local-times.ts'
+import { shortName } from '../model/picture.ts'
+import { conditionOf, nodeName, type Slot } from '../model/slots.ts'
+import { countText, imageText } from '../model/texts.ts'
+import { Ago } from '../parts/ago.tsx'
+import { Badge } from '../parts/badge.tsx'
+import { Icon } from '../parts/icon.tsx'
+import { useShowMore } from '../parts/show-more.tsx'
+import { Table } from '../parts/table.tsx'
+import { TerminalDialog, type TerminalTarget } from '../terminal/terminal-dialog.tsx'
+
+interface TaskTableProps {
+  readonly service: OverviewService
+  readonly slots: readonly Slot[]
+}
+
+interface SlotRowsProps {
+  readonly service: OverviewService
+  readonly slot: Slot
+  readonly onTerminal: (target: TerminalTarget) => void
+}
+
+interface TaskRowProps {
+  readonly task: TaskJson
+  readonly name: string
+  readonly isEarlier: boolean
+  readonly remark: string
+  /** the buttons */
+  readonly children?: ComponentChildren
+}
+
+export function TaskTable({ service, slots }: TaskTableProps): VNode {
+  const [most, more] = useShowMore(slots.length, 10, 'task')
+  const [terminal, setTerminal] = useState<TerminalTarget>()
+  return (
+    <div class="task-table">
+      {slots.length === 0 ? (
+        <p class="empty">The service has no tasks.</p>
+      ) : (
+        <Table label="tasks" columns={['Task', 'State', 'Node', 'Since', 'Image', 'Details']}>
+          {slots.slice(0, most).map((slot) => (
+            <SlotRows key={slot.name} service={service} slot={slot} onTerminal={setTerminal} />
+          ))}
+        </Table>
+      )}
+      {more}
+      {terminal && <TerminalDialog target={terminal} onClose={() => setTerminal(undefined)} />}
+    </div>
+  )
+}
+
+function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
+  const { picture } = useCluster()
+  const mayExec = useMay('exec')
+  const [isOpen, setOpen] = useState(false)
+  const name = `${shortName(service.Name, service.Stack)}.${slot.name}`
+  const fullName = `${service.Name}.${slot.name}`
+  // During an update with the order start-first, two tasks of the slot run.
+  const current = slot.tasks.filter(
+    ({ ID, Status }, index) => index === 0 || (Status.State === 'running' && picture.tasks.has(ID)),
+  )
+  const earlier = slot.tasks.filter((task) => !current.includes(task))
+  const lastFailure = earlier[0] && remarkOf(earlier[0])
+  return (
+    <>
+      {current.map((task, index) => (
+        <TaskRow
+          key={task.ID}
+          task={task}
+          name={name}
+          isEarlier={false}
+          remark={remarkOf(task) || (lastFailure && !isOpen ? `the task before it: ${lastFailure}` : '')}
+        >
+          {index === 0 && earlier.length > 0 && (
+            <button
+              type="button"
+              class="small"
+              aria-label={`${countText(earlier.length, 'earlier task')} of ${fullName}`}
+              aria-expanded={isOpen}
+              onClick={() => setOpen(!isOpen)}
+            >
+              {earlier.length} earlier
+            </button>
+          )}
+          {mayExec && task.Status.State === 'running' && (
+            <button
+              type="button"
+              class="small"
+              aria-label={`Terminal in ${fullName}`}
+              onClick={() => onTerminal({ taskId: task.ID, name: fullName })}
+            >
+              <Icon name="terminal" />
+              Terminal
+            </button>
+          )}
+        </TaskRow>
+      ))}
+      {isOpen &&
+        earlier.map((task) => <TaskRow key={task.ID} task={task} name={name} isEarlier remark={remarkOf(task)} />)}
+    </>
+  )
+}
+
+function TaskRow({ task, name, isEarlier, remark, children }: TaskRowProps): VNode {
+  const { picture } = useCluster()
+  const image = task.Spec?.ContainerSpec?.Image ?? ''
+  return (
+    <tr class={isEarlier ? 'earlier' : undefined}>
+      <th scope="row">
+        <span class={isEarlier ? 'unseen' : undefined}>{name}</span> <code class="muted">{task.ID.slice(0, 6)}</code>
+      </th>
+      <td>
+        <Badge {...conditionOf(task, picture)} />
+      </td>
+      <td>{nodeName(picture, task) || '–'}</td>
+      <td>
+        <Ago time={task.Status.Timestamp ?? ''} />
+      </td>
+      <td class="mono long" title={image}>
+        {imageText(image)}
+      </td>
+      <td class="details">
+        <div class="spread">
+          <span class={remark && 'remark'}>{remark}</span>
+          <span class="buttons">{children}</span>
+        </div>
+      </td>
+    </tr>
+  )
+}
+
+function remarkOf({ Status: { Err = '', Cause } }: TaskJson): string {
+  return localTimes(withCause(Err, Cause, 'with-output'), clock.wallMs())
+}

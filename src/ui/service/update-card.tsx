@@ -1,0 +1,99 @@
+// The running or the last update of a service, slot by slot.
+
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
+import type { OverviewService } from '../../api/observe/overview.ts'
+import type { UpdateState } from '../../api/spec.ts'
+import { diffSpecs } from '../../api/spec-diff.ts'
+import { useCluster } from '../client/use-cluster.ts'
+import type { Condition } from '../model/conditions.ts'
+import { shortName } from '../model/picture.ts'
+import { type Slot, type UpdateStep, updateSteps } from '../model/slots.ts'
+import { countText, imageText } from '../model/texts.ts'
+import { Ago } from '../parts/ago.tsx'
+import { Badge } from '../parts/badge.tsx'
+import { Card } from '../parts/card.tsx'
+import { FieldChanges } from '../parts/field-changes.tsx'
+import { useShowMore } from '../parts/show-more.tsx'
+
+interface UpdateCardProps {
+  readonly service: OverviewService
+  readonly details: ServiceJson
+  readonly slots: readonly Slot[]
+}
+
+const CONDITIONS: Readonly<Record<UpdateState, Condition>> = {
+  updating: { word: 'updating', tone: 'busy' },
+  paused: { word: 'paused', tone: 'critical' },
+  completed: { word: 'completed', tone: 'good' },
+  rollback_started: { word: 'rolling back', tone: 'busy' },
+  rollback_paused: { word: 'rollback paused', tone: 'critical' },
+  rollback_completed: { word: 'rolled back', tone: 'warning' },
+}
+
+export function UpdateCard({ service, details, slots }: UpdateCardProps): VNode | null {
+  const { UpdateStatus: update = {}, Spec, PreviousSpec } = details
+  const { State, StartedAt = '', CompletedAt, Message } = update
+  const steps = updateSteps(slots, update, useCluster().picture)
+  const [most, more] = useShowMore(steps.length, 12, 'step')
+  const [isOpened, setOpened] = useState(false)
+  if (!State) return null
+  const isOver = State.endsWith('completed')
+  const done = steps.filter(({ condition }) => condition.tone === 'good').length
+  const tools = (
+    <>
+      <span class="muted">
+        {isOver ? 'ended' : 'began'} <Ago time={(isOver && CompletedAt) || StartedAt} />
+      </span>
+      <Badge {...CONDITIONS[State]} />
+      {isOver && (
+        <button type="button" class="small" aria-expanded={isOpened} onClick={() => setOpened(!isOpened)}>
+          {isOpened ? 'Hide the steps' : 'Show the steps'}
+        </button>
+      )}
+    </>
+  )
+  return (
+    <Card title={isOver ? 'Last update' : 'Update'} tools={tools}>
+      {(!isOver || isOpened) && (
+        <div class="card-body">
+          <div class="spread">
+            <p class="sentence">{Message}</p>
+            <p class="muted whole">
+              {done} of {countText(steps.length, 'task')} replaced
+            </p>
+          </div>
+          {PreviousSpec && <FieldChanges fields={diffSpecs(PreviousSpec, Spec)} />}
+          <ol class="steps" aria-label="Steps">
+            {steps.slice(0, most).map((step) => (
+              <Step key={step.slot} name={shortName(service.Name, service.Stack)} step={step} />
+            ))}
+          </ol>
+          {more}
+        </div>
+      )}
+    </Card>
+  )
+}
+
+function Step({ name, step }: { readonly name: string; readonly step: UpdateStep }): VNode {
+  const { slot, from, to, condition } = step
+  const [before, after] = [from, to].map((task) => imageText(task?.Spec?.ContainerSpec?.Image ?? ''))
+  // A change of anything but the image shows only in the tasks' ids.
+  const textOf = (task: TaskJson | undefined, image = ''): string =>
+    task === undefined ? '…' : before === after ? task.ID.slice(0, 6) : image.replace(/^.*\//, '')
+  return (
+    <li class={condition.tone}>
+      <p class="spread">
+        <strong class="name">
+          {name}.{slot}
+        </strong>
+        <Badge {...condition} />
+      </p>
+      <p class="mono muted">
+        {textOf(from, before)} → {textOf(to, after)}
+      </p>
+    </li>
+  )
+}

@@ -1,0 +1,93 @@
+// Reads the last lines of a log, follows it from there, and continues after a broken stream.
+
+import { useEffect, useState } from 'preact/hooks'
+import { sleep } from '../../lib/clock.ts'
+import { clock } from '../client/clock.ts'
+import { openStream } from '../client/open-stream.ts'
+import { LogBuffer } from '../model/log-buffer.ts'
+import { LogReader } from '../model/log-reader.ts'
+import { literalPattern } from '../model/log-text.ts'
+
+export interface LogQuery {
+  /** of the API, for a service or a task */
+  readonly path: string
+  readonly search: string
+  /** lines of each task */
+  readonly tail: number
+}
+
+export interface Log {
+  /** While a longer tail loads, this is still the buffer of the shorter one. */
+  readonly buffer?: LogBuffer
+  readonly state: 'loading' | 'live' | 'ended' | 'broken'
+  readonly hasEarlier?: boolean
+  /** why lines are missing */
+  readonly problem?: string | undefined
+}
+
+const RETRY_MS = 2_000
+/** A flood must not cause a render for each chunk. */
+const RENDER_EVERY_MS = 100
+
+export function useLog({ path, search, tail }: LogQuery): Log {
+  const [log, setLog] = useState<Log>({ state: 'loading' })
+  useEffect(() => {
+    const stop = new AbortController()
+    const show = (change: Partial<Log>): void => {
+      if (!stop.signal.aborted) setLog((last) => ({ ...last, ...change }))
+    }
+    void follow({ path, search, tail }, show, stop.signal)
+    return () => stop.abort()
+  }, [path, search, tail])
+  return log
+}
+
+async function follow(query: LogQuery, show: (change: Partial<Log>) => void, signal: AbortSignal): Promise<void> {
+  const { path, search, tail } = query
+  let isDue = false
+  const renderSoon = (): void => {
+    if (isDue) return
+    isDue = true
+    clock.setTimer(RENDER_EVERY_MS, () => {
+      isDue = false
+      show({})
+    })
+  }
+  /** @returns whether the stream was complete */
+  const read = async (buffer: LogBuffer, range: Readonly<Record<string, string>>): Promise<boolean> => {
+    const reader = new LogReader()
+    const onData = (data: Uint8Array): void => {
+      const lines = reader.push(data)
+      for (const { kind, text } of lines)
+        if (kind === 'notice') show({ problem: text.replace(/^.*? desc = (warning: )?/, '') })
+      buffer.add(lines.filter(({ kind }) => kind !== 'notice'))
+      renderSoon()
+    }
+    const grep = search === '' ? {} : { grep: literalPattern(search), ignorecase: '1' }
+    const parameters = new URLSearchParams({
+      stdout: '1',
+      stderr: '1',
+      timestamps: '1',
+      details: '1',
+      ...grep,
+      ...range,
+    })
+    const { error } = await openStream({ kind: 'get', path: `${path}?${parameters}` }, onData, signal).ended
+    if (error === undefined) return true
+    show({ state: 'broken', problem: error })
+    await sleep(clock, RETRY_MS, signal)
+    show({ problem: undefined })
+    return false
+  }
+  // A followed stream does not say where its old lines end, so these have a request of their own.
+  let buffer: LogBuffer
+  do {
+    show({ state: 'loading', problem: undefined })
+    buffer = new LogBuffer()
+  } while (!(await read(buffer, { tail: String(tail) })) && !signal.aborted)
+  show({ buffer, hasEarlier: buffer.mostOfOneTask >= tail })
+  while (!signal.aborted) {
+    show({ state: 'live' })
+    if (await read(buffer, { follow: '1', since: buffer.resume() })) return show({ state: 'ended' })
+  }
+}

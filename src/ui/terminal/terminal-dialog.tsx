@@ -1,0 +1,72 @@
+// A shell in a task.
+
+import type { VNode } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { StreamEnd } from '../../api/page/protocol.ts'
+import { ENDED } from '../client/get-json.ts'
+import { openStream, type Stream } from '../client/open-stream.ts'
+import { shellText } from '../model/texts.ts'
+import { Command } from '../parts/command.tsx'
+import { Dialog } from '../parts/dialog.tsx'
+import type * as screenModule from './screen.ts'
+
+export interface TerminalTarget {
+  readonly taskId: string
+  readonly name: string
+}
+
+interface TerminalDialogProps {
+  readonly target: TerminalTarget
+  readonly onClose: () => void
+}
+
+export function TerminalDialog({ target: { taskId, name }, onClose }: TerminalDialogProps): VNode {
+  const element = useRef<HTMLDivElement>(null)
+  const [end, setEnd] = useState<StreamEnd>()
+  useEffect(() => {
+    const stop = new AbortController()
+    void runShell(element.current!, taskId, stop.signal).then(setEnd)
+    return () => stop.abort()
+  }, [taskId])
+  return (
+    <Dialog title={`Terminal in ${name}`} isWide onClose={onClose}>
+      <div class="shell">
+        <Command line={shellText(['swarmctl', 'exec', '-it', taskId.slice(0, 12), '--', 'sh'])} />
+        <div class="screen">
+          <div ref={element} class="glass" />
+        </div>
+        <p role="status" class={end ? 'sentence' : 'muted'}>
+          {end ? (
+            <strong>{end.error ?? `The shell has ended with exit code ${end.exitCode}.`}</strong>
+          ) : (
+            <>
+              <kbd>Shift</kbd> + <kbd>Tab</kbd> leaves the terminal. Closing the dialog ends the shell.
+            </>
+          )}
+        </p>
+      </div>
+    </Dialog>
+  )
+}
+
+async function runShell(element: HTMLElement, taskId: string, signal: AbortSignal): Promise<StreamEnd> {
+  const bundle = await loadBundle().catch(() => undefined)
+  if (!bundle || signal.aborted) return { exitCode: 1, error: ENDED }
+  const send: Stream['send'] = (message) => stream.send(message)
+  const screen = bundle.openScreen(element, { onInput: send, onResize: send }, signal)
+  const stream = openStream({ kind: 'terminal', taskId, size: screen.size() }, (data) => screen.write(data), signal)
+  const end = await stream.ended
+  if (!signal.aborted) screen.end()
+  return end
+}
+
+async function loadBundle(): Promise<typeof screenModule> {
+  const styled = new Promise((resolve, reject) => {
+    if (document.querySelector<HTMLLinkElement>('link[href="terminal.css"]')?.sheet) return resolve(undefined)
+    const link = { rel: 'stylesheet', href: 'terminal.css', onload: resolve, onerror: reject }
+    document.head.append(Object.assign(document.createElement('link'), link))
+  })
+  // With a computed address, the bundler leaves the module out of the page.
+  const loaded = import(new URL('terminal.js', location.href).href) as Promise<typeof screenModule>
+  return (await Promise.all([loaded, styled]))[0]
+}
