@@ -13,6 +13,8 @@ export interface WhyJson {
   readonly Waits: readonly WhyWaitJson[]
   /** the scheduler's current result for tasks without a node; undefined if no task waits for a node */
   readonly Placement?: WhyPlacementJson
+  /** the task that has failed last, or whose health check fails; a caller with the right `logs` can read its log */
+  readonly FailedTask?: { readonly ID: string; readonly Name: string }
   /** the newest events, at most `limit` of them (a parameter of the request), sorted from oldest to newest */
   readonly History: readonly WhyEventJson[]
 }

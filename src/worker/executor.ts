@@ -5,6 +5,7 @@
 import type { LogOptions } from '../api/dispatcher.ts'
 import type { HookPhase } from '../api/hooks/task-hooks.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
+import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { ProxyAccess } from './proxy/proxy-loader.ts'
@@ -20,6 +21,10 @@ export interface ObservedContainer {
   readonly error: string
   /** valid only while the container runs */
   readonly health: 'none' | 'starting' | 'healthy' | 'unhealthy'
+  /** the last health check, if it has failed; its output may contain secrets */
+  readonly failedCheck?: FailedCheck
+  /** set if the kernel has killed one of the container's processes for memory */
+  readonly outOfMemory?: NonNullable<TaskCause['OutOfMemory']>
   /** host-mode ports as the engine has bound them */
   readonly ports: readonly PortConfig[]
   /** TCP ports that the container exposes; undefined if there are none */

@@ -1,13 +1,15 @@
 // Keeps each task's container in the state that the managers want: asks nextStep, lets the executor carry out the step, reports the
 // status, and repeats this whenever the assignment or the container changes. Each task has one step at a time.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { OverlayEndpoint } from '../api/data-plane.ts'
 import { type HookPhase, taskHooks } from '../api/hooks/task-hooks.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
+import type { TaskCause } from '../api/observe/task-cause.ts'
 import { drainTimeMs } from '../api/service-labels.ts'
 import { compareTaskStates, isTerminal } from '../api/spec.ts'
 import { realClock } from '../lib/awake-clock.ts'
-import { type Clock, formatTime, type Timer } from '../lib/clock.ts'
+import { type Clock, formatTime, parseTime, type Timer } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
 import { AssertionError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -17,6 +19,7 @@ import type { DataPlane } from '../overlay/control/client.ts'
 import { type ContainerWatcher, type Executor, type ObservedContainer, type TaskOrder, taskFailed } from './executor.ts'
 import type { Contact, LeaderContact } from './leader-contact.ts'
 import { failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
+import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
 import { type NodeVolumes, volumeGone } from './volumes/node-volumes.ts'
 import { hasRivalWriter, type RunningTask } from './volumes/rival-writer.ts'
 
@@ -345,6 +348,7 @@ export class TaskManager implements ContainerWatcher {
       }
       switch (step.kind) {
         case 'rest':
+          this.#reportCause(entry)
           return
         case 'report':
           this.#report(entry, step)
@@ -406,6 +410,7 @@ export class TaskManager implements ContainerWatcher {
     const { task, container } = entry
     if (!task) return
     const known = typeof container === 'object' ? container : undefined
+    const cause = statusCause(step.state, this.#causeView(entry))
     entry.status = {
       state: step.state,
       timestamp: formatTime(this.#options.clock.wallMs()),
@@ -420,8 +425,29 @@ export class TaskManager implements ContainerWatcher {
         : entry.status.container,
       ports: known?.state === 'running' ? known.ports : [],
       ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
+      ...(cause && { cause }),
     }
     if (step.error !== '') this.#log.info({ taskId: task.id, error: step.error }, 'task failed')
+    this.#options.onStatus(task, entry.status, entry.unhealthy)
+  }
+
+  #causeView({ task, status, container, unhealthy }: Entry): CauseView {
+    return {
+      status,
+      unhealthy,
+      container: typeof container === 'object' ? container : undefined,
+      secrets: () => task && secretsOf(task, this.#options.order(task)),
+    }
+  }
+
+  /** Reports a cause that has come without a change of state: a failed check of a starting task, or late news of a kill for memory. */
+  #reportCause(entry: Entry): void {
+    const { task, status, container } = entry
+    if (!task || !entry.assigned || this.#isHeld || typeof container !== 'object') return
+    if (!container.failedCheck && !container.outOfMemory) return
+    const cause = statusCause(status.state, this.#causeView(entry))
+    if (!cause || isDeepStrictEqual(cause, status.cause)) return
+    entry.status = withLaterCause(status, cause)
     this.#options.onStatus(task, entry.status, entry.unhealthy)
   }
 
@@ -431,6 +457,8 @@ export class TaskManager implements ContainerWatcher {
     if (step.kind === 'hooks' && step.phase === 'pre_start') entry.hasStep = true
     if ('why' in step && step.why === 'unhealthy' && entry.task && !entry.unhealthy) {
       entry.unhealthy = true
+      const cause = unhealthyCause(this.#causeView(entry))
+      if (cause) entry.status = withLaterCause(entry.status, cause)
       // Report that the running task is unhealthy, so that managers withdraw its end point.
       if (entry.status.state === 'running')
         entry.status = { ...entry.status, timestamp: formatTime(this.#options.clock.wallMs()), error: UNHEALTHY }
@@ -576,6 +604,11 @@ export class TaskManager implements ContainerWatcher {
 }
 
 const RANK = { created: 0, running: 1, exited: 2 } as const
+
+/** Managers take only a later status of the same state. One millisecond is enough, and users still see since when the state lasts. */
+function withLaterCause(status: TaskStatus, cause: TaskCause): TaskStatus {
+  return { ...status, cause, timestamp: formatTime(parseTime(status.timestamp) + 1) }
+}
 
 function desiredOf(entry: Entry): Task['desiredState'] {
   return entry.task?.desiredState ?? 'remove'

@@ -24,6 +24,7 @@ const MARKERS = {
   env: 'marker-environment',
   argument: 'marker-argument',
   health: 'marker-health',
+  checkOutput: 'marker-output-of-health',
   label: 'marker-label',
   logOption: 'marker-log-option',
   volumeOption: 'marker-volume-option',
@@ -75,7 +76,10 @@ async function secretiveCluster() {
       object: aTask('t1', 's1', {
         spec: SPEC.TaskTemplate,
         nodeId: NODE_ID,
-        status: statusOf('rejected', { error: `exec: "serve ${MARKERS.env}": not found` }),
+        status: statusOf('rejected', {
+          error: `exec: "serve ${MARKERS.env}": not found`,
+          cause: { HealthCheck: { ExitCode: 1, Output: MARKERS.checkOutput } },
+        }),
       }),
     },
   ])

@@ -19,12 +19,19 @@ import { EngineClient, type EngineRequest } from '../../src/worker/docker/engine
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
-import { executorConformance, type Fixture, type Workbench } from '../worker/executor-conformance.ts'
+import {
+  executorConformance,
+  FIXTURE_MEMORY_BYTES,
+  type Fixture,
+  type Workbench,
+} from '../worker/executor-conformance.ts'
 import { makeConfig, makeOrder, makeSecret, makeTask } from '../worker/task-factory.ts'
 import { BOX_IMAGE, WorkerEngine } from './worker-engine.ts'
 
 const NODE_ID = 'node1'
 const STEADY = 'trap "exit 0" TERM; while :; do sleep 60 & wait $!; done'
+/** Doubles a text up to 256 MiB, so that it also ends where no limit works. */
+const EAT = 'x=x; for i in $(seq 28); do x=$x$x; done'
 const HANGING_REGISTRY_PORT = 5999
 
 const clock = new SystemClock()
@@ -57,7 +64,12 @@ const FIXTURES: Readonly<Record<Fixture, ContainerSpec>> = {
   'no-image': { Image: 'localhost:1/nowhere:7' },
   'start-fails': { Image: BOX_IMAGE, Command: ['/no/such/program'] },
   'turns-healthy': shell(STEADY, { Healthcheck: check('true') }),
-  'turns-unhealthy': shell(STEADY, { Healthcheck: check('false') }),
+  'turns-unhealthy': shell(STEADY, { Healthcheck: check('echo no database; exit 1') }),
+  'stays-starting': shell(STEADY, {
+    Healthcheck: { ...check('echo not ready; exit 1'), Interval: 1e9, StartPeriod: 900e9 },
+  }),
+  'eats-memory': shell(`sleep 0.2; ${EAT}`),
+  'child-eats-memory': shell(`sleep 0.2; (${EAT}); exit 3`),
   stubborn: shell('trap "" TERM; while :; do sleep 1; done', { StopGracePeriod: 1e9 }),
   'slow-pull': { Image: `127.0.0.1:${HANGING_REGISTRY_PORT}/slow:1` },
 }
@@ -72,7 +84,11 @@ async function until(condition: () => boolean, what: string): Promise<void> {
 const bench: Workbench = {
   executor,
   clock,
-  task: (fixture) => makeTask({ id: random.id(), nodeId: NODE_ID, spec: { ContainerSpec: FIXTURES[fixture] } }),
+  task: (fixture) =>
+    taskOf(
+      FIXTURES[fixture],
+      fixture.endsWith('eats-memory') ? { Resources: { Limits: { MemoryBytes: FIXTURE_MEMORY_BYTES } } } : {},
+    ),
   until,
   wait: (promise) => promise,
   elapse: (durationMs) => delay(durationMs),

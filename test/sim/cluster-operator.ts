@@ -212,7 +212,7 @@ export class Operator {
       TaskTemplate: {
         ContainerSpec: {
           Image: this.#image(),
-          ...(random.float() < 0.4 && { Healthcheck: { Test: ['CMD', 'true'] } }),
+          ...(random.float() < (this.#profile.hasCauses ? 0.9 : 0.4) && { Healthcheck: { Test: ['CMD', 'true'] } }),
           ...(secret && {
             Secrets: [
               {
@@ -275,7 +275,8 @@ export class Operator {
     const random = this.#random
     const bad = random.float() < this.#profile.badImageRate
     const sound = this.#pick(['good', 'good', 'good', 'slow', 'stubborn'] as const)!
-    return imageIn(bad ? this.#pick(PROGRAMS)! : sound, ++this.#made)
+    const failing = this.#profile.hasCauses ? (['sick', 'crashy'] as const) : PROGRAMS
+    return imageIn(bad ? this.#pick(failing)! : sound, ++this.#made)
   }
 
   /** A new image, the current one again, or an earlier one. */

@@ -6,6 +6,8 @@ import type { SeededRandom } from '../../src/lib/random.ts'
 export interface ClusterProfile {
   /** services get hooks */
   readonly hasHooks?: true
+  /** engines tell of kills for memory and of the output of health checks */
+  readonly hasCauses?: true
   /** average time between the commands of a stack's pipelines; undefined means that there are none */
   readonly releaseEveryMs?: number
   readonly managers: number

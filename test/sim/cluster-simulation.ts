@@ -4,6 +4,7 @@
 import { SeededRandom } from '../../src/lib/random.ts'
 import { renumberMachine } from './cluster-addresses.ts'
 import { AvailabilityWatch } from './cluster-availability.ts'
+import { CauseWatch } from './cluster-causes.ts'
 import { complaints } from './cluster-convergence.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
 import { loseMajority } from './cluster-disaster.ts'
@@ -110,6 +111,7 @@ class ClusterSimulation {
     this.#guests = new GuestOperator(cluster, requests, random.fork())
     this.#starting = new StartingTasksWatch(cluster)
     if (profile.hasHooks) new HookWatch(cluster).begin()
+    if (profile.hasCauses) new CauseWatch(cluster).begin()
     this.#peopleRandom = random.fork()
     if (Number.isFinite(profile.peopleEveryMs)) this.#people = new People(cluster, requests, random.fork())
     if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, random.fork())

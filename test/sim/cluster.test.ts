@@ -67,6 +67,20 @@ t.test('users stay within their rights and every change has one record, through 
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 
+t.test('a stored cause is true, complete and without secrets', async (t) => {
+  const seen = new Set<string>()
+  for (const seed of quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])) {
+    const result = await simulateCluster({
+      seed,
+      profile: { ...SHORT, workers: 1, stormMs: 8_000, hasCauses: true, badImageRate: 0.6 },
+    })
+    t.equal(report(result), 'converged', `seed ${seed}`)
+    for (const mark of Object.keys(result.marks)) seen.add(mark)
+  }
+  for (const mark of ['a failed task has a failed check', ...quickOrFull([], ['a task is killed for memory'])])
+    t.ok(seen.has(mark), mark)
+})
+
 t.test('hooks run in their order, through restarts of workers and engines', async (t) => {
   const seen = new Set<string>()
   for (const seed of quickOrFull([4], [1, 2, 3, 4, 5, 6, 7, 8])) {

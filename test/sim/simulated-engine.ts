@@ -18,9 +18,14 @@ export interface Behaviour {
   /** if set, the container's start fails with this error */
   readonly startError?: string
   readonly startMs?: number
-  readonly exit?: { readonly afterMs: number; readonly code: number }
+  readonly exit?: { readonly afterMs: number; readonly code: number; readonly outOfMemory?: true }
   /** results of the container's health check, in order; undefined: it has no health check */
-  readonly health?: readonly { readonly afterMs: number; readonly verdict: 'healthy' | 'unhealthy' }[]
+  readonly health?: readonly {
+    readonly afterMs: number
+    readonly verdict: 'starting' | 'healthy' | 'unhealthy'
+    /** set if the check exits with 1 */
+    readonly output?: string
+  }[]
   /** how long the container runs on after the stop signal, and its exit code; by default it ends at once with 0 */
   readonly stop?: { readonly afterMs: number; readonly code: number }
   readonly output?: readonly string[]
@@ -58,6 +63,8 @@ export class SimulatedEngine {
   onState: (task: Task, state: ObservedContainer['state']) => void = () => {}
   /** called at `start`, at `signal`, and before a hook such as `pre_stop 1` */
   onMoment: (taskId: string, moment: string) => void = () => {}
+  /** changes the script of a task's container */
+  amend: (task: Task, script: Behaviour) => Behaviour = (_task, script) => script
 
   constructor(options: {
     readonly clock: Clock
@@ -132,7 +139,7 @@ export class SimulatedEngine {
   }
 
   behaviourOf(task: Task): Behaviour {
-    return this.#behaviour(task)
+    return this.amend(task, this.#behaviour(task))
   }
 
   /** The script of an existing container. */
@@ -185,9 +192,18 @@ export class SimulatedEngine {
     this.#change(container, { state: 'running', pid: 1_000 + this.#made, health: health ? 'starting' : 'none' })
     const time = formatTime(this.#clock.wallMs())
     container.log.push(...(output ?? []).map((line) => ({ line, time })))
-    for (const { afterMs, verdict } of health ?? [])
-      this.#later(container, afterMs, () => this.#change(container, { health: verdict }))
-    if (exit) this.#later(container, exit.afterMs, () => this.#end(container, exit.code))
+    for (const { afterMs, verdict, output: Output } of health ?? [])
+      this.#later(container, afterMs, () => {
+        const { failedCheck: _earlier, ...view } = container.view
+        container.view = Output === undefined ? view : { ...view, failedCheck: { ExitCode: 1, Output } }
+        this.#change(container, { health: verdict })
+      })
+    if (exit)
+      this.#later(container, exit.afterMs, () => {
+        const LimitBytes = container.task.spec.Resources?.Limits?.MemoryBytes ?? 0
+        if (exit.outOfMemory) container.view = { ...container.view, outOfMemory: { LimitBytes } }
+        this.#end(container, exit.code)
+      })
     return container.view
   }
 

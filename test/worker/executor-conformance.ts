@@ -22,9 +22,17 @@ export type Fixture =
   | 'start-fails'
   | 'turns-healthy'
   | 'turns-unhealthy'
+  /** its check prints "not ready" and exits with 1, during a long start period */
+  | 'stays-starting'
+  /** exceeds its limit of FIXTURE_MEMORY_BYTES */
+  | 'eats-memory'
+  /** the same in a child, after which the main process exits with 3 */
+  | 'child-eats-memory'
   /** ignores the stop signal, and has a grace period of one second */
   | 'stubborn'
   | 'slow-pull'
+
+export const FIXTURE_MEMORY_BYTES = 16 * 1024 * 1024
 
 export interface Workbench {
   readonly executor: Executor
@@ -160,7 +168,26 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
   await t.test('a container that ignores the stop signal is killed after the grace period', async (t) => {
     const stopped = await bench.wait(executor.stop(await started('stubborn'), never), 'stop')
     t.match(stopped, { state: 'exited', exitCode: 137 })
+    t.equal(stopped?.outOfMemory, undefined, 'that is no kill for memory')
     await bench.wait(executor.remove(stopped!, never), 'remove')
+  })
+
+  await t.test('a kill for memory is reported with the limit, also to a watch that begins later', async (t) => {
+    const watch = watching(bench)
+    await bench.until(() => watch.listed() !== undefined, 'the list')
+    const killed = [await started('eats-memory'), await started('child-eats-memory')]
+    const seen = ({ seen }: typeof watch) => killed.map(({ taskId }) => seen.get(taskId))
+    await bench.until(() => seen(watch).every((one) => one?.state === 'exited' && one.outOfMemory), 'the kills')
+    await watch.end()
+    const later = watching(bench)
+    await bench.until(() => later.listed() !== undefined, 'the list')
+    const outOfMemory = { LimitBytes: FIXTURE_MEMORY_BYTES }
+    t.match(seen(later), [
+      { exitCode: 137, outOfMemory },
+      { exitCode: 3, outOfMemory },
+    ])
+    for (const container of killed) await bench.wait(executor.remove(container, never), 'remove')
+    await later.end()
   })
 
   await t.test('logs are multiplexed with timestamps, and a followed log ends with its container', async (t) => {
@@ -258,6 +285,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     const line = (task: Task) => (reports.get(task.id) ?? []).map(({ state, message }) => `${state}: ${message}`)
     const last = (task: Task) => manager.status(task.id)
 
+    const hanging = assign('stays-starting')
     const steady = assign('steady')
     await reached(steady, 'running')
     t.strictSame(line(steady), [
@@ -276,6 +304,11 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     const failed = assign('exits-3')
     await reached(failed, 'failed')
     t.match(last(failed), { error: 'task: non-zero exit (3)', container: { ExitCode: 3 } })
+    t.equal(last(failed)?.cause, undefined)
+    const eater = assign('eats-memory')
+    await bench.until(() => last(eater)?.cause !== undefined, 'the cause of a kill')
+    t.match(last(eater), { state: 'failed', error: 'task: non-zero exit (137)' })
+    t.strictSame(last(eater)?.cause, { OutOfMemory: { LimitBytes: FIXTURE_MEMORY_BYTES } })
     const rejected = assign('no-image')
     await reached(rejected, 'rejected')
     t.match(last(rejected), { message: 'preparing', error: /^.+ \(No such image: / })
@@ -291,6 +324,10 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     await reached(sick, 'failed')
     t.match(last(sick)?.error, /^(task: non-zero exit \(\d+\): )?dockerexec: unhealthy container$/)
     t.equal(manager.container(sick.id)?.state, 'exited', 'it was stopped')
+    t.strictSame(last(sick)?.cause, { HealthCheck: { ExitCode: 1, Output: 'no database' } })
+    t.equal(last(healthy)?.cause, undefined)
+    await bench.until(() => last(hanging)?.cause !== undefined, 'the failed check of a starting task')
+    t.match(last(hanging), { state: 'starting', error: /^$/, cause: { HealthCheck: { Output: 'not ready' } } })
 
     const waiting = bench.task('steady')
     manager.assign({ ...waiting, desiredState: 'ready' })

@@ -4,7 +4,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { type Behaviour, SimulatedEngine } from '../sim/simulated-engine.ts'
 import { SimulatedExecutor } from '../sim/simulated-executor.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
-import { executorConformance, type Fixture } from './executor-conformance.ts'
+import { executorConformance, FIXTURE_MEMORY_BYTES, type Fixture } from './executor-conformance.ts'
 import { makeTask } from './task-factory.ts'
 
 const BEHAVIOURS: Readonly<Record<Fixture, Behaviour>> = {
@@ -15,7 +15,13 @@ const BEHAVIOURS: Readonly<Record<Fixture, Behaviour>> = {
   'no-image': { imageMissing: true },
   'start-fails': { startError: 'no such file' },
   'turns-healthy': { health: [{ afterMs: 300, verdict: 'healthy' }] },
-  'turns-unhealthy': { health: [{ afterMs: 300, verdict: 'unhealthy' }], stop: { afterMs: 5, code: 143 } },
+  'turns-unhealthy': {
+    health: [{ afterMs: 300, verdict: 'unhealthy', output: 'no database\n' }],
+    stop: { afterMs: 5, code: 143 },
+  },
+  'stays-starting': { health: [{ afterMs: 300, verdict: 'starting', output: 'not ready\n' }] },
+  'eats-memory': { exit: { afterMs: 30, code: 137, outOfMemory: true } },
+  'child-eats-memory': { exit: { afterMs: 30, code: 3, outOfMemory: true } },
   stubborn: { stop: { afterMs: 60_000, code: 0 } },
   'slow-pull': { pullMs: 60_000 },
 }
@@ -31,7 +37,14 @@ t.test('the simulated executor passes the conformance tests', async (t) => {
   await executorConformance(t, {
     executor: new SimulatedExecutor({ engine, clock }),
     clock,
-    task: (fixture) => makeTask({ id: random.id(), spec: { ContainerSpec: { Image: fixture, StopGracePeriod: 1e9 } } }),
+    task: (fixture) =>
+      makeTask({
+        id: random.id(),
+        spec: {
+          ContainerSpec: { Image: fixture, StopGracePeriod: 1e9 },
+          Resources: { Limits: { MemoryBytes: FIXTURE_MEMORY_BYTES } },
+        },
+      }),
     until: (condition, what) => clock.until(condition, 120_000, what),
     wait: (promise, what) => clock.wait(promise, 120_000, what),
     elapse: (durationMs) => clock.advance(durationMs),

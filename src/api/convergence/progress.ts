@@ -4,7 +4,16 @@
 
 import { groupBy } from '../../lib/group-by.ts'
 import type { ServiceJson, TaskJson } from '../docker-json.ts'
-import { hasEnded, isLive, isThere, newestFirst, runsForGood, type SlotState, slotState } from './slot-state.ts'
+import {
+  errorOf,
+  hasEnded,
+  isLive,
+  isThere,
+  newestFirst,
+  runsForGood,
+  type SlotState,
+  slotState,
+} from './slot-state.ts'
 
 /** Docker's order of the task states. Tasks in other states (remove, orphaned) are ignored. */
 const RANKS: Readonly<Record<string, number>> = {
@@ -81,8 +90,7 @@ function overall(done: number, total: number, rollback: boolean): ProgressLine {
   return { id: 'overall progress', action: rollback ? `rolling back update: ${counts}` : counts }
 }
 
-function shortError(text: string): string {
-  const line = text.replaceAll('\n', ' ')
+function shortError(line: string): string {
   return Buffer.byteLength(line) > MAX_ERROR_BYTES
     ? `${Buffer.from(line)
         .subarray(0, MAX_ERROR_BYTES - 1)
@@ -95,7 +103,8 @@ function shortError(text: string): string {
  * replaces it.
  */
 function taskLine(id: string, task: TaskJson): ProgressLine | undefined {
-  if (task.Status.Err) return { id, action: shortError(task.Status.Err) }
+  const error = errorOf(task)
+  if (error) return { id, action: shortError(error) }
   if (task.Status.State === 'complete') return { id, action: 'complete' }
   if (ended(task.DesiredState) || ended(task.Status.State)) return undefined
   return stateLine(id, task, RUNNING)
@@ -242,7 +251,8 @@ const ofIteration = (tasks: readonly TaskJson[], iteration: number) =>
   tasks.filter((task) => task.JobIteration !== undefined && (task.JobIteration.Index ?? 0) === iteration)
 
 function jobLine(id: string, task: TaskJson): ProgressLine {
-  return task.Status.Err ? { id, action: shortError(task.Status.Err) } : stateLine(id, task, COMPLETE)
+  const error = errorOf(task)
+  return error ? { id, action: shortError(error) } : stateLine(id, task, COMPLETE)
 }
 
 function jobProgress(done: number, total: number): ProgressLine {

@@ -12,7 +12,7 @@ import type { ServiceSpec } from '../spec.ts'
 import { updateWaitReason } from '../update-wait.ts'
 import { isVolumeWait } from '../volumes/json.ts'
 import { type ProgressLine, type ProgressTracker, progressTracker, type Step } from './progress.ts'
-import { FAILURES_TO_GIVE_UP, hasEnded, isLive, monitorNs, newestFirst } from './slot-state.ts'
+import { errorOf, FAILURES_TO_GIVE_UP, hasEnded, isLive, monitorNs, newestFirst } from './slot-state.ts'
 
 /**
  * How long a command waits for a node, port or address for the tasks. The service's stop grace period is added to this time,
@@ -314,7 +314,7 @@ function nowhere({ TaskTemplate: task }: ServiceSpec, nodes: readonly NodeJson[]
 /** The latest error of any task, or '' if no task has an error. */
 function problemOf(tasks: readonly TaskJson[]): string {
   const latest = tasks
-    .filter(({ Status }) => Status.Err)
+    .filter(({ Status }) => Status.Err || Status.Cause)
     .toSorted((a, b) => compareText(b.Status.Timestamp ?? '', a.Status.Timestamp ?? ''))[0]
-  return (latest?.Status.Err ?? '').replaceAll('\n', ' ')
+  return latest ? errorOf(latest) : ''
 }

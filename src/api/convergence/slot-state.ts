@@ -3,6 +3,7 @@
 
 import { parseTime } from '../../lib/clock.ts'
 import type { TaskJson } from '../docker-json.ts'
+import { withCause } from '../observe/task-cause.ts'
 import type { ServiceSpec } from '../spec.ts'
 
 /** After this many failures in a row a command stops waiting, because the next task would probably fail too. */
@@ -78,7 +79,14 @@ export function hasEnded({ Status }: TaskJson): boolean {
 export const newestFirst = (a: TaskJson, b: TaskJson): number =>
   parseTime(b.CreatedAt ?? '') - parseTime(a.CreatedAt ?? '') || (b.Version?.Index ?? 0) - (a.Version?.Index ?? 0)
 
-function reasonOf({ Status }: TaskJson): string {
-  if (Status.State === 'complete') return 'exit code 0, and the restart condition "any" starts it again'
-  return (Status.Err || Status.Message || Status.State).replaceAll('\n', ' ')
+/** The task's error in one line, led by its cause; empty if it has neither. It quotes a health check's output if the task has that. */
+export function errorOf({ Status }: TaskJson): string {
+  return withCause(Status.Err ?? '', Status.Cause, 'with-output').replaceAll('\n', ' ')
+}
+
+function reasonOf(task: TaskJson): string {
+  const { State, Message, Cause } = task.Status
+  if (State === 'complete')
+    return withCause('exit code 0, and the restart condition "any" starts it again', Cause, 'with-output')
+  return errorOf(task) || (Message || State).replaceAll('\n', ' ')
 }

@@ -1,18 +1,25 @@
 // The table of tasks for `service ps`, `node ps` and `stack ps`.
 
 import type { TaskJson } from '../../api/docker-json.ts'
+import { causeLine, withCause } from '../../api/observe/task-cause.ts'
 import { publishedTexts } from '../../api/publish-addresses.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { groupBy } from '../../lib/group-by.ts'
 import type { NameResolver } from '../docker/names.ts'
 import { displayImage } from '../docker/reference.ts'
 import type { Context } from '../line/command.ts'
 import { renderListing, row } from '../output/listing.ts'
 import { capitalize, ellipsis } from '../output/table.ts'
+import { type FailedTask, lastFailed, lastLines } from './last-lines.ts'
 
 const MAX_ERROR_WIDTH = 30
+/** It has room for "out of memory (limit 512MiB); task: non-zero exit (137)". */
+const MAX_CAUSE_WIDTH = 60
+/** A task of a crash loop runs for a moment, so a slot that runs may still be in trouble. */
+const RECENT_MS = 5 * 60_000
 const ID_WIDTH = 12
 
 export interface TaskListOptions {
@@ -51,7 +58,7 @@ export async function printTasks(
     renderListing({
       format,
       quiet: options.quiet,
-      table: '{{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}',
+      table: '{{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t{{.DesiredState}}\t{{.CurrentState}}\t{{.Reason}}\t{{.Ports}}',
       raw: 'id: {{.ID}}\\nname: {{.Name}}\\nimage: {{.Image}}\\nnode: {{.Node}}\\ndesired_state: {{.DesiredState}}\\ncurrent_state: {{.CurrentState}}\\nerror: {{.Error}}\\nports: {{.Ports}}\\n',
       quietRaw: 'id: {{.ID}}',
       headers: {
@@ -62,11 +69,30 @@ export async function printTasks(
         DesiredState: 'DESIRED STATE',
         CurrentState: 'CURRENT STATE',
         Error: 'ERROR',
+        Cause: 'CAUSE',
+        Reason: 'ERROR',
         Ports: 'PORTS',
       },
       rows,
     }),
   )
+  // Only a person wants the lines, and they go to stderr because stdout stays a table.
+  if (format !== '' || options.quiet || (options.truncate && !context.stdout.isTTY)) return
+  const said = options.truncate ? '' : tasks.map(({ Status }) => causeLine(Status.Cause, 'with-output')).join('\n')
+  const lines = await lastLines(context, inTrouble(named, context.clock.wallMs()), said)
+  if (lines.length > 0) context.stderr.write(`\n${lines.join('\n')}\n`)
+}
+
+/** For each service its last failed task, unless that failure is old and its slot runs again. */
+function inTrouble(named: readonly { readonly task: TaskJson; readonly name: string }[], nowMs: number): FailedTask[] {
+  const running = new Set(named.filter(({ task }) => task.Status.State === 'running').map(({ name }) => name))
+  const current = named.filter(
+    ({ task, name }) => !running.has(name) || nowMs - parseTime(task.Status.Timestamp ?? '') < RECENT_MS,
+  )
+  return [...groupBy(current, ({ task }) => task.ServiceID ?? '').values()].flatMap((ofService) => {
+    const last = lastFailed(ofService.map(({ task }) => task))
+    return ofService.filter(({ task }) => task === last).map(({ task, name }) => ({ id: task.ID, name }))
+  })
 }
 
 interface TaskNames {
@@ -80,15 +106,24 @@ function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: nu
   const error = task.Status.Err ?? ''
   const image = task.Spec?.ContainerSpec?.Image ?? ''
   const age = humanDuration(nowMs - parseTime(task.Status.Timestamp ?? '')).toLowerCase()
-  const shownError = truncate ? ellipsis(error, MAX_ERROR_WIDTH) : error
-  return row('*task.taskContext', {
-    ID: truncate ? task.ID.slice(0, ID_WIDTH) : task.ID,
-    Name: name,
-    Image: truncate ? displayImage(image) : image,
-    Node: node,
-    DesiredState: capitalize(task.DesiredState),
-    CurrentState: `${capitalize(task.Status.State)} ${age} ago`,
-    Error: shownError === '' ? '' : `"${shownError}"`,
-    Ports: (task.Status.PortStatus?.Ports ?? []).flatMap((port) => publishedTexts(port, spec)).join(','),
-  })
+  const { Cause: cause } = task.Status
+  const quoted = (text: string, width: number) => (text === '' ? '' : `"${truncate ? ellipsis(text, width) : text}"`)
+  return row(
+    '*task.taskContext',
+    {
+      ID: truncate ? task.ID.slice(0, ID_WIDTH) : task.ID,
+      Name: name,
+      Image: truncate ? displayImage(image) : image,
+      Node: node,
+      DesiredState: capitalize(task.DesiredState),
+      CurrentState: `${capitalize(task.Status.State)} ${age} ago`,
+      Error: quoted(error, MAX_ERROR_WIDTH),
+      Ports: (task.Status.PortStatus?.Ports ?? []).flatMap((port) => publishedTexts(port, spec)).join(','),
+    },
+    {
+      // Templates can ask for these, while `Error` and the JSON of a row stay Docker's.
+      Cause: causeLine(cause, 'with-output'),
+      Reason: quoted(withCause(error, cause, 'with-output'), cause ? MAX_CAUSE_WIDTH : MAX_ERROR_WIDTH),
+    },
+  )
 }

@@ -18,6 +18,7 @@ import { encodeJson } from '../output/format/json.ts'
 import { compileFormat } from '../output/format/render.ts'
 import { fromJson } from '../output/shapes/shape.ts'
 import { alignColumns } from '../output/table.ts'
+import { lastLines } from './last-lines.ts'
 
 const COLUMNS = { minWidth: 0, padding: 2 }
 
@@ -34,7 +35,12 @@ async function run(context: Context, flags: Flags, [name = '']: readonly string[
     throw error
   }
   const format = flags.text('format')
-  context.stdout.write(format === '' ? text(answer, context.clock.wallMs()) : formatted(answer, format))
+  const said = format === '' ? text(answer, context.clock.wallMs()) : formatted(answer, format)
+  context.stdout.write(said)
+  if (format !== '' || !answer.FailedTask) return
+  const { ID: id, Name } = answer.FailedTask
+  const lines = await lastLines(context, [{ id, name: Name }], said)
+  if (lines.length > 0) context.stdout.write(`\n${lines.join('\n')}\n`)
 }
 
 async function withSuggestion(client: ApiClient, name: string, error: DaemonError): Promise<CliError> {

@@ -9,6 +9,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { hasEnded, isOlder } from '../orchestrator/slots.ts'
 import { storedObject } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
+import { errorOf } from './why-failure.ts'
 
 export interface WhyOptions {
   /** wall time */
@@ -80,10 +81,11 @@ function reporterOf(view: StoreView, { status, nodeId }: Task): string {
   return `node ${hostname(view, nodeId)}`
 }
 
-function stateText({ status: { state, message, error } }: Task): string {
+function stateText(task: Task): string {
+  const { state, message } = task.status
   // The message of a running task ("started") adds nothing to its state.
   const says = compareTaskStates(state, 'running') > 0 || state === 'preparing' ? message : ''
-  const text = error || says
+  const text = errorOf(task) || says
   return text && text !== state ? `${state}: ${text}` : state
 }
 

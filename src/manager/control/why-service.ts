@@ -13,6 +13,7 @@ import type { StoreView } from '../store/types.ts'
 import { volumeLines } from '../volumes/problems.ts'
 import { rebalanceStatus } from './rebalance.ts'
 import { whyRoutes } from './routes.ts'
+import { errorOf, lastFailure } from './why-failure.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from './why-history.ts'
 import { jobAccount } from './why-job.ts'
 import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
@@ -49,6 +50,7 @@ export function whyService(
     ...update.because,
     ...rebalancing(view, service, nowMs),
     ...failing(view, tasks),
+    ...(update.because.length > 0 ? [] : unchecked(view, tasks)),
     ...resting(view, asJob(service), tasks),
     ...whyRoutes(view, service, nowMs),
     ...volumes(view, service, nowMs),
@@ -67,6 +69,7 @@ export function whyService(
     Because: because,
     Waits: waits,
     ...(placement ? { Placement: placement } : {}),
+    ...lastFailure(tasks, (task) => slotName(view, task)),
     History: newestEvents(events, limit),
   }
 }
@@ -121,6 +124,13 @@ function failing(view: StoreView, tasks: readonly Task[]): readonly string[] {
   return restarted.length > MAX_LINES ? [...lines, `and ${restarted.length - MAX_LINES} more`] : lines
 }
 
+/** Tasks that do not count as running, because their health check has not succeeded yet. */
+function unchecked(view: StoreView, tasks: readonly Task[]): readonly string[] {
+  const starting = tasks.filter((task) => isLive(task) && task.status.state === 'starting' && task.status.cause)
+  const lines = starting.slice(0, MAX_LINES).map((task) => `${slotName(view, task)} is starting: ${errorOf(task)}`)
+  return starting.length > MAX_LINES ? [...lines, `and ${starting.length - MAX_LINES} more`] : lines
+}
+
 /** Slots whose tasks are not restarted any more. */
 function resting(view: StoreView, service: Service, tasks: readonly Task[]): readonly string[] {
   if (isJob(service.spec)) return []
@@ -134,7 +144,8 @@ function resting(view: StoreView, service: Service, tasks: readonly Task[]): rea
     return rests && !shouldRestart(service, last, slot.tasks) ? [last] : []
   })
   const lines = resting.slice(0, MAX_LINES).map((task) => {
-    const { state, error } = task.status
+    const { state } = task.status
+    const error = errorOf(task)
     return `${slotName(view, task)} ${state}${error ? ` (${error})` : ''} and is not restarted: ${restText(task)}`
   })
   return resting.length > MAX_LINES ? [...lines, `and ${resting.length - MAX_LINES} more`] : lines

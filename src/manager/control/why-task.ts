@@ -13,6 +13,7 @@ import { hasEnded, isDown, isLive, isRunning, mayRun } from '../orchestrator/slo
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { volumeLines } from '../volumes/problems.ts'
+import { errorOf, lastFailure } from './why-failure.ts'
 import {
   hostname,
   newestEvents,
@@ -48,6 +49,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
     Because: because,
     Waits: waits,
     ...(placement ? { Placement: placement } : {}),
+    ...lastFailure(hasEnded(task) ? [task] : slot, (one) => slotName(view, one)),
     History: newestEvents(
       slot.flatMap((one) => taskEvents(view, one)),
       options.limit,
@@ -62,7 +64,8 @@ function slotTasks(view: StoreView, task: Task): readonly Task[] {
 }
 
 function nowText(view: StoreView, task: Task): string {
-  const { state, error, timestamp } = task.status
+  const { state, timestamp } = task.status
+  const error = errorOf(task)
   const where = task.nodeId ? ` on node ${hostname(view, task.nodeId)}` : ''
   const wanted = isLive(task) ? '' : `, to be ${task.desiredState === 'remove' ? 'removed' : 'stopped'}`
   return `${state}${where} since ${timestamp}${hasEnded(task) ? '' : wanted}${error ? `: ${error}` : ''}`
@@ -79,7 +82,7 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
     return [`node ${hostname(view, task.nodeId)} is down, so its last report may be outdated`]
   const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   if (before && task.desiredState === 'ready') return [waitText(view, task)]
-  if (state === 'starting' && task.spec.ContainerSpec?.Healthcheck?.Test?.length) {
+  if (state === 'starting' && (task.status.cause || task.spec.ContainerSpec?.Healthcheck?.Test?.length)) {
     return ['it counts as running when its health check succeeds']
   }
   return before ? [`node ${hostname(view, task.nodeId)} is at it: ${message || state}`] : []

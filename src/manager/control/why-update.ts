@@ -10,6 +10,7 @@ import { isLive } from '../orchestrator/slots.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
+import { errorOf } from './why-failure.ts'
 import { hostname, slotName } from './why-history.ts'
 
 const MAX_LINES = 4
@@ -25,7 +26,8 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
   if (!updateStatus || !progress) return { because: [], waits: [] }
   const failed = tasks.filter((task) => progress.failedTaskIds.includes(task.id))
   const failures = failed.slice(-MAX_LINES).map((task) => {
-    const { state, error } = task.status
+    const { state } = task.status
+    const error = errorOf(task)
     return `${slotName(view, task)} (task ${task.id}) ${state} on node ${hostname(view, task.nodeId)}${error ? `: ${error}` : ''}`
   })
   const state = updateStatus.State
@@ -59,7 +61,8 @@ function underWay(
   const because = [
     `${dirtyText(view, service, tasks)}; ${settings.order}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
     ...starting.slice(0, MAX_LINES).map((task) => {
-      const { state, timestamp, error } = task.status
+      const { state, timestamp } = task.status
+      const error = errorOf(task)
       return `it waits for ${slotName(view, task)} (task ${task.id}) to run: ${state} since ${timestamp}${error ? `: ${error}` : ''}`
     }),
     ...(starting.length > MAX_LINES ? [`and for ${starting.length - MAX_LINES} more`] : []),

@@ -2,6 +2,7 @@
 
 import type { JobRun } from '../../api/cron/records.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { asJob, currentRun } from '../orchestrator/job-runs.ts'
 import { isVacated } from '../orchestrator/jobs.ts'
@@ -69,7 +70,9 @@ function lacksTasks(view: StoreView, { spec }: Service, slots: readonly Slot[]):
 }
 
 function failureOf({ tasks }: Slot): RunEnd {
-  const { error, container } = newest(tasks)!.status
+  const { status } = newest(tasks)!
+  const { container } = status
+  const error = withCause(status.error, status.cause, 'without-output')
   const attempts = tasks.length > 1 ? ` (${tasks.length} attempts)` : ''
   const cause = error === '' ? 'its task was stopped, or has lost its node' : error.slice(0, MAX_REASON)
   return {

@@ -3,6 +3,7 @@
 
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Task } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { endOfWait, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
@@ -160,7 +161,8 @@ function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
     const node = plan.node(task.nodeId)
     return `node ${task.nodeId} ${node ? (isDown(node) ? 'is down' : 'is drained') : 'was removed'}`
   }
-  return `task ${task.id} ${task.status.state}${task.status.error ? `: ${task.status.error}` : ''}`
+  const error = withCause(task.status.error, task.status.cause, 'without-output')
+  return `task ${task.id} ${task.status.state}${error ? `: ${error}` : ''}`
 }
 
 /** Whether the task may still run on a node that can report its end, or whose witness can. */

@@ -9,7 +9,7 @@ import { type Decision, NOTHING, type ReconcileContext } from '../loop/controlle
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { lastGood, releasedServices } from './history.ts'
-import { inState, judgedSteps, overtakingChange, type Sight } from './judged-steps.ts'
+import { judgedSteps, lateStep, overtakingChange, type Sight } from './judged-steps.ts'
 import { overtaken, replaced } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
 import type { StepWatches } from './step-watches.ts'
@@ -45,7 +45,7 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
   // A step that fails before it is applied never goes on, which is right only for a release that must be whole or nothing.
   const isCut = (step: ReleaseStep): boolean =>
     isLate && (release.rollsBackOnFailure ? isOpen(step) : step.state === 'applied')
-  const steps = shortened(next.steps.map((step) => (isCut(step) ? inState(step, 'failed', late) : step)))
+  const steps = shortened(next.steps.map((step) => (isCut(step) ? lateStep(sight, step, late) : step)))
   const hasFailed = steps.some(({ state }) => state === 'failed')
   if (hasFailed && target && isRunning)
     return takeBack(view, ended({ ...release, steps }, 'failed', nowMs), target, context)

@@ -1,7 +1,8 @@
 // Reads from the services and their tasks how far each step of a release has come.
 
 import { dependenciesIn, type Stage } from '../../api/convergence/service-watch.ts'
-import type { Release, Service } from '../../api/objects.ts'
+import type { Release, Service, Task } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { hasEnded, newest } from '../orchestrator/slots.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
@@ -61,16 +62,24 @@ export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): 
     const reason = failureOf(stage, failed, sight.takesBack)
     if (reason === undefined) return inState(step, 'applied')
     const task =
-      newest(view.tasksOfService(service.id).filter((one) => hasEnded(one) && one.status.error !== '')) ??
+      newest(view.tasksOfService(service.id).filter(isInTrouble)) ??
       newest(view.tasksOfService(service.id).filter(({ status }) => status.state === 'complete'))
     const isOfRelease =
       task !== undefined && (step.action === 'keep' || !release.asker || task.specVersion > release.baseIndex)
     if (!isOfRelease) return inState(step, 'failed', reason)
     // Docker's text for a paused update names only the task, and says nothing about its error.
-    const cause = isPaused(service.updateStatus?.State) ? task.status.error.replaceAll('\n', ' ') : ''
+    const error = withCause(task.status.error, task.status.cause, 'without-output')
+    const cause = isPaused(service.updateStatus?.State) ? error.replaceAll('\n', ' ') : ''
     return { ...inState(step, 'failed', cause ? `${reason} - ${cause}` : reason), taskId: task.id }
   })
   return { steps, nextLookMs }
+}
+
+/** A step that the time limit has ended. It names a task whose health check still fails, so that swarmctl can show the check's output. */
+export function lateStep({ view, services }: Sight, step: ReleaseStep, reason: string): ReleaseStep {
+  const service = step.state === 'applied' ? services.get(step.service) : undefined
+  const task = service && newest(view.tasksOfService(service.id).filter(failsItsFirstCheck))
+  return { ...inState(step, 'failed', reason), ...(task && { taskId: task.id }) }
 }
 
 export function inState(
@@ -79,6 +88,14 @@ export function inState(
   reason?: string,
 ): ReleaseStep {
   return { ...step, state, ...(reason && { reason }) }
+}
+
+function isInTrouble(task: Task): boolean {
+  return (hasEnded(task) && task.status.error !== '') || failsItsFirstCheck(task)
+}
+
+function failsItsFirstCheck({ status }: Task): boolean {
+  return status.state === 'starting' && status.cause !== undefined
 }
 
 /** The service and the mark are written together, while the release is written later. */

@@ -3,7 +3,8 @@
 
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
-import type { Release, Service } from '../../api/objects.ts'
+import type { Release, Service, Task } from '../../api/objects.ts'
+import { withoutOutput } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { serviceJson, taskJson } from '../control/render.ts'
 import { isUpToDate } from '../control/tasks.ts'
@@ -109,7 +110,13 @@ function tasksOf(view: StoreView, { id }: Service): readonly TaskJson[] {
   return view
     .tasksOfService(id)
     .filter((task) => isUpToDate(view, task))
-    .map(taskJson)
+    .map((task) => taskJson(unquoted(task)))
+}
+
+/** Viewers read the reasons of a release, and events repeat them, so they must not quote a health check's output. */
+function unquoted(task: Task): Task {
+  const { status } = task
+  return status.cause ? { ...task, status: { ...status, cause: withoutOutput(status.cause) } } : task
 }
 
 function nodesOf(view: StoreView): readonly NodeJson[] {

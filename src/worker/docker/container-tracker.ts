@@ -2,7 +2,7 @@
 // missed events do not matter. Each container is inspected by one request at a time, so that the last reported state is also the newest.
 
 import type { Readable } from 'node:stream'
-import { type Clock, sleep } from '../../lib/clock.ts'
+import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
@@ -26,6 +26,13 @@ interface Known {
 
 const RECONNECT_MS = { first: 50, max: 1_000 }
 const INSPECTS_AT_ONCE = 8
+/** An engine may learn of a kill for memory only after the container's end, so `oom` is among them. */
+const EVENTS = ['start', 'die', 'destroy', 'health_status', 'oom']
+/**
+ * No event tells that a check of a starting container has failed, except `exec_die`, which would also come for every check of every
+ * healthy container. So a starting container is inspected again, less often the longer it takes.
+ */
+const CHECK_LOOK_MS = { first: 2_000, max: 15_000 }
 
 export class ContainerTracker {
   readonly #engine: EngineClient
@@ -39,6 +46,10 @@ export class ContainerTracker {
   readonly #stopping = new Set<string>()
   /** ids of tasks whose container is being created by this process */
   readonly #making = new Set<string>()
+  /** the next inspection of each container that waits for its first successful check */
+  readonly #checkLooks = new Map<string, Timer>()
+  /** reports a container's state to the watcher; set while events are read */
+  #tell: ((containerId: string) => void) | undefined
   #count = 0
 
   constructor(options: {
@@ -149,12 +160,27 @@ export class ContainerTracker {
         return undefined
       }
       this.#known.set(containerId, { container, seen })
+      if (!this.#checkLooks.has(containerId)) this.#followChecks(containerId, CHECK_LOOK_MS.first)
       return container
     } catch (error) {
       if (!isEngineError(error, 404)) throw error
       this.#known.delete(containerId)
       return undefined
     }
+  }
+
+  #followChecks(containerId: string, delayMs: number): void {
+    const awaitsCheck = (): boolean => {
+      const container = this.#known.get(containerId)?.container
+      return container?.state === 'running' && container.health === 'starting'
+    }
+    this.#checkLooks.delete(containerId)
+    if (!this.#tell || !awaitsCheck()) return
+    const timer = this.#clock.setTimer(delayMs, () => {
+      if (awaitsCheck()) this.#tell?.(containerId)
+      this.#followChecks(containerId, Math.min(CHECK_LOOK_MS.max, delayMs * 2))
+    })
+    this.#checkLooks.set(containerId, timer)
   }
 
   /** Gives an exit with 0 an error if the engine has caused it, so that the task does not count as complete. */
@@ -171,10 +197,16 @@ export class ContainerTracker {
     const events = await this.#engine.stream({
       method: 'GET',
       path: '/events',
-      query: { filters: { type: ['container'], label, event: ['start', 'die', 'destroy', 'health_status'] } },
+      query: { filters: { type: ['container'], label, event: EVENTS } },
       signal,
     })
     const reading = this.#read(events, watcher)
+    this.#tell = (containerId) => {
+      this.inspect(containerId).then(
+        (container) => container && watcher.onChange(container),
+        () => {}, // a lost engine ends the stream of events too
+      )
+    }
     try {
       // If the event stream breaks during the listing, the listing ends too.
       await Promise.race([this.#list(label, watcher, signal), reading.ended])
@@ -183,6 +215,9 @@ export class ContainerTracker {
       await reading.ended
       throw new CodedError('ENGINE_UNAVAILABLE', 'the engine closed its stream of events', { retryable: true })
     } finally {
+      this.#tell = undefined
+      for (const timer of this.#checkLooks.values()) timer.cancel()
+      this.#checkLooks.clear()
       events.destroy()
       await reading.ended.catch(() => {}) // `destroy` causes an error here, and any other error was already thrown above
     }

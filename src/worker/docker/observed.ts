@@ -1,12 +1,16 @@
 // Turns the engine's JSON of a container into an ObservedContainer.
 
+import type { FailedCheck } from '../../api/observe/task-cause.ts'
 import type { PortConfig } from '../../api/spec.ts'
+import { durationMs } from '../../lib/go-text/units.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'
 import type { ObservedContainer } from '../executor.ts'
 import { NETWORK_COUNT_LABEL, PRE_STOP_MARK, TASK_ID_LABEL } from './container-body.ts'
 import type { RoutedNetworks } from './ingress-replies.ts'
 
 const DEFAULT_HEALTH_RETRIES = 3
+/** The engine tells a timeout only in this text. Newer engines add what the check has printed so far. */
+const TIMED_OUT = /^Health check exceeded timeout \(([^)]+)\)(?:: )?/
 
 /** The fields that are read from GET /containers/{id}/json. */
 export interface InspectedContainer {
@@ -16,11 +20,12 @@ export interface InspectedContainer {
     readonly Pid: number
     readonly ExitCode: number
     readonly Error: string
+    readonly OOMKilled?: boolean
     readonly FinishedAt?: string
     readonly Health?: {
       readonly Status: string
       readonly FailingStreak?: number
-      readonly Log?: readonly { readonly ExitCode: number }[] | null
+      readonly Log?: readonly { readonly ExitCode: number; readonly Output?: string }[] | null
     } | null
   }
   readonly Config: {
@@ -29,6 +34,7 @@ export interface InspectedContainer {
     readonly Healthcheck?: { readonly Retries?: number } | null
     readonly ExposedPorts?: object | null
   }
+  readonly HostConfig?: { readonly Memory?: number }
   readonly Mounts?: readonly { readonly Source: string; readonly Destination: string }[] | null
   readonly NetworkSettings: RoutedNetworks & {
     readonly Ports?: Readonly<Record<string, readonly { readonly HostPort: string }[] | null>> | null
@@ -38,6 +44,7 @@ export interface InspectedContainer {
 export function observed(container: InspectedContainer): ObservedContainer {
   const { State: state } = container
   const tcp = Object.keys(container.Config.ExposedPorts ?? {}).filter((key) => /^\d+(\/tcp)?$/.test(key))
+  const failedCheck = failedCheckOf(container)
   return {
     taskId: container.Config.Labels?.[TASK_ID_LABEL] ?? '',
     containerId: container.Id,
@@ -46,6 +53,8 @@ export function observed(container: InspectedContainer): ObservedContainer {
     exitCode: state.ExitCode,
     error: state.Error,
     health: healthOf(container),
+    ...(failedCheck && { failedCheck }),
+    ...(state.OOMKilled && { outOfMemory: { LimitBytes: container.HostConfig?.Memory ?? 0 } }),
     ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
     ...(container.Config.Labels?.[PRE_STOP_MARK] === 'true' && { hasPreStop: true }),
     ports: [
@@ -88,6 +97,14 @@ function healthOf({ State, Config }: InspectedContainer): ObservedContainer['hea
     return Log?.some(({ ExitCode }) => ExitCode === 0) ? 'healthy' : 'starting'
   }
   return status === 'starting' || status === 'healthy' || status === 'unhealthy' ? status : 'none'
+}
+
+function failedCheckOf({ State }: InspectedContainer): FailedCheck | undefined {
+  const { ExitCode = 0, Output = '' } = State.Health?.Log?.at(-1) ?? {}
+  if (ExitCode === 0) return undefined
+  const [said = '', limit] = (ExitCode < 0 && TIMED_OUT.exec(Output)) || []
+  const TimeoutMs = limit === undefined ? undefined : durationMs(limit)
+  return TimeoutMs === undefined ? { ExitCode, Output } : { ExitCode, Output: Output.slice(said.length), TimeoutMs }
 }
 
 /** The host-mode ports that the engine has bound. The engine lists a port for IPv4 and again for IPv6; Swarm shows only one port. */

@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
+import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'
 import { AwakeClock } from '../../../src/lib/awake-clock.ts'
 import { formatTime } from '../../../src/lib/clock.ts'
@@ -66,7 +67,7 @@ class Log implements Proposer {
 /**
  * The behaviour of containers, by image: `ok`, `ok:start=300` (ms until RUNNING), `crash=500` (fails this long after RUNNING), `exit=500`
  * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
- * stop). Where the API checks the name, `-` stands for `=`.
+ * stop), `oom=500` (as `crash`, for memory), `sick=900` (its check fails, and it is stopped after this time). Where the API checks the name, `-` stands for `=`.
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
   const parts = image.split(':').map((part) => part.split(/[=-]/))
@@ -315,9 +316,11 @@ export class SmallCluster {
     })
   }
 
-  async #report(task: Task, { state, error = '' }: Step): Promise<void> {
+  async #report(task: Task, step: Step): Promise<void> {
+    const { state, error = '', cause } = step
     const status: TaskStatus = {
       ...task.status,
+      ...(cause && { cause }),
       state,
       error,
       message: state,
@@ -328,7 +331,7 @@ export class SmallCluster {
       await this.log.propose([{ kind: 'task-status', taskId: task.id, status }])
     } catch {
       // The report was lost with its leader, so the worker repeats it in its next session.
-      if (this.store.get('task', task.id)) await this.#report(task, { name: '', afterMs: 0, state, error })
+      if (this.store.get('task', task.id)) await this.#report(task, step)
     }
   }
 }
@@ -338,6 +341,7 @@ interface Step {
   readonly afterMs: number
   readonly state: TaskState
   readonly error?: string
+  readonly cause?: TaskCause
 }
 
 function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step | undefined {
@@ -348,6 +352,16 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step
   }
   const error = 'task: non-zero exit (1)'
   const image = imageOf(task)
+  if (does.sick && task.status.state === 'starting') {
+    const cause = { HealthCheck: { ExitCode: 7, Output: 'db \x1b[2Jrefuses' } }
+    return task.status.cause
+      ? { name: 'unhealthy', afterMs: does.sick, state: 'failed', error: 'dockerexec: unhealthy container' }
+      : { name: 'check', afterMs: 100, state: 'starting', cause }
+  }
+  if (does.oom && task.status.state === 'running') {
+    const cause = { OutOfMemory: { LimitBytes: task.spec.Resources?.Limits?.MemoryBytes ?? 0 } }
+    return { name: 'oom', afterMs: does.oom, state: 'failed', error: 'task: non-zero exit (137)', cause }
+  }
   const steps: Partial<Record<TaskState, Step | undefined>> = {
     assigned: { name: 'prepare', afterMs: 5, state: 'preparing' },
     preparing:

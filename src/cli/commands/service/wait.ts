@@ -5,10 +5,10 @@ import { ServiceWatch, type WatchOptions } from '../../../api/convergence/servic
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
-import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
+import { explainedFailure } from '../wait-failure.ts'
 
 const POLL_MS = 200
 
@@ -27,6 +27,7 @@ export async function waitForService(context: Context, serviceId: string, option
   const interrupted = context.interrupted()
   const reader = new PatientReader(context.clock)
   const watch = new ServiceWatch(options)
+  let sinceIndex: number | undefined
   let shownRollback = ''
   let isVerifying = false
   let isThere = false
@@ -40,6 +41,7 @@ export async function waitForService(context: Context, serviceId: string, option
     })
     if (reading) {
       const { service } = reading
+      sinceIndex ??= service.Version?.Index ?? 0
       const { lines, stage, isRollingBack } = watch.look(reading, reader.nowMs())
       const message = service.UpdateStatus?.Message ?? ''
       if (isRollingBack && message !== '' && message !== shownRollback) {
@@ -47,8 +49,10 @@ export async function waitForService(context: Context, serviceId: string, option
         shownRollback = message
       }
       for (const line of lines) display?.update(line)
-      if (stage.kind === 'failed')
-        throw new CliError([stage.reason, ...(stage.next ? [`${stage.next}.`] : [])].join('\n'))
+      if (stage.kind === 'failed') {
+        const said = [stage.reason, ...(stage.next ? [`${stage.next}.`] : [])]
+        throw await explainedFailure(context, said, [{ id: service.ID, name: service.Spec.Name ?? '', sinceIndex }])
+      }
       if (stage.kind === 'converged') {
         if (service.JobStatus) display?.message(service.JobStatus.Scheduled ? 'job scheduled' : 'job complete')
         else display?.update({ id: 'verify', action: `Service ${serviceId} converged` })

@@ -25,6 +25,8 @@ export class ServiceWait {
   #outcome = 'converged'
   stage: Stage = { kind: 'coming', why: '' }
   line = 'waiting'
+  /** the service's version at the first reading; 0 before it */
+  sinceIndex = 0
 
   constructor({ id, name, before }: Deployed, hasDeadline: boolean) {
     this.id = id
@@ -51,6 +53,7 @@ export class ServiceWait {
       this.line = 'service was removed'
       return
     }
+    this.sinceIndex ||= service.Version?.Index ?? 0
     const look = this.#watch.look({ service, ...rest }, nowMs)
     this.stage = look.stage
     const counts = look.lines.filter(({ id }) => id === 'overall progress' || id === 'job progress').at(-1)

@@ -6,10 +6,10 @@ import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
-import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
+import { explainedFailure } from '../wait-failure.ts'
 import { type Deployed, readStack, ServiceWait } from './service-wait.ts'
 
 export const POLL_MS = 200
@@ -52,7 +52,8 @@ export async function waitForServices(
     const open = waits.filter(({ isOpen }) => isOpen)
     if (open.length === 0) break
     if (timeoutMs > 0 && context.clock.nowMs() - startMs >= timeoutMs) {
-      throw new CliError([...failures(waits), ...lateLines(timeoutMs, open)].join('\n'))
+      const unconverged = waits.filter(({ stage }) => stage.kind !== 'converged')
+      throw await explainedFailure(context, [...failures(waits), ...lateLines(timeoutMs, open)], unconverged)
     }
     await sleep(context.clock, POLL_MS, interrupted)
     if (interrupted.aborted) {
@@ -60,8 +61,8 @@ export async function waitForServices(
       return
     }
   }
-  const failed = failures(waits)
-  if (failed.length > 0) throw new CliError(failed.join('\n'))
+  const failed = waits.filter(({ stage }) => stage.kind === 'failed')
+  if (failed.length > 0) throw await explainedFailure(context, failures(failed), failed)
 }
 
 /** Names the services that have not converged within the timeout. */

@@ -8,9 +8,9 @@ import { shortMessage } from '../../../../lib/short-message.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Context } from '../../../line/command.ts'
 import { PROGRAM } from '../../../line/program.ts'
+import { lastLines } from '../../last-lines.ts'
 import { plannedFilters, stackServices } from '../stack-objects.ts'
 import { backgroundText, lateLines, waitForServices } from '../wait.ts'
-import { lastLines } from './last-lines.ts'
 import { migrationNote } from './migration-note.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import type { ReleaseWatch, Watched } from './release-watch.ts'
@@ -18,8 +18,6 @@ import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts
 
 /** The shell's code for a program that SIGINT has ended. */
 const INTERRUPTED_EXIT_CODE = 130
-/** One cause often fails many services. */
-const MOST_LOGS = 3
 
 export interface Awaiting extends ReleaseFlags {
   readonly releases: StackReleases
@@ -136,23 +134,19 @@ async function failureText(context: Context, { release, open }: Watched, timeout
   const reason = release.Reason ? `: ${printable(release.Reason)}` : ''
   const failed = Steps.filter((step) => step.State === 'failed')
   const hasTimedOut = timeoutMs > 0 && (State === 'running' || failed.some(isLate)) && open.length > 0
-  const logged = failed.filter(({ TaskID }) => TaskID).slice(0, MOST_LOGS)
-  const logs = await Promise.all(
-    logged.map(async ({ Service, TaskID = '' }) => {
-      const lines = await lastLines(context, TaskID)
-      const head = `Last lines of the failed task of ${Service} (${TaskID.slice(0, 12)}):`
-      return lines.length === 0 ? [] : [head, ...lines.map((line) => `  | ${line}`)]
-    }),
-  )
   const held = Steps.filter((step) => step.State === 'waiting').map(({ Service }) => Service)
   const goesOn = hasTimedOut && failed.every(isLate) && !release.RollbackOnFailure
   const end = State === 'overtaken' ? 'is not live' : State === 'running' || goesOn ? 'is not live yet' : 'has failed'
-  return [
+  const reasons = [
     ...failed
       .filter((step) => !(hasTimedOut && isLate(step)))
       .map(({ Service, Reason = 'failed' }) => `${Service}: ${printable(Reason)}`),
     ...(hasTimedOut ? lateLines(timeoutMs, open) : []),
-    ...logs.flat(),
+  ]
+  const tasks = failed.flatMap(({ Service: name, TaskID: id }) => (id ? [{ id, name }] : []))
+  return [
+    ...reasons,
+    ...(await lastLines(context, tasks, reasons.join('\n'))),
     ...(held.length > 0 && State === 'failed' ? [`Held back, and unchanged: ${held.join(', ')}`] : []),
     `${titleOf(release)} ${end}${reason}`,
   ].join('\n')

@@ -1,0 +1,100 @@
+// What a failed task has to say, for `why`, `ps` and the commands that wait: its cause, and the end of its log from its node.
+
+import type { TaskJson } from '../../api/docker-json.ts'
+import { causeLine, plainOutput } from '../../api/observe/task-cause.ts'
+import type { WhoamiJson } from '../../api/people/user-json.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { errorCode } from '../../lib/errors.ts'
+import { type ApiClient, DaemonError } from '../docker/client.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Context } from '../line/command.ts'
+import { frames } from '../output/frames.ts'
+
+const LINES = 10
+const LINE_CHARACTERS = 500
+const MOST_BYTES = 1024 * 1024
+/** The task's node may be the very thing that has failed. */
+const PATIENCE_MS = 5_000
+/** One cause often fails many services. */
+export const MOST_TASKS = 3
+
+export interface FailedTask {
+  readonly id: string
+  /** of its service or slot */
+  readonly name: string
+}
+
+/**
+ * Lines about the first few tasks, safe for terminals. What the user may not read, or what does not arrive in time, is left out.
+ * @param said what the command prints besides; a cause that stands there is not repeated
+ */
+export async function lastLines(context: Context, tasks: readonly FailedTask[], said: string): Promise<string[]> {
+  const reports = await Promise.all(tasks.slice(0, MOST_TASKS).map((task) => report(context, task, said)))
+  return reports.flat()
+}
+
+/** The task that has failed last, or that still waits for its health check in vain. A task without a container has nothing to say. */
+export function lastFailed(tasks: readonly TaskJson[]): TaskJson | undefined {
+  return tasks
+    .filter(({ Status }) => Status.ContainerStatus?.ContainerID && (Status.State === 'failed' || Status.Cause))
+    .sort((a, b) => compareText(b.Status.Timestamp ?? '', a.Status.Timestamp ?? ''))[0]
+}
+
+async function report(context: Context, { id, name }: FailedTask, said: string): Promise<readonly string[]> {
+  const { task, log } = await read(context, id)
+  const cause = causeLine(task?.Status.Cause, 'with-output')
+  const subject = `the ${task?.Status.State === 'starting' ? 'starting' : 'failed'} task of ${name} (${id.slice(0, 12)})`
+  const lines = log === '' ? [] : log.split(/\r?\n/).slice(-LINES)
+  return [
+    ...(said.includes(cause) ? [] : [`Cause of ${subject}: ${cause}`]),
+    ...(lines.length === 0 ? [] : [`Last lines of ${subject}:`, ...lines.map((line) => `  | ${shown(line)}`)]),
+  ]
+}
+
+async function read(context: Context, id: string): Promise<{ task: TaskJson | undefined; log: string }> {
+  const client = await context.client()
+  const path = `/tasks/${encodeURIComponent(id)}`
+  const late = new AbortController()
+  const { signal } = late
+  const timer = context.clock.setTimer(PATIENCE_MS, () => late.abort())
+  const chunks: Buffer[] = []
+  let task: TaskJson | undefined
+  try {
+    task = await client.json<TaskJson>('GET', path, { signal })
+    const actions = await ownActions(client, signal)
+    // A refused request would stand in the audit log.
+    if (!actions.includes('logs')) return { task, log: '' }
+    const masked = actions.includes('deploy') ? '1' : undefined
+    const query = { stdout: '1', stderr: '1', tail: String(LINES), masked }
+    const body = await client.stream('GET', `${path}/logs`, { query, signal })
+    let bytes = 0
+    for await (const part of task.Spec?.ContainerSpec?.TTY ? body : frames(body)) {
+      const chunk = Buffer.isBuffer(part) ? part : (part as { readonly line: Buffer }).line
+      chunks.push(chunk)
+      bytes += chunk.length
+      if (bytes > MOST_BYTES) break
+    }
+  } catch (error) {
+    if (!(error instanceof CliError) && errorCode(error) === undefined && !signal.aborted) throw error
+  } finally {
+    timer.cancel()
+  }
+  return { task, log: Buffer.concat(chunks).toString().trimEnd() }
+}
+
+/** A daemon without roles lets everybody do everything. */
+async function ownActions(client: ApiClient, signal: AbortSignal): Promise<WhoamiJson['Actions']> {
+  try {
+    return (await client.json<WhoamiJson>('GET', '/swarmd/whoami', { signal })).Actions
+  } catch (error) {
+    if (error instanceof DaemonError && error.status === 404) return ['logs', 'deploy']
+    throw error
+  }
+}
+
+function shown(line: string): string {
+  const plain = plainOutput(line.slice(0, 2 * LINE_CHARACTERS).replaceAll('\t', '  '))
+  return plain.length > LINE_CHARACTERS || line.length > 2 * LINE_CHARACTERS
+    ? `${plain.slice(0, LINE_CHARACTERS)}…`
+    : plain
+}

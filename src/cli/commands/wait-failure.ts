@@ -1,0 +1,38 @@
+// The error of a command that has waited for services in vain, with what their failed tasks have to say.
+
+import type { TaskJson } from '../../api/docker-json.ts'
+import { CliError } from '../line/cli-error.ts'
+import type { Context } from '../line/command.ts'
+import { type FailedTask, lastFailed, lastLines, MOST_TASKS } from './last-lines.ts'
+
+export interface AwaitedService {
+  readonly id: string
+  readonly name: string
+  /** its version when the wait began */
+  readonly sinceIndex: number
+}
+
+export async function explainedFailure(
+  context: Context,
+  reasons: readonly string[],
+  services: readonly AwaitedService[],
+): Promise<CliError> {
+  const said = reasons.join('\n')
+  const tasks = await Promise.all(services.slice(0, MOST_TASKS).map((service) => failedTaskOf(context, service)))
+  return new CliError([said, ...(await lastLines(context, tasks.flat(), said))].join('\n'))
+}
+
+/** A failure counts if it is one of the current spec, or came during the wait: a rollback makes the failed spec an old one. */
+async function failedTaskOf(context: Context, { id, name, sinceIndex }: AwaitedService): Promise<FailedTask[]> {
+  const client = await context.client()
+  const list = (more = {}) =>
+    client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [id]: true }, ...more } })
+  try {
+    const during = (await list()).filter(({ Version }) => (Version?.Index ?? 0) > sinceIndex)
+    const last = lastFailed(during) ?? lastFailed(await list({ '_up-to-date': { true: true } }))
+    return last ? [{ id: last.ID, name }] : []
+  } catch (error) {
+    if (error instanceof CliError) return []
+    throw error
+  }
+}

@@ -1,0 +1,19 @@
+// Failures in `swarmctl why`. The view has already taken a health check's output from callers who may not read it.
+
+import type { Task } from '../../api/objects.ts'
+import { withCause } from '../../api/observe/task-cause.ts'
+import type { WhyJson } from '../../api/why.ts'
+import { compareText } from '../../lib/compare-text.ts'
+
+/** The task's error, led by its cause; empty if it has neither. */
+export function errorOf({ status }: Task): string {
+  return withCause(status.error, status.cause, 'with-output')
+}
+
+/** Names the task whose log is worth reading: the last one that has had a container and has failed, or whose health check fails. */
+export function lastFailure(tasks: readonly Task[], nameOf: (task: Task) => string): Pick<WhyJson, 'FailedTask'> {
+  const [last] = tasks
+    .filter(({ status }) => status.container && (status.state === 'failed' || status.cause))
+    .sort((a, b) => compareText(b.status.timestamp, a.status.timestamp))
+  return last ? { FailedTask: { ID: last.id, Name: nameOf(last) } } : {}
+}
