@@ -120,7 +120,7 @@ t.test('bad input is refused with its cause, and changes nothing', async (t) => 
     ['create --type slack --cluster-name @everyone x', address, 'invalid cluster name'],
     ['create --type slack --severity info x', address, 'invalid severity'],
     ['create --type slack --stack shop* x', address, 'there are no patterns'],
-    ['create --type slack --stack= x', address, '--stack names no stack'],
+    ['create --type slack --stack= x', address, 'invalid stack name'],
     ['create --type slack --period 1m x', address, 'only a heartbeat has a period'],
     ['create --type heartbeat --period 1s x', address, 'between 5s and 24h'],
     ['create --type heartbeat --stack shop x', address, 'neither stacks nor a severity'],

@@ -64,13 +64,11 @@ async function create(context: Context, flags: Flags, operands: readonly string[
   const Type = flags.text('type')
   if (!CHANNEL_TYPES.some((known) => known === Type))
     throw new CliError(`--type must be one of ${CHANNEL_TYPES.join(', ')}`)
-  const Stacks = flags.list('stack').flatMap(stackList)
-  if (flags.changed('stack') && Stacks.length === 0) throw new CliError('--stack names no stack')
   const body: ChannelSpecJson = {
     Name: name,
     Type,
     ClusterName: flags.text('cluster-name'),
-    Stacks,
+    Stacks: flags.list('stack').flatMap(stackList),
     Severity: flags.text('severity'),
     PeriodSeconds: seconds(flags, 'period') ?? 0,
     Address: await readAddress(context, file),
