@@ -9,6 +9,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { Histogram } from '../../lib/histogram.ts'
 import { type Checkpoint, encodeEntry, encodeTransaction, formatOf } from './entry.ts'
+import { ReturningClients } from './returning-clients.ts'
 import {
   auditRecordOf,
   MAX_CHANGES_PER_ENTRY,
@@ -48,6 +49,8 @@ export interface ProposerMetrics {
 interface Waiting {
   readonly startMs: number
   readonly changes: number
+  /** a request, or a step of a release: the transactions that have an audit record */
+  readonly isOfClient: boolean
   readonly format: number
   readonly bytes: Uint8Array
   readonly resolve: (index: number) => void
@@ -65,6 +68,7 @@ export interface StoreProposerOptions {
 
 export class StoreProposer implements Proposer {
   readonly #options: StoreProposerOptions
+  readonly #clients: ReturningClients
   #queue: Waiting[] = []
   #queuedChanges = 0
   #queuedBytes = 0
@@ -77,6 +81,7 @@ export class StoreProposer implements Proposer {
 
   constructor(options: StoreProposerOptions) {
     this.#options = options
+    this.#clients = new ReturningClients(options.clock, () => this.#schedule())
   }
 
   metrics(): ProposerMetrics {
@@ -111,7 +116,9 @@ export class StoreProposer implements Proposer {
       const format = formatOf(transaction)
       if (format > 1) this.#requireLevels(transaction)
       const startMs = this.#options.clock.nowMs()
-      this.#queue.push({ startMs, changes: transaction.length, format, bytes, resolve, reject })
+      const isOfClient = records > 0
+      this.#queue.push({ startMs, changes: transaction.length, isOfClient, format, bytes, resolve, reject })
+      if (isOfClient) this.#clients.arrived()
       this.#queuedChanges += transaction.length
       this.#queuedBytes += bytes.byteLength
       this.#schedule()
@@ -142,7 +149,8 @@ export class StoreProposer implements Proposer {
 
   #maySend(): boolean {
     const fillsEntry = this.#queuedChanges >= MAX_CHANGES_PER_ENTRY || this.#queuedBytes >= MAX_TRANSACTIONS_BYTES
-    return this.#queue.length > 0 && this.#inFlight < (fillsEntry ? MAX_IN_FLIGHT : MAX_IN_FLIGHT_UNFILLED)
+    if (fillsEntry) return this.#inFlight < MAX_IN_FLIGHT
+    return this.#queue.length > 0 && this.#inFlight < MAX_IN_FLIGHT_UNFILLED && !this.#clients.areAwaited
   }
 
   #nextBatch(): readonly Waiting[] {
@@ -173,7 +181,9 @@ export class StoreProposer implements Proposer {
       )
       const proposedMs = clock.nowMs()
       const results = await propose(data)
-      this.#entries.observe(clock.nowMs() - proposedMs)
+      const commitMs = clock.nowMs() - proposedMs
+      this.#entries.observe(commitMs)
+      this.#clients.expect({ answered: clientWrites(batch), queued: clientWrites(this.#queue), commitMs })
       for (const [at, waiting] of batch.entries()) {
         const result = results[at]
         this.#count(result?.kind === 'refused' ? result.code : 'applied', waiting)
@@ -195,6 +205,10 @@ export class StoreProposer implements Proposer {
     this.#outcomes.set(outcome, (this.#outcomes.get(outcome) ?? 0) + 1)
     this.#writes.observe(this.#options.clock.nowMs() - startMs)
   }
+}
+
+function clientWrites(writes: readonly Waiting[]): number {
+  return writes.filter(({ isOfClient }) => isOfClient).length
 }
 
 function settle(waiting: Waiting, result: TransactionResult | undefined): void {

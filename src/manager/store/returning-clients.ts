@@ -1,0 +1,53 @@
+// Clients that write side by side would fall into two groups: while the entry of one is committed, the other waits. So the next entry waits
+// briefly for the clients that were just answered, and one entry serves all. The journal of ext4 batches its syncs in the same way.
+
+import type { Clock, Timer } from '../../lib/clock.ts'
+
+/** Timers cannot be shorter, and an entry that is committed faster is not worth saving. */
+const MIN_WAIT_MS = 1
+const MAX_WAIT_MS = 10
+
+export interface CommittedEntry {
+  /** number of clients' writes in the entry */
+  readonly answered: number
+  /** number of clients' writes that came too late for it */
+  readonly queued: number
+  readonly commitMs: number
+}
+
+export class ReturningClients {
+  readonly #clock: Clock
+  readonly #onTimeout: () => void
+  #missing = 0
+  #timer: Timer | undefined
+
+  constructor(clock: Clock, onTimeout: () => void) {
+    this.#clock = clock
+    this.#onTimeout = onTimeout
+  }
+
+  get areAwaited(): boolean {
+    return this.#timer !== undefined
+  }
+
+  /** Waits no longer than the commit took, because an entry of their own would cost no more. A single client never waits. */
+  expect({ answered, queued, commitMs }: CommittedEntry): void {
+    if (answered === 0 || answered + queued < 2 || commitMs < MIN_WAIT_MS) return
+    this.#stop()
+    this.#missing = answered
+    this.#timer = this.#clock.setTimer(Math.min(commitMs, MAX_WAIT_MS), () => {
+      this.#stop()
+      this.#onTimeout()
+    })
+  }
+
+  /** Any client's write counts, because the proposer does not know who sends it. */
+  arrived(): void {
+    if (this.areAwaited && --this.#missing === 0) this.#stop()
+  }
+
+  #stop(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+}
