@@ -7,6 +7,8 @@ export interface Sample {
   readonly min: number
   readonly max: number
   readonly n: number
+  /** the value of all rounds together; it replaces the median where rare, slow rounds belong to the result */
+  readonly overall?: number
 }
 
 export interface Figure {
@@ -15,7 +17,12 @@ export interface Figure {
   readonly unit: string
   readonly better: 'higher' | 'lower'
   readonly ours: Sample
-  readonly reference?: { readonly what: string; readonly sample: Sample }
+  readonly reference?: {
+    readonly what: string
+    readonly sample: Sample
+    /** see `ratioError` */
+    readonly ratioError?: number
+  }
   /** the wanted ratio of our value to the reference; without a reference, the wanted value itself */
   readonly target?: number
   /** the limit for our value, independent of the reference: `median` for the median, `worst` for each single value */

@@ -49,8 +49,10 @@ export function saveBesideResults(name: string, content: string): string {
 const rounded = (_key: string, value: unknown): unknown =>
   typeof value === 'number' ? Number(value.toPrecision(5)) : value
 
+const shownValue = ({ overall, median }: Sample): number => overall ?? median
+
 function ratioOf({ ours, reference }: Figure): number | undefined {
-  return reference && reference.sample.median > 0 ? ours.median / reference.sample.median : undefined
+  return reference && shownValue(reference.sample) > 0 ? shownValue(ours) / shownValue(reference.sample) : undefined
 }
 
 export function table(figures: readonly Figure[], last: Results | undefined): string {
@@ -61,9 +63,9 @@ export function table(figures: readonly Figure[], last: Results | undefined): st
       text(figure.ours, figure.unit),
       figure.reference ? text(figure.reference.sample, figure.unit) : '',
       figure.reference?.what ?? '',
-      ratioText(ratioOf(figure)),
+      ratioText(ratioOf(figure), figure.reference?.ratioError),
       targetText(figure),
-      before ? change(figure.ours.median, before.ours.median) : '',
+      before ? change(shownValue(figure.ours), shownValue(before.ours)) : '',
       before ? ratioText(ratioOf(before)) : '',
     ]
   })
@@ -99,15 +101,19 @@ function targetText(figure: Figure): string {
   return parts.map(({ text, met }) => (met ? text : `${text} ✗`)).join(', ')
 }
 
-/** The median, with the minimum and maximum in brackets. */
-function text({ median, min, max, n }: Sample, unit: string): string {
+/** The value, with the minimum and maximum in brackets. */
+function text(sample: Sample, unit: string): string {
+  const { min, max, n } = sample
   const spread = n > 1 ? ` (${short(min)}–${short(max)})` : ''
-  return `${short(median)}${unit === '/s' ? '' : ' '}${unit}${spread}`
+  return `${short(shownValue(sample))}${unit === '/s' ? '' : ' '}${unit}${spread}`
 }
 
 const short = (value: number): string => (value >= 100 ? value.toFixed(0) : value.toPrecision(3))
 
-const ratioText = (ratio: number | undefined): string => (ratio === undefined ? '' : `${ratio.toFixed(2)}×`)
+function ratioText(ratio: number | undefined, error?: number): string {
+  if (ratio === undefined) return ''
+  return `${ratio.toFixed(2)}×${error === undefined ? '' : ` ±${(ratio * error).toFixed(2)}`}`
+}
 
 function change(now: number, before: number): string {
   if (before === 0) return now === 0 ? '+0 %' : ''

@@ -1,23 +1,44 @@
 /**
  * Measures how many services a second the API creates, and how much processor time that takes. The services have no
  * replicas, so that only the writes count.
+ *
+ * The clusters take short turns, so that both meet the same changes of the machine's speed. A figure is the total of all turns: a median
+ * would leave out snapshots, major garbage collections and the trimming of the audit log, which fall into few of them.
  */
 import type { BenchCluster } from './bench-cluster.ts'
 import { load } from './load.ts'
-import { type Bench, type Figure, type Measure, rounds, sampleOf, sides, Values } from './measure.ts'
+import { type Bench, type Figure, type Measure, rounds, type Sample, sampleOf, sides } from './measure.ts'
+import { ratioError } from './ratio-error.ts'
 import { removeServices, serviceSpec } from './services.ts'
+import { sum } from './usage.ts'
 
-const CLIENTS = [1, 8, 32] as const
-const WARM_UP = [8, 1, 1, 32] as const
-const TARGETS: Readonly<Record<number, number>> = { 1: 2.5, 8: 7, 32: 10 }
+/**
+ * A turn takes about a second. A full audit log is trimmed after every 2,000 records, and each service leaves two. So the counts of a round
+ * must not add up to a multiple of 1,000, or the trimming would always fall into the same part of it.
+ */
+const LOADS = [
+  { clients: 1, count: 300, targetAgainstSwarm: 2.5 },
+  { clients: 8, count: 650, targetAgainstSwarm: 7 },
+  { clients: 32, count: 900, targetAgainstSwarm: 10 },
+] as const
+const ROUNDS_PER_RUN = 4
+/**
+ * Brings swarmd to the state in which it stays: the audit log is full, and V8 has optimised the code. The code for an entry needs thousands
+ * of entries for that, so a single client writes too.
+ */
+const WARM_UP_CLIENTS = [8, 32, 32, 32, 32, 32, 32, 8, 1, 1, 8] as const
+const WARM_UP_COUNT = 1000
 const TARGET_AGAINST_BUILD = 0.9
 
-interface Written {
-  readonly perSecond: number
-  readonly cpuMsPerWrite: number
+/** The times are those of one write. */
+interface Turn {
+  readonly cluster: BenchCluster
+  readonly clients: number
+  readonly elapsedMs: number
+  readonly cpuMs: number
 }
 
-async function write(cluster: BenchCluster, clients: number, count: number): Promise<Written> {
+async function write(cluster: BenchCluster, clients: number, count: number): Promise<Turn> {
   const socketPath = cluster.socket(await cluster.leader())
   const requests = Array.from({ length: count }, (_, index) => ({
     method: 'POST',
@@ -26,31 +47,52 @@ async function write(cluster: BenchCluster, clients: number, count: number): Pro
   }))
   const cpuMs = cluster.cpuMs()
   const { elapsedMs } = await load({ socketPath, clients, requests })
-  const written = { perSecond: count / (elapsedMs / 1000), cpuMsPerWrite: (cluster.cpuMs() - cpuMs) / count }
+  const turn = { cluster, clients, elapsedMs: elapsedMs / count, cpuMs: (cluster.cpuMs() - cpuMs) / count }
   await removeServices(cluster)
-  return written
+  return turn
+}
+
+async function warmUp(bench: Bench): Promise<void> {
+  const [first, ...more] = WARM_UP_CLIENTS
+  for (const cluster of sides(bench, 0)) await write(cluster, first, bench.quick ? 500 : WARM_UP_COUNT)
+  if (bench.quick) return
+  for (const [at, clients] of more.entries()) {
+    for (const cluster of sides(bench, at).filter(({ to }) => to === 'swarmd'))
+      await write(cluster, clients, WARM_UP_COUNT)
+  }
+}
+
+/** @param inUnit turns the milliseconds of one write into the figure's unit */
+function figureOf(
+  { theirs }: Bench,
+  about: Omit<Figure, 'ours' | 'reference'>,
+  [oursMs = [], theirsMs = []]: readonly (readonly number[])[],
+  inUnit: (ms: number) => number,
+): Figure {
+  const sample = (ms: readonly number[]): Sample => ({
+    ...sampleOf(ms.map(inUnit)),
+    overall: inUnit(sum(ms) / ms.length),
+  })
+  if (!theirs) return { ...about, ours: sample(oursMs) }
+  const error = ratioError(oursMs, theirsMs)
+  const reference = { what: theirs.title, sample: sample(theirsMs), ...(error !== undefined && { ratioError: error }) }
+  return { ...about, ours: sample(oursMs), reference }
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
-  const count = bench.quick ? 500 : 1000
-  // Warms up the daemons, because in practice they run for a long time. V8 optimises the code for an entry only after
-  // thousands of entries, so a single client writes too.
-  for (const clients of bench.quick ? [8] : WARM_UP) {
-    for (const cluster of sides(bench, 0)) await write(cluster, clients, count)
-  }
-  const loads = CLIENTS.map((clients) => ({ clients, perSecond: new Values(), cpu: new Values() }))
+  await warmUp(bench)
+  const turns: Turn[] = []
   const term = bench.ours.raftTerm()
   // Each round measures all numbers of clients. So they are affected equally if the time runs out or the machine gets
   // slower.
-  for (const round of rounds(bench)) {
-    for (const { clients, perSecond, cpu } of loads) {
+  for (const round of rounds(bench, bench.runs * ROUNDS_PER_RUN)) {
+    for (const { clients, count } of LOADS) {
       for (const cluster of sides(bench, round)) {
-        const written = await write(cluster, clients, count)
-        perSecond.add(cluster.title, written.perSecond)
-        cpu.add(cluster.title, written.cpuMsPerWrite)
+        const turn = await write(cluster, clients, count)
+        turns.push(turn)
         bench.say(
-          `${cluster.title}, ${clients} clients: ${written.perSecond.toFixed(0)} services/s, ` +
-            `${written.cpuMsPerWrite.toFixed(2)} CPU-ms each`,
+          `${cluster.title}, ${clients} clients: ${(1000 / turn.elapsedMs).toFixed(0)} services/s, ` +
+            `${turn.cpuMs.toFixed(2)} CPU-ms each`,
         )
       }
     }
@@ -59,17 +101,23 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     ...{ name: 'elections while writes were measured', unit: '', better: 'lower' },
     ...{ ours: sampleOf([bench.ours.raftTerm() - term]), target: 0 },
   }
-  const figures = loads.flatMap(({ clients, perSecond, cpu }) => {
+  const figures = LOADS.flatMap(({ clients, targetAgainstSwarm }) => {
     const who = `${clients} client${clients > 1 ? 's' : ''}`
-    const target = bench.theirs?.to === 'swarmd' ? TARGET_AGAINST_BUILD : TARGETS[clients]
+    const target = bench.theirs?.to === 'swarmd' ? TARGET_AGAINST_BUILD : targetAgainstSwarm
+    const bySide = (field: 'elapsedMs' | 'cpuMs'): readonly (readonly number[])[] =>
+      sides(bench, 0).map((cluster) =>
+        turns.filter((turn) => turn.cluster === cluster && turn.clients === clients).map((turn) => turn[field]),
+      )
+    const rate = {
+      name: `services created, ${who}`,
+      unit: '/s',
+      better: 'higher',
+      ...(bench.theirs && { target }),
+    } as const
+    const cpu = { name: `CPU of all hosts a write, ${who}`, unit: 'ms', better: 'lower' } as const
     return [
-      perSecond.figure(bench, {
-        name: `services created, ${who}`,
-        unit: '/s',
-        better: 'higher',
-        ...(target !== undefined && { target }),
-      }),
-      cpu.figure(bench, { name: `CPU of all hosts a write, ${who}`, unit: 'ms', better: 'lower' }),
+      figureOf(bench, rate, bySide('elapsedMs'), (ms) => 1000 / ms),
+      figureOf(bench, cpu, bySide('cpuMs'), (ms) => ms),
     ]
   })
   return [...figures, elections]
