@@ -21,7 +21,7 @@ export function changeText(record: AuditRecord, serviceName: string): ChangeText
     ...Fields.map(shortPath).filter((path) => !Object.hasOwn(Values, path)),
     ...(MoreFields ? [`${MoreFields} more`] : []),
   ]
-  if (Planned) return { action: `plan to ${Planned} in release ${Objects[0]?.Name}`, fields }
+  if (Planned) return { action: `start release ${Objects[0]?.Name}`, fields }
   const verb = Change === 'update' && isRollback(record) ? 'roll back' : (Change ?? Request)
   return { action: Release ? `${verb} in release ${Release.Number}` : verb, fields }
 }

@@ -22,14 +22,21 @@ export interface Chart {
   readonly text: (amount: number) => string
 }
 
+/** A young service's plots begin with its first sample, but have at least this many steps. */
+const LEAST_STEPS = 20
+
+/** None without samples. */
 export function chartsOf(row: UsageRowJson, series: UsageSeries): readonly Chart[] {
-  const timesMs = series.Cores.map((_, step) => series.StartMs + step * series.StepMs)
+  const sampled = series.MemoryBytes.findIndex((value) => value !== null)
+  if (sampled < 0) return []
+  const first = Math.max(0, Math.min(sampled, series.MemoryBytes.length - LEAST_STEPS))
+  const timesMs = series.MemoryBytes.map((_, step) => series.StartMs + step * series.StepMs).slice(first)
   const curve = (name: string, key: keyof UsageValues): Curve => ({
     name,
     now: row[key],
     mean: series.Mean[key],
     // A short peak of memory reaches the limit, although the mean of its step does not.
-    values: series[key === 'MemoryBytes' ? 'PeakMemoryBytes' : key],
+    values: series[key === 'MemoryBytes' ? 'PeakMemoryBytes' : key].slice(first),
   })
   const bounds = (key: 'Cores' | 'MemoryBytes'): Chart['bounds'] =>
     [
@@ -42,7 +49,7 @@ export function chartsOf(row: UsageRowJson, series: UsageSeries): readonly Chart
       timesMs,
       curves: [curve('used', 'Cores')],
       bounds: bounds('Cores'),
-      leastTop: 0.05,
+      leastTop: 0.04,
       isBinary: false,
       text: coresText,
     },

@@ -66,7 +66,7 @@ export class LogReader {
     this.#lineBytes = 0
     const [prefix = '', stamp = '', taskId = ''] = PREFIX.exec(whole) ?? []
     const source = kind + taskId
-    const isRest = this.#unfinished.get(source) === stamp
+    const isRest = stamp !== '' && this.#unfinished.get(source) === stamp
     if (hasNewline) this.#unfinished.delete(source)
     else this.#unfinished.set(source, stamp)
     if (whole !== '' && !isRest)

@@ -11,6 +11,7 @@ import { literalPattern } from '../model/log-text.ts'
 import { shortName } from '../model/picture.ts'
 import type { Slot } from '../model/slots.ts'
 import { shellText } from '../model/texts.ts'
+import { shortId } from '../model/readable.ts'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
@@ -67,14 +68,14 @@ export function LogCard({ service, slots }: LogCardProps): VNode {
           .filter(([id]) => choices.has(id))
           .map(([id, name]) => (
             <option key={id} value={id}>
-              {name} {id.slice(0, 6)}
+              {name} {shortId(id)}
             </option>
           ))}
       </select>
       <input
         type="search"
         aria-label="Search the log"
-        placeholder="Search on all nodes"
+        placeholder="Search"
         autocapitalize="off"
         maxLength={LIMITS.grepCharacters / 2}
         value={typed}
@@ -95,7 +96,7 @@ export function LogCard({ service, slots }: LogCardProps): VNode {
 function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
   const [tail, setTail] = useState(FIRST_TAIL)
   const path = taskId ? apiPath`/tasks/${taskId}/logs` : apiPath`/services/${service.ID}/logs`
-  const { buffer, state, hasEarlier, problem } = useLog({ path, search, tail })
+  const { buffer, state, hasEarlier, problem } = useLog({ path, isEndless: taskId === '', search, tail })
   const { lines = [], dropped = 0 } = buffer ?? {}
   const loadEarlier = (): void => {
     if (state !== 'loading') setTail(Math.min(LOG_LIMITS.lines, 10 * Math.max(tail, buffer?.mostOfOneTask ?? 0)))

@@ -4,7 +4,7 @@ import type { VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { parseTime } from '../../lib/clock.ts'
 import { clock } from '../client/clock.ts'
-import { momentText } from '../model/local-times.ts'
+import { momentText, shortId } from '../model/readable.ts'
 import type { LogBuffer } from '../model/log-buffer.ts'
 import type { LogLine } from '../model/log-reader.ts'
 import { linePieces } from '../model/log-text.ts'
@@ -80,10 +80,10 @@ export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): V
         aria-live="off"
         // biome-ignore lint/a11y/noNoninteractiveTabindex: a keyboard can scroll only what takes the focus
         tabIndex={0}
-        style={{ height: VISIBLE_ROWS * ROW_PX }}
+        style={{ maxHeight: pixels(VISIBLE_ROWS) }}
         onScroll={onScroll}
       >
-        <div style={{ height: lines.length * ROW_PX, paddingTop: first * ROW_PX, lineHeight: `${ROW_PX}px` }}>
+        <div style={{ height: pixels(lines.length), paddingTop: pixels(first), lineHeight: pixels(1) }}>
           {rows.map((line, index) => (
             <Row
               key={offset + index}
@@ -122,18 +122,22 @@ function Row({
 }): VNode {
   const { stamp, taskId, kind, text, isCut } = line
   return (
-    <p class={kind} style={{ height: ROW_PX }}>
+    <p class={kind} style={{ height: pixels(1) }}>
       <span class="muted" title={stamp}>
         {momentText(parseTime(stamp), clock.wallMs())}
       </span>{' '}
       <span class="source">
-        {name} <span class="muted">{taskId.slice(0, 6)}</span>
+        {name} <span class="muted">{shortId(taskId)}</span>
       </span>{' '}
       {kind === 'stderr' && <span class="stream">stderr </span>}
       {linePieces(text, search).map((piece, index) => (index % 2 === 1 ? <mark key={index}>{piece}</mark> : piece))}
       {isCut && <span class="muted"> … (the command below prints the whole line)</span>}
     </p>
   )
+}
+
+function pixels(rows: number): string {
+  return `${rows * ROW_PX}px`
 }
 
 function hold(buffer: LogBuffer): Held {

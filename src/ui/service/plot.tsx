@@ -5,10 +5,10 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
 import { clock } from '../client/clock.ts'
 import { axisOf, type Chart, chartText } from '../model/charts.ts'
-import { momentText } from '../model/local-times.ts'
+import { momentText } from '../model/readable.ts'
 
 const HEIGHT = 150
-const FONT = '11px system-ui, sans-serif'
+const TICK_MINUTES = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720]
 const HOUR_AND_MINUTE = new Intl.DateTimeFormat('en', { timeStyle: 'short', hourCycle: 'h23' })
 
 export function Plot({ chart }: { readonly chart: Chart }): VNode {
@@ -37,7 +37,7 @@ export function Plot({ chart }: { readonly chart: Chart }): VNode {
           </li>
         ))}
       </ul>
-      <div ref={area} role="img" aria-label={chartText(chart)} style={{ height: HEIGHT }} />
+      <div ref={area} role="img" aria-label={chartText(chart)} style={{ height: `${HEIGHT}px` }} />
     </div>
   )
 }
@@ -47,7 +47,7 @@ function draw(area: HTMLElement, chart: Chart, onPoint: (index: number | undefin
   const { timesMs, curves, bounds, text } = chart
   const ticks = axisOf(chart)
   const colour = (value: string) => (): string => resolved(area, value)
-  const axis = { stroke: colour('var(--muted)'), font: FONT, ticks: { show: false } }
+  const axis = { stroke: colour('var(--muted)'), font: `11px ${getComputedStyle(area).fontFamily}`, ticks: { show: false } }
   const options: UPlot.Options = {
     width: area.clientWidth,
     height: HEIGHT,
@@ -60,13 +60,13 @@ function draw(area: HTMLElement, chart: Chart, onPoint: (index: number | undefin
       {
         ...axis,
         size: 24,
-        space: 64,
+        space: 56, incrs: TICK_MINUTES.map((minutes) => minutes * 60_000),
         grid: { show: false },
         values: (_, times) => times.map((timeMs) => HOUR_AND_MINUTE.format(timeMs)),
       },
       {
         ...axis,
-        size: 14 + 6.2 * Math.max(...ticks.map((tick) => text(tick).length)),
+        size: 12 + 6.5 * Math.max(...ticks.map((tick) => text(tick).length)),
         grid: { stroke: colour('var(--line)'), width: 1 },
         splits: [...ticks],
         values: ticks.map(text),

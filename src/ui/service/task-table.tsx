@@ -5,9 +5,10 @@ import { useState } from 'preact/hooks'
 import type { TaskJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster, useMay } from '../client/use-cluster.ts'
-import { localTimes } from '../model/local-times.ts'
+import { readable, shortId } from '../model/readable.ts'
 import { shortName } from '../model/picture.ts'
 import { conditionOf, nodeName, type Slot } from '../model/slots.ts'
 import { countText, imageText } from '../model/texts.ts'
@@ -33,7 +34,8 @@ interface TaskRowProps {
   readonly task: TaskJson
   readonly name: string
   readonly isEarlier: boolean
-  readonly remark: string
+  /** empty ones are left out */
+  readonly remarks: readonly string[]
   /** the buttons */
   readonly children?: ComponentChildren
 }
@@ -69,7 +71,6 @@ function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
     ({ ID, Status }, index) => index === 0 || (Status.State === 'running' && picture.tasks.has(ID)),
   )
   const earlier = slot.tasks.filter((task) => !current.includes(task))
-  const lastFailure = earlier[0] && remarkOf(earlier[0])
   return (
     <>
       {current.map((task, index) => (
@@ -78,7 +79,7 @@ function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
           task={task}
           name={name}
           isEarlier={false}
-          remark={remarkOf(task) || (lastFailure && !isOpen ? `the task before it: ${lastFailure}` : '')}
+          remarks={[remarkOf(task), index === 0 && !isOpen ? lastFailure(task, earlier[0]) : '']}
         >
           {index === 0 && earlier.length > 0 && (
             <button
@@ -105,18 +106,18 @@ function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
         </TaskRow>
       ))}
       {isOpen &&
-        earlier.map((task) => <TaskRow key={task.ID} task={task} name={name} isEarlier remark={remarkOf(task)} />)}
+        earlier.map((task) => <TaskRow key={task.ID} task={task} name={name} isEarlier remarks={[remarkOf(task)]} />)}
     </>
   )
 }
 
-function TaskRow({ task, name, isEarlier, remark, children }: TaskRowProps): VNode {
+function TaskRow({ task, name, isEarlier, remarks, children }: TaskRowProps): VNode {
   const { picture } = useCluster()
   const image = task.Spec?.ContainerSpec?.Image ?? ''
   return (
     <tr class={isEarlier ? 'earlier' : undefined}>
       <th scope="row">
-        <span class={isEarlier ? 'unseen' : undefined}>{name}</span> <code class="muted">{task.ID.slice(0, 6)}</code>
+        <span class={isEarlier ? 'unseen' : undefined}>{name}</span> <code class="muted">{shortId(task.ID)}</code>
       </th>
       <td>
         <Badge {...conditionOf(task, picture)} />
@@ -130,7 +131,7 @@ function TaskRow({ task, name, isEarlier, remark, children }: TaskRowProps): VNo
       </td>
       <td class="details">
         <div class="spread">
-          <span class={remark && 'remark'}>{remark}</span>
+          <div>{remarks.filter(Boolean).map((remark) => (<p key={remark} class="remark">{remark}</p>))}</div>
           <span class="buttons">{children}</span>
         </div>
       </td>
@@ -138,6 +139,12 @@ function TaskRow({ task, name, isEarlier, remark, children }: TaskRowProps): VNo
   )
 }
 
+/** The failure of a task with another spec says nothing about this one. */
+function lastFailure(task: TaskJson, before: TaskJson | undefined): string {
+  const remark = before && specsEqual(before.Spec, task.Spec) ? remarkOf(before) : ''
+  return remark && `last failure: ${remark}`
+}
+
 function remarkOf({ Status: { Err = '', Cause } }: TaskJson): string {
-  return localTimes(withCause(Err, Cause, 'with-output'), clock.wallMs())
+  return readable(withCause(Err, Cause, 'with-output'), clock.wallMs())
 }

@@ -12,6 +12,8 @@ import { shortName } from '../model/picture.ts'
 import { type Slot, type UpdateStep, updateSteps } from '../model/slots.ts'
 import { countText, imageText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
+import { readable, shortId } from '../model/readable.ts'
+import { clock } from '../client/clock.ts'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
 import { FieldChanges } from '../parts/field-changes.tsx'
@@ -34,7 +36,7 @@ const CONDITIONS: Readonly<Record<UpdateState, Condition>> = {
 
 export function UpdateCard({ service, details, slots }: UpdateCardProps): VNode | null {
   const { UpdateStatus: update = {}, Spec, PreviousSpec } = details
-  const { State, StartedAt = '', CompletedAt, Message } = update
+  const { State, StartedAt = '', CompletedAt, Message = '' } = update
   const steps = updateSteps(slots, update, useCluster().picture)
   const [most, more] = useShowMore(steps.length, 12, 'step')
   const [isOpened, setOpened] = useState(false)
@@ -59,7 +61,7 @@ export function UpdateCard({ service, details, slots }: UpdateCardProps): VNode 
       {(!isOver || isOpened) && (
         <div class="card-body">
           <div class="spread">
-            <p class="sentence">{Message}</p>
+            <p class="sentence">{readable(Message, clock.wallMs())}</p>
             <p class="muted whole">
               {done} of {countText(steps.length, 'task')} replaced
             </p>
@@ -67,7 +69,7 @@ export function UpdateCard({ service, details, slots }: UpdateCardProps): VNode 
           {PreviousSpec && <FieldChanges fields={diffSpecs(PreviousSpec, Spec)} />}
           <ol class="steps" aria-label="Steps">
             {steps.slice(0, most).map((step) => (
-              <Step key={step.slot} name={shortName(service.Name, service.Stack)} step={step} />
+              <Step key={step.slot} service={service} step={step} />
             ))}
           </ol>
           {more}
@@ -77,23 +79,27 @@ export function UpdateCard({ service, details, slots }: UpdateCardProps): VNode 
   )
 }
 
-function Step({ name, step }: { readonly name: string; readonly step: UpdateStep }): VNode {
+function Step({ service, step }: { readonly service: OverviewService; readonly step: UpdateStep }): VNode {
   const { slot, from, to, condition } = step
-  const [before, after] = [from, to].map((task) => imageText(task?.Spec?.ContainerSpec?.Image ?? ''))
+  const before = from && imageOf(from.Spec?.ContainerSpec?.Image)
+  const after = imageOf(to?.Spec?.ContainerSpec?.Image ?? service.Image)
   // A change of anything but the image shows only in the tasks' ids.
-  const textOf = (task: TaskJson | undefined, image = ''): string =>
-    task === undefined ? '…' : before === after ? task.ID.slice(0, 6) : image.replace(/^.*\//, '')
+  const texts = from && before === after ? [shortId(from.ID), to ? shortId(to.ID) : 'a new task'] : [before, after]
   return (
     <li class={condition.tone}>
       <p class="spread">
         <strong class="name">
-          {name}.{slot}
+          {shortName(service.Name, service.Stack)}.{slot}
         </strong>
         <Badge {...condition} />
       </p>
       <p class="mono muted">
-        {textOf(from, before)} → {textOf(to, after)}
+        {texts.filter(Boolean).join(' → ')}
       </p>
     </li>
   )
+}
+
+function imageOf(image = ''): string {
+  return imageText(image).replace(/^.*\//, '')
 }

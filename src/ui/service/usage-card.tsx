@@ -56,7 +56,7 @@ function Plots({ usage: { Rows, Missing } }: { readonly usage: UsageJson }): VNo
           </span>
         </p>
       )}
-      {charts.length === 0 && <p class="empty">The nodes have no samples of this service in this time.</p>}
+      {charts.length === 0 && <p class="empty">The nodes have no sample of this service in this time span.</p>}
       <div class="plots">
         {charts.map((chart) => (
           <Plot key={chart.title} chart={chart} />

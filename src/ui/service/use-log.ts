@@ -11,6 +11,8 @@ import { literalPattern } from '../model/log-text.ts'
 export interface LogQuery {
   /** of the API, for a service or a task */
   readonly path: string
+  /** A service's log goes on, also if a manager ends its stream in order. */
+  readonly isEndless: boolean
   readonly search: string
   /** lines of each task */
   readonly tail: number
@@ -29,21 +31,22 @@ const RETRY_MS = 2_000
 /** A flood must not cause a render for each chunk. */
 const RENDER_EVERY_MS = 100
 
-export function useLog({ path, search, tail }: LogQuery): Log {
+export function useLog({ path, isEndless, search, tail }: LogQuery): Log {
   const [log, setLog] = useState<Log>({ state: 'loading' })
   useEffect(() => {
     const stop = new AbortController()
     const show = (change: Partial<Log>): void => {
       if (!stop.signal.aborted) setLog((last) => ({ ...last, ...change }))
     }
-    void follow({ path, search, tail }, show, stop.signal)
+    void follow({ path, isEndless, search, tail }, show, stop.signal)
     return () => stop.abort()
   }, [path, search, tail])
   return log
 }
 
 async function follow(query: LogQuery, show: (change: Partial<Log>) => void, signal: AbortSignal): Promise<void> {
-  const { path, search, tail } = query
+  const { path, isEndless, search, tail } = query
+  let isBroken = false
   let isDue = false
   const renderSoon = (): void => {
     if (isDue) return
@@ -72,22 +75,23 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
       ...grep,
       ...range,
     })
+    // A quiet log sends nothing, so a stream that lasts is the only sign of its recovery.
+    const recovery = clock.setTimer(RETRY_MS, () => {
+      if (isBroken) show({ state: range.follow ? 'live' : 'loading', problem: undefined })
+      isBroken = false
+    })
     const { error } = await openStream({ kind: 'get', path: `${path}?${parameters}` }, onData, signal).ended
-    if (error === undefined) return true
+    recovery.cancel()
+    if (error === undefined && !(range.follow && isEndless)) return true
+    isBroken = true
     show({ state: 'broken', problem: error })
     await sleep(clock, RETRY_MS, signal)
-    show({ problem: undefined })
     return false
   }
+  show({ state: 'loading', problem: undefined })
   // A followed stream does not say where its old lines end, so these have a request of their own.
-  let buffer: LogBuffer
-  do {
-    show({ state: 'loading', problem: undefined })
-    buffer = new LogBuffer()
-  } while (!(await read(buffer, { tail: String(tail) })) && !signal.aborted)
-  show({ buffer, hasEarlier: buffer.mostOfOneTask >= tail })
-  while (!signal.aborted) {
-    show({ state: 'live' })
-    if (await read(buffer, { follow: '1', since: buffer.resume() })) return show({ state: 'ended' })
-  }
+  let buffer = new LogBuffer()
+  while (!(await read(buffer, { tail: String(tail) })) && !signal.aborted) buffer = new LogBuffer()
+  show({ buffer, state: 'live', hasEarlier: buffer.mostOfOneTask >= tail })
+  while (!signal.aborted) if (await read(buffer, { follow: '1', since: buffer.resume() })) return show({ state: 'ended' })
 }

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import type { WhyJson, WhyPlacementJson } from '../../api/why.ts'
 import { clock } from '../client/clock.ts'
-import { localTimes } from '../model/local-times.ts'
+import { readable } from '../model/readable.ts'
 import { countText, shellText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
@@ -15,18 +15,18 @@ import { Table } from '../parts/table.tsx'
 export function WhyCard({ why: { Name, Now, Because, Waits, Placement } }: { readonly why: WhyJson }): VNode | null {
   if (Because.length === 0 && Waits.length === 0 && !Placement) return null
   return (
-    <Card title="Why" tools={<Command line={shellText(['swarmctl', 'why', Name])} />}>
+    <Card title="Why" tools={<Command line={shellText(['swarmctl', 'why', '--type', 'service', Name])} />}>
       <div class="card-body">
         <p class="sentence">
-          <strong>{localTimes(Now, clock.wallMs())}</strong>
+          <strong>{readable(Now, clock.wallMs())}</strong>
         </p>
         <ul class="reasons">
           {Because.map((reason) => (
-            <li key={reason}>{localTimes(reason, clock.wallMs())}</li>
+            <li key={reason}>{readable(reason, clock.wallMs())}</li>
           ))}
           {Waits.map(({ For, Until }) => (
             <li key={For}>
-              waits for {For}{' '}
+              waits for {readable(For, clock.wallMs())}{' '}
               <span class="muted">
                 (ends <Ago time={Until} />)
               </span>

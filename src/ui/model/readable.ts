@@ -1,4 +1,4 @@
-// Moments in the user's time zone.
+// Moments in the user's time zone, also inside the API's texts.
 
 import { parseTime } from '../../lib/clock.ts'
 
@@ -13,7 +13,12 @@ export function momentText(atMs: number, nowMs: number): string {
   return (isToday ? OF_TODAY : OF_ANOTHER_DAY).format(atMs)
 }
 
-/** Replaces the times in a text of the API. */
-export function localTimes(text: string, nowMs: number): string {
-  return text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (time) => momentText(parseTime(time), nowMs))
+/** Enough to tell the tasks of one service apart. */
+export function shortId(id: string): string {
+  return id.slice(0, 6)
+}
+
+/** A text of the API, with times and tasks' ids as the page writes them. */
+export function readable(text: string, nowMs: number): string {
+  return text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (time) => momentText(parseTime(time), nowMs)).replace(/(?<=\btask )[a-z0-9]{25}\b/g, shortId)
 }
