@@ -66,6 +66,10 @@ export type ClusterProperty =
   | 'a run tells its result'
   | 'a run has one spec'
   | 'runs do not overlap'
+  | 'usage is what the tasks use'
+  | 'the sums of usage agree'
+  | 'the history of usage is bounded'
+  | 'samples stay out of Raft'
   | 'convergence'
 
 export class ClusterViolation extends Error {

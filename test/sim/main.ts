@@ -1,7 +1,7 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
 // RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `people` (one with restricted users),
 // `releases` (one with pipelines), `hooks` (one whose services have hooks), `causes` (one whose failures have causes),
-// `certificates`, `schedules`, `routes` or `images`; without it, all simulators run the seed.
+// `certificates`, `schedules`, `routes`, `images` or `usage`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
 import { simulateCertificates } from './certificate-simulation.ts'
@@ -13,6 +13,7 @@ import { simulate } from './raft-simulation.ts'
 import { simulateRoutes } from './route-simulation.ts'
 import { simulateSchedules } from './schedule-simulation.ts'
 import type { Marks } from './simulated-cluster.ts'
+import { simulateUsage } from './usage-simulation.ts'
 
 interface Outcome {
   readonly digest: string
@@ -40,6 +41,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   routes: simulateRoutes,
   schedules: simulateSchedules,
   images: simulateImages,
+  usage: simulateUsage,
 }
 
 /** How many characters of a failed run's end are printed. */

@@ -142,6 +142,11 @@ export const topCommands: readonly TopEntry[] = [
     load: async () => (await import('../commands/containers.ts')).psCommand,
   },
   {
+    name: 'stats',
+    summary: 'Show the CPU, memory and traffic of services, stacks or nodes',
+    load: async () => (await import('../commands/stats/stats.ts')).statsCommand,
+  },
+  {
     name: 'support-bundle',
     summary: 'Save the state of the node as an archive, without secrets',
     load: async () => (await import('../commands/support-bundle.ts')).supportBundleCommand,
