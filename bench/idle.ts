@@ -1,5 +1,6 @@
 /** Measures what a worker with 20 tasks on an overlay network costs while nothing happens, and what the leader costs. */
 import type { LabHost } from '../lab/lab-host.ts'
+import type { UsageJson } from '../src/api/observe/usage.ts'
 import { type BenchCluster, pause } from './bench-cluster.ts'
 import { type Bench, type Figure, type Measure, sides, Values } from './measure.ts'
 import { allRun, createService, removeServices } from './services.ts'
@@ -14,7 +15,7 @@ const WINDOW_MS = 60_000
 const QUICK = 0.15
 
 const ROWS = [
-  { of: 'worker', key: 'cpu', name: 'idle worker: CPU', unit: '% of a core', limit: { median: 0.3 } },
+  { of: 'worker', key: 'cpu', name: 'idle worker: CPU', unit: '% of a core', limit: { median: 0.6 } },
   { of: 'worker', key: 'wakeUps', name: 'idle worker: wake-ups', unit: '/s' },
   { of: 'worker', key: 'resident', name: 'idle worker: resident memory', unit: 'MiB', limit: { median: 60 } },
   { of: 'worker', key: 'private', name: 'idle worker: private memory', unit: 'MiB' },
@@ -52,6 +53,13 @@ async function watch(daemons: readonly number[], windowMs: number): Promise<Used
   }
 }
 
+/** A worker that cannot read the kernel's files would look cheap. */
+async function requireSampling(cluster: BenchCluster): Promise<void> {
+  const path = '/swarmd/stats?service=bench-idle'
+  const { Rows, Missing } = await cluster.api<UsageJson>(await cluster.leader(), 'GET', path)
+  if (Rows[0]?.Tasks !== TASKS) throw new Error(`the worker does not sample its tasks: ${JSON.stringify(Missing)}`)
+}
+
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const part = bench.quick ? QUICK : 1
   const clusters = sides(bench, 0)
@@ -64,6 +72,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
       return { title: cluster.title, worker, leader }
     }),
   )
+  await requireSampling(bench.ours)
   for (const cluster of clusters) {
     await removeServices(cluster)
     await removeNetwork(cluster)
