@@ -29,6 +29,7 @@ export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOption
     Now: nowText(node, tasks),
     Because: [
       ...availability(node, tasks),
+      ...(node.description.EngineProblem ? [`its Docker Engine fails: ${node.description.EngineProblem}`] : []),
       ...diskPressure(node),
       ...(node.description.BackupProblem ? [noBackup(node.description.BackupProblem)] : []),
       ...(node.dataPath?.problems ?? []).map(({ message }) => message),

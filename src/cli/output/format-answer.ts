@@ -1,0 +1,20 @@
+// `--format` for commands whose answer is one object and no list.
+
+import { TemplateError } from '../../lib/go-text/template/template-error.ts'
+import { GoStruct, type Value } from '../../lib/go-text/template/value.ts'
+import { CliError } from '../line/cli-error.ts'
+import { encodeJson } from './format/json.ts'
+import { compileFormat } from './format/render.ts'
+import { fromJson } from './shapes/shape.ts'
+
+/** @param typeName stands in the errors of templates */
+export function formatAnswer(typeName: string, answer: object, format: string): string {
+  const fields = new Map<string, Value>(Object.entries(answer).map(([key, value]) => [key, fromJson(value)]))
+  const value = new GoStruct(typeName, fields, { encode: () => encodeJson(fields) })
+  try {
+    return `${compileFormat(format === 'json' ? '{{json .}}' : format).render(value)}\n`
+  } catch (error) {
+    if (!(error instanceof TemplateError)) throw error
+    throw new CliError(`template parsing error: ${error.message}`)
+  }
+}
