@@ -42,7 +42,7 @@ import { usageFile } from './disk/usage-file.ts'
 import { CurrentIdentity, certificateOf, type Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'
-import { CertificateRenewer } from './identity/renewal.ts'
+import { CertificateRenewer, overdueCertificate } from './identity/renewal.ts'
 import type { Machine } from './machine.ts'
 import { ManagerRole } from './manager-role.ts'
 import type { MembershipFacts } from './metrics/node-facts.ts'
@@ -186,6 +186,7 @@ export class ClusterNode {
         TLSInfo: this.#tlsInfo(),
         ...(disk.state.pressure.length > 0 && { DiskPressure: disk.state.pressure }),
         ...(this.#managerRole.backups?.problem && { BackupProblem: this.#managerRole.backups.problem }),
+        ...overdueCertificate(certificateOf(this.#identity.value), clock.wallMs()),
         SwarmdVersion: VERSION,
       }),
       localApi: async () => options.localApi(),

@@ -31,9 +31,14 @@ export function lateSlot(view: StoreView, service: Service, task: Task, nowMs: n
   const first = firstAttempt(view, task)
   // The restart delay after a success is the pause that the user has asked for.
   const since = (before?.status.state === 'complete' && task.startAfter) || first.meta.createdAt
-  const waitedMs = nowMs - parseTime(since)
+  // A task that has waited long for its node or its volume still needs time to start.
+  const placedAt = task.failures ? since : (task.placement?.at ?? since)
+  const waitedMs = nowMs - Math.max(parseTime(since), parseTime(placedAt))
   if (waitedMs < STALLED_PATIENCE_MS || waitedMs < patienceMs(view, service, task, before)) return undefined
-  return { since, cause: () => waitingText(view, task, before) }
+  return {
+    since,
+    cause: () => (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before),
+  }
 }
 
 /** Attempts that fail at their start do not renew the patience. */
@@ -45,12 +50,17 @@ function firstAttempt(view: StoreView, task: Task): Task {
 function patienceMs(view: StoreView, service: Service, task: Task, before: Task | undefined): number {
   const { StartPeriod = 0 } = task.spec.ContainerSpec?.Healthcheck ?? {}
   const startingMs = STARTING_PATIENCE_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + stopGraceMs(task.spec)
-  if (!awaitsNode(task)) return startingMs
+  if (isUnallocated(service, task)) return STALLED_PATIENCE_MS
+  if (!awaitsNode(task) || task.status.error === '') return startingMs
   if (isVolumeWait(task.status.error) && view.volumesOfService(task.serviceName).some(isOnItsWay))
     return Number.POSITIVE_INFINITY
   // The predecessor may hold the port or the memory that the task needs.
   const isHeldUp = before !== undefined && mayRun(before) && view.get('node', before.nodeId)?.status.state === 'ready'
   return isHeldUp || waitsFor(view, service) ? startingMs : STALLED_PATIENCE_MS
+}
+
+function isUnallocated({ problem }: Service, { status }: Task): boolean {
+  return status.state === 'new' && problem !== undefined
 }
 
 /** A move takes as long as its data needs, and a failed one is a problem of the volume. */

@@ -46,7 +46,7 @@ function missingReplicas(view: StoreView, count: ReplicaCount, nowMs: number): F
     Kind: 'replicas-missing',
     Severity: running === 0 ? 'critical' : 'warning',
     Summary: `${Name} runs ${running} of ${counted(desired, 'replica')}`,
-    Cause: service.problem?.message ?? late.cause(),
+    Cause: late.cause(),
     Advice: 'Remove the cause, or change the service.',
     Command: command('why', '--type', 'service', Name),
     Since: late.since,
@@ -54,11 +54,10 @@ function missingReplicas(view: StoreView, count: ReplicaCount, nowMs: number): F
 }
 
 function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSlot | undefined {
-  const since = service.problem?.since ?? service.meta.updatedAt
-  const isLate = service.problem
-    ? nowMs - parseTime(since) >= STALLED_PATIENCE_MS
-    : lacking.length === 0 && nowMs - parseTime(since) >= STARTING_PATIENCE_MS
-  return isLate ? { since, cause: () => 'the managers have not created its tasks' } : undefined
+  const { problem, meta } = service
+  const patienceMs = problem ? STALLED_PATIENCE_MS : STARTING_PATIENCE_MS
+  if (lacking.length > 0 || nowMs - parseTime(meta.updatedAt) < patienceMs) return undefined
+  return { since: meta.updatedAt, cause: () => problem?.message ?? 'the managers have not created its tasks' }
 }
 
 export function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {

@@ -10,7 +10,7 @@ import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
 
 /** A manager answers sooner, even without a leader. */
-const SILENCE_NOTE_MS = 10_000
+const SILENCE_NOTE_MS = 12_000
 
 export async function readStatus(context: Context, stacks: readonly string[]): Promise<StatusJson> {
   const client = await context.client()
@@ -35,7 +35,9 @@ async function explained(client: ApiClient, error: DaemonError): Promise<CliErro
     return new CliError(`the daemon is a Docker Engine, and status needs swarmd: select a manager with -H or --context`)
   if (ping.headers.swarm === 'active/worker') return await onWorker(client)
   if (error.status === 404 && error.message.endsWith('page not found'))
-    return new CliError(`this swarmd is too old for status: upgrade it, or use "${PROGRAM} service ls" and "${PROGRAM} node ls"`)
+    return new CliError(
+      `this swarmd is too old for status: upgrade it, or use "${PROGRAM} service ls" and "${PROGRAM} node ls"`,
+    )
   return error
 }
 

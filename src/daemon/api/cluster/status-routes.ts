@@ -16,6 +16,7 @@ import type { ServerContext } from '../server-context.ts'
 
 /** It outlasts a usual election. */
 const LEADER_WAIT_MS = 3_000
+const WAITS_FOR_A_SLOW_LEADER = 3
 
 export function statusRoutes(server: ServerContext): readonly Route[] {
   return [
@@ -37,9 +38,9 @@ export function problemFacts({ view, isLeader, leader, reachability }: ManagerSt
 
 /** `?stacks=a,b` restricts the answer to these stacks. */
 async function answer(server: ServerContext, call: Call): Promise<void> {
-  const { cluster, clock } = server
+  const { clock } = server
   requireManager(call.state())
-  const hasLeader = await isCurrent(cluster, clock, LEADER_WAIT_MS, call.signal)
+  const hasLeader = await reachesLeader(server, call)
   const send = async (state: ManagerState): Promise<void> => {
     const facts = { ...problemFacts(state, clock.wallMs()), hasLeader }
     sendJson(call, 200, clusterStatus(state.view, facts, hasLeader ? namedStacks(call, state.view) : undefined))
@@ -49,6 +50,15 @@ async function answer(server: ServerContext, call: Call): Promise<void> {
   if (hasLeader && !state.isLeader && hasFeature(state.view.cluster(), 'notifications'))
     await server.onLeader(call, send)
   else await send(state)
+}
+
+async function reachesLeader({ cluster, clock }: ServerContext, call: Call): Promise<boolean> {
+  for (let waits = 0; waits < WAITS_FOR_A_SLOW_LEADER; waits++) {
+    if (await isCurrent(cluster, clock, LEADER_WAIT_MS, call.signal)) return true
+    const { isLeader, leader } = requireManager(call.state())
+    if (!isLeader && leader === undefined) break
+  }
+  return false
 }
 
 /** An unknown name is refused, because a misspelt stack would look healthy. */

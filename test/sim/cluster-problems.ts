@@ -1,0 +1,63 @@
+// Compares the list of problems with a converged cluster: each problem has a reason, and no lack of replicas stays out of it. It draws no
+// random number and lets no time pass, so it changes no run.
+
+import type { Service } from '../../src/api/objects.ts'
+import type { ProblemJson } from '../../src/api/observe/problems.ts'
+import type { Manager } from '../../src/manager/manager.ts'
+import { findProblems } from '../../src/manager/problems/find-problems.ts'
+import type { StoreView } from '../../src/manager/store/types.ts'
+import { isSound } from './cluster-programs.ts'
+import { ClusterViolation } from './cluster-violation.ts'
+
+/** longer than every patience, and than a mended mishap is shown */
+const LATER_MS = 2 * 3_600_000
+
+export function checkProblems(leader: Manager, wallMs: number): void {
+  const { store } = leader
+  const facts = { nowMs: wallMs + LATER_MS, hasLeader: true, reachability: (id: string) => leader.reachability(id) }
+  const problems = findProblems(store, facts)
+  const unexplained = problems.find((problem) => !isExplained(store, problem))
+  if (unexplained) throw new ClusterViolation('each listed problem has a reason', JSON.stringify(unexplained))
+  const keys = new Set(problems.map(({ Key }) => Key))
+  const unlisted = store.list('service').find((one) => isShort(store, one) && !keys.has(`service/${one.spec.Name}`))
+  if (unlisted) throw new ClusterViolation('missing replicas are listed', `service ${unlisted.spec.Name}`)
+}
+
+function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJson): boolean {
+  if (Type === 'cluster') return false
+  // A record stays behind when a machine never learns that its join was granted.
+  if (Type === 'node') return store.get('node', ID)?.description.Hostname === undefined
+  if (Type === 'stack') return store.releasesOf(ID).at(-1)?.state === 'failed'
+  if (Type === 'volume') {
+    const { problem, rivals, presence, copies } = store.get('volume', ID)!
+    // No copy is made in the time that the check skips.
+    return Boolean(problem ?? rivals) || presence === 'missing' || (Kind === 'volume-copy' && copies.length > 0)
+  }
+  const service = store.get('service', ID)
+  if (!service) return true
+  const { spec, problem, updateStatus, updateProgress, jobStatus } = service
+  const tasks = store.tasksOfService(ID)
+  const hasFailures = tasks.some(({ status, failures }) => failures || ['failed', 'rejected'].includes(status.state))
+  if (Kind === 'service-stuck') return problem !== undefined || updateProgress?.waitsSince !== undefined
+  if (Kind === 'update-paused') return updateStatus?.State?.endsWith('paused') === true
+  if (Kind === 'crash-loop') return hasFailures || tasks.some((task) => !isSound(task.spec))
+  if (jobStatus) return tasks.length === 0 || tasks.some(({ status }) => status.state !== 'complete')
+  const wanted = spec.Mode?.Replicated?.Replicas
+  const running = runningPlaces(store, service)
+  return wanted === undefined ? tasks.some(({ nodeId }) => !running.has(nodeId)) : running.size < wanted
+}
+
+/** Tasks that complete, and tasks whose volume is moving, may be absent by design. */
+function isShort(store: StoreView, service: Service): boolean {
+  const { id, spec, schedule } = service
+  if (schedule || store.tasksOfService(id).some(({ status }) => status.state === 'complete')) return false
+  if (store.volumesOfService(spec.Name ?? '').some(({ move }) => move)) return false
+  return runningPlaces(store, service).size < (spec.Mode?.Replicated?.Replicas ?? 0)
+}
+
+function runningPlaces(store: StoreView, { id }: Service): ReadonlySet<string> {
+  const running = store
+    .tasksOfService(id)
+    .filter(({ desiredState, status }) => desiredState === 'running' && status.state === 'running')
+  return new Set(running.map(({ slot, nodeId }) => (slot > 0 ? String(slot) : nodeId)))
+}
