@@ -6,6 +6,7 @@ import { renumberMachine } from './cluster-addresses.ts'
 import { AvailabilityWatch } from './cluster-availability.ts'
 import { CauseWatch } from './cluster-causes.ts'
 import { complaints } from './cluster-convergence.ts'
+import { checkProblems } from './cluster-problems.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
 import { loseMajority } from './cluster-disaster.ts'
 import { ClusterFaults } from './cluster-faults.ts'
@@ -228,6 +229,7 @@ class ClusterSimulation {
     }
     this.#convergedMs = Math.round(wellSinceMs - startMs)
     for (const { manager } of machines) if (manager) checkers.finish(manager.store)
+    for (const { manager } of machines) if (manager?.isLeader) checkProblems(manager, clock.wallMs())
   }
 
   #watchDataPlanes(): void {

@@ -70,6 +70,8 @@ export type ClusterProperty =
   | 'the sums of usage agree'
   | 'the history of usage is bounded'
   | 'samples stay out of Raft'
+  | 'each listed problem has a reason'
+  | 'missing replicas are listed'
   | 'convergence'
 
 export class ClusterViolation extends Error {

@@ -4,8 +4,6 @@
 import type { ServiceJson } from '../../api/docker-json.ts'
 import type { WhyEventJson, WhyJson, WhyPlacementJson } from '../../api/why.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { TemplateError } from '../../lib/go-text/template/template-error.ts'
-import { GoStruct, type Value } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { suggestionList, suggestions } from '../../lib/suggest.ts'
 import { type ApiClient, DaemonError } from '../docker/client.ts'
@@ -14,9 +12,7 @@ import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { type Flags, formatFlag, textType, uintType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
-import { encodeJson } from '../output/format/json.ts'
-import { compileFormat } from '../output/format/render.ts'
-import { fromJson } from '../output/shapes/shape.ts'
+import { formatAnswer } from '../output/format-answer.ts'
 import { alignColumns } from '../output/table.ts'
 import { lastLines } from './last-lines.ts'
 
@@ -35,7 +31,7 @@ async function run(context: Context, flags: Flags, [name = '']: readonly string[
     throw error
   }
   const format = flags.text('format')
-  const said = format === '' ? text(answer, context.clock.wallMs()) : formatted(answer, format)
+  const said = format === '' ? text(answer, context.clock.wallMs()) : formatAnswer('swarmctl.why', answer, format)
   context.stdout.write(said)
   if (format !== '' || !answer.FailedTask) return
   const { ID: id, Name } = answer.FailedTask
@@ -53,17 +49,6 @@ async function withSuggestion(client: ApiClient, name: string, error: DaemonErro
   } catch (failure) {
     if (failure instanceof CliError) return error
     throw failure
-  }
-}
-
-function formatted(answer: WhyJson, format: string): string {
-  const fields = new Map<string, Value>(Object.entries(answer).map(([key, value]) => [key, fromJson(value)]))
-  const value = new GoStruct('swarmctl.why', fields, { encode: () => encodeJson(fields) })
-  try {
-    return `${compileFormat(format === 'json' ? '{{json .}}' : format).render(value)}\n`
-  } catch (error) {
-    if (!(error instanceof TemplateError)) throw error
-    throw new CliError(`template parsing error: ${error.message}`)
   }
 }
 

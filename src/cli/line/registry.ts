@@ -147,6 +147,11 @@ export const topCommands: readonly TopEntry[] = [
     load: async () => (await import('../commands/stats/stats.ts')).statsCommand,
   },
   {
+    name: 'status',
+    summary: 'Show what is wrong now, and what to do',
+    load: async () => (await import('../commands/status/command.ts')).statusCommand,
+  },
+  {
     name: 'support-bundle',
     summary: 'Save the state of the node as an archive, without secrets',
     load: async () => (await import('../commands/support-bundle.ts')).supportBundleCommand,
