@@ -19,6 +19,7 @@ import { type Consensus, RoleManager } from './membership/role-manager.ts'
 import { Notifier } from './notify/notifier.ts'
 import type { Sender } from './notify/sender.ts'
 import { findProblems } from './problems/find-problems.ts'
+import { Onsets } from './problems/onsets.ts'
 import type { ProblemFacts } from './problems/problem.ts'
 import type { Store } from './store/store.ts'
 import type { Proposer } from './store/types.ts'
@@ -124,7 +125,8 @@ export class Leadership {
   #notifiers(shared: ControlLoopOptions): readonly Notifier[] {
     const { store, send, reachability, readIndex, clock } = this.#options
     const term = this.#term
-    const problems = () => findProblems(store, { nowMs: clock.wallMs(), hasLeader: true, reachability })
+    const problems = () =>
+      findProblems(store, { nowMs: clock.wallMs(), hasLeader: true, reachability, onsets: Onsets.of(store) })
     const stillLeads = async (): Promise<boolean> => {
       try {
         await readIndex()

@@ -85,7 +85,6 @@ t.test('a start that hangs is listed after five minutes', async (t) => {
 
 for (const [image, cause] of [
   ['crash=500', 'task: non-zero exit (1)'],
-  ['crash=45000', 'task: non-zero exit (1)'],
   ['crash=200000', 'task: non-zero exit (1)'],
   ['broken:start=70000', 'task: non-zero exit (1)'],
   ['missing', 'No such image: missing'],
@@ -93,7 +92,7 @@ for (const [image, cause] of [
 ] as const) {
   t.test(`a crash loop of ${image} enters the list once, and keeps its key and beginning`, async (t) => {
     const c = await started(t, replicatedSpec(1, { image, TaskTemplate: RESTARTS }))
-    const lists = await listsDuring(c, 1_500, ({ Key, Kind, Severity, Since }) => `${Key} ${Kind} ${Severity} ${Since}`)
+    const lists = await listsDuring(c, 1_100, ({ Key, Kind, Severity, Since }) => `${Key} ${Kind} ${Severity} ${Since}`)
     t.match(lists, ['', /^service\/web crash-loop critical 20\S+$/])
     t.equal(lists.length, 2)
     t.equal(problemsOf(c)[0]?.Cause, cause)

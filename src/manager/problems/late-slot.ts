@@ -10,7 +10,6 @@ import { awaitsNode } from '../control/why-placement.ts'
 import { restText, taskObstacles } from '../control/why-task.ts'
 import { stopGraceMs } from '../orchestrator/service-settings.ts'
 import { hasEnded, isLive, mayRun } from '../orchestrator/slots.ts'
-import { waitsFor } from '../scheduler/dependencies.ts'
 import type { StoreView } from '../store/types.ts'
 import { failureText } from './failure-text.ts'
 
@@ -56,7 +55,7 @@ function patienceMs(view: StoreView, service: Service, task: Task, before: Task 
     return Number.POSITIVE_INFINITY
   // The predecessor may hold the port or the memory that the task needs.
   const isHeldUp = before !== undefined && mayRun(before) && view.get('node', before.nodeId)?.status.state === 'ready'
-  return isHeldUp || waitsFor(view, service) ? startingMs : STALLED_PATIENCE_MS
+  return isHeldUp || task.status.error.startsWith('waiting for service ') ? startingMs : STALLED_PATIENCE_MS
 }
 
 function isUnallocated({ problem }: Service, { status }: Task): boolean {
