@@ -57,7 +57,7 @@ t.test('a flood of one kind fits one screen and hides no other kind', async (t) 
   await served.pass(3_000)
   const { stdout } = await status()
   t.ok(stdout.trimEnd().split('\n').length <= 24)
-  t.match(stdout, /WARNING +node n1 writes no backups\n +x\n/)
+  t.match(stdout, /WARNING +node n1 writes no backups of the cluster\n +x\n/)
   t.match(stdout, /CRITICAL +10 more, crash-loop: shop_s\d\d, /)
   t.equal((await status('--all')).stdout.match(/keeps failing/g)?.length, 13)
 })
@@ -81,7 +81,7 @@ t.test('a follower gives the leader’s list, and answers by itself without a le
   await third.stop()
   await eventually(async () => /manager m3 is unreachable\n.*the loss of one more/.test((await ask()).stdout))
   await leader.stop()
-  t.match(await ask(), { exitCode: 1, stdout: /^CRITICAL +the cluster has no leader/, stderr: /^$/ })
+  t.match(await ask(), { code: 1, stdout: /^CRITICAL +the cluster has no leader/, stderr: /^$/ })
 })
 
 t.test('a worker, an older swarmd and a Docker Engine are named as such', async (t) => {
@@ -102,7 +102,7 @@ t.test('a worker, an older swarmd and a Docker Engine are named as such', async 
       response.end('{"message":"page not found"}')
     })
     await once(daemon.listen(socket), 'listening')
-    t.match(await swarmctlAt(socket, ['status']), { exitCode: 1, stderr })
+    t.match(await swarmctlAt(socket, ['status']), { code: 1, stderr })
     daemon.close().closeAllConnections()
   }
 })
