@@ -115,7 +115,7 @@ lab_programs() {
   if [ -n "$soak" ]; then
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
-    from_conda prometheus 2.34.0 "the test of its discovery through a socket with a role is skipped"
+    from_conda prometheus 2.34.0 "the tests with a running Prometheus are skipped"
     from_conda ntfy 2.21.0 "the test of notifications with a real ntfy server is skipped"
     have prometheus-alertmanager || need_unpacked prometheus-alertmanager prometheus-alertmanager
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
@@ -142,6 +142,7 @@ lab_programs() {
     need sysctl procps
     need tcpdump tcpdump
     have docker-registry || need_unpacked docker-registry docker-registry
+    have promtool || need_unpacked promtool promtool
     have pebble || need_unpacked pebble pebble # an ACME server for tests
   fi
   if ! have dockerd; then
@@ -225,6 +226,11 @@ fi
 
 for server in "${plain_servers[@]}"; do
   folder=.build/tools/${server%:*} package=${server#*:}
+  # Before Debian 13, promtool is part of the server's package.
+  if [ "$package" = promtool ]; then
+    apt-cache show prometheus >/dev/null 2>&1 || apt-get update -qq || :
+    apt-cache show promtool 2>/dev/null | grep -q '^Filename:' || package=prometheus
+  fi
   say "unpacking Debian's $package into $folder (nothing is installed, and no server starts)"
   fetch "$package" || { apt-get update -qq && fetch "$package"; } || fail "$package could not be fetched"
   dpkg-deb -x "$work"/*.deb "$work/tree"

@@ -1,10 +1,36 @@
 # Alert rules for Prometheus (`rule_files:`). Rules about the cluster use the values of all managers, so one that answers is enough.
 # Each description says what the alert means or where to look.
 groups:
+  - name: swarmctl-services
+    rules:
+      # swarmctl_problem is the list of `swarmctl status`. It already waits out a normal start or update, so these rules need no `for`.
+      - alert: SwarmReplicasMissing
+        expr: max by (object, stack, severity) (swarmctl_problem{kind="replicas-missing"})
+        annotations:
+          summary: Service {{ $labels.object }} runs fewer replicas than it should
+          description: "`swarmctl why {{ $labels.object }}` says why."
+      - alert: SwarmCrashLoop
+        expr: max by (object, stack, severity) (swarmctl_problem{kind="crash-loop"})
+        annotations:
+          summary: The tasks of service {{ $labels.object }} keep failing
+          description: "`swarmctl why {{ $labels.object }}` shows the cause and the last lines."
+      - alert: SwarmOutOfMemory
+        expr: max by (service, stack) (increase(swarmctl_service_oom_kills_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The kernel has killed a task of service {{ $labels.service }} for memory
+          description: "`swarmctl service ps {{ $labels.service }}` shows the limit."
+      - alert: SwarmUpdatePaused
+        expr: max by (service, stack) (swarmctl_service_update_state{state=~"paused|rollback_paused"})
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The update of service {{ $labels.service }} is paused
+          description: "`swarmctl why {{ $labels.service }}` names the task that has failed."
   - name: swarmctl-cluster
     rules:
       - alert: SwarmHasNoLeader
-        expr: max(swarm_manager_leader) == 0
+        expr: max(swarm_manager_leader) == 0 or absent(swarm_manager_leader)
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -29,11 +55,12 @@ groups:
           summary: The managers elect a new leader too often
           description: Check for slow disks (swarmctl_raft_fsync_latency_seconds), busy machines (swarmctl_event_loop_delay_p99_seconds) and the network between managers.
       - alert: SwarmNodeDown
-        expr: max(swarm_manager_nodes{state="down"}) > 0
-        for: 2m
+        expr: max by (node, node_id) (swarmctl_node_state{state="down", availability!="drain"})
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} nodes of the swarm are down"
+          summary: Node {{ $labels.node }} is down
+          description: Its tasks move to other nodes. Drain it if it stays off, or remove it if it is gone for good.
       - alert: SwarmTasksPending
         expr: max(swarm_manager_tasks_total{state="pending"}) > 0
         for: 10m

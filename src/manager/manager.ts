@@ -26,6 +26,7 @@ import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
 import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
 import type { ImageCopier } from './dispatcher/image-supply.ts'
 import type { SecretDrivers } from './dispatcher/secret-request.ts'
+import { FailureCounts, type Failures } from './failure-counts.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { Leadership } from './leadership.ts'
 import type { Problem } from './loop/controller.ts'
@@ -91,6 +92,8 @@ export interface ManagerMetrics {
   readonly raft: RaftMetrics
   readonly proposer: ProposerMetrics
   readonly schedulingDelay: Histogram
+  /** by the ids of services; a service without failures has no entry */
+  readonly failures: ReadonlyMap<string, Failures>
   /** the leader's control loops; empty on other managers */
   readonly loops: readonly {
     readonly name: string
@@ -141,6 +144,7 @@ export class Manager {
   readonly #leadership: Leadership
   readonly #absent = new AbsentNodes(async () => this.raft.readIndex())
   readonly #schedulingDelay = new SchedulingDelay()
+  readonly #failures: FailureCounts
   #recovered = false
 
   constructor(given: ManagerOptions) {
@@ -151,6 +155,7 @@ export class Manager {
     this.#address = options.address
     this.#clock = options.clock
     this.#log = options.log
+    this.#failures = new FailureCounts(options.clock.wallMs())
     const machine = new StoreMachine({ store: this.store, log: options.log, clock: options.clock })
     this.raft = new RaftNode({
       id: options.raftId,
@@ -216,6 +221,7 @@ export class Manager {
       raft: this.raft.metrics,
       proposer: this.proposer.metrics(),
       schedulingDelay: this.#schedulingDelay.histogram,
+      failures: this.#failures.byServiceId,
       loops: this.#leadership.loops.map((loop) => ({ name: loop.name, ...loop.depth(), problems: loop.problems() })),
       addresses: [...(this.#leadership.allocator?.addressUse() ?? [])],
     }
@@ -315,6 +321,7 @@ export class Manager {
     const unfollow = this.store.subscribe((events) => {
       if (events.some(({ objectKind }) => objectKind === 'cluster')) this.#followRaftSettings()
       if (this.isLeader) this.#schedulingDelay.observe(events)
+      this.#failures.observe(events, (serviceId) => this.store.get('service', serviceId) !== undefined)
     })
     this.#followRaftSettings()
     scope.spawn('raft', async (raftSignal) => {

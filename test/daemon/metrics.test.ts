@@ -1,11 +1,13 @@
 // Metrics and readiness of a real manager on a real socket.
 
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { get, type IncomingMessage } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import { fromDebian } from '../../lab/image-sources.ts'
 import { Engine } from '../../src/daemon/api/engine/engine.ts'
 import type { ClusterState, ManagerState } from '../../src/daemon/api/node-state.ts'
 import type { DiskState } from '../../src/daemon/disk/disk-watch.ts'
@@ -19,8 +21,10 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { Histogram } from '../../src/lib/histogram.ts'
 import { createLog, silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { FailureCounts } from '../../src/manager/failure-counts.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { Store } from '../../src/manager/store/store.ts'
+import type { Transaction } from '../../src/manager/store/types.ts'
 import type { DataPlaneStatistics } from '../../src/overlay/control/client.ts'
 import { startManager } from '../manager/support/one-manager.ts'
 import { SimulatedDisk } from '../sim/disk.ts'
@@ -169,6 +173,84 @@ t.test('a leader exports Swarm’s metrics with Swarm’s names, and its own', a
   is('swarmctl_cleaned_up_total{kind="image"}', 3)
   t.ok(values.has('swarmctl_event_loop_delay_p99_seconds'))
   await stop()
+})
+
+t.test(
+  'each service has its replicas and failures, which outlast its tasks; each node and problem has a series',
+  async (t) => {
+    const { clock, manager, stop } = await leader()
+    const propose = (...changes: Transaction) => clock.wait(manager.proposer.propose(changes), 1_000, 'a write')
+    const Labels = { 'com.docker.stack.namespace': 'shop' }
+    const spec = {
+      Name: 'web',
+      Labels,
+      Mode: { Replicated: { Replicas: 2 } },
+      TaskTemplate: { ContainerSpec: { Image: 'x' } },
+    }
+    await propose({ kind: 'create', object: aService('s1', { spec, updateStatus: { State: 'paused' } }) })
+    const two = aNode('n2', { description: { Hostname: 'two' } })
+    await propose({ kind: 'create', object: { ...two, status: { ...two.status, state: 'down' } } })
+    await clock.advance(1_000)
+    const { id: taskId } = manager.store.tasksOfService('s1')[0]!
+    const cause = { OutOfMemory: { LimitBytes: 1 } }
+    // The cause comes in a report of its own.
+    for (const [second, more] of [{}, { cause }].entries()) {
+      const status = statusOf('failed', { timestamp: `2030-01-01T00:00:0${second}.000000000Z`, ...more })
+      await propose({ kind: 'task-status', taskId, status })
+    }
+    await clock.advance(60_000)
+    await propose({
+      kind: 'remove',
+      objectKind: 'task',
+      id: taskId,
+      expectedVersion: manager.store.get('task', taskId)!.meta.version,
+    })
+
+    const { text } = await (await serve(t, () => factsOf(manager))).ask('/metrics')
+    const values = valuesIn(text)
+    const expected = {
+      replicas_desired: 2,
+      replicas_running: 0,
+      task_failures_total: 1,
+      restarts_total: 1,
+      oom_kills_total: 1,
+    }
+    for (const [name, value] of Object.entries(expected))
+      t.equal(values.get(`swarmctl_service_${name}{service="web",stack="shop"}`), value, name)
+    t.equal(values.get('swarmctl_service_update_state{service="web",stack="shop",state="paused"}'), 1)
+    t.match(
+      text,
+      /^swarmctl_node_state\{node="two",node_id="n2",role="worker",state="down",availability="active"\} 1$/m,
+    )
+    t.match(text, /^swarmctl_problem\{kind="node-down",severity="warning",type="node",object="two",stack=""\} 1$/m)
+
+    const promtool = fromDebian('promtool')
+    await t.test(
+      "promtool objects only to Docker's names",
+      { skip: !promtool && 'run "scripts/deps.sh --tests"' },
+      async (t) => {
+        const { stderr } = spawnSync(promtool ?? '', ['check', 'metrics'], { input: text, encoding: 'utf8' })
+        const line = (kind: string) => `swarm_manager_${kind}_total non-counter metrics should not have "_total" suffix`
+        t.same(stderr.trim().split('\n'), ['configs', 'networks', 'secrets', 'services', 'tasks'].map(line))
+      },
+    )
+    await stop()
+  },
+)
+
+t.test('a manager does not count the failures in the log that it applies again at its start', async (t) => {
+  const counted = (updatedAt: string) => {
+    const counts = new FailureCounts(Date.parse('2030-01-01T00:00:00Z'))
+    const task = aTask('t1', 's1', { status: statusOf('failed') })
+    const failed = { ...task, meta: { ...task.meta, updatedAt } }
+    counts.observe(
+      [{ index: 1, kind: 'create', objectKind: 'task', id: 't1', old: undefined, new: failed }],
+      () => true,
+    )
+    return counts.byServiceId.get('s1')?.failed
+  }
+  t.equal(counted('2029-12-31T23:59:59Z'), undefined)
+  t.equal(counted('2030-01-01T00:00:01Z'), 1)
 })
 
 t.test('address use is exported for each network', async (t) => {

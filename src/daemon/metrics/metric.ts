@@ -2,6 +2,7 @@
 
 import type { Histogram } from '../../lib/histogram.ts'
 import type { LoopDelay } from '../../lib/loop-delay.ts'
+import type { StoreView } from '../../manager/store/types.ts'
 import type { Sample } from './node-facts.ts'
 
 export interface Scrape extends Sample {
@@ -39,6 +40,11 @@ export type Metric = Named &
         readonly read: (scrape: Scrape) => readonly LabeledHistogram[]
       }
   )
+
+/** The store of a manager that has a leader. One that is cut off would contradict the others with its outdated state. */
+export function currentView({ state }: Scrape): StoreView | undefined {
+  return state.kind === 'manager' && (state.isLeader || state.leader !== undefined) ? state.view : undefined
+}
 
 /** One reading without labels, or none if the value is undefined. */
 export function one(value: number | boolean | undefined): readonly Reading[] {

@@ -9,9 +9,11 @@ import type { DataPlaneStatistics } from '../../overlay/control/client.ts'
 import type { RaftNodeStatus } from '../../raft/raft-node-types.ts'
 import { JOB_METRICS } from './job-metrics.ts'
 import { each, type Metric, one, type Reading, type Scrape } from './metric.ts'
+import { PROBLEM_METRICS } from './problem-metrics.ts'
 import { readinessOf } from './readiness.ts'
 import { RELEASE_METRICS } from './release-metrics.ts'
 import { ROUTE_METRICS } from './route-metrics.ts'
+import { SERVICE_METRICS } from './service-metrics.ts'
 import { USAGE_METRICS } from './usage-metrics.ts'
 import { VOLUME_METRICS } from './volume-metrics.ts'
 
@@ -412,6 +414,8 @@ export const OWN_METRICS: readonly Metric[] = [
   ...WRITES,
   ...USAGE_METRICS,
   ...VOLUME_METRICS,
+  ...SERVICE_METRICS,
+  ...PROBLEM_METRICS,
   ...JOB_METRICS,
   ...RELEASE_METRICS,
 ]

@@ -1,0 +1,61 @@
+// Counts the failures of each service's tasks, for metrics. Every manager applies the same entries, so all count alike, whoever leads and
+// whatever the history of tasks keeps. Like any counter of Prometheus, they begin at 0 with the process.
+
+import type { Task } from '../api/objects.ts'
+import { parseTime } from '../lib/clock.ts'
+import type { StoreEvent } from './store/types.ts'
+
+export interface Failures {
+  /** tasks that have failed or were rejected */
+  readonly failed: number
+  /** tasks that the restart policy has created */
+  readonly restarts: number
+  readonly outOfMemory: number
+}
+
+export const NO_FAILURES: Failures = { failed: 0, restarts: 0, outOfMemory: 0 }
+
+export class FailureCounts {
+  readonly #sinceMs: number
+  readonly #byServiceId = new Map<string, Failures>()
+
+  /** @param sinceMs wall time. A manager applies its log again when it starts, and an earlier process has counted those entries. */
+  constructor(sinceMs: number) {
+    this.#sinceMs = sinceMs
+  }
+
+  get byServiceId(): ReadonlyMap<string, Failures> {
+    return this.#byServiceId
+  }
+
+  /** @param exists whether the store still has this service */
+  observe(events: readonly StoreEvent[], exists: (serviceId: string) => boolean): void {
+    for (const { kind, objectKind, id, old, new: task } of events) {
+      if (objectKind === 'service' && kind === 'remove') this.#byServiceId.delete(id)
+      if (task?.kind !== 'task') continue
+      const before = old?.kind === 'task' ? old : undefined
+      const became = (is: (task: Task) => boolean): number => Number(is(task) && !(before && is(before)))
+      const [failed, restarts, outOfMemory] = [became(hasFailed), became(isRestart), became(wasKilled)]
+      if (failed + restarts + outOfMemory === 0) continue
+      if (parseTime(task.meta.updatedAt) < this.#sinceMs || !exists(task.serviceId)) continue
+      const counted = this.#byServiceId.get(task.serviceId) ?? NO_FAILURES
+      this.#byServiceId.set(task.serviceId, {
+        failed: counted.failed + failed,
+        restarts: counted.restarts + restarts,
+        outOfMemory: counted.outOfMemory + outOfMemory,
+      })
+    }
+  }
+}
+
+function hasFailed({ status }: Task): boolean {
+  return status.state === 'failed' || status.state === 'rejected'
+}
+
+function isRestart({ origin }: Task): boolean {
+  return origin?.kind === 'restart'
+}
+
+function wasKilled({ status }: Task): boolean {
+  return status.cause?.OutOfMemory !== undefined
+}
