@@ -20,5 +20,7 @@ export function shortId(id: string): string {
 
 /** A text of the API, with times and tasks' ids as the page writes them. */
 export function readable(text: string, nowMs: number): string {
-  return text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (time) => momentText(parseTime(time), nowMs)).replace(/(?<=\btask )[a-z0-9]{25}\b/g, shortId)
+  return text
+    .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (time) => momentText(parseTime(time), nowMs))
+    .replace(/(?<=\btask )[a-z0-9]{25}\b/g, shortId)
 }

@@ -4,8 +4,8 @@ import type { VNode } from 'preact'
 import type { WhyJson } from '../../api/why.ts'
 import { clock } from '../client/clock.ts'
 import type { Loaded } from '../client/use-json.ts'
-import { readable } from '../model/readable.ts'
 import { shortName } from '../model/picture.ts'
+import { readable } from '../model/readable.ts'
 import { shellText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Card } from '../parts/card.tsx'
@@ -16,7 +16,9 @@ import { WhenLoaded } from '../parts/when-loaded.tsx'
 
 export function HistoryCard({ why, stack }: { readonly why: Loaded<WhyJson>; readonly stack: string }): VNode {
   const [most, more] = useShowMore(why.value?.History.length ?? 0, 6, 'event')
-  const command = why.value && <Command line={shellText(['swarmctl', 'why', '--type', 'service', '-n', '100', why.value.Name])} />
+  const command = why.value && (
+    <Command line={shellText(['swarmctl', 'why', '--type', 'service', '-n', '100', why.value.Name])} />
+  )
   return (
     <Card title="History" tools={command}>
       <WhenLoaded loaded={why}>

@@ -4,10 +4,10 @@ import type { VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { parseTime } from '../../lib/clock.ts'
 import { clock } from '../client/clock.ts'
-import { momentText, shortId } from '../model/readable.ts'
 import type { LogBuffer } from '../model/log-buffer.ts'
 import type { LogLine } from '../model/log-reader.ts'
 import { linePieces } from '../model/log-text.ts'
+import { momentText, shortId } from '../model/readable.ts'
 import { countText } from '../model/texts.ts'
 
 interface LogLinesProps {

@@ -47,7 +47,11 @@ function draw(area: HTMLElement, chart: Chart, onPoint: (index: number | undefin
   const { timesMs, curves, bounds, text } = chart
   const ticks = axisOf(chart)
   const colour = (value: string) => (): string => resolved(area, value)
-  const axis = { stroke: colour('var(--muted)'), font: `11px ${getComputedStyle(area).fontFamily}`, ticks: { show: false } }
+  const axis = {
+    stroke: colour('var(--muted)'),
+    font: `11px ${getComputedStyle(area).fontFamily}`,
+    ticks: { show: false },
+  }
   const options: UPlot.Options = {
     width: area.clientWidth,
     height: HEIGHT,
@@ -60,7 +64,8 @@ function draw(area: HTMLElement, chart: Chart, onPoint: (index: number | undefin
       {
         ...axis,
         size: 24,
-        space: 56, incrs: TICK_MINUTES.map((minutes) => minutes * 60_000),
+        space: 56,
+        incrs: TICK_MINUTES.map((minutes) => minutes * 60_000),
         grid: { show: false },
         values: (_, times) => times.map((timeMs) => HOUR_AND_MINUTE.format(timeMs)),
       },

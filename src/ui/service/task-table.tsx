@@ -8,8 +8,8 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster, useMay } from '../client/use-cluster.ts'
-import { readable, shortId } from '../model/readable.ts'
 import { shortName } from '../model/picture.ts'
+import { readable, shortId } from '../model/readable.ts'
 import { conditionOf, nodeName, type Slot } from '../model/slots.ts'
 import { countText, imageText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
@@ -131,7 +131,13 @@ function TaskRow({ task, name, isEarlier, remarks, children }: TaskRowProps): VN
       </td>
       <td class="details">
         <div class="spread">
-          <div>{remarks.filter(Boolean).map((remark) => (<p key={remark} class="remark">{remark}</p>))}</div>
+          <div>
+            {remarks.filter(Boolean).map((remark) => (
+              <p key={remark} class="remark">
+                {remark}
+              </p>
+            ))}
+          </div>
           <span class="buttons">{children}</span>
         </div>
       </td>

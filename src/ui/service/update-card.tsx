@@ -2,18 +2,18 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
+import type { ServiceJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { UpdateState } from '../../api/spec.ts'
 import { diffSpecs } from '../../api/spec-diff.ts'
+import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import type { Condition } from '../model/conditions.ts'
 import { shortName } from '../model/picture.ts'
+import { readable, shortId } from '../model/readable.ts'
 import { type Slot, type UpdateStep, updateSteps } from '../model/slots.ts'
 import { countText, imageText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
-import { readable, shortId } from '../model/readable.ts'
-import { clock } from '../client/clock.ts'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
 import { FieldChanges } from '../parts/field-changes.tsx'
@@ -93,9 +93,7 @@ function Step({ service, step }: { readonly service: OverviewService; readonly s
         </strong>
         <Badge {...condition} />
       </p>
-      <p class="mono muted">
-        {texts.filter(Boolean).join(' → ')}
-      </p>
+      <p class="mono muted">{texts.filter(Boolean).join(' → ')}</p>
     </li>
   )
 }

@@ -93,5 +93,6 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
   let buffer = new LogBuffer()
   while (!(await read(buffer, { tail: String(tail) })) && !signal.aborted) buffer = new LogBuffer()
   show({ buffer, state: 'live', hasEarlier: buffer.mostOfOneTask >= tail })
-  while (!signal.aborted) if (await read(buffer, { follow: '1', since: buffer.resume() })) return show({ state: 'ended' })
+  while (!signal.aborted)
+    if (await read(buffer, { follow: '1', since: buffer.resume() })) return show({ state: 'ended' })
 }
