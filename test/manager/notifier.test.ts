@@ -99,6 +99,19 @@ t.test('a new leader repeats nothing, and tells an end only when it knows its no
   t.same(await pass(10 * MINUTE_MS), ['web firing,db resolved'])
 })
 
+t.test('a list that cannot be made ends neither the leader nor a problem', async (t) => {
+  const { cluster, pass } = await start(t)
+  cluster.begin('web')
+  await pass(MINUTE_MS)
+  cluster.problems.values = () => {
+    throw new TypeError('a defect')
+  }
+  t.same(await pass(5 * MINUTE_MS), [])
+  Reflect.deleteProperty(cluster.problems, 'values')
+  cluster.end('web')
+  t.same(await pass(MINUTE_MS), ['web resolved'])
+})
+
 t.test('a restored cluster goes on from what its backup had told', async (t) => {
   const { cluster, pass } = await start(t)
   for (const name of ['web', 'db']) cluster.begin(name)

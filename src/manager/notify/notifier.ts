@@ -85,10 +85,16 @@ export class Notifier {
   }
 
   #observe(): void {
-    const { view, clock, problems } = this.#options
+    const { view, clock, log, problems } = this.#options
     const nowMs = clock.nowMs()
-    if (this.#list?.index !== view.index || nowMs - this.#list.atMs >= OLDEST_LIST_MS || this.#watch.isSettling)
-      this.#list = { problems: problems(), index: view.index, atMs: nowMs }
+    try {
+      if (this.#list?.index !== view.index || nowMs - this.#list.atMs >= OLDEST_LIST_MS || this.#watch.isSettling)
+        this.#list = { problems: problems(), index: view.index, atMs: nowMs }
+    } catch (error) {
+      // Every leader would meet the same state, so stopping would end all managers in turn.
+      log.error({ err: error }, 'could not list the problems for notifications')
+      return
+    }
     const isLearning =
       nowMs - this.#sinceMs < LEARNING_MS && view.list('node').some(({ status }) => status.state === 'unknown')
     this.#watch.observe(this.#list.problems, nowMs, !isLearning)
