@@ -12,7 +12,7 @@ import type { VirtualClock } from '../sim/virtual-clock.ts'
 export class MeteredContainer {
   readonly startMs: number
   /** if set, the kernel's files cannot be read */
-  failure: string | undefined
+  failure: Error | undefined
   readonly #clock: VirtualClock
   #load: Partial<UsageValues>
   #base = NO_COUNTS
@@ -32,7 +32,7 @@ export class MeteredContainer {
   }
 
   read(): Reading {
-    if (this.failure) throw new Error(this.failure)
+    if (this.failure) throw this.failure
     const { Cores = 0, MemoryBytes = 0, ReceivedBytesPerSecond = 0, SentBytesPerSecond = 0 } = this.#load
     const seconds = (this.#clock.nowMs() - this.#baseMs) / 1e3
     return {

@@ -78,6 +78,14 @@ t.test('a container on the network of its host has no traffic', async (t) => {
   t.same(meter.gauge(CONTAINER).read(), { ...EXPECTED, receivedBytes: 0, sentBytes: 0 })
 })
 
+t.test('a container whose process is gone has ended', async (t) => {
+  const { top, meter } = machine(t, 2, `/docker/${ID}`)
+  const gauge = meter.gauge(CONTAINER)
+  rmSync(join(top, 'proc/7/net/dev'))
+  t.throws(gauge.read, { code: 'CONTAINER_ENDED' })
+  t.throws(() => meter.gauge({ ...CONTAINER, pid: 8 }), { code: 'CONTAINER_ENDED' })
+})
+
 t.test('files that are out of reach give a reason', async (t) => {
   const { meter, write } = machine(t, 2, `/docker/${ID}`)
   t.throws(() => meter.gauge({ ...CONTAINER, pid: 8 }), /PID namespace/, 'no such process')

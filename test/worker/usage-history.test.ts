@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import t from 'tap'
 import { LIMITS } from '../../src/api/limits.ts'
 import { type HistoryRow, USAGE_TIERS, type UsageTier } from '../../src/api/observe/usage-report.ts'
+import { CodedError } from '../../src/lib/errors.ts'
 import { atOnce } from '../../src/lib/slices.ts'
 import { decodeHistory, encodeHistory } from '../../src/worker/usage/history-format.ts'
 import { historyRows } from '../../src/worker/usage/history-rows.ts'
@@ -231,8 +232,11 @@ t.test('a container that cannot be read is a problem, and the others still count
   node.run(aTask('t1', 'web'), { Cores: 1 })
   const broken = node.run(aTask('t2', 'web'), { Cores: 1 })
   await clock.advance(MINUTE_MS)
-  broken.failure = 'permission denied'
+  broken.failure = new Error('permission denied')
   await clock.advance(1_000)
   const { tasks, problem } = await report()
   t.same([tasks.map(({ taskId }) => taskId), problem], [['t1'], 'permission denied'])
+  broken.failure = new CodedError('CONTAINER_ENDED', 'ended')
+  await clock.advance(1_000)
+  t.equal((await report()).problem, '', 'unless it has ended, and the engine is slow to say so')
 })

@@ -1,7 +1,7 @@
 // Reads a container's usage from the kernel's files, with the formulas of `docker stats`. The engine's own stats would cost a request and a
 // second for each container. The reads are synchronous: these files are in memory, and the thread pool would cost more than they do.
 
-import { closeSync, openSync, readSync, statSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { CodedError } from '../../lib/errors.ts'
 import type { ObservedContainer } from '../executor.ts'
@@ -17,6 +17,10 @@ const NO_TRAFFIC = { receivedBytes: 0, sentBytes: 0 }
 export class KernelMeter implements Meter {
   readonly #proc: string
   #buffer = Buffer.allocUnsafe(16 * 1024)
+  /** The machine has several mounts for each container, so the list is long. It is read again only after a failure. */
+  #mounts: string | undefined
+  /** Until then, an absent process may be one that swarmd cannot see. */
+  #hasSeenProcess = false
 
   constructor(proc = '/proc') {
     this.#proc = proc
@@ -24,10 +28,29 @@ export class KernelMeter implements Meter {
 
   gauge({ containerId, pid }: Pick<ObservedContainer, 'containerId' | 'pid'>): Gauge {
     const process = join(this.#proc, String(pid))
-    const membership = statSync(process, { throwIfNoEntry: false }) ? this.#text(join(process, 'cgroup')) : ''
+    const { ageMs, read } = this.#unlessEnded(process, () => this.#gauge(process, containerId))
+    return { ageMs, read: () => this.#unlessEnded(process, read) }
+  }
+
+  /** A process that has ended loses its network namespace at once, even before its parent has waited for it. */
+  #unlessEnded<T>(process: string, read: () => T): T {
+    try {
+      return read()
+    } catch (error) {
+      if (this.#hasSeenProcess && !existsSync(join(process, 'net/dev')))
+        throw new CodedError('CONTAINER_ENDED', 'the container has ended')
+      this.#mounts = undefined
+      throw error
+    }
+  }
+
+  #gauge(process: string, containerId: string): Gauge {
+    const membership = existsSync(process) ? this.#text(join(process, 'cgroup')) : ''
     if (!membership.includes(containerId))
       throw unreadable("swarmd does not see the containers' processes: it must run in the engine's PID namespace")
-    const texts = { membership, mounts: this.#text(join(this.#proc, 'self/mountinfo')) }
+    this.#hasSeenProcess = true
+    this.#mounts ??= this.#text(join(this.#proc, 'self/mountinfo'))
+    const texts = { membership, mounts: this.#mounts }
     const cpu = cgroupFolder(texts, containerId, 'cpuacct')
     const memory = cgroupFolder(texts, containerId, 'memory')
     if (!cpu || !memory)

@@ -17,11 +17,11 @@ export interface Gauge {
   /** how long the container had run when the gauge was made */
   readonly ageMs: number
   /** @throws like `Meter.gauge` */
-  read(): Reading
+  readonly read: () => Reading
 }
 
 export interface Meter {
-  /** @throws an error with a reason for users if the container has ended, or its files are out of reach */
+  /** @throws CONTAINER_ENDED; any other error tells users why the container's files are out of reach */
   gauge(container: Pick<ObservedContainer, 'containerId' | 'pid'>): Gauge
 }
 

@@ -1,7 +1,7 @@
 // Turns the readings of one container into its present rates, and into what it has used between two samples.
 
 import type { UsageValues } from '../../api/observe/usage.ts'
-import { errorMessage } from '../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Counters, type Gauge, NO_COUNTS, type Reading } from './meter.ts'
 
 /** What a task has used in an interval. Its memory is that at the end. */
@@ -26,6 +26,8 @@ export class TaskSampler {
   /** sums of the uses, which never fall; the first is the start of the present rates */
   #points: Point[] = []
   #failure: { readonly reason: string; readonly sinceMs: number; readonly lastMs: number } | undefined
+  /** The kernel knows this before the engine does. */
+  #hasEnded = false
 
   /** @param countsFromMs an earlier process may have counted what a container used before this time */
   constructor(open: () => Gauge, countsFromMs: number) {
@@ -50,10 +52,15 @@ export class TaskSampler {
     }
   }
 
-  /** Why the container cannot be read. One failure is no problem, because the engine reports the end of a container a moment late. */
+  /** Why the container cannot be read. A single failure is no problem: the container may be about to end. */
   get problem(): string | undefined {
     const failure = this.#failure
-    return failure && failure.lastMs - failure.sinceMs >= RATE_MIN_MS ? failure.reason : undefined
+    return failure && !this.#hasEnded && failure.lastMs - failure.sinceMs >= RATE_MIN_MS ? failure.reason : undefined
+  }
+
+  /** Whether another sample is needed for `values` or a `problem`. */
+  get isUndecided(): boolean {
+    return !this.#hasEnded && !this.values && !this.problem
   }
 
   /**
@@ -67,6 +74,7 @@ export class TaskSampler {
       this.#failure = undefined
       return this.#accept(reading, this.#gauge.ageMs, nowMs, roundMs)
     } catch (error) {
+      this.#hasEnded = errorCode(error) === 'CONTAINER_ENDED'
       this.#failure = { reason: errorMessage(error), sinceMs: this.#failure?.sinceMs ?? nowMs, lastMs: nowMs }
       return undefined
     }

@@ -119,8 +119,7 @@ export class UsageMonitor {
     const chosen = (): readonly Sampled[] =>
       [...this.#sampled.values()].filter(({ owner }) => services.has(owner.serviceId))
     await this.refresh()
-    if (chosen().some(({ sampler }) => !sampler.values && !sampler.problem))
-      await sleep(clock, RATE_MIN_MS + FRESH_MS / 4, signal)
+    if (chosen().some(({ sampler }) => sampler.isUndecided)) await sleep(clock, RATE_MIN_MS + FRESH_MS / 4, signal)
     return await this.#turns.take(async () => {
       await inSlices(this.#round('all'), clock)
       const { window } = query
