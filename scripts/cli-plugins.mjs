@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 
 /** The imports that become a packed part: commands that are rare, or have much code or large packages. */
 const PACKED =
-  /\/(audit|complete|completion|config|containers|context|exec|image|info|job|network|node-drain|notify|route|secret|stats|status\/command|support-bundle|ui\/command|user|version|watch-stack|why|(service|stack|swarm|volume)\/commands|settings\/(table|warnings)|validation\/labels)\.ts'/
+  /\/(audit|complete|completion|config|containers|context|exec|image|info|job|network|node-drain|notify|route|secret|stats|status\/command|support-bundle|task-list|ui\/command|user|version|watch-stack|why|(service|stack|swarm|volume)\/commands|settings\/(table|warnings)|validation\/labels)\.ts'/
 
 const lazyModules = {
   name: 'modules with import() that are not packed: evaluated at the first import()',

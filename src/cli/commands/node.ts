@@ -32,7 +32,6 @@ import { warnAboutLabels } from './label-warnings.ts'
 import { nodeRebalanceCommand } from './rebalance.ts'
 import { retire } from './retirement-wait.ts'
 import { refuseFormatAfterPretty, removeAll, removeEach } from './shared.ts'
-import { printTasks } from './task-list.ts'
 
 const ROLES = ['worker', 'manager']
 const AVAILABILITIES = ['active', 'pause', 'drain']
@@ -191,6 +190,7 @@ async function ps(context: Context, flags: Flags, operands: readonly string[]): 
     }
   }
   if (errors.length === 0 || tasks.length > 0) {
+    const { printTasks } = await import('./task-list.ts')
     await printTasks(context, tasks, new NameResolver(client, !flags.on('no-resolve')), {
       format: flags.text('format'),
       quiet: flags.on('quiet'),
