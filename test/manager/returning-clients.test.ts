@@ -87,9 +87,9 @@ t.test('nobody waits for the writes of controllers', async (t) => {
   t.same(await writeSideBySide(leader(4), { writers: 2, each: 1, by: 'controller' }), [4, 7.5])
 })
 
-t.test('the wait for a client that does not return is as long as a commit, and 10 ms at most', async (t) => {
+t.test('the wait for a client that does not return is as long as a commit, and 25 ms at most', async (t) => {
   t.same(await writeSideBySide(leader(4), { writers: 2, each: 1 }), [4, 7.5 + 4])
-  t.same(await writeSideBySide(leader(100), { writers: 2, each: 1 }), [100, 199.5 + 10])
+  t.same(await writeSideBySide(leader(100), { writers: 2, each: 1 }), [100, 199.5 + 25])
   t.same(await writeSideBySide(leader(0.75), { writers: 2, each: 1 }), [0.75, 1], 'no wait after a fast commit')
 })
 

@@ -5,7 +5,8 @@ import type { Clock, Timer } from '../../lib/clock.ts'
 
 /** Timers cannot be shorter, and an entry that is committed faster is not worth saving. */
 const MIN_WAIT_MS = 1
-const MAX_WAIT_MS = 10
+/** One slow commit must not hold up the next entry as long. */
+const MAX_WAIT_MS = 25
 
 export interface CommittedEntry {
   /** number of clients' writes in the entry */
