@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { callApi } from '../../lab/engine-api.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
 import { bareLab } from './support/fresh-cluster.ts'
@@ -65,6 +66,29 @@ t.test('running tasks and containers are counted', async (t) => {
   const { text } = await fetch('/metrics')
   t.match(text, /^swarmctl_network_addresses_used\{network="net",subnet="[\d./]+"\} 3$/m)
   t.match(text, /^swarmctl_data_plane_masqueraded_connections_total \d+$/m)
+})
+
+t.test('the usage of tasks is what the engine counts', async (t) => {
+  const ids = (await host.docker(['ps', '-q'], { to: 'engine' })).stdout.trim().split('\n')
+  const engineSeconds = async (): Promise<number> => {
+    let nanoseconds = 0
+    for (const id of ids) {
+      const { body } = await callApi(host.paths.engineSocket, { path: `/containers/${id}/stats?stream=0&one-shot=1` })
+      nanoseconds += Number(/"cpu_stats":\{"cpu_usage":\{"total_usage":(\d+)/.exec(body)?.[1])
+    }
+    return nanoseconds / 1e9
+  }
+  const ours = async () => (await metric('swarmctl_service_cpu_seconds_total{service="web",stack=""}')) ?? 0
+  const before = await engineSeconds()
+  // Requests within a moment share a sample.
+  await waitFor('the counter reaches that of the engine', async () => (await ours()) >= before - 1e-6, WAIT_MS)
+  t.ok((await ours()) <= (await engineSeconds()) + 1e-6)
+  t.match(
+    await swarmctl(['stats', '--since', '1m', '--format', '{{.Name}} {{.Tasks}} {{.MemHistory}}']),
+    /^web 2 [\d.]+MiB \/ [\d.]+MiB$/,
+  )
+  const { stderr } = await host.swarmctl(['-H', `unix://${host.paths.engineSocket}`, 'stats'])
+  t.match(stderr, 'it is an older swarmd, or a Docker Engine')
 })
 
 t.test('every metric of the dashboard and the rules is exported', async (t) => {
