@@ -36,7 +36,7 @@ interface Leader {
   hasQuorum: boolean
 }
 
-export function aProblem(name: string, over: Partial<ProblemJson> = {}): ProblemJson {
+function aProblem(name: string, over: Partial<ProblemJson> = {}): ProblemJson {
   return {
     Key: `service/${name}`,
     Kind: 'replicas-missing',

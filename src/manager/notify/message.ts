@@ -7,7 +7,7 @@ import { problemsOf } from './next-alerts.ts'
 import { afterMessage } from './pace.ts'
 import { alertId, type ProblemWatch } from './problem-watch.ts'
 
-export const REMIND_MS = 4 * 3_600_000
+const REMIND_MS = 4 * 3_600_000
 const TEXT_BYTES = 300
 
 export interface DescribedAlert extends Alert {

@@ -1,8 +1,8 @@
 // Bounds the messages of a channel: ten in a row, then one in five minutes. The whole state is one stored time, by which the channel
 // has its full burst again (the generic cell rate algorithm).
 
-export const BURST = 10
-export const INTERVAL_MS = 300_000
+const BURST = 10
+const INTERVAL_MS = 300_000
 
 export function hasTurn(paceMs: number, wallMs: number): boolean {
   return debtMs(paceMs, wallMs) <= (BURST - 1) * INTERVAL_MS
