@@ -23,8 +23,11 @@ t.teardown(() => Lab.down({ name, dir }))
 const older = join(await releasedBuild(t, process.env.FROM ?? '23edaf8f'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 2, workers: 0 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-await n2.restartSwarmd({ program: older })
+await Promise.all([n1, n2].map((host) => host.restartSwarmd({ program: older })))
 const cluster = await Cluster.form(lab)
+await n1.restartSwarmd({})
+// A leader that stops hands the lead over.
+while ((await cluster.leader(n1)) !== n1) await n2.restartSwarmd()
 
 /** The words that create a service with one attempt on the new worker. */
 function creation(service: string, script: string, ...flags: string[]): string[] {
