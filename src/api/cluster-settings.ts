@@ -41,6 +41,17 @@ export function cleanUpOf(spec: SwarmSpec | undefined): CleanUpSettings {
   }
 }
 
+/** The bounds of the logs that each node keeps of ended tasks. */
+export interface KeptLogSettings {
+  /** 0: none are kept */
+  readonly sizeBytes: number
+  readonly ageMs: number
+}
+
+export function keptLogSettings(spec: SwarmSpec | undefined): KeptLogSettings {
+  return { sizeBytes: settingValue(CLUSTER.logsSize, spec?.Labels), ageMs: settingValue(CLUSTER.logsAge, spec?.Labels) }
+}
+
 export interface BackupSettings {
   readonly everyMs: number
   readonly folder: string

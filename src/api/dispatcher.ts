@@ -3,10 +3,11 @@
 // `hello`, then `status` and `heartbeat`. The manager answers with `welcome` or `redirect`. After `welcome`, the
 // manager sends a complete set of `assignments`, and later only changes.
 
-import type { CleanUpSettings, TaskSocketKind } from './cluster-settings.ts'
+import type { CleanUpSettings, KeptLogSettings, TaskSocketKind } from './cluster-settings.ts'
 import type { DataPlaneRecord, DataPlaneReport } from './data-plane.ts'
 import type { AccessQuery } from './http/access-log.ts'
 import type { SitesMessage } from './http/site.ts'
+import type { KeptQuery } from './logs/kept-logs.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { NodeRanges } from './node-ranges.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
@@ -221,6 +222,8 @@ export type ManagerMessage =
       readonly cleanUp?: CleanUpSettings
       /** the images that the clean-up spares; only the built ones while it is off, and undefined from older managers */
       readonly keptImages?: readonly string[]
+      /** undefined from older managers: the default ones */
+      readonly keptLogs?: KeptLogSettings
       /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
       readonly dataPathPort?: number
       /** undefined from older managers: the default ones */
@@ -271,7 +274,15 @@ export interface Grep {
  */
 export const DETAILS_FRAME: Uint8Array = new Uint8Array(8)
 
+/** only for workers with LEVELS.keptLogs */
+export type KeptLogsRequest =
+  /** see KEPT_STREAM */
+  | { readonly kind: 'kept-logs'; readonly query: KeptQuery; readonly options: LogOptions }
+  /** answered with the number of deleted logs, as text */
+  | { readonly kind: 'delete-logs'; readonly serviceName: string }
+
 export type StreamRequest =
+  | KeptLogsRequest
   | { readonly kind: 'task-logs'; readonly taskId: string; readonly options: LogOptions }
   /** the requests of a proxy's task, as `accessLogStream` sends them */
   | { readonly kind: 'access-log'; readonly taskId: string; readonly query: AccessQuery }

@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupState } from '../api/backup/backup-archive.ts'
-import type { TaskSocketKind } from '../api/cluster-settings.ts'
+import { keptLogSettings, type TaskSocketKind } from '../api/cluster-settings.ts'
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import { withVariantNames } from '../api/images/built-image.ts'
 import type { Task } from '../api/objects.ts'
@@ -28,8 +28,11 @@ import { BuiltImageSweep } from '../worker/docker/built-image-sweep.ts'
 import { CleanUp } from '../worker/docker/clean-up.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
+import { LogLinks } from '../worker/docker/log-links.ts'
 import { NetworkKeeper } from '../worker/docker/network-keeper.ts'
 import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
+import { logFolder } from '../worker/logs/log-folder.ts'
+import { LogKeeper } from '../worker/logs/log-keeper.ts'
 import { KernelMeter } from '../worker/usage/kernel-meter.ts'
 import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
@@ -74,6 +77,7 @@ export class ClusterNode {
   readonly #agent: Agent
   readonly #networkKeeper: NetworkKeeper
   readonly #cleanUp: CleanUp
+  readonly #logs: LogKeeper
   readonly #builtImages: BuiltImageSweep
   #keptImages: readonly string[] | undefined
   /** Sends requests to managers with this node's certificate. */
@@ -132,6 +136,7 @@ export class ClusterNode {
         this.#hasLiveRestore = info.LiveRestoreEnabled === true
         options.onEngineInfo?.(info)
       },
+      beforeRemoval: (container, signal) => this.#logs.beforeRemoval(container, signal),
       endedTasks: () => dataPlane.endedTasks(),
       imageFromPeer: (taskId, signal) => this.#agent.imageFromPeer(taskId, signal),
       dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
@@ -150,6 +155,14 @@ export class ClusterNode {
       meter: new KernelMeter(),
       storage: usageFile(directory),
       isShortOfDisk: () => disk.state.pressure.length > 0,
+      clock,
+      log,
+    })
+    this.#logs = new LogKeeper({
+      folder: logFolder(join(directory, 'logs')),
+      executor: this.#executor,
+      safeguards: new LogLinks({ engine: new EngineClient(engine), folder: join(directory, 'logs', 'running'), log }),
+      pressure: () => disk.state.pressure,
       clock,
       log,
     })
@@ -173,6 +186,7 @@ export class ClusterNode {
       },
       volumes: this.volumes,
       usage: this.usage,
+      logs: this.#logs,
       storage: new LevelWorkerStorage(join(directory, 'worker'), { clock, onFull: () => disk.full() }),
       clock,
       random,
@@ -327,6 +341,7 @@ export class ClusterNode {
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('volumes', (running) => this.volumes.run(running))
     scope.spawn('clean-up', (running) => this.#cleanUp.run(running))
+    scope.spawn('logs', (running) => this.#logs.run(running))
     scope.spawn('built images', (running) => this.#builtImages.run(running))
     scope.spawn('networks', (running) => this.#networkKeeper.run(running))
     if (this.#options.servesMetrics) scope.spawn('requests', (running) => this.#agent.requests.run(running))
@@ -338,6 +353,7 @@ export class ClusterNode {
     const unsubscribeDisk = disk.subscribe(() => {
       this.#agent.refreshDescription()
       this.#cleanUp.pressureChanged()
+      this.#logs.pressureChanged()
     })
     const unsubscribeIdentity = this.#identity.subscribe(() => this.#agent.refreshDescription())
     try {
@@ -428,6 +444,7 @@ export class ClusterNode {
     const { role, taskSocket = 'swarmd', cleanUp, keptImages } = message
     this.#taskSocket = taskSocket
     this.#keptImages = keptImages
+    this.#logs.set(message.keptLogs ?? keptLogSettings(undefined))
     this.#cleanUp.set(cleanUp, keptImages && withVariantNames(keptImages))
     if (role === this.#managerRole.role && this.#hasTrust(message)) return
     this.#options.log.info({ role }, 'the role of this node or the root CA has changed: renewing the certificate')

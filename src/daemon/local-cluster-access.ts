@@ -3,7 +3,7 @@
 import type { ClientRequest, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { DiskPressure } from '../api/disk-pressure.ts'
-import type { LogOptions, ManagerAddress } from '../api/dispatcher.ts'
+import type { KeptLogsRequest, LogOptions, ManagerAddress } from '../api/dispatcher.ts'
 import type { AccessQuery } from '../api/http/access-log.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
 import type { Task } from '../api/objects.ts'
@@ -142,6 +142,10 @@ export class LocalClusterAccess implements ClusterAccess {
 
   taskLogs(task: Task, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array> {
     return this.#manager().taskLogs(task, options, signal)
+  }
+
+  keptLogs(nodeId: string, request: KeptLogsRequest, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.#manager().dispatcher.openStream(nodeId, request, signal)
   }
 
   accessLog(task: Task, query: AccessQuery, signal: AbortSignal): AsyncIterable<Uint8Array> {

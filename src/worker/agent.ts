@@ -29,6 +29,7 @@ import type { WitnessHost } from './departure.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
 import { ImageRequests } from './image-requests.ts'
 import { LeaderContact } from './leader-contact.ts'
+import type { LogKeeper } from './logs/log-keeper.ts'
 import { ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
 import { PlannedStop } from './planned-stop.ts'
@@ -56,6 +57,8 @@ export interface AgentOptions {
   readonly volumes?: NodeVolumes
   /** run by the agent; undefined if the node measures no usage */
   readonly usage?: UsageMonitor
+  /** told about containers by the agent, and run by its owner; undefined if the node keeps no logs */
+  readonly logs?: LogKeeper
   /** undefined: managers wait a minute for a node that has stopped as planned */
   readonly witness?: WitnessHost
   /** opened and closed by `run` */
@@ -306,6 +309,7 @@ export class Agent {
       tasks,
       proxies,
       usage,
+      logs: this.#options.logs,
       localApi,
       volumes,
       clock,
@@ -374,16 +378,24 @@ export class Agent {
   }
 
   #watcher(tasks: TaskManager): ContainerWatcher {
+    const { logs } = this.#options
     return {
       onList: (containers, withSteps) => {
+        logs?.onList(containers, (taskId) => this.#assignments.task(taskId))
         tasks.onList(containers, withSteps)
         this.#proxies?.poke()
         this.#options.usage?.poke()
         // The engine may have restarted as another version or with other plugins.
         this.#describer.refresh()
       },
-      onChange: (container) => tasks.onChange(container),
-      onGone: (container) => tasks.onGone(container),
+      onChange: (container) => {
+        logs?.onChange(container, this.#assignments.task(container.taskId))
+        tasks.onChange(container)
+      },
+      onGone: (container) => {
+        logs?.onGone(container)
+        tasks.onGone(container)
+      },
       onLost: (error) => tasks.onLost(error),
     }
   }
@@ -392,6 +404,9 @@ export class Agent {
     this.#writer.add([{ kind: 'status', taskId: task.id, known: { status, unhealthy } }])
     if (task.httpRole === 'proxy') this.#proxies?.poke()
     if (status.state === 'starting') this.#options.usage?.poke()
+    // The watcher hears nothing of the containers that this process creates and starts.
+    const container = this.#tasks?.container(task.id)
+    if (container) this.#options.logs?.onChange(container, task)
     this.#statuses.add(task.id, status)
   }
 

@@ -113,6 +113,11 @@ export class AssignmentSet {
     return this.#objects.get(keyText(key))
   }
 
+  task(id: string): Task | undefined {
+    const object = this.get({ kind: 'task', id })
+    return object?.kind === 'task' ? object.task : undefined
+  }
+
   tasks(): readonly Task[] {
     const tasks = [...this.#objects.values()].flatMap((object) => (object.kind === 'task' ? [object.task] : []))
     return tasks.sort((a, b) => compareText(a.id, b.id))

@@ -2,24 +2,23 @@
 
 import type { LogOptions, StreamRequest } from '../api/dispatcher.ts'
 import { PROXY_SERVICE } from '../api/http/route.ts'
-import type { LogSearch } from '../api/logs/log-search.ts'
 import type { Clock } from '../lib/clock.ts'
 import { encode } from '../lib/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import type { Executor } from './executor.ts'
+import { keptLogStream, type LogStreamOptions, taskLogStream } from './logs/log-streams.ts'
 import { accessLogStream } from './proxy/access-log-stream.ts'
 import type { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import type { TaskManager } from './task-manager.ts'
 import type { UsageMonitor } from './usage/usage-monitor.ts'
 
-export interface StreamSourceOptions {
+export interface StreamSourceOptions extends LogStreamOptions {
   readonly executor: Pick<Executor, 'logs' | 'accessLogFolder'>
   readonly dataPlane: Pick<DataPlane, 'probe'> | undefined
   readonly tasks: Pick<TaskManager, 'container' | 'waitForContainer'>
   readonly proxies: Pick<ProxyKeeper, 'lacksTable'> | undefined
   readonly usage?: Pick<UsageMonitor, 'report'> | undefined
-  readonly search: LogSearch
   readonly clock: Clock
 }
 
@@ -29,14 +28,20 @@ export async function* streamSource(
   request: StreamRequest,
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
-  const { executor, dataPlane, tasks, proxies, search, clock } = options
+  const { executor, dataPlane, tasks, proxies, logs, search, clock } = options
   switch (request.kind) {
     case 'task-logs': {
       const container = await containerOf(tasks, request, signal)
-      if (!container || signal.aborted) return
-      yield* search.read((asked) => executor.logs(container, asked, signal), request.options, signal)
+      if (!signal.aborted) yield* taskLogStream(options, { taskId: request.taskId, container }, request.options, signal)
       return
     }
+    case 'kept-logs':
+      if (!logs) break
+      return yield* keptLogStream(logs, search, request, signal)
+    case 'delete-logs':
+      if (!logs) break
+      yield Buffer.from(String(await logs.delete(request.serviceName)))
+      return
     case 'access-log': {
       const { taskId, query } = request
       const container = await containerOf(tasks, { taskId, options: query }, signal)

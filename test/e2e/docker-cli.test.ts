@@ -195,6 +195,16 @@ t.test('logs of several nodes can be followed, and events are reported', async (
   await succeeds(NEW, leader, 'service', 'rm', 'cli-talk')
   await events(/service remove cli-talk/)
   t.match(await docker(NEW, leader, 'service', 'ps', 'cli-talk'), { code: 1, stderr: /no such service: cli-talk/ })
+
+  await until('its containers are removed', async () => (await containersOf('cli-talk')).length === 0)
+  const kept = ['service', 'logs', '--grep', 'says 1$', 'cli-talk']
+  await until('the nodes have kept its logs', async () => {
+    const { stdout } = await follower.swarmctl(kept)
+    return lab.hosts.every(({ name }) =>
+      new RegExp(`^cli-talk\\.0\\.\\w+@${name} +\\| ${name} says 1$`, 'm').test(stdout),
+    )
+  })
+  t.match(await docker(NEW, leader, 'service', 'logs', 'cli-talk'), { code: 1, stderr: /no such task or service/ })
 })
 
 t.test('a stack can be deployed, updated and removed', async (t) => {

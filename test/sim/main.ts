@@ -1,13 +1,14 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
 // RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `people` (one with restricted users),
 // `releases` (one with pipelines), `hooks` (one whose services have hooks), `causes` (one whose failures have causes),
-// `certificates`, `schedules`, `notify`, `routes`, `images` or `usage`; without it, all simulators run the seed.
+// `certificates`, `schedules`, `notify`, `logs`, `routes`, `images` or `usage`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
 import { simulateCertificates } from './certificate-simulation.ts'
 import { drawDataProfile, drawPeopleProfile, drawReleaseProfile } from './cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import { simulateImages } from './image-simulation.ts'
+import { simulateLogs } from './log-simulation.ts'
 import { simulateNotifications } from './notify-simulation.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 import { simulate } from './raft-simulation.ts'
@@ -42,6 +43,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   routes: simulateRoutes,
   schedules: simulateSchedules,
   images: simulateImages,
+  logs: simulateLogs,
   notify: simulateNotifications,
   usage: simulateUsage,
 }

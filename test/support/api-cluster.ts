@@ -4,6 +4,8 @@ import { type ClientRequest, type RequestOptions, request } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { DiskPressure } from '../../src/api/disk-pressure.ts'
 import type { LogOptions, ManagerAddress } from '../../src/api/dispatcher.ts'
+import { KEPT_STREAM } from '../../src/api/logs/kept-logs.ts'
+import { encodeFrame } from '../../src/api/logs/log-frames.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../src/api/network-check.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { HoldJson } from '../../src/api/retirement.ts'
@@ -58,6 +60,10 @@ export class ApiCluster implements ClusterAccess {
   rotations = 0
   dialed: (nodeId: string) => Promise<Duplex> = () => Promise.reject(new Error('there is no other node'))
   logs: (task: Task, options: LogOptions) => AsyncIterable<Uint8Array> = async function* () {}
+  /** by default, no node has any */
+  keptLogs: ClusterAccess['keptLogs'] = async function* () {
+    yield encodeFrame(KEPT_STREAM.origins, Buffer.from('[]'))
+  }
   accessLog: ClusterAccess['accessLog'] = async function* () {}
   usage: ClusterAccess['usage'] = async function* () {
     yield encode({ tasks: [], history: [], problem: '' })

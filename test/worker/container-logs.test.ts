@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { DETAILS_FRAME } from '../../src/api/dispatcher.ts'
-import { encodeFrame, FrameReader, STREAM, styleLine } from '../../src/api/logs/log-frames.ts'
+import { encodeFrame, FrameReader, lineStyler, STREAM } from '../../src/api/logs/log-frames.ts'
 import { ttyMessages } from '../../src/worker/docker/tty-messages.ts'
 
 const stamp = (number: number) => `2026-12-18T23:56:10.14362642${number}Z `
@@ -36,7 +36,7 @@ t.test('the output of a terminal is split into messages, wherever the engine’s
 t.test('details are those of the log driver and the task, sorted; the task’s take precedence', (t) => {
   const details = { 'com.docker.swarm.task.id': 't1', 'com.docker.swarm.node.id': 'n1' }
   const style = (line: string, hasDetails: boolean, timestamps = false) =>
-    styleLine(Buffer.from(line), { timestamps, details, hasDetails }).toString()
+    lineStyler({ timestamps, details })(Buffer.from(line), hasDetails).toString()
   const own = 'com.docker.swarm.node.id=n1,com.docker.swarm.task.id=t1'
   t.equal(
     style(`${stamp(1)}ZONE=a%2Cb+c,com.docker.swarm.task.id=forged,app=x a line\n`, true),

@@ -27,6 +27,8 @@ export interface RunJson {
   readonly State: RunOutcome | 'running'
   readonly ExitCode?: number | undefined
   readonly Reason?: string | undefined
+  /** the `jobIteration` of its tasks, by which nodes find their kept logs; absent if the run was not started */
+  readonly Iteration?: number | undefined
   /** the tasks that are still stored and have had a container, oldest first; absent in a list of jobs */
   readonly Logs?: readonly RunLogJson[] | undefined
 }

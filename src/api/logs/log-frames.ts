@@ -77,20 +77,23 @@ export interface LineStyle {
   readonly timestamps: boolean
   /** ids of the task, its service and its node, to be added as details; undefined if the client did not ask for details */
   readonly details: Readonly<Record<string, string>> | undefined
-  /** whether the worker sends each line with the log driver's own details after the timestamp */
-  readonly hasDetails: boolean
 }
 
-/** Replaces the timestamp and details at the start of a line with those that the client asked for. */
-export function styleLine(payload: Buffer, { timestamps, details, hasDetails }: LineStyle): Buffer {
-  const [stamp, afterStamp] = splitAtSpace(payload)
-  const isStamped = /^\d{4}-\d\d-\d\dT/.test(stamp)
-  const [engines, line] = isStamped && hasDetails ? splitAtSpace(afterStamp) : ['', isStamped ? afterStamp : payload]
-  const prefix = [
-    timestamps && isStamped ? `${stamp} ` : '',
-    details === undefined ? '' : `${encodeDetails({ ...decodeDetails(engines), ...details })} `,
-  ]
-  return Buffer.concat([Buffer.from(prefix.join(''), 'utf8'), line])
+/**
+ * Returns a function that replaces the timestamp and details at the start of a line with those that the client asked for. Its `hasDetails`
+ * says whether the line has the log driver's own details after the timestamp.
+ */
+export function lineStyler({ timestamps, details }: LineStyle): (payload: Buffer, hasDetails: boolean) => Buffer {
+  // All lines of a task have the same details, and encoding them costs more than the rest of a line.
+  let last: { readonly engines: string; readonly text: string } | undefined
+  return (payload, hasDetails) => {
+    const [stamp, afterStamp] = splitAtSpace(payload)
+    const isStamped = /^\d{4}-\d\d-\d\dT/.test(stamp)
+    const [engines, line] = isStamped && hasDetails ? splitAtSpace(afterStamp) : ['', isStamped ? afterStamp : payload]
+    if (engines !== last?.engines)
+      last = { engines, text: details ? `${encodeDetails({ ...decodeDetails(engines), ...details })} ` : '' }
+    return Buffer.concat([Buffer.from(timestamps && isStamped ? `${stamp} ${last.text}` : last.text), line])
+  }
 }
 
 /** The timestamp of a worker's line, in microseconds since 1970; NaN if it has none. */
@@ -118,6 +121,11 @@ export function messageOf(payload: Buffer, hasDetails: boolean): string {
   return payload.toString('utf8', start, payload.length - ending)
 }
 
+export function withoutDetails(payload: Buffer): Buffer {
+  const afterStamp = payload.indexOf(0x20) + 1
+  return Buffer.concat([payload.subarray(0, afterStamp), payload.subarray(payload.indexOf(0x20, afterStamp) + 1)])
+}
+
 function splitAtSpace(bytes: Buffer): readonly [string, Buffer] {
   const space = bytes.indexOf(0x20)
   return space < 0 ? ['', bytes] : [bytes.subarray(0, space).toString('latin1'), bytes.subarray(space + 1)]
@@ -128,7 +136,7 @@ function decodeDetails(text: string): Readonly<Record<string, string>> {
 }
 
 /** Encodes keys and values like Go's url.QueryEscape, sorted by key. */
-function encodeDetails(details: Readonly<Record<string, string>>): string {
+export function encodeDetails(details: Readonly<Record<string, string>>): string {
   const queryEscape = (text: string) =>
     encodeURIComponent(text)
       .replace(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`)

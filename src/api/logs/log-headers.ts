@@ -2,3 +2,9 @@
 
 /** Confirms `grep`. An older swarmd and a Docker Engine ignore that parameter, and send all lines. */
 export const GREP_HEADER = 'x-swarmd-grep'
+
+/** The nodes whose kept logs an answer to `kept=1` lacks, and why: a URL-encoded text for people. */
+export const MISSING_HEADER = 'x-swarmd-missing'
+
+/** The details that replace a look-up of the task, on lines of tasks that are no longer stored. */
+export const KEPT_DETAILS = { serviceName: 'io.swarmctl.service.name', slot: 'io.swarmctl.task.slot' } as const

@@ -2,7 +2,7 @@
 
 import { isAgeRecipient } from '../../lib/age-recipient.ts'
 import { overlaps, parseCidr } from '../../lib/cidr.ts'
-import { durationMs } from '../../lib/go-text/units.ts'
+import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
 import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX } from '../defaults.ts'
 import { LEVELS } from '../feature-levels.ts'
 import {
@@ -20,7 +20,7 @@ import {
   subnetWithin,
   UNROUTED_SPACE,
 } from '../node-ranges.ts'
-import { flag, formatOf, numberFrom, oneOf, textThat } from './formats.ts'
+import { durationFrom, flag, formatOf, numberFrom, oneOf, textThat } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 
 export const MAX_REBALANCE_AT_ONCE = 100
@@ -78,6 +78,20 @@ export const CLUSTER = {
     help: 'whether a node that is short of disk removes them after 10 minutes, also if clean-up is off',
     format: flag('true', 'false'),
     byDefault: 'false',
+  }),
+  logsSize: row({
+    label: 'io.swarmctl.logs.size',
+    help: 'how much disk each node gives to the compressed logs of ended tasks; off deletes them',
+    format: formatOf('off, or a size from 1MiB to 10GiB', ['off', '100MiB', '2GiB'], offOrLogBytes),
+    byDefault: '512MiB',
+    level: LEVELS.keptLogs,
+  }),
+  logsAge: row({
+    label: 'io.swarmctl.logs.age',
+    help: 'how long a node keeps the log of a task after its end',
+    format: durationFrom('10m', '366d', ['24h', '7d', '30d']),
+    byDefault: '7d',
+    level: LEVELS.keptLogs,
   }),
   backupEvery: row({
     label: 'io.swarmctl.backup.every',
@@ -180,6 +194,14 @@ function offOrMinutes(accepted: string, examples: readonly string[]): Format<num
     const givenMs = durationMs(text) ?? 0
     return text === 'off' ? text : givenMs >= MINUTE_MS ? givenMs : undefined
   })
+}
+
+/** 0 for `off` */
+function offOrLogBytes(text: string): number | undefined {
+  if (text === 'off') return 0
+  if (!/^\d{1,11}(?:\.\d{1,3})? ?(?:[kmg](?:i?b)?|b)?$/i.test(text)) return undefined
+  const bytes = parseBytes(text)
+  return bytes >= 2 ** 20 && bytes <= 10 * 2 ** 30 ? bytes : undefined
 }
 
 function isIngressSubnet(text: string): boolean {

@@ -11,6 +11,7 @@ import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 import { PROGRAM } from '../line/program.ts'
 import { frames, STDERR } from '../output/frames.ts'
+import { warnOfMissing } from './service/logs.ts'
 
 const POLL_MS = 250
 /** How long the output may take after the end of the run. The node of a task may be gone. */
@@ -29,6 +30,20 @@ export async function readJob(context: Context, job: string): Promise<JobJson> {
 /** Prints what the tasks have written so far. */
 export async function printOutput(context: Context, logs: readonly RunLogJson[]): Promise<void> {
   for (const log of logs) await new TaskOutput(context, log).print(false)
+}
+
+/** Prints what the nodes keep of a run whose tasks are no longer stored. @returns whether there was anything */
+export async function printKeptOutput(context: Context, jobId: string, iteration: number): Promise<boolean> {
+  const query = { stdout: '1', stderr: '1', iteration: String(iteration) }
+  const body = await (await context.client()).stream('GET', `/services/${jobId}/logs`, { query })
+  warnOfMissing(context, body)
+  let hasLines = false
+  for await (const { stream, line } of frames(body)) {
+    const out = stream === STDERR ? context.stderr : context.stdout
+    out.write(line)
+    hasLines = true
+  }
+  return hasLines
 }
 
 /**

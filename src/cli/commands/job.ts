@@ -10,7 +10,7 @@ import type { Command, Context } from '../line/command.ts'
 import { type Flags, formatFlag, quietFlag, switchType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import { renderListing, row } from '../output/listing.ts'
-import { followRun, jobPath, printOutput, readJob } from './job-output.ts'
+import { followRun, jobPath, printKeptOutput, printOutput, readJob } from './job-output.ts'
 import { removeEach } from './shared.ts'
 
 async function list(context: Context, flags: Flags): Promise<void> {
@@ -65,15 +65,16 @@ async function run(context: Context, flags: Flags, [job = '']: readonly string[]
 }
 
 async function logs(context: Context, flags: Flags, [job = '', wanted]: readonly string[]): Promise<void> {
-  const { Runs } = await readJob(context, job)
+  const { ID, Runs } = await readJob(context, job)
   const found = Runs.find((one) => (wanted === undefined ? one.Started : String(one.Number) === wanted))
   if (!found && wanted === undefined) throw new CliError(`job ${job} has not run yet`)
   if (!found) throw new CliError(`job ${job} has no run ${wanted}: \`${PROGRAM} job history ${job}\` lists them`)
-  const { Number: number, State, Started, Reason, Logs = [] } = found
+  const { Number: number, State, Started, Reason, Iteration, Logs = [] } = found
   if (State === 'running' && flags.on('follow')) await followRun(context, job, number)
   else if (Logs.length > 0 || State === 'running') await printOutput(context, Logs)
   else if (!Started) throw new CliError(`run ${number} of ${job} was ${State}: ${Reason}`)
-  else throw new CliError(`run ${number} of ${job} has no logs: it had no container, or later runs have replaced them`)
+  else if (Iteration === undefined || !(await printKeptOutput(context, ID, Iteration)))
+    throw new CliError(`run ${number} of ${job} has no logs: it had no container, or later runs have replaced them`)
 }
 
 function order(name: string, summary: string): Command {

@@ -17,7 +17,11 @@ import { hostname } from './why-history.ts'
 
 /** With the whole history. */
 export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {
-  const Runs = runsOf(view, job).map((run) => ({ ...runJson(view, job, run), Logs: logsOf(view, job, run) }))
+  const Runs = runsOf(view, job).map((run) => ({
+    ...runJson(view, job, run),
+    Iteration: run.iteration,
+    Logs: logsOf(view, job, run),
+  }))
   return { ...headOf(view, job, nowMs), Runs: Runs.reverse() }
 }
 

@@ -1,7 +1,7 @@
 // The leader's side of all workers: accepts their sessions, sends assignments, stores the reported statuses, and
 // decides which nodes are down. Other managers only tell workers where the leader is.
 
-import { cleanUpOf, taskSocketOf } from '../../api/cluster-settings.ts'
+import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../api/cluster-settings.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import {
   DISPATCHER_PROTOCOL_VERSION,
@@ -543,6 +543,7 @@ export class Dispatcher {
       taskSocket: taskSocketOf(cluster?.spec),
       cleanUp: cleanUpOf(cluster?.spec),
       keptImages: this.#keptImages.names,
+      keptLogs: keptLogSettings(cluster?.spec),
       dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
       nodeRanges: nodeRangesOf(cluster?.spec),
     })
@@ -561,7 +562,7 @@ function concernsWorkers({ old, new: next }: StoreEvent): boolean {
   const roots = (cluster: typeof before) => JSON.stringify(cluster && trustDigests(cluster))
   if (before?.rootCa !== after?.rootCa && roots(before) !== roots(after)) return true
   const settings = (spec: SwarmSpec | undefined) =>
-    JSON.stringify([taskSocketOf(spec), cleanUpOf(spec), nodeRangesOf(spec)])
+    JSON.stringify([taskSocketOf(spec), cleanUpOf(spec), keptLogSettings(spec), nodeRangesOf(spec)])
   return settings(before?.spec) !== settings(after?.spec)
 }
 

@@ -19,6 +19,7 @@ import type { HostModePort } from '../../overlay/records/desired-state.ts'
 import { ENDPOINT_PORTS_KEY, portsOption } from '../../overlay/records/driver-options.ts'
 import { type TaskOrder, taskFailed } from '../executor.ts'
 import { withContainerExtras } from './container-extras.ts'
+import { type LogDriverOptions, ROTATION } from './log-rotation.ts'
 import { hostPorts, predefinedNetworks } from './task-networks.ts'
 
 export const TASK_ID_LABEL = 'com.docker.swarm.task.id'
@@ -73,6 +74,8 @@ export interface ContainerBodyOptions {
   readonly needsLabels?: boolean
   /** the engine's, for a task that names none */
   readonly defaultLogDriver?: string | undefined
+  /** what the engine's configuration gives to json-file */
+  readonly engineLogOptions?: LogDriverOptions | undefined
   /** replaces the engine's socket in bind mounts; undefined: containers get the engine's own socket */
   readonly dockerSocket: SocketSource | undefined
   /** addresses of this node, for ports that are published on certain addresses only */
@@ -136,7 +139,7 @@ export function containerBody(order: TaskOrder, options: ContainerBodyOptions): 
       DnsOptions: spec.DNSConfig?.Options,
       ExtraHosts: extraHosts(spec.Hosts ?? []),
       SecurityOpt: securityOptions(spec.Privileges ?? {}),
-      LogConfig: logConfig(logDriver(task, options.defaultLogDriver)),
+      LogConfig: logConfig(logDriver(task, options)),
       NetworkMode: networks ? Object.keys(networks.endpoints)[0] : networkMode(order),
     }),
     NetworkingConfig: networks && { EndpointsConfig: networks.endpoints },
@@ -297,11 +300,14 @@ function mounts(
   return [...asked, ...given]
 }
 
-/** Anybody can make the proxy write a line, and json-file has no limit by default. */
-function logDriver(task: TaskOrder['task'], byDefault: string | undefined): Driver | undefined {
+/** json-file has no limit by default. Anybody can make the proxy write a line, so its limit is lower. */
+function logDriver(task: TaskOrder['task'], options: ContainerBodyOptions): Driver | undefined {
   const driver = task.spec.LogDriver ?? task.logDriver
-  if (task.httpRole !== 'proxy' || (driver?.Name || byDefault) !== 'json-file') return driver
-  return { Name: 'json-file', Options: { 'max-size': '10m', 'max-file': '3', ...driver?.Options } }
+  if ((driver?.Name || options.defaultLogDriver) !== 'json-file') return driver
+  if (task.httpRole === 'proxy')
+    return { Name: 'json-file', Options: { 'max-size': '10m', 'max-file': '3', ...driver?.Options } }
+  const chosen = { ...options.engineLogOptions, ...(driver?.Name ? driver.Options : {}) }
+  return 'max-size' in chosen ? driver : { Name: 'json-file', Options: { ...ROTATION, ...chosen } }
 }
 
 function logConfig(driver: Driver | undefined): { readonly Type: string; readonly Config: object } | undefined {

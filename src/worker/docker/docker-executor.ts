@@ -56,6 +56,7 @@ import { Limiter } from './limiter.ts'
 import { lines } from './lines.ts'
 import { listens } from './listens.ts'
 import { LocalNetworks } from './local-networks.ts'
+import { engineLogOptions, type LogDriverOptions } from './log-rotation.ts'
 import { NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
@@ -96,6 +97,8 @@ export interface DockerExecutorOptions {
   readonly onInfo?: ((info: EngineInfo) => void) | undefined
   /** tasks that are known to have ended by themselves while swarmd was stopped */
   readonly endedTasks?: () => Promise<readonly string[]>
+  /** Resolves when the container's log is safe, or after a short time. */
+  readonly beforeRemoval?: (container: ObservedContainer, signal: AbortSignal) => Promise<void>
   /** maximum number of parallel requests that create or start containers (default 16, see bench/worker.ts) */
   readonly concurrency?: number
 }
@@ -128,6 +131,7 @@ export class DockerExecutor implements Executor {
   readonly #withOneGateway = new Set<string>()
   /** the engine's settings, read again after each connection to the engine */
   #info: Promise<EngineInfo> | undefined
+  #logOptions: Promise<LogDriverOptions> | undefined
   readonly #tracker: ContainerTracker
   readonly #networks: LocalNetworks
   #sweepTimer: Timer | undefined
@@ -168,6 +172,7 @@ export class DockerExecutor implements Executor {
       onList: (containers, withSteps) => {
         this.#networks.forget()
         this.#info = undefined
+        this.#logOptions = undefined
         this.#sweepNetworksSoon()
         watcher.onList(containers, withSteps)
       },
@@ -232,6 +237,23 @@ export class DockerExecutor implements Executor {
     return this.#info
   }
 
+  /** undefined if the engine's default driver is another one, whose options a container with json-file does not get */
+  async #jsonFileOptions(info: EngineInfo, image: string): Promise<LogDriverOptions | undefined> {
+    if (info.LoggingDriver !== 'json-file') return undefined
+    const isOthers = this.#logOptions !== undefined
+    this.#logOptions ??= engineLogOptions(this.#engine, this.#options.nodeId, image)
+    const asked = this.#logOptions
+    try {
+      return await asked
+    } catch (error) {
+      if (this.#logOptions === asked) this.#logOptions = undefined
+      // The attempt of another task may have failed because of that task's image.
+      if (isOthers) return this.#jsonFileOptions(info, image)
+      if (errorCode(error) !== 'ENGINE_ERROR') throw error
+      return undefined
+    }
+  }
+
   /** Creates the container with its files and networks, or returns the existing one of this task. */
   async #make(
     order: TaskOrder,
@@ -255,6 +277,7 @@ export class DockerExecutor implements Executor {
       files: [...files, ...(networks ? await this.#networkFiles.write(task.id, spec, networks, security) : [])],
       needsLabels: security.needsLabels,
       defaultLogDriver: info.LoggingDriver,
+      engineLogOptions: await this.#jsonFileOptions(info, spec.Image ?? ''),
       dockerSocket,
       hostAddresses: hostAddresses(),
       networks: networks && {
@@ -414,7 +437,9 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  async remove({ containerId, taskId }: ObservedContainer, signal: AbortSignal): Promise<void> {
+  async remove(container: ObservedContainer, signal: AbortSignal): Promise<void> {
+    const { containerId, taskId } = container
+    await this.#options.beforeRemoval?.(container, signal)
     await this.#delete(containerId, signal)
     this.#tracker.removed(containerId)
     this.#forget(taskId)

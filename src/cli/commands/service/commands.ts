@@ -31,6 +31,7 @@ import { resolveImage } from './image-digest.ts'
 import { listServices, listTasks } from './listing.ts'
 import { checkTail, logs } from './logs.ts'
 import { prettyService } from './pretty.ts'
+import { pruneLogsCommand } from './prune-logs.ts'
 import { Removals } from './removals.ts'
 import { resolveNames } from './resolve.ts'
 import { updateSpec } from './update-spec.ts'
@@ -251,6 +252,7 @@ export const logsCommand: Command = {
     { name: 'follow', short: 'f', type: switchType, help: 'Follow log output' },
     { name: 'grep', type: textType, help: 'Show only lines that match a regular expression' },
     { name: 'ignore-case', short: 'i', type: switchType, help: 'Let --grep ignore upper and lower case' },
+    { name: 'no-kept', type: switchType, help: 'Leave out tasks that "service ps" no longer lists' },
     { name: 'no-resolve', type: switchType, help: 'Do not map IDs to Names in output' },
     { name: 'no-task-ids', type: switchType, help: 'Do not include task IDs in output' },
     { name: 'no-trunc', type: switchType, help: 'Do not truncate output' },
@@ -298,6 +300,7 @@ export const serviceCommands: readonly Command[] = [
     run: inspectServices,
   },
   logsCommand,
+  pruneLogsCommand,
   {
     name: 'ls',
     aliases: ['list'],

@@ -3,12 +3,13 @@
 import type { IncomingMessage } from 'node:http'
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { GREP_HEADER } from '../../../api/logs/log-headers.ts'
+import { GREP_HEADER, KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
 import { parseTime } from '../../../lib/clock.ts'
 import { cut, parseInt64 } from '../../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../../lib/go-text/units.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { DaemonError } from '../../docker/client.ts'
+import type { RequestOptions } from '../../docker/daemon-link.ts'
 import { isDockerEngine } from '../../docker/engine-swarm.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -18,22 +19,32 @@ import { PROGRAM } from '../../line/program.ts'
 import { frames, STDERR } from '../../output/frames.ts'
 import { orUndefined } from '../stack/stack-objects.ts'
 
+/** Where the logs are. `paths` has two entries if only the nodes can tell whether `target` was a service or a task. */
+interface Target {
+  readonly paths: readonly string[]
+  readonly tty: boolean
+  readonly width: number
+  /** the message if no node has such logs */
+  readonly unknown?: string
+}
+
 export async function logs(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  if (flags.on('ignore-case') && !flags.changed('grep')) throw new CliError('--ignore-case needs --grep')
   const client = await context.client()
-  const target = operands[0]!
-  const { path, tty, width } = await findTarget(client, target)
+  const target = await findTarget(client, operands[0]!)
+  const { tty, width } = target
   const raw = flags.on('raw')
   if (tty && !raw) throw new CliError('tty service logs only supported with --raw')
-  const grep = flags.text('grep') || undefined
-  if (flags.on('ignore-case') && !flags.changed('grep')) throw new CliError('--ignore-case needs --grep')
-  const body = await client.stream('GET', path, {
+  if (target.unknown && flags.on('no-kept')) throw new CliError(target.unknown)
+  const body = await openLogs(client, target, {
     query: {
       stdout: '1',
       stderr: '1',
       since: sinceSeconds(flags.text('since'), context.clock.wallMs()),
       until: sinceSeconds(flags.text('until'), context.clock.wallMs(), 'until'),
-      grep,
+      grep: flags.text('grep') || undefined,
       ignorecase: flags.on('ignore-case') ? '1' : undefined,
+      kept: flags.on('no-kept') ? undefined : '1',
       timestamps: flags.on('timestamps') ? '1' : undefined,
       follow: flags.on('follow') ? '1' : undefined,
       tail: flags.maybe('tail') ?? 'all',
@@ -44,6 +55,7 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
     ...(flags.on('follow') ? { signal: context.interrupted(), lasts: 'endless' } : {}),
   })
   requireHonoured(body, flags)
+  warnOfMissing(context, body)
   try {
     if (tty) {
       for await (const chunk of body) context.stdout.write(chunk as Buffer)
@@ -73,39 +85,58 @@ function requireHonoured(body: IncomingMessage, flags: Flags): void {
   )
 }
 
-async function findTarget(
+export function warnOfMissing({ stderr }: Context, { headers }: IncomingMessage): void {
+  const missing = headers[MISSING_HEADER]
+  if (missing) stderr.write(`warning: kept logs are missing from ${decodeURIComponent(String(missing))}\n`)
+}
+
+async function openLogs(
   client: ApiClient,
-  target: string,
-): Promise<{ readonly path: string; readonly tty: boolean; readonly width: number }> {
+  { paths, unknown }: Target,
+  options: RequestOptions,
+): Promise<IncomingMessage> {
+  let missing = ''
+  for (const path of paths) {
+    try {
+      return await client.stream('GET', path, options)
+    } catch (error) {
+      if (unknown === undefined || !(error instanceof DaemonError) || error.status !== 404) throw error
+      missing = /; kept logs are missing .*/.exec(error.message)?.[0] ?? ''
+    }
+  }
+  throw new CliError(`${unknown}${missing}`)
+}
+
+async function findTarget(client: ApiClient, target: string): Promise<Target> {
   const id = encodeURIComponent(target)
-  try {
-    const service = await client.json<ServiceJson>('GET', `/services/${id}`)
-    const replicas = service.Spec.Mode?.Replicated?.Replicas
-    const width = replicas === undefined ? 1 : String(replicas).length
-    return { path: `/services/${id}/logs`, tty: service.Spec.TaskTemplate?.ContainerSpec?.TTY ?? false, width }
-  } catch (error) {
-    if (!(error instanceof DaemonError) || error.status !== 404) throw error
+  const [ofService, ofTask] = [`/services/${id}/logs`, `/tasks/${id}/logs`]
+  const service = await orUndefined(client.json<ServiceJson>('GET', `/services/${id}`))
+  if (service) {
+    const width = String(service.Spec.Mode?.Replicated?.Replicas ?? 0).length
+    return { paths: [ofService], tty: service.Spec.TaskTemplate?.ContainerSpec?.TTY ?? false, width }
   }
   const task = (await orUndefined(client.json<TaskJson>('GET', `/tasks/${id}`))) ?? (await taskOfSlot(client, target))
-  if (!task) throw new CliError(`no such task or service: ${target}`)
-  const width = String(task.Slot ?? 0).length
-  return { path: `/tasks/${task.ID}/logs`, tty: task.Spec?.ContainerSpec?.TTY ?? false, width }
+  if (typeof task === 'object') {
+    const width = String(task.Slot ?? 0).length
+    return { paths: [`/tasks/${task.ID}/logs`], tty: task.Spec?.ContainerSpec?.TTY ?? false, width }
+  }
+  const unknown = task
+    ? `service ${task} has no task ${target}: \`${PROGRAM} service ps ${task}\` lists them`
+    : `no such task or service: ${target}`
+  return { paths: target.includes('.') ? [ofTask] : [ofService, ofTask], tty: false, width: 1, unknown }
 }
 
 /**
- * Finds a task by its service and slot ("web.2"), or also by the beginning of its id ("web.2.k3f"). undefined: `target`
- * has neither form, or there is no such service.
- * @throws {CliError} if the service has no such task
+ * Finds a task by its service and slot ("web.2"), or also by the beginning of its id ("web.2.k3f").
+ * @returns the service's name if it has no such task; undefined if `target` has neither form, or there is no such service
  */
-async function taskOfSlot(client: ApiClient, target: string): Promise<TaskJson | undefined> {
+async function taskOfSlot(client: ApiClient, target: string): Promise<TaskJson | string | undefined> {
   const [, name, slot, id = ''] = /^(.+?)\.(\d+)(?:\.([a-z0-9]+))?$/.exec(target) ?? []
   if (name === undefined) return undefined
   const service = await orUndefined(client.json<ServiceJson>('GET', `/services/${encodeURIComponent(name)}`))
   if (!service) return undefined
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [service.ID]: true } } })
-  const task = latestOfSlot(tasks, Number(slot), id)
-  if (!task) throw new CliError(`service ${name} has no task ${target}: \`${PROGRAM} service ps ${name}\` lists them`)
-  return task
+  return latestOfSlot(tasks, Number(slot), id) ?? name
 }
 
 /** The slot's running task, or else its newest task. Only tasks whose id begins with `id` are considered. */
@@ -131,6 +162,15 @@ export function sinceSeconds(text: string, nowMs: number, flag = 'since'): strin
   if (Number.isNaN(ms))
     throw new CliError(`invalid value for "${flag}": failed to parse value as time or duration: "${text}"`)
   return (ms / 1000).toFixed(9)
+}
+
+interface LineSource {
+  readonly node: string
+  readonly service: string
+  readonly task: string
+  /** of a task that is no longer stored */
+  readonly keptName: string | undefined
+  readonly keptSlot: string | undefined
 }
 
 export class LineFormat {
@@ -164,39 +204,46 @@ export class LineFormat {
     const node = take('com.docker.swarm.node.id', 'node')
     const service = take('com.docker.swarm.service.id', 'service')
     const task = take('com.docker.swarm.task.id', 'task')
+    const [keptName, keptSlot] = [details.get(KEPT_DETAILS.serviceName), details.get(KEPT_DETAILS.slot)]
+    for (const key of Object.values(KEPT_DETAILS)) details.delete(key)
     const rest = [...details]
       .map(([key, value]) => `${key}=${value}`)
       .sort()
       .join(',')
     const head = [
       time === undefined ? '' : `${time} `,
-      await this.#prefix(node, service, task),
+      await this.#prefix({ node, service, task, keptName, keptSlot }),
       '    | ',
       this.#flags.on('details') ? `${rest} ` : '',
     ].join('')
     return Buffer.concat([Buffer.from(head), message])
   }
 
-  #prefix(node: string, service: string, task: string): Promise<string> {
-    const key = `${node} ${service} ${task}`
+  #prefix(source: LineSource): Promise<string> {
+    const key = `${source.node} ${source.service} ${source.task}`
     let known = this.#prefixes.get(key)
     if (!known) {
-      known = this.#makePrefix(node, service, task)
+      known = this.#makePrefix(source)
       this.#prefixes.set(key, known)
     }
     return known
   }
 
-  async #makePrefix(node: string, service: string, taskId: string): Promise<string> {
-    const [nodeName, serviceName, task] = await Promise.all([
+  async #makePrefix({ node, service, task, keptName, keptSlot }: LineSource): Promise<string> {
+    const [nodeName, serviceName, slot] = await Promise.all([
       this.#names.node(node),
-      this.#names.service(service),
-      this.#client.json<TaskJson>('GET', `/tasks/${taskId}`),
+      keptName !== undefined && !this.#flags.on('no-resolve') ? keptName : this.#names.service(service),
+      keptSlot ?? this.#slotOf(task),
     ])
-    const slot = String(task.Slot ?? 0)
-    const id = this.#flags.on('no-trunc') ? task.ID : task.ID.slice(0, 12)
+    const id = this.#flags.on('no-trunc') ? task : task.slice(0, 12)
     const suffix = this.#flags.on('no-task-ids') ? '' : `.${id}`
     return `${serviceName}.${slot}${suffix}@${nodeName}${' '.repeat(Math.max(0, this.#width - slot.length))}`
+  }
+
+  /** The store may forget a task of a crash loop while its lines are on their way. */
+  async #slotOf(taskId: string): Promise<string> {
+    const task = await orUndefined(this.#client.json<TaskJson>('GET', `/tasks/${taskId}`))
+    return task ? String(task.Slot ?? 0) : '?'
   }
 }
 

@@ -1,7 +1,7 @@
 // Streams from other nodes: logs, usage, and tunnels to their APIs.
 
 import type { Duplex } from 'node:stream'
-import type { LogOptions, ManagerAddress } from '../../../api/dispatcher.ts'
+import type { KeptLogsRequest, LogOptions, ManagerAddress } from '../../../api/dispatcher.ts'
 import type { AccessQuery } from '../../../api/http/access-log.ts'
 import type { Task } from '../../../api/objects.ts'
 import type { UsageQuery } from '../../../api/observe/usage-report.ts'
@@ -12,6 +12,8 @@ export interface StreamAccess {
    * engine's RFC 3339 timestamp and a space; the API server removes the timestamp if the client did not ask for it.
    */
   taskLogs(task: Task, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** On the leader: a node's answer about its kept logs. Throws like `taskLogs`. */
+  keptLogs(nodeId: string, request: KeptLogsRequest, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** On the leader: the requests that a proxy's task has served. Throws like `taskLogs`. */
   accessLog(task: Task, query: AccessQuery, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** On the leader: a node's UsageReport, encoded. Throws like `taskLogs`. */

@@ -2,9 +2,8 @@
 // connected to the leader.
 
 import type { LogOptions } from '../../../api/dispatcher.ts'
-import { LEVELS } from '../../../api/feature-levels.ts'
-import { encodeFrame, framesOf, STREAM, styleLine, timeOfLine } from '../../../api/logs/log-frames.ts'
-import { GREP_HEADER } from '../../../api/logs/log-headers.ts'
+import { encodeFrame, STREAM } from '../../../api/logs/log-frames.ts'
+import { GREP_HEADER, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
 import { compileGrep, LogSearch } from '../../../api/logs/log-search.ts'
 import type { Task } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
@@ -12,15 +11,25 @@ import { refusal } from '../../../api/validation/refusal.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
-import { SecretMask } from '../../../lib/secret-mask.ts'
-import { seesEnvironment } from '../../../manager/people/hidden-values.ts'
 import { isScoped, wholeView } from '../../../manager/people/scoped-view.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
+import { type KeptStream, keepsLogs, openKeptLogs } from './kept-log-streams.ts'
+import { LogLines } from './log-lines.ts'
+import type { LogSource } from './log-source.ts'
 import { type Log, mergeLogs, type TimedLine } from './merge-logs.ts'
+
+type Server = Pick<ServerContext<StreamAccess>, 'cluster' | 'clock'>
+
+interface Reading {
+  readonly source: LogSource
+  readonly options: LogOptions
+  readonly lines: LogLines
+  readonly kept: readonly KeptStream[]
+}
 
 /** Without `follow`, this many logs are being opened at a time. */
 const OPENING_MAX = 16
@@ -32,13 +41,7 @@ const FOLLOW_PATIENCE_MS = 1_000
 /** A followed log is opened again after these errors, because its node may return. */
 const NODE_LOST: ReadonlySet<string | undefined> = new Set(['NODE_UNREACHABLE', 'STREAM_TIMEOUT', 'STREAM_LOST'])
 const REOPEN_MS = { first: 100, max: 5_000 }
-
-export interface LogSource {
-  /** the id of the service; undefined for the logs of one task */
-  readonly serviceId: string | undefined
-  readonly tasks: readonly Task[]
-  readonly tty: boolean
-}
+const NAMED_NODES_MAX = 5
 
 function logOptions(call: Call): LogOptions {
   const stdout = flagParameter(call, 'stdout')
@@ -66,60 +69,95 @@ export function hasLogs(task: Task): boolean {
   return task.nodeId !== '' && task.status.container !== undefined
 }
 
-export async function streamLogs(
-  call: Call,
-  { cluster, clock }: Pick<ServerContext<StreamAccess>, 'cluster' | 'clock'>,
-  state: ManagerState,
-  source: LogSource,
-): Promise<void> {
+export async function streamLogs(call: Call, server: Server, state: ManagerState, source: LogSource): Promise<void> {
   const options = logOptions(call)
-  const isMasked = flagParameter(call, 'masked')
-  // A comparison with the plain log would tell which of its words are secrets.
-  if (isMasked && !seesEnvironment(call.rights)) throw new CodedError('FORBIDDEN', 'masked logs need the role deployer')
-  const multiplexed = !source.tty
-  call.response.writeHead(200, {
-    'Content-Type':
-      multiplexed && call.version >= 42
-        ? 'application/vnd.docker.multiplexed-stream'
-        : 'application/vnd.docker.raw-stream',
-    ...(options.grep && { [GREP_HEADER]: '1' }),
-  })
-  call.response.flushHeaders()
-  endWhenHidden(call, state, source.serviceId ?? source.tasks[0]?.serviceId ?? '')
-  const problems: string[] = []
-  const followedId = options.follow ? source.serviceId : undefined
-  const search = new LogSearch(clock)
-  const read = (task: Task, asked: LogOptions): AsyncIterable<Uint8Array> => {
-    const open = (plain: LogOptions) => cluster.taskLogs(task, plain, call.signal)
-    const isOld = (wholeView(state.view).get('node', task.nodeId)?.olderLevel ?? Infinity) < LEVELS.keptLogs
-    return isOld ? search.read(open, asked, call.signal) : open(asked)
+  const lines = new LogLines(call, state.view, !source.tty)
+  const { subject, tasks: stored } = source
+  const request = { nodes: wholeView(state.view).list('node'), stacks: call.rights.stacks, stored }
+  const kept =
+    subject && (await openKeptLogs(server, { ...request, subject, options: lines.asked(options) }, call.signal))
+  try {
+    if (source.notFound && !kept?.streams.length) throw notFound(source.notFound, kept?.missing ?? [])
+    call.response.writeHead(200, {
+      'Content-Type':
+        !source.tty && call.version >= 42
+          ? 'application/vnd.docker.multiplexed-stream'
+          : 'application/vnd.docker.raw-stream',
+      ...(options.grep && { [GREP_HEADER]: '1' }),
+      ...(kept?.missing.length && { [MISSING_HEADER]: encodeURIComponent(missingText(kept.missing)) }),
+    })
+    call.response.flushHeaders()
+    endWhenHidden(call, state, source.serviceId ?? stored[0]?.serviceId ?? '')
+    const problems = await relayLogs(call, server, state, { source, options, lines, kept: kept?.streams ?? [] })
+    if (problems.length > 0 && !source.tty && !call.signal.aborted) {
+      const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.join(', ')}\n`
+      call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
+    }
+    call.response.end()
+  } finally {
+    await kept?.close()
   }
-  const logOf = (task: Task): Log =>
+}
+
+function missingText(missing: readonly string[]): string {
+  const more = missing.length > NAMED_NODES_MAX ? [`${missing.length - NAMED_NODES_MAX} more nodes`] : []
+  return [...missing.slice(0, NAMED_NODES_MAX).map((text) => text.slice(0, 150)), ...more].join('; ')
+}
+
+function notFound(error: CodedError, missing: readonly string[]): CodedError {
+  if (missing.length === 0) return error
+  return new CodedError(error.code, `${error.message}; kept logs are missing from ${missingText(missing)}`)
+}
+
+/** @returns why some logs are incomplete */
+async function relayLogs(
+  call: Call,
+  { cluster, clock }: Server,
+  state: ManagerState,
+  { source, options, lines, kept }: Reading,
+): Promise<readonly string[]> {
+  const problems: string[] = []
+  const noted = (where: string, open: Log): Log =>
     async function* () {
-      const style = { multiplexed, mask: isMasked ? maskOf(state, task) : undefined }
-      const open = (asked: LogOptions) => linesOf(call, read, task, asked, style)
-      const isWanted = () => !call.signal.aborted && state.view.get('task', task.id) !== undefined
-      const pause = (delayMs: number) => sleep(clock, delayMs, call.signal)
       try {
-        yield* followedId === undefined ? open(options) : reopening(open, options, isWanted, pause)
+        yield* open()
       } catch (error) {
-        if (!call.signal.aborted) problems.push(`task ${task.id} on node ${task.nodeId}: ${errorMessage(error)}`)
+        if (!call.signal.aborted) problems.push(`${where}: ${errorMessage(error)}`)
       }
     }
+  const followedId = options.follow ? source.serviceId : undefined
+  const search = new LogSearch(clock)
+  const logOf = (task: Task): Log => {
+    const fromNode = (asked: LogOptions) => cluster.taskLogs(task, asked, call.signal)
+    const open = (asked: LogOptions) => {
+      const searches = keepsLogs(wholeView(state.view).get('node', task.nodeId))
+      return lines.ofTask(task, searches ? fromNode(asked) : search.read(fromNode, asked, call.signal))
+    }
+    const isWanted = () => !call.signal.aborted && state.view.get('task', task.id) !== undefined
+    const pause = (delayMs: number) => sleep(clock, delayMs, call.signal)
+    const asked = lines.asked(options)
+    return noted(`task ${task.id} on node ${task.nodeId}`, () =>
+      followedId === undefined ? open(asked) : reopening(open, asked, isWanted, pause),
+    )
+  }
   const pace = options.follow
     ? { patienceMs: FOLLOW_PATIENCE_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
     : { patienceMs: PATIENCE_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
+  // The kept logs are the oldest, so they go with the first tasks.
+  const unsent = kept.map((stream) => noted(`kept logs on node ${stream.nodeId}`, () => lines.ofKept(stream)))
   const relay = async (tasks: readonly Task[]) => {
-    for await (const chunk of mergeLogs(tasks.map(logOf), { clock, ...pace })) await writeChunk(call, chunk)
+    const logs = [...unsent.splice(0), ...tasks.map(logOf)]
+    for await (const chunk of mergeLogs(logs, { clock, ...pace })) await writeChunk(call, chunk)
   }
-  const tasks = source.tasks.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
+  // A task may have started while the nodes were asked, and no later event would announce it.
+  const newer = followedId === undefined ? [] : state.view.tasksOfService(followedId)
+  const now = [...new Map([...source.tasks, ...newer].map((task) => [task.id, task])).values()]
+  const tasks = now.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
   if (followedId !== undefined) await followService(call, state, followedId, tasks, relay)
-  else for (let at = 0; at < tasks.length; at += SORTED_TASKS_MAX) await relay(tasks.slice(at, at + SORTED_TASKS_MAX))
-  if (problems.length > 0 && multiplexed && !call.signal.aborted) {
-    const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.join(', ')}\n`
-    call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
-  }
-  call.response.end()
+  else
+    for (let at = 0; at === 0 || at < tasks.length; at += SORTED_TASKS_MAX)
+      await relay(tasks.slice(at, at + SORTED_TASKS_MAX))
+  return problems
 }
 
 /** Continues a followed log when its node returns, after the last line that was read. */
@@ -145,14 +183,6 @@ async function* reopening(
       if (!isWanted()) throw error
     }
   }
-}
-
-/** The managers store no value of a secret that has a driver. */
-function maskOf({ view }: ManagerState, task: Task): SecretMask {
-  const values = (task.spec.ContainerSpec?.Secrets ?? []).map(
-    ({ SecretID = '' }) => wholeView(view).get('secret', SecretID)?.spec.Data ?? '',
-  )
-  return new SecretMask(values.map((data) => Buffer.from(data, 'base64').toString()))
 }
 
 /** An admin may move the service into a stack that the caller does not see. */
@@ -206,36 +236,4 @@ export function followService(
     start(tasks)
     if (call.signal.aborted) finish()
   })
-}
-
-async function* linesOf(
-  call: Call,
-  read: (task: Task, options: LogOptions) => AsyncIterable<Uint8Array>,
-  task: Task,
-  options: LogOptions,
-  { multiplexed, mask }: { readonly multiplexed: boolean; readonly mask: SecretMask | undefined },
-): AsyncIterable<readonly TimedLine[]> {
-  const timestamps = flagParameter(call, 'timestamps')
-  const details = options.details
-    ? {
-        'com.docker.swarm.node.id': task.nodeId,
-        'com.docker.swarm.service.id': task.serviceId,
-        'com.docker.swarm.task.id': task.id,
-      }
-    : undefined
-  let hasDetails = false
-  // The engine's details can contain environment variables (the log option `env`).
-  const asked = seesEnvironment(call.rights) ? options : { ...options, details: false }
-  for await (const frames of framesOf(read(task, asked))) {
-    yield frames.flatMap(({ stream, payload }) => {
-      if (stream === STREAM.details) {
-        hasDetails = true
-        return []
-      }
-      const styled = styleLine(payload, { timestamps, details, hasDetails })
-      const line = mask ? Buffer.from(mask.apply(styled.toString())) : styled
-      return [{ timeUs: timeOfLine(payload), bytes: multiplexed ? encodeFrame(stream, line) : line }]
-    })
-    if (call.signal.aborted) return
-  }
 }

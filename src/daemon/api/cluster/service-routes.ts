@@ -16,7 +16,6 @@ import {
   createService,
   listServices,
   removeService,
-  requireContainerService,
   SERVICE_FILTERS,
   serviceStatus,
   updateService,
@@ -37,6 +36,8 @@ import {
 import type { Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
+import { deleteLogsRoute } from './delete-logs-route.ts'
+import { serviceSource, taskSource } from './log-source.ts'
 import { streamLogs } from './logs-route.ts'
 import { specForVersion } from './spec-versions.ts'
 
@@ -166,16 +167,9 @@ export function serviceRoutes(server: Server): readonly Route[] {
       path: '/services/{id}/logs',
       action: 'logs',
       object: 'service',
-      handle: async (call, state) => {
-        const service = find(state.view, 'service', call.id)
-        requireContainerService(service)
-        await streamLogs(call, server, state, {
-          serviceId: service.id,
-          tasks: state.view.tasksOfService(service.id),
-          tty: service.spec.TaskTemplate?.ContainerSpec?.TTY ?? false,
-        })
-      },
+      handle: (call, state) => streamLogs(call, server, state, serviceSource(call, state.view)),
     },
+    deleteLogsRoute(server),
     {
       place: 'manager',
       method: 'GET',
@@ -207,14 +201,7 @@ export function serviceRoutes(server: Server): readonly Route[] {
       path: '/tasks/{id}/logs',
       action: 'logs',
       object: 'task',
-      handle: async (call, state) => {
-        const task = find(state.view, 'task', call.id)
-        await streamLogs(call, server, state, {
-          serviceId: undefined,
-          tasks: [task],
-          tty: task.spec.ContainerSpec?.TTY ?? false,
-        })
-      },
+      handle: (call, state) => streamLogs(call, server, state, taskSource(call, state.view)),
     },
   ]
 }

@@ -1,0 +1,164 @@
+// Saves the log of a container that somebody else removes: `docker rm -f` leaves no time to read it, and swarmd may be stopped. A hard link
+// to the file of the driver json-file costs no space and no work while the task runs. It needs the engine's data on the same file system.
+
+import { createReadStream } from 'node:fs'
+import { link, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { LogOrigin } from '../../api/logs/kept-logs.ts'
+import { encodeDetails, encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import { parseBytes } from '../../lib/go-text/units.ts'
+import type { Log } from '../../lib/log.ts'
+import type { ObservedContainer } from '../executor.ts'
+import type { LogSafeguards } from '../logs/log-keeper.ts'
+import type { EngineClient } from './engine-client.ts'
+import { lines } from './lines.ts'
+
+interface Inspected {
+  readonly LogPath?: string
+  readonly Config: { readonly Labels: Readonly<Record<string, string>> | null }
+  readonly HostConfig: { readonly LogConfig: { readonly Type: string; readonly Config: Record<string, string> | null } }
+}
+
+/** The file beside a link. */
+interface Note {
+  readonly format: 1
+  readonly origin: LogOrigin
+  readonly path: string
+  /** The engine goes on in a new file at this size. undefined: never. */
+  readonly fullBytes?: number | undefined
+}
+
+interface JsonLine {
+  readonly log: string
+  readonly stream: string
+  readonly time: string
+  readonly attrs?: Readonly<Record<string, string>>
+}
+
+/** Of a file without rotation, only this much of the end is read. */
+const READ_BYTES_MAX = 64 * 1024 * 1024
+
+export class LogLinks implements LogSafeguards {
+  readonly #engine: EngineClient
+  readonly #folder: string
+  readonly #log: Log
+  #notes: Promise<Map<string, Note>> | undefined
+  /** tasks whose logs cannot be linked, which saves a request each time */
+  readonly #unfit = new Set<string>()
+
+  constructor(options: { readonly engine: EngineClient; readonly folder: string; readonly log: Log }) {
+    this.#engine = options.engine
+    this.#folder = options.folder
+    this.#log = options.log
+  }
+
+  async hold(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void> {
+    const { taskId } = origin
+    if (this.#unfit.has(taskId)) return
+    const path = this.#path(taskId, 'link')
+    try {
+      const notes = await this.#load()
+      const known = notes.get(taskId)
+      if (known && (await stat(path)).ino === (await stat(known.path)).ino) return
+      const note = known ?? noteOf(await this.#inspect(container, signal), origin)
+      await link(note.path, `${path}.new`)
+      await rename(`${path}.new`, path)
+      notes.set(taskId, note)
+      if (!known) await writeFile(this.#path(taskId, 'json'), JSON.stringify(note), { mode: 0o600 })
+    } catch (error) {
+      this.#log.debug({ taskId, reason: errorMessage(error) }, 'could not link the log of a task')
+      this.#unfit.add(taskId)
+    }
+  }
+
+  async held(): Promise<readonly LogOrigin[]> {
+    return [...(await this.#load()).values()].map(({ origin }) => origin)
+  }
+
+  async *read(taskId: string): AsyncIterable<Uint8Array> {
+    const note = (await this.#load()).get(taskId)
+    if (!note) return
+    const path = this.#path(taskId, 'link')
+    const { size } = await stat(path)
+    if (size >= (note.fullBytes ?? Infinity)) return
+    for await (const line of lines(createReadStream(path, { start: Math.max(0, size - READ_BYTES_MAX) }))) {
+      const frame = frameOf(line)
+      if (frame) yield frame
+    }
+  }
+
+  async release(taskId: string): Promise<void> {
+    this.#unfit.delete(taskId)
+    if (!(await this.#load()).delete(taskId)) return
+    for (const kind of ['json', 'link'] as const) await rm(this.#path(taskId, kind), { force: true })
+  }
+
+  async originOf(container: ObservedContainer, signal: AbortSignal): Promise<LogOrigin> {
+    const labels = (await this.#inspect(container, signal)).Config.Labels ?? {}
+    return {
+      taskId: container.taskId,
+      serviceId: labels['com.docker.swarm.service.id'] ?? '',
+      serviceName: labels['com.docker.swarm.service.name'] ?? '',
+      slot: Number(/\.(\d{1,9})\.\w+$/.exec(labels['com.docker.swarm.task.name'] ?? '')?.[1] ?? 0),
+    }
+  }
+
+  #inspect({ containerId }: ObservedContainer, signal: AbortSignal): Promise<Inspected> {
+    return this.#engine.json({ method: 'GET', path: `/containers/${containerId}/json`, signal })
+  }
+
+  #path(taskId: string, kind: 'link' | 'json'): string {
+    return join(this.#folder, `${taskId}.${kind}`)
+  }
+
+  #load(): Promise<Map<string, Note>> {
+    this.#notes ??= readNotes(this.#folder).catch((error: unknown) => {
+      this.#notes = undefined
+      throw error
+    })
+    return this.#notes
+  }
+}
+
+/** Removes every file that is not part of a link with a whole note. */
+async function readNotes(folder: string): Promise<Map<string, Note>> {
+  await mkdir(folder, { recursive: true, mode: 0o700 })
+  const names = new Set(await readdir(folder))
+  const notes = new Map<string, Note>()
+  for (const name of names) {
+    const taskId = name.replace(/\.link$/, '')
+    if (taskId === name) continue
+    const note = parsed<Note>(await readFile(join(folder, `${taskId}.json`), 'utf8').catch(() => ''))
+    if (note?.format === 1) notes.set(taskId, note)
+  }
+  for (const name of names)
+    if (!notes.has(name.replace(/\.(link|json)$/, ''))) await rm(join(folder, name), { force: true })
+  return notes
+}
+
+function noteOf({ LogPath: path, HostConfig: { LogConfig } }: Inspected, origin: LogOrigin): Note {
+  if (LogConfig.Type !== 'json-file' || !path) throw new Error('its log driver is not json-file')
+  const size = LogConfig.Config?.['max-size']
+  // The engine reads `20m` as 20,000,000.
+  const power = 'kmgtp'.indexOf(/[kmgtp]/.exec(size?.toLowerCase() ?? '')?.[0] ?? ' ') + 1
+  const fullBytes = size === undefined ? undefined : Math.floor((parseBytes(size) / 1024 ** power) * 1000 ** power)
+  return { format: 1, origin, path, fullBytes }
+}
+
+/** undefined for a line that is cut off */
+function frameOf(text: string): Buffer | undefined {
+  const line = parsed<JsonLine>(text)
+  if (typeof line?.time !== 'string') return undefined
+  const stamp = line.time.replace(/(?:\.(\d+))?Z$/, (_, fraction: string = '') => `.${fraction.padEnd(9, '0')}Z`)
+  const stream = line.stream === 'stderr' ? STREAM.stderr : STREAM.stdout
+  return encodeFrame(stream, Buffer.from(`${stamp} ${encodeDetails(line.attrs ?? {})} ${line.log}`))
+}
+
+function parsed<T>(json: string): T | undefined {
+  try {
+    return JSON.parse(json) as T
+  } catch {
+    return undefined
+  }
+}

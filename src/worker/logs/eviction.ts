@@ -1,0 +1,66 @@
+// Decides how much room kept logs have on a node, and which of them go when it runs out.
+
+import type { KeptLogSettings } from '../../api/cluster-settings.ts'
+import type { DiskPressure } from '../../api/disk-pressure.ts'
+import type { LogOrigin } from '../../api/logs/kept-logs.ts'
+import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/group-by.ts'
+
+export interface HeldLog {
+  readonly origin: Pick<LogOrigin, 'taskId' | 'serviceName' | 'stack'>
+  readonly sizeBytes: number
+  /** wall time */
+  readonly endedMs: number
+}
+
+/** One service gets this share of the room, so that it cannot fill the room alone. */
+export const SERVICE_SHARE = 1 / 4
+/** Half of a service's share, so that a service has room for a task and its predecessor. */
+const TASK_SHARE = SERVICE_SHARE / 2
+const PRESSURE_SHARE = 1 / 32
+const DISK_BLOCK_BYTES = 4096
+
+export function boundsUnder(settings: KeptLogSettings, pressure: readonly DiskPressure[]): KeptLogSettings {
+  if (pressure.length === 0) return settings
+  const share = pressure.some(({ RefusesWrites }) => RefusesWrites) ? 0 : PRESSURE_SHARE
+  return { ...settings, sizeBytes: settings.sizeBytes * share }
+}
+
+export function taskRoomBytes({ sizeBytes }: KeptLogSettings): number {
+  return Math.min(KEPT_LIMITS.sizeBytes, sizeBytes * TASK_SHARE)
+}
+
+/** Each log costs a least part of the room. So one bound limits both the bytes and the number of logs. */
+export function costOf({ sizeBytes }: HeldLog, bounds: KeptLogSettings): number {
+  const onDisk = Math.ceil(sizeBytes / DISK_BLOCK_BYTES) * DISK_BLOCK_BYTES
+  return Math.max(onDisk, Math.floor(bounds.sizeBytes / KEPT_LIMITS.logs))
+}
+
+/** A service that is deployed again under its name is the same owner. */
+export function ownerOf({ origin }: HeldLog): string {
+  return `${origin.serviceName}/${origin.stack ?? ''}`
+}
+
+/** The logs that are too old, and then always the oldest log of the service that holds most, until the rest fits. */
+export function evictions<T extends HeldLog>(logs: readonly T[], bounds: KeptLogSettings, nowMs: number): T[] {
+  const isExpired = ({ endedMs }: T): boolean => nowMs - endedMs >= bounds.ageMs
+  const evicted = logs.filter(isExpired)
+  const newestFirst = logs
+    .filter((log) => !isExpired(log))
+    .sort((a, b) => b.endedMs - a.endedMs || compareText(a.origin.taskId, b.origin.taskId))
+  const owners = [...groupBy(newestFirst, ownerOf).values()].map((own) => ({
+    own,
+    cost: own.reduce((sum, log) => sum + costOf(log, bounds), 0),
+  }))
+  let total = owners.reduce((sum, { cost }) => sum + cost, 0)
+  while (total > 0) {
+    const largest = owners.reduce((most, owner) => (owner.cost >= most.cost ? owner : most))
+    if (total <= bounds.sizeBytes && largest.cost <= bounds.sizeBytes * SERVICE_SHARE) break
+    const oldest = largest.own.pop()!
+    evicted.push(oldest)
+    largest.cost -= costOf(oldest, bounds)
+    total -= costOf(oldest, bounds)
+  }
+  return evicted
+}

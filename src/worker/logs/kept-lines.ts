@@ -1,0 +1,130 @@
+// Reads any number of kept logs as one, sorted by time. It unpacks the blocks of all logs in the order of their first lines, so only one
+// block of each task that ran at that time is in memory.
+
+import type { LogOptions } from '../../api/dispatcher.ts'
+import { type Frame, messageOf, STREAM, stampOfLine, timeOfLine, unixTimeOfStamp } from '../../api/logs/log-frames.ts'
+import { compileGrep, type LogSearch } from '../../api/logs/log-search.ts'
+import type { Block, KeptLog } from './log-file.ts'
+import type { LogShelf } from './log-shelf.ts'
+
+export interface KeptLine extends Frame {
+  /** the index of its log */
+  readonly from: number
+  readonly timeUs: number
+}
+
+export interface KeptLinesOptions {
+  readonly shelf: Pick<LogShelf, 'read'>
+  readonly search: LogSearch
+  readonly logs: readonly KeptLog[]
+  readonly options: LogOptions
+  readonly signal: AbortSignal
+}
+
+/** The last lines begin at `fromUs`, after `surplus` lines of that same time. */
+export interface Tail {
+  readonly fromUs: number
+  readonly surplus: number
+  /** of the last lines, rising */
+  readonly timesUs: readonly number[]
+}
+
+interface Part extends Block {
+  readonly from: number
+}
+
+export class KeptLines {
+  readonly #given: KeptLinesOptions
+  /** sorted by their first lines */
+  readonly #parts: readonly Part[]
+  readonly #isWanted: (line: KeptLine) => boolean
+
+  constructor(given: KeptLinesOptions) {
+    const { grep, stdout, stderr, since, until } = given.options
+    const [after, before] = [new TimeLimit(since, -Infinity), new TimeLimit(until, Infinity)]
+    const pattern = grep && compileGrep(grep)
+    this.#given = given
+    this.#parts = given.logs
+      .flatMap(({ blocks }, from) => blocks.map((block) => ({ ...block, from })))
+      .filter(({ firstUs, lastUs }) => lastUs >= after.us && firstUs <= before.us)
+      .sort((a, b) => a.firstUs - b.firstUs)
+    this.#isWanted = (line) =>
+      (line.stream === STREAM.stdout ? stdout : stderr) &&
+      after.compare(line) >= 0 &&
+      before.compare(line) <= 0 &&
+      (!pattern || pattern.test(messageOf(line.payload, true)))
+  }
+
+  /** Finds the last `count` lines, from the end backwards, and holds only their times. */
+  async tail(count: number): Promise<Tail> {
+    if (count === 0) return { fromUs: Infinity, surplus: 0, timesUs: [] }
+    let timesUs: number[] = []
+    let fromUs = -Infinity
+    const cut = (): void => {
+      fromUs = timesUs.sort((a, b) => a - b).at(-count) ?? -Infinity
+      timesUs = timesUs.filter((timeUs) => timeUs >= fromUs)
+    }
+    let cutAt = count
+    for (const part of this.#parts.toSorted((a, b) => b.lastUs - a.lastUs)) {
+      if (part.lastUs < fromUs || this.#given.signal.aborted) break
+      for (const { timeUs } of await this.#linesOf(part)) timesUs.push(timeUs)
+      if (timesUs.length < cutAt) continue
+      cut()
+      cutAt = timesUs.length * 1.25
+    }
+    cut()
+    return { fromUs, surplus: Math.max(0, timesUs.length - count), timesUs: timesUs.slice(-count) }
+  }
+
+  /** The lines in portions, which may be empty. */
+  async *read(
+    { fromUs, surplus }: Omit<Tail, 'timesUs'> = { fromUs: -Infinity, surplus: 0 },
+  ): AsyncIterable<KeptLine[]> {
+    const parts = this.#parts.filter(({ lastUs }) => lastUs >= fromUs)
+    let open: KeptLine[][] = []
+    let skipped = 0
+    for (const [at, part] of parts.entries()) {
+      if (this.#given.signal.aborted) return
+      open.push((await this.#linesOf(part)).filter(({ timeUs }) => timeUs >= fromUs))
+      const untilUs = parts[at + 1]?.firstUs ?? Infinity
+      const due = open.flatMap((lines) => {
+        const later = lines.findIndex(({ timeUs }) => timeUs > untilUs)
+        return lines.splice(0, later < 0 ? lines.length : later)
+      })
+      open = open.filter((lines) => lines.length > 0)
+      yield due.sort((a, b) => a.timeUs - b.timeUs).filter(() => skipped++ >= surplus)
+    }
+  }
+
+  async #linesOf(part: Part): Promise<KeptLine[]> {
+    const { shelf, search, logs, signal } = this.#given
+    let timeUs = part.firstUs
+    const lines = (await shelf.read(logs[part.from]!, part)).map(({ stream, payload }) => {
+      // The lines of one log keep their order, whatever their timestamps say.
+      timeUs = Math.min(Math.max(timeUs, timeOfLine(payload) || 0), part.lastUs)
+      return { stream, payload, from: part.from, timeUs }
+    })
+    return search.filter(lines, this.#isWanted, signal)
+  }
+}
+
+/** `since` or `until`. Clients resume a log one nanosecond after its last line. */
+class TimeLimit {
+  readonly us: number
+  readonly #ns: bigint
+
+  constructor(unixTime: string, unsetUs: number) {
+    this.#ns = nanosecondsOf(unixTime)
+    this.us = this.#ns === 0n ? unsetUs : Number(this.#ns / 1000n)
+  }
+
+  /** Below 0 for a line before the limit. */
+  compare({ timeUs, payload }: KeptLine): number {
+    return timeUs - this.us || Number(nanosecondsOf(unixTimeOfStamp(stampOfLine(payload))) - this.#ns)
+  }
+}
+
+function nanosecondsOf(unixTime: string): bigint {
+  const [, seconds = '0', fraction = ''] = /^(-?\d+)(?:\.(\d{1,9}))?/.exec(unixTime) ?? []
+  return BigInt(seconds + fraction.padEnd(9, '0'))
+}

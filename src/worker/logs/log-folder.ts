@@ -1,0 +1,40 @@
+// The folder with the kept logs of a node. Only root may read it.
+
+import { mkdir, open, readdir, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { writeFileDurably } from '../../lib/durable-file.ts'
+
+export interface LogFolder {
+  /** Creates the folder if it is missing. Call this first. */
+  names(): Promise<readonly string[]>
+  sizeOf(name: string): Promise<number>
+  /** Returns fewer bytes at the end of the file. */
+  read(name: string, at: number, sizeBytes: number): Promise<Buffer>
+  /** Does not sync, so that Raft's log never waits for it. A crash may leave any part of the file. */
+  write(name: string, bytes: Buffer): Promise<void>
+  /** Replaces the file at once, and syncs it. */
+  writeDurably(name: string, bytes: Buffer): Promise<void>
+  remove(name: string): Promise<void>
+}
+
+export function logFolder(path: string): LogFolder {
+  return {
+    names: async () => {
+      await mkdir(path, { recursive: true, mode: 0o700 })
+      return readdir(path)
+    },
+    sizeOf: async (name) => (await stat(join(path, name))).size,
+    read: async (name, at, sizeBytes) => {
+      const file = await open(join(path, name))
+      try {
+        const { buffer, bytesRead } = await file.read(Buffer.alloc(sizeBytes), 0, sizeBytes, at)
+        return buffer.subarray(0, bytesRead)
+      } finally {
+        await file.close()
+      }
+    },
+    write: (name, bytes) => writeFile(join(path, name), bytes, { mode: 0o600 }),
+    writeDurably: (name, bytes) => writeFileDurably(join(path, name), bytes, 0o600),
+    remove: (name) => rm(join(path, name), { force: true }),
+  }
+}

@@ -1,0 +1,308 @@
+// Copies the log of each task to the node's shelf when its container has ended. It reads through the engine's API, which works with every
+// log driver that `docker logs` works with, and costs nothing while tasks run.
+
+import { setMaxListeners } from 'node:events'
+import type { KeptLogSettings } from '../../api/cluster-settings.ts'
+import type { DiskPressure } from '../../api/disk-pressure.ts'
+import type { LogOptions } from '../../api/dispatcher.ts'
+import type { LogOrigin } from '../../api/logs/kept-logs.ts'
+import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
+import { framesOf, isLine, timeOfLine } from '../../api/logs/log-frames.ts'
+import type { Task } from '../../api/objects.ts'
+import { isTerminal } from '../../api/spec.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { type Clock, parseTime, sleep } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { withinTime } from '../../lib/within-time.ts'
+import type { Executor, ObservedContainer } from '../executor.ts'
+import { boundsUnder, taskRoomBytes } from './eviction.ts'
+import { LogPacker } from './log-file.ts'
+import type { LogFolder } from './log-folder.ts'
+import { LogShelf } from './log-shelf.ts'
+
+/** What the keeper needs of an engine beside the executor's logs. */
+export interface LogSafeguards {
+  /** Holds on to the log of a running container, in case somebody else removes the container. Never throws. */
+  hold(container: ObservedContainer, origin: LogOrigin, signal: AbortSignal): Promise<void>
+  /** the tasks whose logs are held, also by an earlier process */
+  held(): Promise<readonly LogOrigin[]>
+  /** The held log in frames, with timestamps and details; nothing if it is not the end of the log. */
+  read(taskId: string): AsyncIterable<Uint8Array>
+  release(taskId: string): Promise<void>
+  /** What the container says about its task. */
+  originOf(container: ObservedContainer, signal: AbortSignal): Promise<LogOrigin>
+}
+
+export interface LogKeeperOptions {
+  readonly folder: LogFolder
+  readonly executor: Pick<Executor, 'logs'>
+  readonly safeguards: LogSafeguards
+  readonly pressure: () => readonly DiskPressure[]
+  readonly clock: Clock
+  readonly log: Log
+}
+
+interface Entry {
+  readonly taskId: string
+  origin: LogOrigin | undefined
+  /** undefined: it is gone */
+  container: ObservedContainer | undefined
+  /** undefined while the container runs */
+  endedMs: number | undefined
+  /** Aborts when the container is no longer needed: the engine has opened its log, or the copy has ended. */
+  readonly opened: AbortController
+  readonly copied: AbortController
+}
+
+const WHOLE_LOG: LogOptions = {
+  follow: false,
+  tail: KEPT_LIMITS.lines,
+  since: '',
+  until: '',
+  stdout: true,
+  stderr: true,
+  details: true,
+}
+const AT_ONCE = 4
+const REMOVAL_WAIT_MS = 3_000
+const READER_WAIT_MS = 3_000
+const COPY_MS = 60_000
+const TRIM_EVERY_MS = 600_000
+
+export class LogKeeper {
+  readonly shelf: LogShelf
+  readonly #options: LogKeeperOptions
+  readonly #entries = new Map<string, Entry>()
+  /** entries with work to do; those of `#urgent` go first, because somebody waits for them */
+  readonly #due = new Set<Entry>()
+  readonly #urgent = new Set<Entry>()
+  readonly #busy = new Map<Entry, Promise<void>>()
+  readonly #loaded = new AbortController()
+  /** undefined until a leader has sent them: the defaults could evict logs that the cluster wants */
+  #settings: KeptLogSettings | undefined
+  /** set while the shelf is open */
+  #running: AbortSignal | undefined
+  #isListed = false
+  #wake = new AbortController()
+
+  constructor(options: LogKeeperOptions) {
+    this.#options = options
+    this.shelf = new LogShelf(options.folder, options.log)
+  }
+
+  set(settings: KeptLogSettings): void {
+    if (settings.sizeBytes === this.#settings?.sizeBytes && settings.ageMs === this.#settings.ageMs) return
+    this.#settings = settings
+    this.#wake.abort()
+  }
+
+  pressureChanged(): void {
+    this.#wake.abort()
+  }
+
+  /** Runs until `signal` aborts. A failure costs logs, and never stops the node. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#options
+    while (!signal.aborted) {
+      this.#wake = new AbortController()
+      try {
+        if (!this.#running) await this.shelf.load()
+        this.#running = signal
+        this.#loaded.abort()
+        await this.#tidy()
+      } catch (error) {
+        log.warn({ err: errorMessage(error) }, 'could not tidy the kept logs')
+      }
+      this.#work()
+      await sleep(clock, TRIM_EVERY_MS, signal, this.#wake.signal)
+    }
+    await Promise.all(this.#busy.values())
+  }
+
+  /** Call this with all containers after each connection to the engine. */
+  onList(containers: readonly ObservedContainer[], taskOf: (taskId: string) => Task | undefined): void {
+    const listed = new Set(containers.map(({ taskId }) => taskId))
+    for (const entry of this.#entries.values()) if (!listed.has(entry.taskId)) this.#gone(entry)
+    for (const container of containers) this.onChange(container, taskOf(container.taskId))
+    for (const entry of this.#entries.values()) if (!entry.copied.signal.aborted) this.#due.add(entry)
+    this.#isListed = true
+    this.#wake.abort()
+  }
+
+  onChange(container: ObservedContainer, task: Task | undefined): void {
+    const entry = this.#entries.get(container.taskId) ?? this.#insert(container.taskId)
+    const before = entry.container?.state
+    entry.origin ??= task && originOf(task)
+    if (entry.endedMs !== undefined || container.state === before) return
+    entry.container = container
+    if (container.state === 'exited') {
+      const reportedMs = task && isTerminal(task.status.state) ? parseTime(task.status.timestamp) : 0
+      entry.endedMs = (before === undefined && reportedMs) || this.#options.clock.wallMs()
+    }
+    if (container.state !== 'created') this.#due.add(entry)
+    this.#work()
+  }
+
+  onGone({ taskId, containerId }: Pick<ObservedContainer, 'taskId' | 'containerId'>): void {
+    const entry = this.#entries.get(taskId)
+    if (entry?.container?.containerId === containerId) this.#gone(entry)
+  }
+
+  /** Call this before an ended container is removed. The engine goes on sending a log that it has opened. */
+  async beforeRemoval(container: ObservedContainer, signal: AbortSignal): Promise<void> {
+    if (container.state !== 'exited' || !this.#running || this.#running.aborted) return
+    this.onChange(container, undefined)
+    const entry = this.#entries.get(container.taskId)!
+    if (this.#due.has(entry)) this.#urgent.add(entry)
+    await sleep(this.#options.clock, REMOVAL_WAIT_MS, entry.opened.signal, signal)
+  }
+
+  /** Waits a moment for the logs that are on their way to the shelf, of those that `choose` returns. */
+  async settled(
+    choose: (coming: readonly { readonly origin: LogOrigin }[]) => readonly { readonly origin: LogOrigin }[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { clock } = this.#options
+    const endMs = clock.nowMs() + READER_WAIT_MS
+    await sleep(clock, READER_WAIT_MS, this.#loaded.signal, signal)
+    const coming = [...this.#entries.values()].flatMap(({ origin, endedMs }) =>
+      origin && endedMs !== undefined ? [{ origin }] : [],
+    )
+    const entries = choose(coming).map(({ origin }) => this.#entries.get(origin.taskId)!)
+    for (const entry of entries) if (this.#due.has(entry)) this.#urgent.add(entry)
+    for (const { copied } of entries) await sleep(clock, Math.max(0, endMs - clock.nowMs()), copied.signal, signal)
+  }
+
+  /** Deletes what the service has written so far, and keeps none of it later. @returns the number of deleted logs */
+  async delete(serviceName: string): Promise<number> {
+    const { safeguards, clock } = this.#options
+    await sleep(clock, READER_WAIT_MS, this.#loaded.signal)
+    if (!this.#running) throw new Error('it cannot read its kept logs: see the log of its swarmd')
+    const count = await this.shelf.delete(serviceName, clock.wallMs())
+    for (const origin of await safeguards.held())
+      if (origin.serviceName === serviceName) await safeguards.release(origin.taskId)
+    return count
+  }
+
+  #gone(entry: Entry): void {
+    const isOver = entry.copied.signal.aborted || entry.container?.state === 'created'
+    entry.container = undefined
+    entry.endedMs ??= this.#options.clock.wallMs()
+    if (isOver) this.#forget(entry)
+    else this.#due.add(entry)
+    this.#work()
+  }
+
+  #forget(entry: Entry): void {
+    entry.copied.abort()
+    if (this.#entries.get(entry.taskId) === entry) this.#entries.delete(entry.taskId)
+  }
+
+  #insert(taskId: string, origin?: LogOrigin): Entry {
+    const [opened, copied] = [new AbortController(), new AbortController()]
+    // Any number of readers may wait for one copy.
+    setMaxListeners(0, copied.signal, this.#loaded.signal)
+    const entry: Entry = { taskId, origin, container: undefined, endedMs: undefined, opened, copied }
+    this.#entries.set(taskId, entry)
+    return entry
+  }
+
+  #bounds(): KeptLogSettings | undefined {
+    return this.#settings && boundsUnder(this.#settings, this.#options.pressure())
+  }
+
+  async #tidy(): Promise<void> {
+    const { safeguards, clock } = this.#options
+    const bounds = this.#bounds()
+    if (bounds) await this.shelf.trim(bounds, clock.wallMs())
+    if (!this.#isListed) return
+    // These containers were removed while swarmd was stopped.
+    for (const origin of await safeguards.held())
+      if (!this.#entries.has(origin.taskId)) this.#gone(this.#insert(origin.taskId, origin))
+    // The engine may have rotated the file that is held.
+    for (const entry of this.#entries.values()) if (entry.endedMs === undefined) this.#due.add(entry)
+  }
+
+  #work(): void {
+    const signal = this.#running
+    const bounds = this.#bounds()
+    if (!signal || signal.aborted || !bounds) return
+    for (const queue of [this.#urgent, this.#due]) {
+      for (const entry of queue) {
+        if (this.#busy.size >= AT_ONCE) return
+        if (this.#busy.has(entry)) continue
+        this.#urgent.delete(entry)
+        this.#due.delete(entry)
+        const done = this.#serve(entry, bounds, signal).finally(() => {
+          this.#busy.delete(entry)
+          this.#work()
+        })
+        this.#busy.set(entry, done)
+      }
+    }
+  }
+
+  async #serve(entry: Entry, bounds: KeptLogSettings, signal: AbortSignal): Promise<void> {
+    const { safeguards, log } = this.#options
+    const { taskId, container, origin, endedMs } = entry
+    if (entry.copied.signal.aborted) return
+    try {
+      if (endedMs !== undefined) await this.#copy(entry, endedMs, bounds, signal)
+      else if (container?.state === 'running' && origin && bounds.sizeBytes > 0)
+        return await safeguards.hold(container, origin, signal)
+      await safeguards.release(taskId)
+    } catch (error) {
+      // The next list of containers brings another attempt.
+      if (signal.aborted || errorCode(error) === 'ENGINE_UNAVAILABLE') return
+      log.warn({ taskId, err: errorMessage(error) }, 'could not keep the log of a task')
+      await safeguards.release(taskId).catch(() => {})
+    }
+    if (endedMs === undefined) return
+    entry.opened.abort()
+    entry.copied.abort()
+    if (!entry.container) this.#forget(entry)
+  }
+
+  async #copy(entry: Entry, endedMs: number, bounds: KeptLogSettings, signal: AbortSignal): Promise<void> {
+    const { executor, safeguards, clock } = this.#options
+    const { taskId, container } = entry
+    if (this.shelf.logs.has(taskId) || bounds.sizeBytes === 0 || clock.wallMs() - endedMs >= bounds.ageMs) return
+    const origin = entry.origin ?? (await this.#unassignedOrigin(entry, signal))
+    if (!origin) return
+    const pack = async (chunks: AsyncIterable<Uint8Array>) => {
+      const packer = new LogPacker(taskRoomBytes(bounds))
+      const deletedUs = this.shelf.deletedUntilUs(origin.serviceName)
+      for await (const frames of framesOf(chunks)) {
+        for (const frame of frames.filter(({ stream }) => isLine(stream))) {
+          entry.opened.abort()
+          if (deletedUs === undefined || timeOfLine(frame.payload) > deletedUs) packer.add(frame)
+        }
+        if (signal.aborted) break
+      }
+      return packer.finish(origin, endedMs)
+    }
+    const fromEngine = (from: ObservedContainer) =>
+      withinTime(clock, COPY_MS, signal, (limited) => pack(executor.logs(from, WHOLE_LOG, limited))).catch(
+        (error: unknown) => {
+          // The container is being removed, or its log driver cannot be read.
+          if (errorCode(error) !== 'ENGINE_ERROR') throw error
+        },
+      )
+    const packed = (container && (await fromEngine(container))) ?? (await pack(safeguards.read(taskId)))
+    signal.throwIfAborted()
+    if (packed) await this.shelf.add(packed.log, packed.bytes, this.#bounds() ?? bounds, clock.wallMs())
+  }
+
+  /** A restarted worker may find a container whose task it no longer knows. */
+  async #unassignedOrigin({ taskId, container }: Entry, signal: AbortSignal): Promise<LogOrigin | undefined> {
+    const { safeguards } = this.#options
+    const held = (await safeguards.held()).find((origin) => origin.taskId === taskId)
+    return held ?? (container && (await safeguards.originOf(container, signal)))
+  }
+}
+
+function originOf({ id, serviceId, serviceName, slot, serviceLabels, jobIteration, spec }: Task): LogOrigin {
+  const secretIds = (spec.ContainerSpec?.Secrets ?? []).map(({ SecretID = '' }) => SecretID)
+  return { taskId: id, serviceId, serviceName, slot, stack: serviceLabels[STACK_LABEL], jobIteration, secretIds }
+}

@@ -1,0 +1,126 @@
+// The kept logs of a node: their files, and an index of them in memory. Changes take turns, so the index says what the folder holds.
+
+import type { KeptLogSettings } from '../../api/cluster-settings.ts'
+import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
+import type { Frame } from '../../api/logs/log-frames.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { Turns } from '../../lib/turns.ts'
+import { evictions } from './eviction.ts'
+import { type Block, fileOf, type KeptLog, LOG_SUFFIX, readBlock, readHeader } from './log-file.ts'
+import type { LogFolder } from './log-folder.ts'
+
+const DELETIONS_FILE = 'deletions.json'
+
+interface DeletionsJson {
+  readonly format: 1
+  readonly services: readonly (readonly [name: string, untilUs: number])[]
+}
+
+export class LogShelf {
+  readonly #folder: LogFolder
+  readonly #log: Log
+  readonly #logs = new Map<string, KeptLog>()
+  readonly #turns = new Turns()
+  /** When an admin deleted the logs of a service. The engine still has the same lines, and they must not come back. */
+  #deletions = new Map<string, number>()
+
+  constructor(folder: LogFolder, log: Log) {
+    this.#folder = folder
+    this.#log = log
+  }
+
+  /** by task id */
+  get logs(): ReadonlyMap<string, KeptLog> {
+    return this.#logs
+  }
+
+  /** Lines of the service up to this time must not be kept. */
+  deletedUntilUs(serviceName: string): number | undefined {
+    return this.#deletions.get(serviceName)
+  }
+
+  /** Reads the folder, and removes what a crash has left broken or half deleted. */
+  load(): Promise<void> {
+    return this.#turns.take(async () => {
+      const names = await this.#folder.names()
+      if (names.includes(DELETIONS_FILE)) this.#deletions = await this.#readDeletions()
+      for (const name of names.filter((one) => one.endsWith(LOG_SUFFIX))) {
+        const log = await readHeader(this.#folder, name).catch((error: unknown) => this.#warn(name, error))
+        if (log && !this.#isDeleted(log)) this.#logs.set(log.origin.taskId, log)
+        else await this.#folder.remove(name)
+      }
+    })
+  }
+
+  /** Makes room first, so that the folder never outgrows its bounds. */
+  add(log: KeptLog, bytes: Buffer, bounds: KeptLogSettings, nowMs: number): Promise<void> {
+    return this.#turns.take(async () => {
+      if (this.#isDeleted(log)) return
+      const evicted = evictions([...this.#logs.values(), log], bounds, nowMs)
+      await this.#remove(evicted)
+      if (evicted.includes(log)) return
+      try {
+        await this.#folder.write(fileOf(log.origin), bytes)
+      } catch (error) {
+        await this.#remove([log])
+        throw error
+      }
+      this.#logs.set(log.origin.taskId, log)
+    })
+  }
+
+  trim(bounds: KeptLogSettings, nowMs: number): Promise<void> {
+    return this.#turns.take(() => this.#remove(evictions([...this.#logs.values()], bounds, nowMs)))
+  }
+
+  /** @returns how many logs were deleted */
+  delete(serviceName: string, nowMs: number): Promise<number> {
+    return this.#turns.take(async () => {
+      const own = [...this.#logs.values()].filter(({ origin }) => origin.serviceName === serviceName)
+      // The clock may have been set back since a line was written.
+      const untilUs = Math.max((nowMs + 1) * 1000, ...own.map(({ blocks }) => blocks.at(-1)!.lastUs))
+      const others = [...this.#deletions].filter(([name]) => name !== serviceName)
+      const services = [...others, [serviceName, untilUs] as const].slice(-KEPT_LIMITS.deletions)
+      this.#deletions = new Map(services)
+      // On a full disk, only the removal makes room for the note.
+      await this.#remove(own)
+      const json: DeletionsJson = { format: 1, services }
+      await this.#folder.writeDurably(DELETIONS_FILE, Buffer.from(JSON.stringify(json)))
+      return own.length
+    })
+  }
+
+  /** The lines of a block; none if its log was evicted meanwhile, or the block is damaged. */
+  async read(log: KeptLog, block: Block): Promise<readonly Frame[]> {
+    try {
+      return await readBlock(this.#folder, log, block)
+    } catch (error) {
+      if (this.#logs.get(log.origin.taskId) === log) this.#warn(fileOf(log.origin), error)
+      return []
+    }
+  }
+
+  #isDeleted({ origin, blocks }: KeptLog): boolean {
+    return blocks[0]!.firstUs <= (this.deletedUntilUs(origin.serviceName) ?? -1)
+  }
+
+  async #remove(logs: readonly KeptLog[]): Promise<void> {
+    for (const { origin } of logs) {
+      await this.#folder.remove(fileOf(origin))
+      this.#logs.delete(origin.taskId)
+    }
+  }
+
+  async #readDeletions(): Promise<Map<string, number>> {
+    const bytes = await this.#folder.read(DELETIONS_FILE, 0, await this.#folder.sizeOf(DELETIONS_FILE))
+    const { format, services } = JSON.parse(bytes.toString()) as DeletionsJson
+    if (format !== 1) throw new Error(`${DELETIONS_FILE} has an unknown format`)
+    return new Map(services)
+  }
+
+  #warn(file: string, error: unknown): undefined {
+    this.#log.warn({ file, err: errorMessage(error) }, 'could not read a kept log')
+    return undefined
+  }
+}

@@ -1,0 +1,84 @@
+// The logs that a node sends to the leader: of one task, from its container or else from the shelf, and of all kept tasks that a query selects.
+
+import { DETAILS_FRAME, type LogOptions } from '../../api/dispatcher.ts'
+import { KEPT_LIMITS, KEPT_STREAM, type KeptQuery, selectLogs } from '../../api/logs/kept-logs.ts'
+import { type Frame, joinFrames, withoutDetails } from '../../api/logs/log-frames.ts'
+import type { LogSearch } from '../../api/logs/log-search.ts'
+import { errorCode } from '../../lib/errors.ts'
+import type { Executor, ObservedContainer } from '../executor.ts'
+import { KeptLines } from './kept-lines.ts'
+import type { LogKeeper } from './log-keeper.ts'
+
+export interface LogStreamOptions {
+  readonly executor: Pick<Executor, 'logs'>
+  /** undefined: the node keeps no logs */
+  readonly logs?: LogKeeper | undefined
+  readonly search: LogSearch
+}
+
+/** @param container undefined if the task has none any more */
+export async function* taskLogStream(
+  { executor, logs: keeper, search }: LogStreamOptions,
+  { taskId, container }: { readonly taskId: string; readonly container: ObservedContainer | undefined },
+  options: LogOptions,
+  signal: AbortSignal,
+): AsyncIterable<Uint8Array> {
+  let refusal: Error | undefined
+  if (container) {
+    let hasBegun = false
+    try {
+      for await (const chunk of search.read((asked) => executor.logs(container, asked, signal), options, signal)) {
+        hasBegun = true
+        yield chunk
+      }
+      return
+    } catch (error) {
+      // The container may be removed at this moment.
+      if (hasBegun || errorCode(error) !== 'ENGINE_ERROR') throw error
+      refusal = error as Error
+    }
+  }
+  await keeper?.settled((coming) => coming.filter(({ origin }) => origin.taskId === taskId), signal)
+  const log = keeper?.shelf.logs.get(taskId)
+  if (!log && refusal) throw refusal
+  if (!keeper || !log) return
+  const lines = new KeptLines({ shelf: keeper.shelf, search, logs: [log], options, signal })
+  if (options.details) yield DETAILS_FRAME
+  for await (const portion of lines.read(options.tail === undefined ? undefined : await lines.tail(options.tail)))
+    yield joinFrames(portion.map((line) => styled(line, options)))
+}
+
+/** See KEPT_STREAM. */
+export async function* keptLogStream(
+  keeper: LogKeeper,
+  search: LogSearch,
+  { query, options }: { readonly query: KeptQuery; readonly options: LogOptions },
+  signal: AbortSignal,
+): AsyncIterable<Uint8Array> {
+  await keeper.settled((coming) => selectLogs(coming, query), signal)
+  const logs = selectLogs(keeper.shelf.logs.values(), query)
+  const origins = logs.map(({ origin }) => origin)
+  yield joinFrames([jsonFrame(KEPT_STREAM.origins, origins)])
+  const lines = new KeptLines({ shelf: keeper.shelf, search, logs, options, signal })
+  const { tail: count = Infinity } = options
+  const tail = count <= KEPT_LIMITS.tailLines ? await lines.tail(count) : undefined
+  yield joinFrames([jsonFrame(KEPT_STREAM.times, tail?.timesUs ?? [])])
+  let from = -1
+  for await (const portion of lines.read(tail)) {
+    const frames: Frame[] = []
+    for (const line of portion) {
+      if (line.from !== from) frames.push(jsonFrame(KEPT_STREAM.turn, line.from))
+      from = line.from
+      frames.push(styled(line, options))
+    }
+    yield joinFrames(frames)
+  }
+}
+
+function styled(line: Frame, { details }: LogOptions): Frame {
+  return details ? line : { stream: line.stream, payload: withoutDetails(line.payload) }
+}
+
+function jsonFrame(stream: number, value: unknown): Frame {
+  return { stream, payload: Buffer.from(JSON.stringify(value)) }
+}

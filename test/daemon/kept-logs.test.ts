@@ -1,0 +1,176 @@
+// `service logs` and `job logs` with the production keepers of two nodes: which kept logs a caller gets, and in which form.
+
+import t from 'tap'
+import { keptLogSettings } from '../../src/api/cluster-settings.ts'
+import { LogSearch } from '../../src/api/logs/log-search.ts'
+import type { Task } from '../../src/api/objects.ts'
+import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { LogKeeper } from '../../src/worker/logs/log-keeper.ts'
+import { streamSource } from '../../src/worker/stream-source.ts'
+import { replicatedSpec } from '../manager/support/small-cluster.ts'
+import { containerOf, logLine, memoryFolder, SimulatedLogs } from '../sim/simulated-logs.ts'
+import { ask } from '../support/api-client.ts'
+import { aSecret, aTask, statusOf } from '../support/objects.ts'
+import { ServedCluster } from '../support/served-cluster.ts'
+
+const served = await ServedCluster.start(t)
+const { cluster, access } = served
+const clock = new SystemClock({ unref: true })
+const { signal } = new AbortController()
+
+function startNode() {
+  const engine = new SimulatedLogs()
+  const parts = { executor: engine, clock }
+  const logs = new LogKeeper({
+    ...parts,
+    safeguards: engine,
+    folder: memoryFolder(),
+    pressure: () => [],
+    log: silentLog,
+  })
+  void logs.run(signal)
+  logs.set(keptLogSettings(undefined))
+  const tasks = { container: () => undefined, waitForContainer: async () => undefined }
+  return { ...parts, logs, tasks, search: new LogSearch(clock), dataPlane: undefined, proxies: undefined }
+}
+
+const nodes = { n1: startNode(), n2: startNode() }
+const nodeOf = (id: string) => nodes[id as keyof typeof nodes]
+let streams = 0
+access.keptLogs = (nodeId, request, inner) => {
+  streams++
+  return streamSource(nodeOf(nodeId), request, inner)
+}
+access.logs = ({ id, nodeId }, options) =>
+  streamSource(nodeOf(nodeId), { kind: 'task-logs', taskId: id, options }, signal)
+
+/** The task writes lines at these seconds, and its container is removed. */
+async function lives(task: Task, lines: Readonly<Record<number, string>>): Promise<void> {
+  const { executor, logs } = nodeOf(task.nodeId)
+  const container = containerOf(task.id, 'exited')
+  executor.lines.set(
+    task.id,
+    Object.entries(lines).map(([second, text]) => logLine(Number(second) * 1000, text)),
+  )
+  logs.onChange(container, { ...task, status: statusOf('running') })
+  await logs.beforeRemoval(container, signal)
+  executor.lines.delete(task.id)
+  logs.onGone(container)
+}
+
+function forgotten(letter: string, serviceName: string, stack: string, over: Partial<Task> = {}): Task {
+  const serviceLabels = { [STACK_LABEL]: stack }
+  return aTask(letter.repeat(25), 'former', { serviceName, serviceLabels, nodeId: 'n1', slot: 1, ...over })
+}
+
+const logs = (...words: string[]) => served.swarmctl(['service', 'logs', ...words])
+const texts = async (...words: string[]) =>
+  (await logs(...words)).stdout
+    .replace(/^.*\| /gm, '')
+    .trim()
+    .split('\n')
+
+await cluster.create('web', replicatedSpec(1, { Labels: { [STACK_LABEL]: 'shop' } }))
+await cluster.untilRunning('web', 1)
+await cluster.addNode('n2')
+const stored = cluster.tasks('web')[0]!
+await lives(forgotten('a', 'web', 'shop'), { 1: 'one', 3: 'three', 6: 'six' })
+await lives(forgotten('b', 'web', 'shop', { nodeId: 'n2', slot: 2 }), { 2: 'two', 5: 'five' })
+await lives(forgotten('c', 'web', 'bank'), { 7: 'of the bank' })
+await lives(forgotten('d', 'gone', 'shop'), { 1: 'farewell' })
+await lives(stored, { 4: 'four', 8: 'eight' })
+
+t.test('forgotten tasks and predecessors in the same stack are merged by time, each line once', async (t) => {
+  streams = 0
+  t.same(await texts('web'), ['one', 'two', 'three', 'four', 'five', 'six', 'eight'])
+  t.equal(streams, 2, 'one stream for each node')
+  t.match(
+    (await logs('--details', '-t', 'web')).stdout,
+    '00:00:02.000000000Z web.2.bbbbbbbbbbbb@n2    | env=hidden two\n',
+  )
+  t.same(await texts('--since=3', '--until=5', 'web'), ['three', 'four', 'five'])
+})
+
+t.test('--tail counts each stored task, and all forgotten ones together', async (t) => {
+  t.same(await texts('--tail=1', 'web'), ['six', 'eight'])
+  t.same(await texts('--tail=2', 'web'), ['four', 'five', 'six', 'eight'])
+  t.same(await texts('--tail=1', '--grep=^t', 'web'), ['three'])
+  t.same(await texts('--tail=0', 'web'), [''])
+})
+
+t.test('without kept=1, a client gets only tasks that it can look up', async (t) => {
+  t.same(await texts('--no-kept', 'web'), ['four', 'eight'])
+  t.match(await ask(served.socket, 'GET', '/services/gone/logs?stdout=1'), { status: 404 })
+})
+
+t.test('a removed service is found by its name, and a forgotten task by its id or slot', async (t) => {
+  t.equal((await logs('gone')).stdout, 'gone.1.dddddddddddd@n1    | farewell\n')
+  for (const target of ['bbbbbbbbbbbb', 'web.2', 'web.2.b']) t.same(await texts(target), ['two', 'five'])
+  t.match(await logs('never'), { exitCode: 1, stderr: 'no such task or service: never\n' })
+})
+
+t.test('a caller gets kept logs of his stacks only', async (t) => {
+  for (const stack of ['shop', 'bank'])
+    await served.swarmctl(['user', 'create', '--role=operator', `--stack=${stack}`, stack])
+  const as = (user: string, ...words: string[]) => served.swarmctl(['--as', user, 'service', ...words])
+  t.equal((await as('bank', 'logs', '--details', 'web')).stdout, 'web.1.cccccccccccc@n1    |  of the bank\n')
+  for (const target of ['gone', 'aaaaaaaaaaaa', 'web.2'])
+    t.match(await as('bank', 'logs', target), { stdout: '', stderr: `no such task or service: ${target}\n` })
+  t.match((await as('shop', 'logs', 'gone')).stdout, 'farewell')
+  t.match(await as('shop', 'prune-logs', 'gone'), { exitCode: 1 })
+})
+
+t.test('masked logs hide the secrets of a forgotten task, and leave it out once a secret is removed', async (t) => {
+  const object = aSecret('pw', { spec: { Name: 'pw', Data: Buffer.from('hunter2').toString('base64') } })
+  await cluster.write([{ kind: 'create', object }])
+  const spec = { ContainerSpec: { Secrets: [{ SecretID: 'pw' }] } }
+  await lives(forgotten('e', 'db', 'shop', { spec }), { 1: 'password hunter2' })
+  const masked = async () => (await ask(served.socket, 'GET', '/services/db/logs?stdout=1&kept=1&masked=1')).text
+  t.match(await masked(), 'password ***')
+  await served.swarmctl(['secret', 'rm', 'pw'])
+  t.notMatch(await masked(), 'password')
+  t.match(await masked(), 'cannot be masked')
+})
+
+t.test('job logs finds a run whose tasks are forgotten', async (t) => {
+  const flags = '--no-resolve-image --mode=replicated-job --label=io.swarmctl.schedule=@yearly'
+  await served.swarmctl(`service create -d --name=backup ${flags} exit-100`.split(' '))
+  for (let run = 1; run <= 5; run++) {
+    await served.swarmctl(['job', 'run', '-d', 'backup'])
+    await served.pass(2_000)
+    const tasks = cluster.tasks(cluster.store.byName('service', 'backup')!.id)
+    await lives(tasks.toSorted((a, b) => b.jobIteration! - a.jobIteration!)[0]!, { [run]: `run ${run}` })
+  }
+  t.same(await texts('--no-kept', 'backup'), ['run 3', 'run 4', 'run 5'])
+  t.match(await served.swarmctl(['job', 'logs', 'backup', '1']), { exitCode: 0, stdout: /^run 1\n$/ })
+})
+
+t.test('the labels of the cluster set size and age, and a bad value is refused', async (t) => {
+  const Labels = { 'io.swarmctl.logs.size': '1.5g', 'io.swarmctl.logs.age': '30d' }
+  t.same(keptLogSettings({ Labels }), { sizeBytes: 1.5 * 2 ** 30, ageMs: 30 * 86_400_000 })
+  const set = async (label: string) => (await served.swarmctl(['swarm', 'update', '--label-add', label])).stderr
+  t.match(await set('io.swarmctl.logs.size=100'), 'a size from 1MiB to 10GiB')
+  t.match(await set('io.swarmctl.logs.age=1s'), 'a duration from 10m to 366d')
+})
+
+t.test('a node that is down or too old is named, and the other logs arrive', async (t) => {
+  await cluster.addNode('old', { olderLevel: 10 })
+  await cluster.takeDown('n2')
+  const stderr = 'warning: kept logs are missing from n2: it is down; old: its swarmd is too old to keep logs\n'
+  t.match(await logs('gone'), { exitCode: 0, stdout: /farewell/, stderr })
+  t.match((await logs('never')).stderr, 'no such task or service: never; kept logs are missing from n2')
+  await cluster.bringBack('n2')
+})
+
+t.test('prune-logs deletes on all nodes, also what a running task has written so far', async (t) => {
+  t.match(await served.swarmctl(['service', 'prune-logs', 'web']), { stdout: 'deleted the kept logs of 4 tasks\n' })
+  await lives(forgotten('f', 'web', 'shop'), { 9: 'password', [Math.ceil(Date.now() / 1000) + 1]: 'later' })
+  t.same(await texts('web'), ['later'])
+  t.same(await texts('gone'), ['farewell'])
+  access.keptLogs = () => {
+    throw new Error('lost')
+  }
+  t.match(await served.swarmctl(['service', 'prune-logs', 'web']), { exitCode: 1, stderr: /n1: lost\n {2}n2: lost/ })
+})

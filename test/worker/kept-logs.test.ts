@@ -1,0 +1,159 @@
+// What a node evicts, how it reads many logs as one, and what it does with broken files.
+
+import { readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import fc from 'fast-check'
+import t from 'tap'
+import type { LogOptions } from '../../src/api/dispatcher.ts'
+import { FrameReader, messageOf } from '../../src/api/logs/log-frames.ts'
+import { LogSearch } from '../../src/api/logs/log-search.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
+import { groupBy } from '../../src/lib/group-by.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { costOf, evictions, type HeldLog, ownerOf, SERVICE_SHARE } from '../../src/worker/logs/eviction.ts'
+import { KeptLines } from '../../src/worker/logs/kept-lines.ts'
+import { LogPacker } from '../../src/worker/logs/log-file.ts'
+import { logFolder } from '../../src/worker/logs/log-folder.ts'
+import { LogShelf } from '../../src/worker/logs/log-shelf.ts'
+import { logLine, memoryFolder } from '../sim/simulated-logs.ts'
+
+const BOUNDS = { sizeBytes: 2 ** 20, ageMs: 1_000 }
+const ALL: LogOptions = { follow: false, tail: undefined, since: '', until: '', stdout: true, stderr: true }
+const { signal } = new AbortController()
+
+const heldLogs = fc
+  .array(fc.tuple(fc.nat(7), fc.integer({ min: 1, max: 130_000 }), fc.nat(1_100)), { size: 'medium', maxLength: 80 })
+  .map((rows) =>
+    rows.map(
+      ([service, sizeBytes, endedMs], n): HeldLog => ({
+        origin: { taskId: `t${n}`, serviceName: `s${service}` },
+        sizeBytes,
+        endedMs,
+      }),
+    ),
+  )
+const cost = (logs: readonly HeldLog[]): number => logs.reduce((sum, log) => sum + costOf(log, BOUNDS), 0)
+
+function judged(logs: readonly HeldLog[]) {
+  const evicted = new Set(evictions(logs, BOUNDS, 1_100))
+  const young = logs.filter(({ endedMs }) => endedMs > 100)
+  return { evicted, owners: [...groupBy(young, ownerOf).values()], left: logs.filter((log) => !evicted.has(log)) }
+}
+
+t.test('what is left fits the age, the size and the share of a service, and nothing more goes later', async (t) => {
+  const fits = fc.property(heldLogs, (logs) => {
+    const { left } = judged(logs)
+    const shares = [...groupBy(left, ownerOf).values()].map(cost)
+    return (
+      left.every(({ endedMs }) => endedMs > 100) &&
+      cost(left) <= BOUNDS.sizeBytes &&
+      shares.every((share) => share <= BOUNDS.sizeBytes * SERVICE_SHARE) &&
+      judged(left).evicted.size === 0
+    )
+  })
+  t.doesNotThrow(() => fc.assert(fits))
+})
+
+t.test('a service within an equal part loses nothing, and any other loses its oldest logs', async (t) => {
+  const isFair = fc.property(heldLogs, (logs) => {
+    const { evicted, owners } = judged(logs)
+    return owners.every((own) => {
+      const lost = own.filter((log) => evicted.has(log))
+      if (cost(own) <= BOUNDS.sizeBytes / Math.max(owners.length, 1 / SERVICE_SHARE)) return lost.length === 0
+      return own.every((log) => evicted.has(log) || lost.every(({ endedMs }) => endedMs <= log.endedMs))
+    })
+  })
+  t.doesNotThrow(() => fc.assert(isFair))
+})
+
+t.test('a crash loop leaves about 2,500 logs, however small', async (t) => {
+  const logs = Array.from({ length: 3_000 }, (_, n) => ({
+    origin: { taskId: `t${n}`, serviceName: 'a' },
+    sizeBytes: 1,
+    endedMs: 0,
+  }))
+  t.equal(evictions(logs, { sizeBytes: 2 ** 30, ageMs: 1 }, 0).length, 500)
+})
+
+async function put(shelf: LogShelf, taskId: string, lines: readonly Buffer[], roomBytes = 100_000): Promise<void> {
+  const packer = new LogPacker(roomBytes)
+  for (const frame of new FrameReader().push(Buffer.concat(lines))!) packer.add(frame)
+  const packed = packer.finish({ taskId, serviceId: 's', serviceName: 'web', slot: 1 }, 0)
+  if (packed) await shelf.add(packed.log, packed.bytes, BOUNDS, 0)
+}
+
+async function read(shelf: LogShelf, options: LogOptions): Promise<string[]> {
+  const logs = [...shelf.logs.values()]
+  const lines = new KeptLines({ shelf, search: new LogSearch(new SystemClock()), logs, options, signal })
+  const texts: string[] = []
+  for await (const portion of lines.read(options.tail === undefined ? undefined : await lines.tail(options.tail)))
+    texts.push(...portion.map(({ payload }) => messageOf(payload, true).trimEnd()))
+  return texts
+}
+
+t.test('many logs read as their sorted lines do, with tail, since, until and grep', async (t) => {
+  const seconds = fc.array(fc.array(fc.integer({ min: 1, max: 30 }), { maxLength: 12 }), { maxLength: 5 })
+  const [limit, tail] = [fc.nat(30), fc.option(fc.nat(20), { nil: undefined })]
+  const agrees = fc.asyncProperty(
+    seconds,
+    tail,
+    limit,
+    limit,
+    fc.boolean(),
+    async (logs, tail, since, until, greps) => {
+      const shelf = new LogShelf(memoryFolder(), silentLog)
+      const byTime = (a: number, b: number): number => a - b
+      // The padding gives a block three lines.
+      const lineAt = (second: number): Buffer => logLine(second * 1000, String(second).padEnd(20_000))
+      for (const [n, own] of logs.entries()) await put(shelf, `t${n}`, own.toSorted(byTime).map(lineAt))
+      const wanted = logs.flat().filter((at) => at >= since && at <= (until || 99) && (!greps || at % 2 === 0))
+      const expected = wanted.sort(byTime).slice(Math.max(0, wanted.length - (tail ?? 99)))
+      const grep = greps ? { grep: { pattern: '[02468] ', ignoreCase: false } } : {}
+      const options = { ...ALL, ...grep, tail, since: String(since), until: String(until) }
+      return (await read(shelf, options)).join() === expected.join()
+    },
+  )
+  await t.resolves(fc.assert(agrees, { numRuns: 40 }))
+})
+
+t.test('since tells nanoseconds apart, and a clock that was set back changes no order', async (t) => {
+  const shelf = new LogShelf(memoryFolder(), silentLog)
+  await put(shelf, 't1', [logLine(5_000, 'a'), logLine(2_000, 'b'), logLine(6_000, 'c')])
+  t.same(await read(shelf, ALL), ['a', 'b', 'c'])
+  t.same(await read(shelf, { ...ALL, since: '6.000000000' }), ['c'])
+  t.same(await read(shelf, { ...ALL, since: '6.000000001' }), [])
+})
+
+t.test('a log that outgrows its room keeps its end', async (t) => {
+  const shelf = new LogShelf(memoryFolder(), silentLog)
+  const numbers = Array.from({ length: 3_000 }, (_, n) => String(n))
+  await put(
+    shelf,
+    't1',
+    numbers.map((text, at) => logLine(at, text)),
+    4_096,
+  )
+  const kept = await read(shelf, ALL)
+  t.ok(kept.length > 100 && kept.length < 1_000)
+  t.same(kept, numbers.slice(-kept.length))
+})
+
+t.test('files are for root only; a restart removes those that are cut short or unknown', async (t) => {
+  const path = join(t.testdir(), 'logs')
+  const opened = async (): Promise<LogShelf> => {
+    const shelf = new LogShelf(logFolder(path), silentLog)
+    await shelf.load()
+    return shelf
+  }
+  const first = await opened()
+  for (const id of ['whole', 'cut', 'empty']) await put(first, id, [logLine(1, id)])
+  t.same(
+    [path, join(path, 'whole.log')].map((one) => statSync(one).mode & 0o777),
+    [0o700, 0o600],
+  )
+  truncateSync(join(path, 'cut.log'), statSync(join(path, 'cut.log')).size - 1)
+  truncateSync(join(path, 'empty.log'))
+  writeFileSync(join(path, 'newer.log'), 'swarmd log 2 00000002\n{}')
+  t.same(await read(await opened(), ALL), ['whole'])
+  t.same(readdirSync(path), ['whole.log'])
+})
