@@ -35,7 +35,7 @@ t.test('the page is in the program, and has at most 150 kB over the wire without
   t.ok(bytes <= 150_000, `${bytes} bytes`)
   t.comment(`page: ${bytes} bytes; terminal: ${await wireBytes('terminal.js')} bytes`)
   const licences = readFileSync('dist/swarmctl.mjs.LEGAL.txt', 'utf8')
-  for (const name of ['preact'])
+  for (const name of ['preact', 'uplot', '@xterm/xterm'])
     t.ok(licences.includes(readFileSync(`node_modules/${name}/LICENSE`, 'utf8').trim()), name)
 
   const { port } = new URL(address)

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { SystemClock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { parseUint } from '../../lib/go-text/strconv.ts'
 import { nodeProgram } from '../../lib/node-program.ts'
@@ -17,12 +18,17 @@ import { openBrowser } from './open-browser.ts'
 import { bundledPage } from './page-files.ts'
 import { PageServer } from './page-server.ts'
 
+/** How long the end waits for shells to be hung up, and then for connections to close. */
+const END_MS = 5_000
+const LAST_MS = 200
+
 async function run(context: Context, flags: Flags): Promise<void> {
   const { clock, environment, stdout, stderr } = context
   const connection = new Connection(context)
   await connection.requireOverview()
   const files = bundledPage()
   const folder = privateFolder()
+  const idle = new SystemClock({ unref: true })
   const stop = new AbortController()
   const end = (): void => stop.abort()
   context.interrupted().addEventListener('abort', end)
@@ -40,9 +46,11 @@ async function run(context: Context, flags: Flags): Promise<void> {
     if (!stop.signal.aborted) await once(stop.signal, 'abort')
   } finally {
     process.off('SIGTERM', end).off('SIGHUP', end)
-    await server.close()
+    await Promise.race([server.close(), sleep(idle, END_MS)])
     rmSync(folder, { recursive: true, force: true })
   }
+  // Requests to a frozen daemon would keep the process alive for minutes.
+  idle.setTimer(LAST_MS, () => process.exit(0))
 }
 
 function privateFolder(): string {

@@ -43,13 +43,16 @@ export class Connection {
     this.session = { connection, flags: isImplied ? others : this.fixedFlags, version: VERSION }
   }
 
-  /** A client gives a frozen or absent daemon up for good, so the next request gets a new client. */
+  /** A client remembers a failed greeting or a frozen daemon for good, so the next request gets a new client. */
   async use<T>(request: (client: ApiClient) => Promise<T>): Promise<T> {
     const client = this.#client
+    let isGreeted = false
     try {
+      await client.version()
+      isGreeted = true
       return await request(client)
     } catch (error) {
-      const isLost = error instanceof ConnectionError && !isAborted(error)
+      const isLost = !isGreeted || (error instanceof ConnectionError && !isAborted(error))
       if (isLost && this.#client === client) this.#client = this.#newClient()
       throw error
     }
