@@ -72,6 +72,7 @@ export type ClusterProperty =
   | 'samples stay out of Raft'
   | 'each listed problem has a reason'
   | 'missing replicas are listed'
+  | 'an overview is current'
   | 'convergence'
 
 export class ClusterViolation extends Error {

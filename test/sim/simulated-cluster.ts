@@ -7,6 +7,7 @@ import { ClusterCheckers } from './cluster-checkers.ts'
 import { describeEvent } from './cluster-events.ts'
 import { Transcript, transcriptLog } from './cluster-log.ts'
 import { SimMachine } from './cluster-machine.ts'
+import { overviewWatch } from './cluster-overview.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
 import type { Registry } from './cluster-programs.ts'
 import { ClusterViolation, stackOf } from './cluster-violation.ts'
@@ -141,9 +142,11 @@ export class SimulatedCluster {
         for (const observe of this.observers) observe(event, store)
       }
     }
+    const watchOverview = overviewWatch(store)
     store.subscribe((events) => {
       if (this.#oldRaftIds.has(raftId)) return
       this.guard(() => this.checkers.observe(host, store, events, () => publish(events)))
+      this.guard(() => watchOverview(events))
     })
   }
 }
