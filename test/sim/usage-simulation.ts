@@ -17,7 +17,7 @@ import { scopedView } from '../../src/manager/people/scoped-view.ts'
 import { collectUsage, NODE_MS, type OpenUsage } from '../../src/manager/usage/collect-usage.ts'
 import { stackOf, type UsageRequest, usagePlan } from '../../src/manager/usage/usage-plan.ts'
 import { usageRows } from '../../src/manager/usage/usage-rows.ts'
-import { TRACK_BYTES } from '../../src/worker/usage/track.ts'
+import { Track } from '../../src/worker/usage/track.ts'
 import { SAMPLE_MS } from '../../src/worker/usage/usage-monitor.ts'
 import { Dispatched, node } from '../manager/support/dispatched.ts'
 import { aService, aTask, statusOf } from '../support/objects.ts'
@@ -30,6 +30,7 @@ const STACKS: readonly string[] = ['shop', 'blog', '']
 const OPERATIONS = 60
 const CALM_MS = 30_000
 const HOUR_MS = 3_600_000
+const TRACK_BYTES = new Track(0).stored().cells.length
 const VIEWER: Rights = { role: 'viewer', stacks: ['shop'] }
 
 export async function simulateUsage(options: {

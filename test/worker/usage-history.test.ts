@@ -9,7 +9,7 @@ import { atOnce } from '../../src/lib/slices.ts'
 import { decodeHistory, encodeHistory } from '../../src/worker/usage/history-format.ts'
 import { historyRows } from '../../src/worker/usage/history-rows.ts'
 import { NO_COUNTS } from '../../src/worker/usage/meter.ts'
-import { stepBefore, TRACK_BYTES, Track } from '../../src/worker/usage/track.ts'
+import { stepBefore, Track } from '../../src/worker/usage/track.ts'
 import { UsageHistory } from '../../src/worker/usage/usage-history.ts'
 import { SAMPLE_MS, SAVE_MS } from '../../src/worker/usage/usage-monitor.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
@@ -20,6 +20,7 @@ import { quickOrFull } from '../support/soak.ts'
 const [FINE, COARSE] = USAGE_TIERS
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
+const TRACK_BYTES = new Track(0).stored().cells.length
 const RUNS = { numRuns: quickOrFull(30, 2_000) }
 
 const isNear = (a: number, b: number): boolean => Math.abs(a - b) <= 1e-4 * Math.max(1, a, b)

@@ -28,8 +28,6 @@ const RINGS = USAGE_TIERS.map(({ stepMs, spanMs }, tier) => ({
 type Ring = (typeof RINGS)[number]
 const CELLS = RINGS.reduce((sum, { length }) => sum + length, 0) * FIELDS.length
 
-export const TRACK_BYTES: number = CELLS * Float32Array.BYTES_PER_ELEMENT
-
 /** The number of the step that holds the moment before `timeMs`. */
 export function stepBefore(timeMs: number, stepMs: number): number {
   return Math.ceil(timeMs / stepMs) - 1
