@@ -125,10 +125,14 @@ t.test('a log survives docker rm -f, also while swarmd is stopped', LONG, async 
 
 t.test('a crash loop outlives the history, and the docker clients still read the rest', LONG, async (t) => {
   await swarmctl('swarm', 'update', '--task-history-limit=2')
-  const restarts = ['--restart-condition=any', '--restart-delay=100ms', '--restart-max-attempts=4']
+  const restarts = ['--restart-condition=any', '--restart-delay=100ms']
   await create('loop', 'echo "try $ID"; exit 1', '--env=ID={{.Task.ID}}', ...restarts)
   await until('five attempts', async () => (await raw('loop')).split('\n').length > 5)
-  await until('the history is short', async () => (await tasksOf(cluster, n1, 'loop')).length <= 2)
+  await swarmctl('service', 'update', '-d', '--restart-condition=none', 'loop')
+  await until('the loop has ended, and its history is short', async () => {
+    const tasks = await tasksOf(cluster, n1, 'loop')
+    return tasks.length <= 2 && tasks.every(({ DesiredState }) => DesiredState === 'shutdown')
+  })
   const lines = (await logs('--no-trunc', 'loop')).stdout.trim().split('\n')
   t.equal(new Set(lines).size, lines.length)
   for (const line of lines) t.match(line, /^loop\.1\.(\w+)@n2 +\| try \1$/)

@@ -56,6 +56,10 @@ export const DIFFERENCES: readonly Difference[] = [
       pattern`\S+: PTR WEB | ENOTFOUND | twin-web.twin-front`,
     ],
   },
+  {
+    title: 'log options of a task',
+    lines: [pattern`task\S*: inspect HostConfig.LogConfig.Config( | {} | -|.max-file | - | "5"|.max-size | - | "20m")`],
+  },
   { title: 'time to live', lines: [pattern`\S+: TTL shop.test | 600 | 1`] },
   {
     title: 'a renamed container',

@@ -93,9 +93,9 @@ t.test('assigned generic resources and the cluster’s log driver reach the cont
   })
 })
 
-t.test("the proxy's log has a limit, and keeps the driver that the user or the engine has chosen", async (t) => {
-  const logOf = (over: Partial<Task>, defaultLogDriver: string): unknown => {
-    const options = { spec: { Image: 'x' }, files: [], dockerSocket: undefined, defaultLogDriver }
+t.test('a log has a limit, and keeps the driver and the limit that the user or the engine has chosen', async (t) => {
+  const logOf = (over: Partial<Task>, defaultLogDriver: string, engineLogOptions = {}): unknown => {
+    const options = { spec: { Image: 'x' }, files: [], dockerSocket: undefined, defaultLogDriver, engineLogOptions }
     const { HostConfig } = containerBody(makeOrder({ ...makeTask({ id: 'a' }), httpRole: 'proxy', ...over }), options)
     return (HostConfig as { LogConfig?: unknown }).LogConfig
   }
@@ -104,7 +104,9 @@ t.test("the proxy's log has a limit, and keeps the driver that the user or the e
     Config: { 'max-size': '1g' },
   })
   t.equal(logOf({}, 'journald'), undefined)
-  t.equal(logOf({ httpRole: 'backend' }, 'json-file'), undefined)
+  const ofTask = (engines: object) => logOf({ httpRole: 'backend' }, 'json-file', engines)
+  t.same(ofTask({ tag: 'a' }), { Type: 'json-file', Config: { 'max-size': '20m', 'max-file': '5', tag: 'a' } })
+  t.equal(ofTask({ 'max-size': '1g' }), undefined)
 })
 
 t.test('a field that the engine is too old for is refused by name', async (t) => {
