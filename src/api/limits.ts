@@ -52,7 +52,7 @@ export const LIMITS = {
   jobRunsWithLogs: 3,
   /** A pattern of `--grep`, and its steps with all repetitions written out. They bound the work for each character of a log. */
   grepCharacters: 500,
-  grepSteps: 500,
+  grepSteps: 200,
   /** The lines that `--grep` with `--tail` holds of one task. */
   grepTailBytes: 16 * MIB,
   textFileBytes: 4 * MIB,

@@ -43,6 +43,7 @@ export class LinearPattern {
   readonly #steps: Step[] = [{ kind: 'match', next: [] }]
   readonly #stepsMax: number
   readonly #first: number
+  readonly #seen: Uint8Array
   readonly #states = new Map<string, State>()
   #successors = 0
 
@@ -53,6 +54,7 @@ export class LinearPattern {
   constructor(source: string, { ignoreCase, stepsMax }: PatternOptions) {
     this.#stepsMax = stepsMax
     this.#first = this.#add(parse(source, ignoreCase ? 'is' : 's'), 0)
+    this.#seen = new Uint8Array(this.#steps.length)
   }
 
   /** Whether the pattern matches anywhere in `text`. */
@@ -82,7 +84,7 @@ export class LinearPattern {
     const isWord = code !== END && /\w/.test(String.fromCharCode(code))
     const isBoundary = isWord !== (after === 'word')
     const edges = { '^': after === 'start', $: code === END, '\\b': isBoundary, '\\B': !isBoundary }
-    const seen = new Uint8Array(this.#steps.length)
+    const seen = this.#seen.fill(0)
     const open = [...steps, this.#first]
     const reached: number[] = []
     for (let index = open.pop(); index !== undefined; index = open.pop()) {
@@ -110,8 +112,9 @@ export class LinearPattern {
   #add(term: Term, next: number): number {
     switch (term.kind) {
       case 'character':
+        return this.#push({ kind: 'character', accepts: term.accepts, next: [next] })
       case 'edge':
-        return this.#push({ ...term, next: [next] })
+        return this.#push({ kind: 'edge', edge: term.edge, next: [next] })
       case 'sequence':
         if (term.terms.length === 0) return this.#push({ kind: 'fork', next: [next] })
         return term.terms.reduceRight((rest, one) => this.#add(one, rest), next)
