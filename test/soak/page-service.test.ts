@@ -1,0 +1,244 @@
+// The page's view of a service, in Chromium on a real cluster: reasons, causes, an update, plots, long logs and the terminal.
+
+import type { Locator, Page } from 'playwright-core'
+import t, { type Test } from 'tap'
+import { Lab } from '../../lab/lab.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { Browser, type PageOptions, violations } from '../support/browser.ts'
+import { startUi } from '../support/start-ui.ts'
+
+const WAIT_MS = 180_000
+
+const name = 'e2epageservice'
+const dir = defaultLabDir(name)
+t.setTimeout(1_800_000)
+t.teardown(() => Lab.down({ name, dir }))
+const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
+const cluster = await Cluster.form(lab)
+const manager = lab.host('n1')
+const connection = ['-H', `unix://${cluster.socket(manager)}`]
+const { address } = await startUi(t, connection)
+const browser = await Browser.start(t)
+
+const swarmctl = (...words: string[]): Promise<string> => cluster.swarmctl(manager, ...words)
+const create = (service: string, flags: readonly string[], script: string): Promise<string> =>
+  swarmctl(
+    'service',
+    'create',
+    '-d',
+    '--no-resolve-image',
+    '--stop-grace-period=1s',
+    '--name',
+    service,
+    ...flags,
+    '--entrypoint=sh',
+    'hello:1',
+    '-c',
+    script,
+  )
+const open = (test: Test, service: string, options?: PageOptions): Promise<Page> =>
+  browser.open(test, `${address}#/service/${service}`, options)
+const region = (page: Page, title: string): Locator => page.getByRole('region', { name: title, exact: true })
+const button = (page: Page, label: string | RegExp): Locator => page.getByRole('button', { name: label })
+const logRow = (page: Page, text: string | RegExp): Locator => page.getByRole('log').locator('p', { hasText: text })
+/** The page's content policy forbids the `eval` of Playwright's `waitForFunction`. */
+const until = (page: Page, script: string): Promise<unknown> =>
+  cluster.waitFor(script, () => page.evaluate<boolean>(script), WAIT_MS)
+const untilInSight = (page: Page, text: RegExp): Promise<unknown> =>
+  until(page, `{
+    const log = document.querySelector('[role=log]'), frame = log?.getBoundingClientRect()
+    const row = [...log?.querySelectorAll('p') ?? []].find((each) => ${text}.test(each.textContent))?.getBoundingClientRect()
+    row !== undefined && row.top >= frame.top - 1 && row.bottom <= frame.bottom + 1
+  }`)
+
+const ON_WORKER = '--constraint=node.role==worker'
+await create('web', ['--replicas=2', '--limit-memory=64M', '--reserve-memory=8M', '--update-delay=1h'], 'pause')
+
+t.test('a task without a node has its reasons, node by node', async (t) => {
+  await create('db', ['--constraint=node.labels.disk==ssd'], 'pause')
+  const page = await open(t, 'db')
+  const row = region(page, 'Why').getByRole('row', { name: /^n2 refused/ })
+  t.match(await row.innerText(), /node\.labels\.disk==ssd/)
+  await region(page, 'Tasks')
+    .getByRole('row', { name: /^db\.1 \w+ waiting/ })
+    .waitFor()
+  t.equal(await button(page, 'Roll back db').count(), 0, 'there is nothing to roll back to')
+  t.same(await violations(page), [])
+  await swarmctl('node', 'update', '--label-add', 'disk=ssd', 'n2')
+  await region(page, 'Tasks')
+    .getByRole('row', { name: /^db\.1 \w+ running n2/ })
+    .waitFor()
+  await region(page, 'Why').waitFor({ state: 'detached' })
+})
+
+t.test('a task that was killed for memory says so, and its log can be read alone', async (t) => {
+  const flags = ['--limit-memory=16M', '--restart-delay=1h']
+  await create('hungry', flags, 'echo eating; sleep 2; exec tail /dev/zero')
+  const page = await open(t, 'hungry', { viewport: { width: 390, height: 800 } })
+  await region(page, 'Tasks').getByText('last failure: out of memory (limit 16MiB)').waitFor()
+  await button(page, '1 earlier task of hungry.1').click()
+  const failed = region(page, 'Tasks').getByRole('row', { name: /failed.*out of memory/ })
+  const id = await failed.locator('code').innerText()
+  await page.getByRole('combobox', { name: 'Task' }).selectOption({ label: `hungry.1 ${id}` })
+  await region(page, 'Log').getByText('ended', { exact: true }).waitFor()
+  t.equal(await logRow(page, 'eating').count(), 1)
+  t.equal(await page.evaluate('document.documentElement.scrollWidth'), 390)
+  t.same(await violations(page), [])
+})
+
+t.test('of 100,000 lines, the first and the last can be reached, and the search finds one', async (t) => {
+  await create('long', [ON_WORKER], 'seq 100000 | sed "s/.*/line &./"; pause')
+  const isWritten = async (): Promise<boolean> =>
+    (await swarmctl('service', 'logs', '-n1', 'long')).includes('line 100000.')
+  await cluster.waitFor('the last line', isWritten, WAIT_MS)
+  const page = await open(t, 'long')
+  const log = region(page, 'Log')
+  await untilInSight(page, /line 100000\./)
+  await page.getByRole('log').press('Home')
+  await untilInSight(page, /line 99801\./)
+  for (const count of ['2,000', '20,000', '100,000']) {
+    await button(page, 'Load earlier lines').click()
+    await log.getByText(`${count} lines`, { exact: true }).waitFor()
+    await untilInSight(page, /line 99801\./)
+  }
+  await page.getByRole('log').press('Home')
+  await untilInSight(page, /line 1\./)
+  t.ok((await logRow(page, 'line').count()) < 100, 'only the lines around the visible ones are in the document')
+  t.same(await violations(page), [])
+  await button(page, 'Follow').click()
+  await untilInSight(page, /line 100000\./)
+  t.equal(await log.getByText('100,000 lines').count(), 1)
+  await page.getByRole('searchbox').fill('LINE 4242.')
+  await page.keyboard.press('Enter')
+  await log.getByText('1 matching line').waitFor()
+  t.same(await log.locator('mark').allInnerTexts(), ['line 4242.'])
+  t.match(await log.locator('code').innerText(), String.raw`--grep 'LINE 4242\.' --ignore-case long`)
+})
+
+t.test('markup and escape codes stay text, and a line of a megabyte is cut', async (t) => {
+  const script = String.raw`printf '<img src=x>\033[2J\n' >&2; head -c 1000000 /dev/zero | tr '\0' x; echo; echo end; pause`
+  for (const [service, flags] of [
+    ['odd', []],
+    ['odd-tty', ['--tty']],
+  ] as const) {
+    await create(service, flags, script)
+    const page = await open(t, service)
+    await logRow(page, /end$/).waitFor()
+    t.match(await logRow(page, 'img').innerText(), `${service === 'odd' ? 'stderr' : ''} <img src=x>\\u001b[2J`)
+    t.match(await logRow(page, 'xxx').allInnerTexts(), { length: 1, 0: / x{3000,4096} … / })
+    t.equal(await page.getByRole('log').locator('img').count(), 0)
+  }
+})
+
+t.test('a flood fills only the buffer, and the lines stand still for a reader', async (t) => {
+  const flood = 'seq 30000 | sed "s/.*/$(printf %02000d 0) &./"'
+  await create('flood', [ON_WORKER], `seq 100; until [ -e /go ]; do sleep 1; done; ${flood}; pause`)
+  const page = await open(t, 'flood')
+  await untilInSight(page, / 100$/)
+  await page.getByRole('log').press('Home')
+  await button(page, 'Follow').waitFor()
+  await swarmctl('exec', 'flood', '--', 'touch', '/go')
+  await button(page, 'Follow (30000 new lines)').waitFor()
+  await untilInSight(page, / 1$/)
+  t.match(
+    await region(page, 'Log')
+      .getByText(/^the newest/)
+      .innerText(),
+    /^the newest [89],\d{3} lines$/,
+  )
+  await page.getByRole('log').press('End')
+  await untilInSight(page, / 30000\.$/)
+})
+
+t.test('the plots have samples and bounds, and follow the theme and the width', async (t) => {
+  const page = await open(t, 'web')
+  const memory = page.getByRole('img', { name: /^Memory: used [1-9].* at most; reserved 16 MiB; limit 128 MiB$/ })
+  await memory.waitFor()
+  const canvas = `document.querySelectorAll('canvas')[1]`
+  const untilDrawnIn = (rgb: string): Promise<unknown> =>
+    until(page, `{
+      const { data } = ${canvas}.getContext('2d').getImageData(0, 0, ${canvas}.width, ${canvas}.height)
+      data.some((_, at) => at % 4 === 0 && data.subarray(at, at + 4).join() === '${rgb},255')
+    }`)
+  await untilDrawnIn('74,114,236')
+  await button(page, 'Switch between light and dark').click()
+  await untilDrawnIn('91,131,245')
+  await page.setViewportSize({ width: 500, height: 800 })
+  await until(page, `${canvas}.clientWidth > 400 && ${canvas}.clientWidth < 500`)
+  await Promise.all([page.waitForResponse(/stats.*since=24h/), button(page, '24 h').click()])
+  const [, command = ''] = (await region(page, 'Usage').locator('code').innerText()).split(' stats ')
+  t.equal(command, '--since 24h web')
+  t.match(await swarmctl('stats', ...command.split(' ')), /\nweb /)
+})
+
+t.test('an update shows its steps, and who has changed what', async (t) => {
+  const page = await open(t, 'web')
+  await region(page, 'Changes').getByText('create').waitFor()
+  await swarmctl('service', 'update', '-d', '--no-resolve-image', '--image=hello:2', 'web')
+  const steps = page.getByRole('list', { name: 'Steps' }).getByRole('listitem')
+  await steps.filter({ hasText: 'done' }).waitFor()
+  const texts = (await steps.allInnerTexts()).map((text) => text.replace(/\s+/g, ' ').replace(/^web\.\d /, ''))
+  t.same(texts.sort(), ['done hello:1 → hello:2', 'to do hello:1 → hello:2'])
+  await region(page, 'Changes').getByText('Image=hello:2').waitFor()
+  await button(page, 'Roll back web').waitFor()
+  t.same(await violations(page), [])
+})
+
+t.test('the terminal loads on demand, takes Escape, follows the window, and can be left', async (t) => {
+  const page = await open(t, 'db')
+  await button(page, 'Terminal in db.1').waitFor()
+  t.equal(
+    await page.evaluate(`performance.getEntriesByType('resource').some(({ name }) => /terminal/.test(name))`),
+    false,
+  )
+  await button(page, 'Terminal in db.1').click()
+  const dialog = page.getByRole('dialog', { name: 'Terminal in db.1' })
+  const shown = (text: RegExp): Locator => dialog.getByRole('listitem').filter({ hasText: text })
+  await shown(/#/).waitFor()
+  await page.keyboard.type('echo ready$((6*7)); head -n1 | od -An -tx1\n')
+  await shown(/ready42/).waitFor()
+  await page.keyboard.press('Escape')
+  await page.keyboard.press('Enter')
+  await shown(/1b\s0a/).waitFor()
+  await page.keyboard.type(
+    'was=$(stty size); echo size $was; while [ "$(stty size)" = "$was" ]; do sleep 1; done; echo resized$?\n',
+  )
+  await shown(/^size\s\d+\s\d{3}/).waitFor()
+  t.same(await violations(page), [])
+  await page.setViewportSize({ width: 700, height: 800 })
+  await shown(/^resized0/).waitFor()
+  await page.keyboard.press('Shift+Tab')
+  await page.keyboard.press('Escape')
+  await dialog.waitFor({ state: 'detached' })
+  await page.keyboard.press('Enter')
+  await shown(/#/).waitFor()
+  await page.keyboard.type('exit 3\n')
+  await dialog.getByText('The shell has ended with exit code 3.').waitFor()
+})
+
+t.test('a viewer gets neither log nor terminal nor audit log', async (t) => {
+  await swarmctl('user', 'create', '--role=viewer', 'vera')
+  const viewer = await startUi(t, [...connection, '--as', 'vera'])
+  const page = await browser.open(t, `${viewer.address}#/service/db`)
+  await region(page, 'History').getByRole('table').waitFor()
+  await region(page, 'Tasks').getByRole('table').waitFor()
+  t.same(await page.getByRole('main').getByRole('heading', { level: 2 }).allInnerTexts(), ['Tasks', 'Usage', 'History'])
+  t.equal(await button(page, /^(Terminal|Scale|Restart)/).count(), 0)
+})
+
+t.test('the log continues after its manager was away, without a gap or a double', async (t) => {
+  await create('count', [ON_WORKER], 'seq 5; until [ -e /go ]; do sleep 1; done; seq 6 10; pause')
+  const page = await open(t, 'count', { expectedErrors: /status of 50\d/ })
+  await logRow(page, / 5$/).waitFor()
+  await manager.killSwarmd()
+  await region(page, 'Log').getByText('reconnecting').waitFor()
+  const worker = lab.host('n2')
+  const { stdout: container } = await worker.docker(['ps', '-q', '--filter', 'name=count'])
+  await worker.docker(['exec', container.trim(), 'touch', '/go'])
+  await manager.restartSwarmd()
+  await logRow(page, / 10$/).waitFor()
+  const numbers = (await logRow(page, 'count.1').allInnerTexts()).map((text) => text.split(' ').at(-1))
+  t.equal(numbers.join(), '1,2,3,4,5,6,7,8,9,10')
+  await region(page, 'Log').getByText('live', { exact: true }).waitFor()
+})

@@ -1,0 +1,127 @@
+// The page's log: lines from bytes, the bounded buffer, a resumed stream, and the search.
+
+import fc from 'fast-check'
+import t from 'tap'
+import { encodeFrame, STREAM, styleLine } from '../../src/api/logs/log-frames.ts'
+import { compileGrep } from '../../src/api/logs/log-search.ts'
+import { LOG_LIMITS, LogBuffer } from '../../src/ui/model/log-buffer.ts'
+import { LINE_BYTES_MAX, type LogLine, LogReader } from '../../src/ui/model/log-reader.ts'
+import { linePieces, literalPattern } from '../../src/ui/model/log-text.ts'
+
+const stampOf = (second: number): string => `2030-01-01T00:00:${String(second).padStart(2, '0')}.000000000Z`
+const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
+  stamp: stampOf(0),
+  taskId: 'a',
+  kind: 'stdout',
+  text,
+  isCut: false,
+  ...fields,
+})
+/** as the leader sends it */
+const styled = ({ stamp, taskId, text }: LogLine, ending = '\n'): Buffer =>
+  styleLine(Buffer.from(`${stamp} ${text}${ending}`), {
+    timestamps: true,
+    hasDetails: false,
+    details: { 'com.docker.swarm.node.id': 'n', 'com.docker.swarm.task.id': taskId, zone: 'a b' },
+  })
+const framed = (one: LogLine, ending?: string): Buffer =>
+  encodeFrame(one.kind === 'stderr' ? STREAM.stderr : STREAM.stdout, styled(one, ending))
+
+function read(parts: readonly Buffer[], chunkBytes: number): readonly LogLine[] {
+  const [bytes, reader, lines] = [Buffer.concat(parts), new LogReader(), [] as LogLine[]]
+  for (let at = 0; at < bytes.length; at += chunkBytes) lines.push(...reader.push(bytes.subarray(at, at + chunkBytes)))
+  return lines
+}
+
+t.test('chunks of any size give the same lines, with frames and from a TTY', async (t) => {
+  const lines = [line('größer 🙂'), line(''), line(' com.docker.swarm.task.id=other x', { taskId: 'b' })]
+  const withError = [...lines, line('failed', { kind: 'stderr' })]
+  for (const size of [1, 2, 7, 8, 9, 100, 10_000]) {
+    t.same(
+      read(
+        withError.map((one) => framed(one)),
+        size,
+      ),
+      withError,
+    )
+    t.same(
+      read(
+        lines.map((one) => styled(one, '\r\n')),
+        size,
+      ),
+      lines,
+    )
+  }
+})
+
+t.test('a long line is one cut line, also if the engine has split it', async (t) => {
+  const piece = line('x'.repeat(16_384))
+  const [between, after] = [line('between', { taskId: 'b' }), line('after')]
+  const split = read([framed(piece, ''), framed(between), framed(piece, ''), framed(line('rest')), framed(after)], 999)
+  t.same(split.slice(1), [between, after])
+  const whole = read([styled(line('x'.repeat(2 ** 20))), styled(after)], 65_536)
+  t.same(whole.slice(1), [after])
+  for (const [first] of [split, whole])
+    t.ok(first?.isCut && /^x+$/.test(first.text) && first.text.length < LINE_BYTES_MAX)
+})
+
+t.test('the manager’s report of missing logs is no line of a task', async (t) => {
+  t.match(read([encodeFrame(STREAM.systemError, Buffer.from('lost\n'))], 3), [{ kind: 'notice', text: 'lost' }])
+})
+
+t.test('the buffer keeps the newest lines within both limits', async (t) => {
+  for (const [count, text] of [
+    [LOG_LIMITS.lines + 1, 'x'],
+    [10_000, 'x'.repeat(4_000)],
+  ] as const) {
+    const [buffer, old, last] = [new LogBuffer(), line(text), line('last')]
+    for (let added = 0; added < count; added++) buffer.add([old])
+    buffer.add([last])
+    t.ok(buffer.lines.length <= Math.min(LOG_LIMITS.lines, LOG_LIMITS.characters / text.length + 1))
+    t.equal(buffer.dropped + buffer.lines.length, count + 1)
+    t.equal(buffer.lines.at(-1), last)
+  }
+})
+
+t.test('streams that break anywhere add each line once, also among equal timestamps', async (t) => {
+  const written = fc.record({
+    pause: fc.nat(1),
+    taskId: fc.constantFrom('a', 'b'),
+    kind: fc.constantFrom('stdout', 'stderr'),
+  })
+  const property = fc.property(
+    fc.array(written, { maxLength: 50, size: 'max' }),
+    fc.array(fc.nat(50)),
+    (all, breaks) => {
+      const log = all.map(({ taskId, kind }, index) => {
+        const second = all.slice(0, index).reduce((sum, { pause }) => sum + pause, 0)
+        return line(String(index), { taskId, kind, stamp: stampOf(second) })
+      })
+      const buffer = new LogBuffer()
+      for (const count of [...breaks, Infinity]) {
+        const sinceMs = Number(buffer.resume()) * 1000
+        buffer.add(log.filter(({ stamp }) => Date.parse(stamp) >= sinceMs).slice(0, count))
+      }
+      return buffer.lines.map(({ text }) => text).join() === log.map(({ text }) => text).join()
+    },
+  )
+  t.doesNotThrow(() => fc.assert(property))
+})
+
+t.test('a task that has long been silent does not make a stream repeat the whole log', async (t) => {
+  const buffer = new LogBuffer()
+  buffer.add([line('old'), line('new', { taskId: 'b', stamp: stampOf(50) })])
+  t.equal(Number(buffer.resume()) * 1000, Date.parse(stampOf(40)))
+})
+
+t.test('a search means its text, on the nodes and in the marks', async (t) => {
+  const search = String.raw`a.b (c|d) [e]* ^$+?{1}\ -/`
+  const pattern = compileGrep({ pattern: literalPattern(search), ignoreCase: true })
+  t.ok(pattern.test(`<${search.toUpperCase()}>`))
+  t.notOk(pattern.test(search.replace('.', 'x')))
+  t.same(linePieces(`<${search.toUpperCase()}>`, search), ['<', search.toUpperCase(), '>'])
+})
+
+t.test('colours vanish, tabs stay, and other escape codes become text', async (t) => {
+  t.same(linePieces('\x1b[31mred\x1b[0m\t\x1b[2J\u202e', ''), ['red\t\\u001b[2J\\u202e'])
+})

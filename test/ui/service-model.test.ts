@@ -1,0 +1,128 @@
+// What the view of a service makes of tasks, samples and audit records.
+
+import t from 'tap'
+import type { TaskJson } from '../../src/api/docker-json.ts'
+import type { OverviewTask } from '../../src/api/observe/overview.ts'
+import { type UsageRowJson, type UsageSeries, usageValues } from '../../src/api/observe/usage.ts'
+import type { AuditRecord } from '../../src/api/people/audit.ts'
+import type { UpdateStatus } from '../../src/api/spec.ts'
+import { changeText } from '../../src/ui/model/change-text.ts'
+import { axisOf, chartsOf, chartText } from '../../src/ui/model/charts.ts'
+import type { Picture } from '../../src/ui/model/picture.ts'
+import { readable } from '../../src/ui/model/readable.ts'
+import { slotsOf, updateSteps } from '../../src/ui/model/slots.ts'
+
+const MIB = 2 ** 20
+const at = (minute: number): string => `2030-01-01T00:0${minute}:00Z`
+const task = (ID: string, Slot: number, minute: number): TaskJson => ({
+  ID,
+  Slot,
+  CreatedAt: at(minute),
+  DesiredState: 'running',
+  Status: { State: 'running' },
+})
+
+function pictureOf(live: Readonly<Record<string, Partial<OverviewTask>>>): Picture {
+  const running = { ServiceID: 's', NodeID: 'n', Slot: 1, State: 'running', DesiredState: 'running' } as const
+  const tasks = new Map(Object.entries(live).map(([ID, fields]) => [ID, { ...running, ID, ...fields }]))
+  return { nodes: new Map(), services: new Map(), tasks }
+}
+
+function steps(tasks: readonly TaskJson[], update: UpdateStatus, picture: Picture): readonly string[] {
+  return updateSteps(slotsOf(tasks, picture), { StartedAt: at(2), ...update }, picture).map(
+    ({ slot, from, to, condition }) => `${slot}: ${from?.ID} > ${to?.ID}, ${condition.word}`,
+  )
+}
+
+t.test('an update has a step for each slot, in the order of their numbers', async (t) => {
+  const tasks = [task('c', 10, 0), task('a', 1, 0), task('a2', 1, 2), task('b', 2, 0), task('b2', 2, 3)]
+  const picture = pictureOf({ a2: {}, b2: { State: 'starting' }, c: { Outdated: true } })
+  t.same(steps(tasks, { State: 'updating' }, picture), [
+    '1: a > a2, done',
+    '2: b > b2, starting',
+    '10: c > undefined, to do',
+  ])
+})
+
+t.test('restarts and new slots after an update are none of its steps', async (t) => {
+  const tasks = [task('a', 1, 0), task('a2', 1, 2), task('a3', 1, 5), task('b', 2, 6)]
+  t.same(steps(tasks, { State: 'completed', CompletedAt: at(3) }, pictureOf({ a3: {}, b: {} })), ['1: a > a2, done'])
+})
+
+t.test('a rollback replaces the failed update’s tasks, and leaves the others', async (t) => {
+  const tasks = [task('a', 1, 0), task('bad', 1, 2), task('back', 1, 3), task('b', 2, 0)]
+  t.same(steps(tasks, { State: 'rollback_started' }, pictureOf({ back: {}, b: {} })), ['1: bad > back, done'])
+})
+
+const none = { Cores: 0, MemoryBytes: 0 }
+const row: UsageRowJson = {
+  ...usageValues(() => 10 * MIB),
+  Cores: 0.1,
+  ID: 's',
+  Name: 'web',
+  Tasks: 1,
+  Limits: { Cores: 0, MemoryBytes: 100 * MIB },
+  TaskLimits: none,
+  Reservations: { Cores: 0.25, MemoryBytes: 0 },
+}
+
+function seriesOf(memory: readonly (number | null)[]): UsageSeries {
+  const idle = memory.map((value) => value && 0)
+  return {
+    StartMs: 0,
+    StepMs: 1,
+    Cores: idle,
+    MemoryBytes: memory,
+    PeakMemoryBytes: memory.map((value) => value && 2 * value),
+    ReceivedBytesPerSecond: idle,
+    SentBytesPerSecond: idle,
+    Mean: usageValues(() => 20 * MIB),
+    TaskPeakMemoryBytes: 0,
+  }
+}
+
+t.test('a plot reaches its bounds in round steps, and says its values', async (t) => {
+  const [cpu, memory] = chartsOf(row, seriesOf([10 * MIB, null, 30 * MIB]))
+  t.same(axisOf(memory!).map(memory!.text), ['0 B', '32 MiB', '64 MiB', '96 MiB', '128 MiB'])
+  t.same(axisOf(cpu!).map(cpu!.text), ['0 %', '10 %', '20 %', '30 %'])
+  t.equal(chartText(memory!), 'Memory: used 10 MiB now, 20 MiB on average, 60 MiB at most; limit 100 MiB')
+})
+
+t.test('plots begin near the first sample, and need one', async (t) => {
+  const young = (steps: number) => Array.from({ length: 100 }, (_, step) => (step < 100 - steps ? null : MIB))
+  const spans = [0, 1, 50].map((steps) => chartsOf(row, seriesOf(young(steps)))[0]?.timesMs.length)
+  t.same(spans, [undefined, 20, 50])
+})
+
+t.test('a record names the fields of this service only', async (t) => {
+  const image = 'TaskTemplate.ContainerSpec.Image'
+  const record: AuditRecord = {
+    Time: at(0),
+    User: 'ci',
+    From: '',
+    Node: '',
+    Action: 'deploy',
+    Outcome: 'done',
+    Request: 'POST /services/web/update?rollback=previous',
+    Objects: [
+      { Kind: 'service', Name: 'db', Change: 'update', Fields: ['Labels'] },
+      {
+        Kind: 'service',
+        Name: 'web',
+        Change: 'update',
+        Fields: [image, 'TaskTemplate.Resources'],
+        Values: { Image: 'web:1' },
+      },
+    ],
+  }
+  t.same(changeText(record, 'web'), { action: 'roll back', fields: ['Image=web:1', 'Resources'] })
+  t.same(changeText({ ...record, Program: 'sh' }, 'web'), { action: 'exec sh in web', fields: [] })
+})
+
+t.test('texts get local times, and short ids of tasks only', async (t) => {
+  const id = 'abcdefghijklmnopqrstuvwxy'
+  const noon = new Date(2030, 0, 1, 12)
+  const text = `task ${id} on node ${id} at ${noon.toISOString()}`
+  t.equal(readable(text, noon.getTime()), `task abcdef on node ${id} at 12:00:00`)
+  t.match(readable(text, 0), / at Jan 01, 12:00:00$/)
+})
