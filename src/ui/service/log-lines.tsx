@@ -29,12 +29,13 @@ const ROW_PX = 20
 const VISIBLE_ROWS = 22
 /** above and below the visible rows, so that fast scrolling shows no gap */
 const SPARE_ROWS = 30
+const UPWARD_KEYS: ReadonlySet<string> = new Set(['Home', 'PageUp', 'ArrowUp'])
 
 export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): VNode {
   const scroller = useRef<HTMLDivElement>(null)
   const [held, setHeld] = useState<Held>()
   const [topRow, setTopRow] = useState(0)
-  /** where the page itself has scrolled to */
+  /** the last known scroll position */
   const placedPx = useRef(0)
   const rowToKeep = useRef<number | undefined>(undefined)
   const lines = held?.lines ?? buffer?.lines ?? []
@@ -53,18 +54,26 @@ export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): V
     rowToKeep.current = undefined
     // The event of a scroll arrives a frame late, and a render before it must not undo the scroll.
     if (held || hasLeftTheEnd(element, placedPx.current)) return
-    element.scrollTop = element.scrollHeight
+    if (!isAtTheEnd(element)) element.scrollTop = element.scrollHeight
     placedPx.current = element.scrollTop
   })
   const follow = (): void => {
     placedPx.current = 0
     setHeld(undefined)
   }
+  // A browser animates a scroll, and the next new line would cancel it. So the key or the wheel itself stops the following.
+  const pause = (): void => {
+    const { scrollTop, scrollHeight, clientHeight } = scroller.current!
+    if (held || !buffer || scrollHeight <= clientHeight) return
+    setTopRow(Math.floor(scrollTop / ROW_PX))
+    setHeld(hold(buffer))
+  }
   const onScroll = (): void => {
     const element = scroller.current!
     setTopRow(Math.floor(element.scrollTop / ROW_PX))
-    if (held && isAtTheEnd(element)) follow()
-    else if (!held && buffer && hasLeftTheEnd(element, placedPx.current)) setHeld(hold(buffer))
+    if (held && isAtTheEnd(element) && element.scrollTop > placedPx.current) follow()
+    else if (held) placedPx.current = element.scrollTop
+    else if (hasLeftTheEnd(element, placedPx.current)) pause()
   }
   const first = Math.max(0, (held ? topRow : lines.length - VISIBLE_ROWS) - SPARE_ROWS)
   const rows = lines.slice(first, first + VISIBLE_ROWS + 2 * SPARE_ROWS)
@@ -82,6 +91,8 @@ export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): V
         tabIndex={0}
         style={{ maxHeight: pixels(VISIBLE_ROWS) }}
         onScroll={onScroll}
+        onKeyDown={({ key }) => UPWARD_KEYS.has(key) && pause()}
+        onWheel={({ deltaX, deltaY }) => -deltaY > Math.abs(deltaX) && pause()}
       >
         <div style={{ height: pixels(lines.length), paddingTop: pixels(first), lineHeight: pixels(1) }}>
           {rows.map((line, index) => (
