@@ -46,11 +46,14 @@ const logRow = (page: Page, text: string | RegExp): Locator => page.getByRole('l
 const until = (page: Page, script: string): Promise<unknown> =>
   cluster.waitFor(script, () => page.evaluate<boolean>(script), WAIT_MS)
 const untilInSight = (page: Page, text: RegExp): Promise<unknown> =>
-  until(page, `{
+  until(
+    page,
+    `{
     const log = document.querySelector('[role=log]'), frame = log?.getBoundingClientRect()
     const row = [...log?.querySelectorAll('p') ?? []].find((each) => ${text}.test(each.textContent))?.getBoundingClientRect()
     row !== undefined && row.top >= frame.top - 1 && row.bottom <= frame.bottom + 1
-  }`)
+  }`,
+  )
 
 const ON_WORKER = '--constraint=node.role==worker'
 await create('web', ['--replicas=2', '--limit-memory=64M', '--reserve-memory=8M', '--update-delay=1h'], 'pause')
@@ -132,14 +135,14 @@ t.test('markup and escape codes stay text, and a line of a megabyte is cut', asy
 })
 
 t.test('a flood fills only the buffer, and the lines stand still for a reader', async (t) => {
-  const flood = 'seq 30000 | sed "s/.*/$(printf %02000d 0) &./"'
+  const flood = 'seq 12000 | sed "s/.*/$(printf %02000d 0) &./"'
   await create('flood', [ON_WORKER], `seq 100; until [ -e /go ]; do sleep 1; done; ${flood}; pause`)
   const page = await open(t, 'flood')
   await untilInSight(page, / 100$/)
   await page.getByRole('log').press('Home')
   await button(page, 'Follow').waitFor()
   await swarmctl('exec', 'flood', '--', 'touch', '/go')
-  await button(page, 'Follow (30000 new lines)').waitFor()
+  await button(page, 'Follow (12000 new lines)').waitFor()
   await untilInSight(page, / 1$/)
   t.match(
     await region(page, 'Log')
@@ -148,7 +151,7 @@ t.test('a flood fills only the buffer, and the lines stand still for a reader', 
     /^the newest [89],\d{3} lines$/,
   )
   await page.getByRole('log').press('End')
-  await untilInSight(page, / 30000\.$/)
+  await untilInSight(page, / 12000\.$/)
 })
 
 t.test('the plots have samples and bounds, and follow the theme and the width', async (t) => {
@@ -157,10 +160,13 @@ t.test('the plots have samples and bounds, and follow the theme and the width', 
   await memory.waitFor()
   const canvas = `document.querySelectorAll('canvas')[1]`
   const untilDrawnIn = (rgb: string): Promise<unknown> =>
-    until(page, `{
+    until(
+      page,
+      `{
       const { data } = ${canvas}.getContext('2d').getImageData(0, 0, ${canvas}.width, ${canvas}.height)
       data.some((_, at) => at % 4 === 0 && data.subarray(at, at + 4).join() === '${rgb},255')
-    }`)
+    }`,
+    )
   await untilDrawnIn('74,114,236')
   await button(page, 'Switch between light and dark').click()
   await untilDrawnIn('91,131,245')

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { encodeFrame, STREAM, styleLine } from '../../src/api/logs/log-frames.ts'
+import { encodeFrame, lineStyler, STREAM } from '../../src/api/logs/log-frames.ts'
 import { compileGrep } from '../../src/api/logs/log-search.ts'
 import { LOG_LIMITS, LogBuffer } from '../../src/ui/model/log-buffer.ts'
 import { LINE_BYTES_MAX, type LogLine, LogReader } from '../../src/ui/model/log-reader.ts'
@@ -19,11 +19,10 @@ const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
 })
 /** as the leader sends it */
 const styled = ({ stamp, taskId, text }: LogLine, ending = '\n'): Buffer =>
-  styleLine(Buffer.from(`${stamp} ${text}${ending}`), {
+  lineStyler({
     timestamps: true,
-    hasDetails: false,
     details: { 'com.docker.swarm.node.id': 'n', 'com.docker.swarm.task.id': taskId, zone: 'a b' },
-  })
+  })(Buffer.from(`${stamp} ${text}${ending}`), false)
 const framed = (one: LogLine, ending?: string): Buffer =>
   encodeFrame(one.kind === 'stderr' ? STREAM.stderr : STREAM.stdout, styled(one, ending))
 
