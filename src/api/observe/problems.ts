@@ -1,24 +1,22 @@
 // The answer of `GET /swarmd/status`: what is wrong now. `swarmctl status`, the page, notifications and metrics all show this one list.
 
-export const PROBLEM_KINDS = [
-  'no-leader',
-  'manager-unreachable',
-  'node-down',
-  'node-fault',
-  'disk-full',
-  'replicas-missing',
-  'crash-loop',
-  'service-stuck',
-  'update-paused',
-  'release-failed',
-  'job-failed',
-  'volume',
-  'volume-copy',
-  'certificate',
-  'backup',
-  'notification',
-] as const
-export type ProblemKind = (typeof PROBLEM_KINDS)[number]
+export type ProblemKind =
+  | 'no-leader'
+  | 'manager-unreachable'
+  | 'node-down'
+  | 'node-fault'
+  | 'disk-full'
+  | 'replicas-missing'
+  | 'crash-loop'
+  | 'service-stuck'
+  | 'update-paused'
+  | 'release-failed'
+  | 'job-failed'
+  | 'volume'
+  | 'volume-copy'
+  | 'certificate'
+  | 'backup'
+  | 'notification'
 
 /** `critical`: users of an application notice it, or data is in danger. */
 export type Severity = 'critical' | 'warning'

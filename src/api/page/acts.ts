@@ -11,7 +11,7 @@ export type Act =
   | ({ readonly kind: 'plan' | 'deploy'; readonly stack: string; readonly file: string } & PlanChoices)
 
 /** The flags of `stack plan` for each choice. */
-export const PLAN_FLAGS = {
+const PLAN_FLAGS = {
   prune: ['--prune'],
   keepScale: ['--keep-scale'],
   sendLogins: ['--with-registry-auth'],

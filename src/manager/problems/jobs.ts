@@ -17,7 +17,7 @@ export function jobProblem(view: StoreView, job: Service, nowMs: number): Proble
   // The release reports a failed `pre_start` step. Who pauses a job knows about it.
   if (job.preStartOf || job.schedule?.pausedBy !== undefined) return undefined
   const finding = failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
-  return finding && ofService(job, finding)
+  return finding && ofService(view, job, finding)
 }
 
 /** The recorded runs that have failed or timed out since the last success, oldest first. */

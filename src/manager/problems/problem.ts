@@ -5,7 +5,9 @@ import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { storedObject, veiled } from '../people/scoped-view.ts'
 import { withoutValues } from '../people/shown-texts.ts'
+import type { StoreView } from '../store/types.ts'
 import type { Onsets } from './onsets.ts'
 
 /** What the list needs besides the store. */
@@ -31,17 +33,17 @@ const NOTICE_MS = 3_600_000
 const MAX_CAUSE_LENGTH = 400
 
 /** A service has at most one problem, so the key stays when one kind turns into another. */
-export function ofService(service: Service, finding: Finding): ProblemJson {
+export function ofService(view: StoreView, service: Service, finding: Finding): ProblemJson {
   const { Name = '', Labels } = service.spec
+  // A restricted view's spec lacks the very values that must be taken out.
+  const { spec, previousSpec = {} } = storedObject(view, service)
+  const cause = [spec, previousSpec].reduce((text, each) => withoutValues(text, each, VIEWER), finding.Cause)
   return {
     Key: serviceKey(Name),
     Object: { Type: 'service', ID: service.id, Name },
     Stack: Labels?.[STACK_LABEL] ?? '',
     ...finding,
-    Cause: [service.spec, service.previousSpec ?? {}].reduce(
-      (text, spec) => withoutValues(text, spec, VIEWER),
-      finding.Cause,
-    ),
+    Cause: veiled(view, cause),
   }
 }
 

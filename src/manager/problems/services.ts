@@ -15,7 +15,7 @@ export function serviceProblem(view: StoreView, count: ReplicaCount, nowMs: numb
   const finding = crashLoop(count) ?? missingReplicas(view, count, nowMs) ?? stuck(service, nowMs)
   if (!finding) return undefined
   const paused = isPaused(service.updateStatus?.State) ? ', and its update is paused' : ''
-  return ofService(service, { ...finding, Summary: `${finding.Summary}${paused}` })
+  return ofService(view, service, { ...finding, Summary: `${finding.Summary}${paused}` })
 }
 
 function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding | undefined {

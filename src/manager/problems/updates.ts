@@ -13,7 +13,7 @@ import { command, type Finding, isRecent, ofService } from './problem.ts'
 
 export function updateProblem(view: StoreView, service: Service, nowMs: number): ProblemJson | undefined {
   const finding = paused(view, service) ?? rolledBack(view, service, nowMs) ?? waiting(service, nowMs)
-  return finding && ofService(service, finding)
+  return finding && ofService(view, service, finding)
 }
 
 function paused(view: StoreView, service: Service): Finding | undefined {
