@@ -9,7 +9,7 @@ import { NO_COUNTS, type Reading } from '../../src/worker/usage/meter.ts'
 import { UsageMonitor } from '../../src/worker/usage/usage-monitor.ts'
 import type { VirtualClock } from '../sim/virtual-clock.ts'
 
-export class MeteredContainer {
+class MeteredContainer {
   readonly startMs: number
   /** if set, the kernel's files cannot be read */
   failure: Error | undefined
