@@ -103,6 +103,7 @@ export class DataPlaneIndex {
       case 'release':
       case 'revision':
       case 'audit':
+      case 'channel':
         break
     }
   }
