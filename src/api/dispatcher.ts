@@ -263,7 +263,7 @@ export interface LogOptions {
 }
 
 export interface Grep {
-  /** see LinearPattern */
+  /** in RE2's syntax */
   readonly pattern: string
   readonly ignoreCase: boolean
 }

@@ -76,13 +76,15 @@ await cluster.create('web', replicatedSpec(1, { Labels: { [STACK_LABEL]: 'shop' 
 await cluster.untilRunning('web', 1)
 await cluster.addNode('n2')
 const stored = cluster.tasks('web')[0]!
-await lives(forgotten('a', 'web', 'shop'), { 1: 'one', 3: 'three', 6: 'six' })
-await lives(forgotten('b', 'web', 'shop', { nodeId: 'n2', slot: 2 }), { 2: 'two', 5: 'five' })
+const { serviceId } = stored
+await lives(forgotten('a', 'web', 'shop', { serviceId }), { 1: 'one', 3: 'three', 6: 'six' })
+await lives(forgotten('b', 'web', 'shop', { serviceId, nodeId: 'n2', slot: 2 }), { 2: 'two', 5: 'five' })
+await lives(forgotten('p', 'web', 'shop'), { 0: 'of a predecessor' })
 await lives(forgotten('c', 'web', 'bank'), { 7: 'of the bank' })
 await lives(forgotten('d', 'gone', 'shop'), { 1: 'farewell' })
 await lives(stored, { 4: 'four', 8: 'eight' })
 
-t.test('forgotten tasks and predecessors in the same stack are merged by time, each line once', async (t) => {
+t.test('forgotten tasks are merged by time, each line once', async (t) => {
   streams = 0
   t.same(await texts('web'), ['one', 'two', 'three', 'four', 'five', 'six', 'eight'])
   t.equal(streams, 2, 'one stream for each node')
@@ -91,6 +93,11 @@ t.test('forgotten tasks and predecessors in the same stack are merged by time, e
     '00:00:02.000000000Z web.2.bbbbbbbbbbbb@n2    | env=hidden two\n',
   )
   t.same(await texts('--since=3', '--until=5', 'web'), ['three', 'four', 'five'])
+})
+
+t.test('--earlier adds the predecessors of the same stack', async (t) => {
+  t.same(await texts('--earlier', '--grep=^o', 'web'), ['of a predecessor', 'one'])
+  t.match(await logs('--earlier', '--no-kept', 'web'), { exitCode: 1, stderr: 'exclude each other' })
 })
 
 t.test('--tail counts each stored task, and all forgotten ones together', async (t) => {
@@ -165,8 +172,8 @@ t.test('a node that is down or too old is named, and the other logs arrive', asy
 })
 
 t.test('prune-logs deletes on all nodes, also what a running task has written so far', async (t) => {
-  t.match(await served.swarmctl(['service', 'prune-logs', 'web']), { stdout: 'deleted the kept logs of 4 tasks\n' })
-  await lives(forgotten('f', 'web', 'shop'), { 9: 'password', [Math.ceil(Date.now() / 1000) + 1]: 'later' })
+  t.match(await served.swarmctl(['service', 'prune-logs', 'web']), { stdout: 'deleted the kept logs of 5 tasks\n' })
+  await lives(forgotten('f', 'web', 'shop', { serviceId }), { 9: 'password', [Math.ceil(Date.now() / 1000) + 1]: 'later' })
   t.same(await texts('web'), ['later'])
   t.same(await texts('gone'), ['farewell'])
   access.keptLogs = () => {

@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import { DETAILS_FRAME, type LogOptions } from '../../src/api/dispatcher.ts'
 import { encodeFrame, framesOf, messageOf, STREAM } from '../../src/api/logs/log-frames.ts'
-import { LogSearch } from '../../src/api/logs/log-search.ts'
+import { compileGrep, LogSearch } from '../../src/api/logs/log-search.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { replicatedSpec } from '../manager/support/small-cluster.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
@@ -54,9 +54,16 @@ for (const isOld of [false, true])
 t.test('a bad pattern is refused with its cause', async (t) => {
   const served = await serve(t, false)
   const refusal = async (...flags: string[]) => (await served.swarmctl(['service', 'logs', ...flags, 'web'])).stderr
-  t.match(await refusal('--grep', 'a('), 'invalid pattern "a(": unterminated group')
+  t.match(await refusal('--grep', 'a('), 'invalid pattern "a(": missing closing )')
+  t.match(await refusal('--grep', '(a)\\1'), 'invalid escape sequence')
+  t.match(await refusal('--grep', '.{999}'.repeat(80)), 'more than 200 steps')
   t.match(await refusal('--grep', 'a'.repeat(501)), 'more than 500 characters')
   t.match(await refusal('-i'), '--ignore-case needs --grep')
+})
+
+t.test('a pattern ends at which JavaScript’s own expressions never would', async (t) => {
+  const pattern = await compileGrep({ pattern: '^(a+)+$', ignoreCase: false })
+  t.same([pattern.test(`${'a'.repeat(16_000)}b`), pattern.test('aaa')], [false, true])
 })
 
 t.test('a followed search goes on after its tail without a gap or a repetition', async (t) => {

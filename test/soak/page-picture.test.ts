@@ -46,7 +46,7 @@ t.test('the overview names the problem and its cause, and shows the update', asy
   const problems = page.getByRole('region', { name: 'Problems' })
   await problems.getByText('out of memory').waitFor()
   t.match(await problems.innerText(), /shop_thumbnails keeps failing.*limit 32MiB/s)
-  await page.getByText('3 outdated').waitFor()
+  await page.getByText('3 outdated', { exact: true }).waitFor()
   await page
     .getByRole('row', { name: /shop_web/ })
     .getByText('of 512 MiB')

@@ -121,7 +121,7 @@ t.test('a task that has long been silent does not make a stream repeat the whole
 
 t.test('a search means its text, on the nodes and in the marks', async (t) => {
   const search = String.raw`a.b (c|d) [e]* ^$+?{1}\ -/`
-  const pattern = compileGrep({ pattern: literalPattern(search), ignoreCase: true })
+  const pattern = await compileGrep({ pattern: literalPattern(search), ignoreCase: true })
   t.ok(pattern.test(`<${search.toUpperCase()}>`))
   t.notOk(pattern.test(search.replace('.', 'x')))
   t.same(linePieces(`<${search.toUpperCase()}>`, search), ['<', search.toUpperCase(), '>'])

@@ -84,7 +84,7 @@ async function put(shelf: LogShelf, taskId: string, lines: readonly Buffer[], ro
 
 async function read(shelf: LogShelf, options: LogOptions): Promise<string[]> {
   const logs = [...shelf.logs.values()]
-  const lines = new KeptLines({ shelf, search: new LogSearch(new SystemClock()), logs, options, signal })
+  const lines = await KeptLines.open({ shelf, search: new LogSearch(new SystemClock()), logs, options, signal })
   const texts: string[] = []
   for await (const portion of lines.read(options.tail === undefined ? undefined : await lines.tail(options.tail)))
     texts.push(...portion.map(({ payload }) => messageOf(payload, true).trimEnd()))

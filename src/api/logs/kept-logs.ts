@@ -17,8 +17,8 @@ export interface LogOrigin {
 }
 
 export type LogSubject =
-  /** a stored service, with its predecessors of the same name in the same stack */
-  | { readonly kind: 'service'; readonly id: string; readonly name: string; readonly stack?: string | undefined }
+  /** a stored service; with `name`, also its predecessors of that name in `stack` */
+  | { readonly kind: 'service'; readonly id: string; readonly name?: string; readonly stack?: string | undefined }
   | { readonly kind: 'run'; readonly serviceId: string; readonly jobIteration: number }
   /** `text`: a name, or a whole id */
   | { readonly kind: 'removed-service'; readonly text: string }

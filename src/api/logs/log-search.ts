@@ -1,8 +1,8 @@
 // Searches logs for a pattern. A worker searches its own logs; the leader does the same with the lines of an older worker.
 
+import type { RE2JS } from 're2js'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
-import { LinearPattern } from '../../lib/linear-pattern.ts'
 import { Turns } from '../../lib/turns.ts'
 import type { Grep, LogOptions } from '../dispatcher.ts'
 import { LIMITS } from '../limits.ts'
@@ -21,15 +21,27 @@ import {
 
 const SLICE_MS = 10
 
-/** @throws {CodedError} INVALID_PARAMETER */
-export function compileGrep({ pattern, ignoreCase }: Grep): LinearPattern {
+export interface Pattern {
+  test(text: string): boolean
+}
+
+/**
+ * RE2 takes time in proportion to the text. JavaScript's own expressions backtrack, so that `(a+)+$` would block a node for years.
+ * @throws {CodedError} INVALID_PARAMETER
+ */
+export async function compileGrep({ pattern, ignoreCase }: Grep): Promise<Pattern> {
   if (pattern.length > LIMITS.grepCharacters)
     throw refusal(`invalid pattern: it has more than ${LIMITS.grepCharacters} characters`)
+  const { RE2JS } = await import('re2js')
+  const invalid = (cause: string): CodedError => refusal(`invalid pattern ${JSON.stringify(pattern)}: ${cause}`)
+  let compiled: RE2JS
   try {
-    return new LinearPattern(pattern, { ignoreCase, stepsMax: LIMITS.grepSteps })
+    compiled = RE2JS.compile(pattern, RE2JS.DOTALL | (ignoreCase ? RE2JS.CASE_INSENSITIVE : 0))
   } catch (error) {
-    throw refusal(`invalid pattern ${JSON.stringify(pattern)}: ${errorMessage(error)}`)
+    throw invalid(errorMessage(error).replace('error parsing regexp: ', ''))
   }
+  if (compiled.programSize() > LIMITS.grepSteps) throw invalid(`it has more than ${LIMITS.grepSteps} steps`)
+  return compiled
 }
 
 /** All searches of one instance take turns, and leave half of the time to the rest of the process. */
@@ -63,7 +75,7 @@ export class LogSearch {
     signal: AbortSignal,
   ): AsyncIterable<Uint8Array> {
     if (!grep) return yield* open(options)
-    const pattern = compileGrep(grep)
+    const pattern = await compileGrep(grep)
     let hasDetails = false
     const matches = ({ stream, payload }: Frame): boolean => {
       hasDetails ||= stream === STREAM.details

@@ -3,7 +3,7 @@
 
 import type { LogOptions } from '../../api/dispatcher.ts'
 import { type Frame, messageOf, STREAM, stampOfLine, timeOfLine, unixTimeOfStamp } from '../../api/logs/log-frames.ts'
-import { compileGrep, type LogSearch } from '../../api/logs/log-search.ts'
+import { compileGrep, type LogSearch, type Pattern } from '../../api/logs/log-search.ts'
 import type { Block, KeptLog } from './log-file.ts'
 import type { LogShelf } from './log-shelf.ts'
 
@@ -39,10 +39,14 @@ export class KeptLines {
   readonly #parts: readonly Part[]
   readonly #isWanted: (line: KeptLine) => boolean
 
-  constructor(given: KeptLinesOptions) {
-    const { grep, stdout, stderr, since, until } = given.options
+  static async open(given: KeptLinesOptions): Promise<KeptLines> {
+    const { grep } = given.options
+    return new KeptLines(given, grep && (await compileGrep(grep)))
+  }
+
+  private constructor(given: KeptLinesOptions, pattern: Pattern | undefined) {
+    const { stdout, stderr, since, until } = given.options
     const [after, before] = [new TimeLimit(since, -Infinity), new TimeLimit(until, Infinity)]
-    const pattern = grep && compileGrep(grep)
     this.#given = given
     this.#parts = given.logs
       .flatMap(({ blocks }, from) => blocks.map((block) => ({ ...block, from })))

@@ -42,7 +42,7 @@ export async function* taskLogStream(
   const log = keeper?.shelf.logs.get(taskId)
   if (!log && refusal) throw refusal
   if (!keeper || !log) return
-  const lines = new KeptLines({ shelf: keeper.shelf, search, logs: [log], options, signal })
+  const lines = await KeptLines.open({ shelf: keeper.shelf, search, logs: [log], options, signal })
   if (options.details) yield DETAILS_FRAME
   for await (const portion of lines.read(options.tail === undefined ? undefined : await lines.tail(options.tail)))
     yield joinFrames(portion.map((line) => styled(line, options)))
@@ -59,7 +59,7 @@ export async function* keptLogStream(
   const logs = selectLogs(keeper.shelf.logs.values(), query)
   const origins = logs.map(({ origin }) => origin)
   yield joinFrames([jsonFrame(KEPT_STREAM.origins, origins)])
-  const lines = new KeptLines({ shelf: keeper.shelf, search, logs, options, signal })
+  const lines = await KeptLines.open({ shelf: keeper.shelf, search, logs, options, signal })
   const { tail: count = Infinity } = options
   const tail = count <= KEPT_LIMITS.tailLines ? await lines.tail(count) : undefined
   yield joinFrames([jsonFrame(KEPT_STREAM.times, tail?.timesUs ?? [])])

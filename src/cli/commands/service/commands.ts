@@ -249,6 +249,7 @@ export const logsCommand: Command = {
   swarmctl service logs -i --grep 'error|timeout' web`,
   flags: [
     { name: 'details', type: switchType, help: 'Show extra details provided to logs' },
+    { name: 'earlier', type: switchType, help: 'Also show removed services of the same name' },
     { name: 'follow', short: 'f', type: switchType, help: 'Follow log output' },
     { name: 'grep', type: textType, help: 'Show only lines that match a regular expression' },
     { name: 'ignore-case', short: 'i', type: switchType, help: 'Let --grep ignore upper and lower case' },

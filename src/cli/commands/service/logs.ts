@@ -30,6 +30,7 @@ interface Target {
 
 export async function logs(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   if (flags.on('ignore-case') && !flags.changed('grep')) throw new CliError('--ignore-case needs --grep')
+  if (flags.on('earlier') && flags.on('no-kept')) throw new CliError('--earlier and --no-kept exclude each other')
   const client = await context.client()
   const target = await findTarget(client, operands[0]!)
   const { tty, width } = target
@@ -45,6 +46,7 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
       grep: flags.text('grep') || undefined,
       ignorecase: flags.on('ignore-case') ? '1' : undefined,
       kept: flags.on('no-kept') ? undefined : '1',
+      earlier: flags.on('earlier') ? '1' : undefined,
       timestamps: flags.on('timestamps') ? '1' : undefined,
       follow: flags.on('follow') ? '1' : undefined,
       tail: flags.maybe('tail') ?? 'all',

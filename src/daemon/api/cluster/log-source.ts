@@ -35,7 +35,8 @@ export function serviceSource(call: Call, view: StoreView): LogSource {
       const tasks = view.tasksOfService(id).filter((task) => task.jobIteration === jobIteration)
       return { tasks, tty: false, subject: { kind: 'run', serviceId: id, jobIteration } }
     }
-    const subject = { kind: 'service', id, name: spec.Name ?? '', stack: spec.Labels?.[STACK_LABEL] } as const
+    const earlier = flagParameter(call, 'earlier') && { name: spec.Name ?? '', stack: spec.Labels?.[STACK_LABEL] }
+    const subject: LogSubject = { kind: 'service', id, ...earlier }
     const tty = spec.TaskTemplate?.ContainerSpec?.TTY ?? false
     return { serviceId: id, tasks: view.tasksOfService(id), tty, ...(flagParameter(call, 'kept') && { subject }) }
   })

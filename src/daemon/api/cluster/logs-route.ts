@@ -59,7 +59,6 @@ function logOptions(call: Call): LogOptions {
   if (lines !== undefined && lines < 0) throw refusal('negative tail values not supported')
   const details = flagParameter(call, 'details')
   const grep = { pattern: parameter(call, 'grep'), ignoreCase: flagParameter(call, 'ignorecase') }
-  compileGrep(grep)
   const follow = flagParameter(call, 'follow')
   return { follow, tail: lines, since, until, stdout, stderr, details, ...(grep.pattern !== '' && { grep }) }
 }
@@ -71,6 +70,7 @@ export function hasLogs(task: Task): boolean {
 
 export async function streamLogs(call: Call, server: Server, state: ManagerState, source: LogSource): Promise<void> {
   const options = logOptions(call)
+  if (options.grep) await compileGrep(options.grep)
   const lines = new LogLines(call, state.view, !source.tty)
   const { subject, tasks: stored } = source
   const request = { nodes: wholeView(state.view).list('node'), stacks: call.rights.stacks, stored }
