@@ -7,4 +7,4 @@ export const GREP_HEADER = 'x-swarmd-grep'
 export const MISSING_HEADER = 'x-swarmd-missing'
 
 /** The details that replace a look-up of the task, on lines of tasks that are no longer stored. */
-export const KEPT_DETAILS = { serviceName: 'io.swarmctl.service.name', slot: 'io.swarmctl.task.slot' } as const
+export const KEPT_DETAILS = { serviceName: 'swarmctl.service.name', slot: 'swarmctl.task.slot' } as const
