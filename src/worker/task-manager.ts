@@ -215,13 +215,17 @@ export class TaskManager implements ContainerWatcher {
     return typeof container === 'object' ? container : undefined
   }
 
-  /** Resolves when the task has a container; undefined if it will not get one. */
+  /**
+   * Resolves when the task's container has started, or never will. The engine does not follow the log of a container that is only created.
+   * @returns undefined if the task will not get a container
+   */
   async waitForContainer(taskId: string, signal: AbortSignal): Promise<ObservedContainer | undefined> {
     for (;;) {
       const entry = this.#entries.get(taskId)
       if (!entry || signal.aborted) return undefined
-      if (typeof entry.container === 'object') return entry.container
-      if (compareTaskStates(entry.status.state, 'running') > 0 || !entry.assigned) return undefined
+      const container = this.container(taskId)
+      const isOver = compareTaskStates(entry.status.state, 'running') > 0 || !entry.assigned
+      if (isOver || (container && container.state !== 'created')) return container
       await this.#nextChange(taskId, signal)
     }
   }
