@@ -4,7 +4,16 @@ import { execFileSync } from 'node:child_process'
 import fc from 'fast-check'
 import t from 'tap'
 import { linkTo, placeOf } from '../../src/ui/model/place.ts'
-import { bytesText, coresText, shellText, spanText } from '../../src/ui/model/texts.ts'
+import {
+  bytesText,
+  coresText,
+  fieldText,
+  jobText,
+  sentenceText,
+  shellText,
+  spanText,
+} from '../../src/ui/model/texts.ts'
+import { overviewService } from './support/overview-service.ts'
 
 t.test('numbers are short', async (t) => {
   t.same([0, 0.4, 1023, 1536, 64 * 2 ** 20].map(bytesText), ['0 B', '0 B', '1023 B', '1.5 KiB', '64 MiB'])
@@ -24,4 +33,17 @@ t.test('every name has an address, and a damaged address leads to the overview',
     t.same(placeOf(linkTo('stack', name)), { view: 'stack', name })
   for (const fragment of ['', '#/', '#/stack/', '#/stack/%', '#/node/n1'])
     t.same(placeOf(fragment), { view: 'overview' })
+})
+
+t.test('messages become sentences, durations have units, and a job has its result', async (t) => {
+  t.same(['it is gone', 'It is gone.', 'swarmctl ui ends'].map(sentenceText), [
+    'It is gone.',
+    'It is gone.',
+    'swarmctl ui ends.',
+  ])
+  t.same([fieldText('UpdateConfig.Delay', 6e9), fieldText('UpdateConfig.Parallelism', 6)], ['6s', '6'])
+  t.same(
+    [0, 2].map((Running) => jobText(overviewService('once', { Running, Completed: 1 }))),
+    ['1 completed', '2 running, 1 completed'],
+  )
 })

@@ -35,6 +35,8 @@ export interface OverviewService {
   /** as in `service ls` */
   readonly Running: number
   readonly Desired: number
+  /** only for a job: the tasks of its last run that have succeeded */
+  readonly Completed?: number
   /** Docker's `UpdateStatus.State`; empty before the first update */
   readonly Update: string
   /** Docker's `Version.Index` */

@@ -3,11 +3,11 @@
 import { type ComponentChildren, createContext, type VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'
 import { ACT_ACTIONS } from '../../api/page/acts.ts'
-import { useMay } from '../client/use-cluster.ts'
+import { useCluster, useMay } from '../client/use-cluster.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
 import { ActDialog } from './act-dialog.tsx'
 import { actTexts, type PlainAct } from './act-texts.ts'
-import { DeployDialog } from './deploy-dialog.tsx'
+import { DeployDialog, type Draft } from './deploy-dialog.tsx'
 
 type Offer = PlainAct | { readonly kind: 'deploy'; readonly stack: string }
 
@@ -23,11 +23,12 @@ const ICONS: Partial<Record<PlainAct['kind'], IconName>> = {
 
 export function ActHost({ children }: { readonly children: ComponentChildren }): VNode {
   const [offer, setOffer] = useState<Offer>()
+  const [drafts] = useState(() => new Map<string, Draft>())
   const close = (): void => setOffer(undefined)
   return (
     <OpenContext.Provider value={setOffer}>
       {children}
-      {offer?.kind === 'deploy' && <DeployDialog stack={offer.stack} onClose={close} />}
+      {offer?.kind === 'deploy' && <DeployDialog stack={offer.stack} drafts={drafts} onClose={close} />}
       {offer && offer.kind !== 'deploy' && <ActDialog act={offer} onClose={close} />}
     </OpenContext.Provider>
   )
@@ -35,6 +36,7 @@ export function ActHost({ children }: { readonly children: ComponentChildren }):
 
 export function ActButton({ act, isSmall }: { readonly act: PlainAct; readonly isSmall?: boolean }): VNode | null {
   const open = useContext(OpenContext)
+  const { isLive } = useCluster()
   if (!useMay(ACT_ACTIONS[act.kind])) return null
   const { verb, object } = actTexts(act)
   const icon = ICONS[act.kind]
@@ -43,6 +45,7 @@ export function ActButton({ act, isSmall }: { readonly act: PlainAct; readonly i
       type="button"
       class={isSmall ? 'small' : undefined}
       aria-label={`${verb} ${object}`}
+      disabled={!isLive}
       onClick={() => open(act)}
     >
       {icon && <Icon name={icon} />}
@@ -54,9 +57,10 @@ export function ActButton({ act, isSmall }: { readonly act: PlainAct; readonly i
 /** @param stack empty: the user names it */
 export function DeployButton({ stack }: { readonly stack: string }): VNode | null {
   const open = useContext(OpenContext)
+  const { isLive } = useCluster()
   if (!useMay(ACT_ACTIONS.deploy)) return null
   return (
-    <button type="button" class="primary" onClick={() => open({ kind: 'deploy', stack })}>
+    <button type="button" class="primary" disabled={!isLive} onClick={() => open({ kind: 'deploy', stack })}>
       <Icon name="deploy" />
       Deploy a file
     </button>

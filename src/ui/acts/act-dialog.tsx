@@ -6,8 +6,10 @@ import { argumentsOf } from '../../api/page/acts.ts'
 import { shellText } from '../model/texts.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
+import { Warning } from '../parts/warning.tsx'
 import { actTexts, type PlainAct } from './act-texts.ts'
 import { RunOutput } from './run-output.tsx'
+import { usePreview } from './use-preview.tsx'
 import { useRun } from './use-run.ts'
 
 export function ActDialog({ act: offered, onClose }: { readonly act: PlainAct; readonly onClose: () => void }): VNode {
@@ -15,10 +17,12 @@ export function ActDialog({ act: offered, onClose }: { readonly act: PlainAct; r
   const [run, start] = useRun()
   const act = offered.kind === 'scale' && replicas !== '' ? { ...offered, replicas: Number(replicas) } : offered
   const { verb, object, effect } = actTexts(act)
+  const { changes, isReading = false, obstacle, accept } = usePreview(offered, run !== undefined)
+  const isOff = isReading || obstacle !== undefined
   const submit = (event: Event): void => {
     event.preventDefault()
     if (run) onClose()
-    else start(act)
+    else if (!isOff) start(act)
   }
   return (
     <Dialog title={`${verb} ${object}`} onClose={onClose}>
@@ -37,6 +41,8 @@ export function ActDialog({ act: offered, onClose }: { readonly act: PlainAct; r
             />
           </label>
         )}
+        {obstacle && <Warning>{obstacle}</Warning>}
+        {changes}
         <Command line={shellText(['swarmctl', ...argumentsOf(act)])} />
         {run && <RunOutput run={run} />}
         <div class="buttons">
@@ -45,7 +51,12 @@ export function ActDialog({ act: offered, onClose }: { readonly act: PlainAct; r
               Cancel
             </button>
           )}
-          <button type="submit" class={run ? undefined : 'primary'}>
+          {accept && (
+            <button type="button" onClick={accept}>
+              I have seen the change
+            </button>
+          )}
+          <button type="submit" class={run ? undefined : 'primary'} aria-disabled={isOff}>
             {run ? 'Close' : verb}
           </button>
         </div>

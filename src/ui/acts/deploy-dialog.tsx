@@ -1,13 +1,22 @@
 // Deploys a Compose file after its plan. Any edit discards the plan, so the user has always seen what is carried out.
 
 import type { VNode } from 'preact'
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import { argumentsOf, PLAN_CHOICES, type PlanChoice, type PlanChoices } from '../../api/page/acts.ts'
 import { shellText } from '../model/texts.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { RunOutput } from './run-output.tsx'
 import { type Run, useRun } from './use-run.ts'
+
+export type Draft = PlanChoices & { readonly stack: string; readonly file: string }
+
+interface DeployDialogProps {
+  readonly stack: string
+  /** What was typed and not deployed, by `stack`. It outlives the dialog, which one key closes. */
+  readonly drafts: Map<string, Draft>
+  readonly onClose: () => void
+}
 
 /** of `stack plan`, if there is something to do */
 const CHANGES_EXIT_CODE = 2
@@ -19,8 +28,8 @@ const CHOICE_TEXTS: Readonly<Record<PlanChoice, string>> = {
   keepTags: 'Do not ask registries for digests',
 }
 
-export function DeployDialog({ stack, onClose }: { readonly stack: string; readonly onClose: () => void }): VNode {
-  const [fields, setFields] = useState<PlanChoices & { stack: string; file: string }>({ stack, file: '' })
+export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNode {
+  const [fields, setFields] = useState<Draft>(drafts.get(stack) ?? { stack, file: '' })
   const [run, start] = useRun()
   const isBusy = run !== undefined && !run.end
   const edit = (change: Partial<typeof fields>): void => {
@@ -29,6 +38,10 @@ export function DeployDialog({ stack, onClose }: { readonly stack: string; reado
   }
   const next = planExitCode(run) === CHANGES_EXIT_CODE ? 'deploy' : 'plan'
   const isDeployed = run?.act.kind === 'deploy' && run.end?.exitCode === 0
+  useLayoutEffect(() => {
+    if (isDeployed) drafts.delete(stack)
+    else drafts.set(stack, fields)
+  })
   const submit = (event: Event): void => {
     event.preventDefault()
     if (isDeployed) onClose()
@@ -64,7 +77,7 @@ export function DeployDialog({ stack, onClose }: { readonly stack: string; reado
             Compose file
             <textarea
               required
-              rows={run ? 5 : 14}
+              rows={run ? 8 : 14}
               spellcheck={false}
               value={fields.file}
               onInput={({ currentTarget }) => edit({ file: currentTarget.value })}

@@ -13,6 +13,8 @@ import type { Loaded } from './use-json.ts'
 export interface Cluster {
   /** a new object after each change, so it serves as the trigger of `useJson` */
   readonly picture: Picture
+  /** false while the picture is the last one that a manager has sent */
+  readonly isLive: boolean
   readonly status: Loaded<StatusJson>
   readonly user: WhoamiJson
   readonly session: PageSession

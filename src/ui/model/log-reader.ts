@@ -1,5 +1,7 @@
 // Turns the bytes of a log with timestamps and details into lines. It keeps only the start of a long line, also while that line arrives.
 
+import { KEPT_DETAILS } from '../../api/logs/log-headers.ts'
+
 export interface LogLine {
   /** RFC 3339 with nine digits, so the order of the texts is the order in time */
   readonly stamp: string
@@ -8,6 +10,8 @@ export interface LogLine {
   readonly kind: 'stdout' | 'stderr' | 'notice'
   readonly text: string
   readonly isCut: boolean
+  /** only if the store has forgotten the task; a global service has the slot 0 */
+  readonly kept?: { readonly slot: number; readonly nodeId: string }
 }
 
 /** with the timestamp and the details, which take about 200 */
@@ -70,6 +74,20 @@ export class LogReader {
     if (hasNewline) this.#unfinished.delete(source)
     else this.#unfinished.set(source, stamp)
     if (whole !== '' && !isRest)
-      lines.push({ stamp, taskId, kind, text: whole.slice(prefix.length).replace(/\r?\n$/, ''), isCut })
+      lines.push({
+        stamp,
+        taskId,
+        kind,
+        text: whole.slice(prefix.length).replace(/\r?\n$/, ''),
+        isCut,
+        ...keptOf(prefix),
+      })
   }
+}
+
+function keptOf(prefix: string): Pick<LogLine, 'kept'> {
+  if (!prefix.includes(KEPT_DETAILS.slot)) return {}
+  const details = new Map(prefix.split(/[ ,]/).map((pair) => pair.split('=') as [string, string]))
+  const slot = details.get(KEPT_DETAILS.slot)
+  return slot ? { kept: { slot: Number(slot), nodeId: details.get('com.docker.swarm.node.id') ?? '' } } : {}
 }

@@ -48,6 +48,11 @@ export function serviceNamed({ services }: Picture, name: string): OverviewServi
   return [...services.values()].find(({ Name }) => Name === name)
 }
 
+/** The node of a lost task cannot report, so the task's stored state and time are those from before. */
+export function isOnLostNode({ nodes }: Picture, nodeId = ''): boolean {
+  return nodes.get(nodeId)?.State === 'down'
+}
+
 /** The name without the stack's prefix, as the Compose file has it. */
 export function shortName(name: string, stack: string): string {
   return stack !== '' && name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name

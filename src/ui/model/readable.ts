@@ -1,6 +1,7 @@
 // Moments in the user's time zone, also inside the API's texts.
 
 import { parseTime } from '../../lib/clock.ts'
+import type { Picture } from './picture.ts'
 
 const TIME = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const
 const OF_TODAY = new Intl.DateTimeFormat('en', TIME)
@@ -23,4 +24,8 @@ export function readable(text: string, nowMs: number): string {
   return text
     .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (time) => momentText(parseTime(time), nowMs))
     .replace(/(?<=\btask )[a-z0-9]{25}\b/g, shortId)
+}
+
+export function withNodeNames(text: string, { nodes }: Picture): string {
+  return text.replace(/\b[a-z0-9]{25}\b/g, (id) => nodes.get(id)?.Name ?? id)
 }

@@ -5,6 +5,7 @@ import type { UpdateStatus } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { type Condition, taskCondition } from './conditions.ts'
+import type { LogLine } from './log-reader.ts'
 import type { Picture } from './picture.ts'
 
 export interface Slot {
@@ -23,8 +24,18 @@ export interface UpdateStep {
   readonly condition: Condition
 }
 
-export function nodeName({ nodes }: Picture, { NodeID = '' }: TaskJson): string {
+export function nodeName({ nodes }: Picture, { NodeID = '' }: Pick<TaskJson, 'NodeID'>): string {
   return nodes.get(NodeID)?.Name ?? NodeID.slice(0, 12)
+}
+
+/** The name of the slot of a task that the store has forgotten. */
+export function keptSlotName({ slot, nodeId }: NonNullable<LogLine['kept']>, picture: Picture): string {
+  return slot === 0 ? nodeName(picture, { NodeID: nodeId }) : String(slot)
+}
+
+/** A list of tasks repeats the spec in each. So the page asks for about 100 current tasks a second at most, however often they change. */
+export function taskListPauseMs(taskCount: number): number {
+  return Math.min(taskCount * 10, 60_000)
 }
 
 export function slotsOf(tasks: readonly TaskJson[], picture: Picture): readonly Slot[] {

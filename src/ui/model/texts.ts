@@ -1,5 +1,9 @@
 // Numbers, times and commands as the page writes them.
 
+import type { OverviewService } from '../../api/observe/overview.ts'
+import { formatDuration } from '../../lib/go-text/fmt.ts'
+
+const DURATION_PATH = /\.(Delay|Monitor|Window|Timeout|(Start)?Interval|(Start|StopGrace)Period)$/
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
 
 export function bytesText(bytes: number): string {
@@ -15,6 +19,22 @@ export function coresText(cores: number): string {
 
 export function countText(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
+/** The tasks of the job's last run. */
+export function jobText({ Running, Completed = 0 }: OverviewService): string {
+  return Running > 0 ? `${Running} running, ${Completed} completed` : `${Completed} completed`
+}
+
+/** A message of the API as a sentence among others. */
+export function sentenceText(message: string): string {
+  return message.replace(/^(?!swarm)./, (first) => first.toUpperCase()).replace(/(?<![.!?])$/, '.')
+}
+
+/** The value of a spec's field. */
+export function fieldText(path: string, value: unknown): string {
+  if (typeof value === 'number' && DURATION_PATH.test(path)) return formatDuration(value)
+  return typeof value === 'string' && value !== '' ? value : JSON.stringify(value)
 }
 
 export function spanText(spanMs: number): string {

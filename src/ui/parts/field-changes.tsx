@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import type { FieldChange } from '../../api/spec-diff.ts'
 import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
+import { fieldText } from '../model/texts.ts'
 
 export function FieldChanges({ fields }: { readonly fields: readonly FieldChange[] }): VNode | null {
   if (fields.length === 0) return null
@@ -13,18 +14,14 @@ export function FieldChanges({ fields }: { readonly fields: readonly FieldChange
           <div key={Path}>
             <dt>{Path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '')}</dt>
             <dd>
-              {Before !== undefined && <del class="critical">− {valueText(Before)}</del>}
-              {After !== undefined && <ins class="good">+ {valueText(After)}</ins>}
+              {Before !== undefined && <del class="critical">− {fieldText(Path, Before)}</del>}
+              {After !== undefined && <ins class="good">+ {fieldText(Path, After)}</ins>}
             </dd>
           </div>
         ))}
       </dl>
     </div>
   )
-}
-
-function valueText(value: unknown): string {
-  return typeof value === 'string' && value !== '' ? value : JSON.stringify(value)
 }
 
 /** The stack's label repeats the image's name. */

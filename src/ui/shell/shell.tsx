@@ -14,6 +14,7 @@ import { type Loaded, useJson } from '../client/use-json.ts'
 import { type Followed, usePicture } from '../client/use-picture.ts'
 import { serviceNamed, servicesOf } from '../model/picture.ts'
 import { OVERVIEW_LINK, type Place, placeOf } from '../model/place.ts'
+import { sentenceText } from '../model/texts.ts'
 import { Overview } from '../overview/overview.tsx'
 import { Ago } from '../parts/ago.tsx'
 import { Icon } from '../parts/icon.tsx'
@@ -41,7 +42,7 @@ export function Shell(): VNode {
     return <Start error={lost?.reason ?? user.error ?? session.error} />
   }
   return (
-    <ClusterContext.Provider value={{ picture, status, user: user.value, session: session.value }}>
+    <ClusterContext.Provider value={{ picture, isLive: !lost, status, user: user.value, session: session.value }}>
       <ActHost>
         <Sidebar place={place} isLive={!lost} onSkip={() => main.current?.focus()} />
         <main ref={main} tabIndex={-1} class={lost && 'stale'}>
@@ -86,7 +87,7 @@ function Lost({ lost: { reason, sinceMs } }: { readonly lost: NonNullable<Follow
       <Icon name="critical" />
       <span>
         <span role="alert">
-          <strong>This picture is not live.</strong> {reason}
+          <strong>This picture is not live.</strong> {sentenceText(reason)}
         </span>{' '}
         Last contact: <Ago time={formatTime(sinceMs)} />. The page keeps trying.
       </span>

@@ -1,0 +1,84 @@
+// What an act will change, kept up to date while its dialog is open.
+
+import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ServiceJson } from '../../api/docker-json.ts'
+import type { ReleaseJson } from '../../api/releases/json.ts'
+import { diffSpecs } from '../../api/spec-diff.ts'
+import { apiPath } from '../client/get-json.ts'
+import { useCluster } from '../client/use-cluster.ts'
+import { useJson } from '../client/use-json.ts'
+import { haveSpecsChanged, lossOf, subjectOf } from '../model/act-subject.ts'
+import { FieldChanges } from '../parts/field-changes.tsx'
+import { WhenLoaded } from '../parts/when-loaded.tsx'
+import { ReleaseChanges } from '../stack/release-changes.tsx'
+import type { PlainAct } from './act-texts.ts'
+
+export interface Preview {
+  readonly changes?: ComponentChildren
+  /** `changes` is not up to date yet */
+  readonly isReading?: boolean
+  /** why the act cannot be done now */
+  readonly obstacle?: string | undefined
+  /** set if the obstacle is a change that the user only has to see */
+  readonly accept?: () => void
+}
+
+const EVERY_MS = 5_000
+
+/** An act that runs has no preview, because it changes its own object. */
+export function usePreview(offered: PlainAct, isRunning: boolean): Preview {
+  const { picture, isLive } = useCluster()
+  const subject = subjectOf(offered, picture)
+  const [opened] = useState(subject)
+  const loss = lossOf(opened, subject)
+  const act = isRunning || loss ? undefined : offered
+  const ofService = useServicePreview(act && 'service' in act ? opened.id : undefined, offered.kind === 'roll-back')
+  const ofStack = useStackPreview(act?.kind === 'roll-back-stack' ? act : undefined)
+  if (isRunning) return {}
+  if (!isLive) return { obstacle: 'The page is not live, so it cannot tell what this would change.' }
+  return loss ? { obstacle: loss } : { ...ofService, ...ofStack }
+}
+
+function useServicePreview(id: string | undefined, isRollback: boolean): Preview {
+  const version = useCluster().picture.services.get(id ?? '')?.Version ?? 0
+  const loaded = useJson<ServiceJson>(id && apiPath`/services/${id}`, EVERY_MS, version)
+  const now = loaded.value
+  const [shown, accept] = useShown(now)
+  const isChanged = now && shown && haveSpecsChanged(shown, now)
+  const change = isChanged && { obstacle: 'The service has changed since you opened this dialog.', accept }
+  if (id === undefined) return {}
+  if (!isRollback) return { changes: isChanged && <FieldChanges fields={diffSpecs(shown.Spec, now.Spec)} />, ...change }
+  if (now && !now.PreviousSpec) return { obstacle: 'The service has no earlier spec any more.' }
+  const show = ({ Spec, PreviousSpec }: ServiceJson): ComponentChildren => {
+    const fields = diffSpecs(Spec, PreviousSpec)
+    return fields.length > 0 ? (
+      <FieldChanges fields={fields} />
+    ) : (
+      <p class="muted">No field that you can see differs.</p>
+    )
+  }
+  const changes = <WhenLoaded loaded={loaded}>{show}</WhenLoaded>
+  return { changes, isReading: (now?.Version?.Index ?? -1) < version, ...change }
+}
+
+function useStackPreview(act: Extract<PlainAct, { kind: 'roll-back-stack' }> | undefined): Preview {
+  const path = act && apiPath`/swarmd/stacks/${act.stack}/releases`
+  const loaded = useJson<readonly ReleaseJson[]>(path, EVERY_MS, useCluster().picture)
+  const newest = loaded.value?.at(-1)
+  const [shown, accept] = useShown(newest)
+  if (!act) return {}
+  if (!newest) return { changes: <WhenLoaded loaded={loaded}>{() => null}</WhenLoaded>, isReading: true }
+  const target = loaded.value?.find((release) => release.Number === act.release)
+  if (!target) return { obstacle: 'This release is not kept any more.' }
+  const changes = <ReleaseChanges key={newest.ID} release={target} before={newest} />
+  if (shown?.ID === newest.ID) return { changes }
+  return { changes, obstacle: 'The stack has changed since you opened this dialog.', accept }
+}
+
+/** @returns the first value, and a function that replaces it with the present one */
+function useShown<T>(now: T | undefined): readonly [T | undefined, () => void] {
+  const [shown, setShown] = useState(now)
+  if (shown === undefined && now !== undefined) setShown(now)
+  return [shown ?? now, () => setShown(now)]
+}

@@ -1,0 +1,32 @@
+// What an act aims at, and why it must wait. A command names its object, and others may remove, replace or change that object while a dialog is open.
+
+import type { ServiceJson } from '../../api/docker-json.ts'
+import type { Act } from '../../api/page/acts.ts'
+import { diffSpecs } from '../../api/spec-diff.ts'
+import { type Picture, serviceNamed, servicesOf } from './picture.ts'
+
+export interface Subject {
+  readonly noun: 'service' | 'stack' | 'node'
+  /** undefined if nothing has the act's name */
+  readonly id: string | undefined
+}
+
+export type Specs = Pick<ServiceJson, 'Spec' | 'PreviousSpec'>
+
+export function subjectOf(act: Act, picture: Picture): Subject {
+  if ('service' in act) return { noun: 'service', id: serviceNamed(picture, act.service)?.ID }
+  if ('stack' in act) return { noun: 'stack', id: servicesOf(picture, act.stack).length > 0 ? act.stack : undefined }
+  const node = picture.nodes.get(act.node) ?? [...picture.nodes.values()].find(({ Name }) => Name === act.node)
+  return { noun: 'node', id: node?.ID }
+}
+
+/** @returns why the act cannot be done, if its object is not the one for which the dialog was opened */
+export function lossOf(opened: Subject, { noun, id }: Subject): string | undefined {
+  if (id === undefined) return `This ${noun} was removed.`
+  return id === opened.id ? undefined : `This ${noun} was removed, and another one has its name now.`
+}
+
+/** The version would not do, because each step of an update raises it. */
+export function haveSpecsChanged(shown: Specs, now: Specs): boolean {
+  return diffSpecs(shown.Spec, now.Spec).length + diffSpecs(shown.PreviousSpec, now.PreviousSpec).length > 0
+}

@@ -1,0 +1,13 @@
+// A sentence that the user should read before trusting what stands near it.
+
+import type { ComponentChildren, VNode } from 'preact'
+import { Icon } from './icon.tsx'
+
+export function Warning({ children }: { readonly children: ComponentChildren }): VNode {
+  return (
+    <p class="notice warning" role="alert">
+      <Icon name="warning" />
+      <span class="sentence">{children}</span>
+    </p>
+  )
+}

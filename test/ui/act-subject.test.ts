@@ -1,0 +1,56 @@
+// When the dialog of an act must turn its button off.
+
+import t from 'tap'
+import type { OverviewNode, OverviewService } from '../../src/api/observe/overview.ts'
+import type { Act } from '../../src/api/page/acts.ts'
+import { haveSpecsChanged, lossOf, subjectOf } from '../../src/ui/model/act-subject.ts'
+import { applyOverview, isOnLostNode, type Picture } from '../../src/ui/model/picture.ts'
+import { withNodeNames } from '../../src/ui/model/readable.ts'
+import { keptSlotName } from '../../src/ui/model/slots.ts'
+import { overviewService } from './support/overview-service.ts'
+
+const node = (ID: string, State: OverviewNode['State'] = 'ready'): OverviewNode => ({
+  ...{ ID, Name: 'n2', Role: 'worker', State, Availability: 'active', Address: '', Cores: 1, MemoryBytes: 1 },
+})
+const pictureOf = (Services: readonly OverviewService[], Nodes: readonly OverviewNode[]): Picture =>
+  applyOverview(undefined, { Complete: true, Nodes, Services, Tasks: [], Removed: [] })
+
+t.test('an act loses an object that is removed, or replaced under its name', async (t) => {
+  const opened = pictureOf([overviewService('web')], [node('a')])
+  const replaced = pictureOf([overviewService('web', { ID: 'other' })], [node('b')])
+  const loss = (act: Act, now: Picture) => lossOf(subjectOf(act, opened), subjectOf(act, now))
+  const acts = {
+    service: { kind: 'restart', service: 'web' },
+    node: { kind: 'drain', node: 'n2' },
+    stack: { kind: 'roll-back-stack', stack: 'shop', release: 1 },
+  } as const
+  for (const [noun, act] of Object.entries(acts)) {
+    t.equal(loss(act, opened), undefined)
+    t.equal(loss(act, pictureOf([], [])), `This ${noun} was removed.`)
+  }
+  for (const act of [acts.service, acts.node]) t.match(loss(act, replaced), 'another one has its name')
+  t.equal(loss({ kind: 'drain', node: 'a' }, opened), undefined)
+})
+
+t.test('a change of either spec counts', async (t) => {
+  const spec = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } })
+  const shown = { Spec: spec(2), PreviousSpec: spec(1) }
+  t.notOk(haveSpecsChanged(shown, structuredClone(shown)))
+  t.ok(haveSpecsChanged(shown, { ...shown, Spec: spec(3) }))
+  t.ok(haveSpecsChanged(shown, { ...shown, PreviousSpec: spec(2) }))
+  t.ok(haveSpecsChanged(shown, { Spec: spec(2) }))
+})
+
+t.test('a task’s node has a name, and may be lost', async (t) => {
+  const [id, unknown] = ['a'.repeat(25), 'b'.repeat(25)]
+  const picture = pictureOf([], [node(id, 'down'), node('up')])
+  t.equal(withNodeNames(`node ${id} is down, not ${unknown}`, picture), `node n2 is down, not ${unknown}`)
+  t.same(
+    [id, 'up', undefined].map((each) => isOnLostNode(picture, each)),
+    [true, false, false],
+  )
+  t.same(
+    [0, 3].map((slot) => keptSlotName({ slot, nodeId: id }, picture)),
+    ['n2', '3'],
+  )
+})
