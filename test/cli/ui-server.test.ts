@@ -195,6 +195,16 @@ t.test('the page works again when its daemon has gone and returned', async (t) =
   t.same(await streamResult(address, { kind: 'get', path: 'tasks' }), { exitCode: 0, output: '[]' })
 })
 
+t.test('a stream passes on the headers of swarmd, and no others', async (t) => {
+  const socket = join(folder, 'headers.sock')
+  const headers = { 'X-Swarmd-Grep': '1', 'X-Swarmd-Missing': 'n2%3A%20down', Server: 'swarmd' }
+  await daemon(t, socket, (_, response) => response.writeHead(200, headers).write('line\n'))
+  const { address } = await serve(t, socket)
+  const log = await openStream(address, { kind: 'get', path: 'services/web/logs?follow=1' })
+  await log.until(/line/)
+  t.strictSame(log.headers, { 'x-swarmd-grep': '1', 'x-swarmd-missing': 'n2%3A%20down' })
+})
+
 t.test('the overview of a frozen daemon ends, and a quiet log does not', async (t) => {
   const socket = join(folder, 'frozen.sock')
   const clock = new VirtualClock()

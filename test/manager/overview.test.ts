@@ -45,7 +45,7 @@ t.test('an overview has the running tasks, and none of the history', async (t) =
     { Role: 'leader' },
   ])
   t.match(Services, [
-    { Name: 'once', Mode: 'job' },
+    { Name: 'once', Mode: 'job', Completed: 1 },
     { Name: 'web', Stack: 'shop', Mode: 'replicated', Image: 'ok', Running: 2, Desired: 2, Networks: ['shop_front'] },
   ])
   t.same([cluster.tasks('web').length, cluster.tasks('once').length], [3, 1])

@@ -2,12 +2,14 @@
 
 import { once } from 'node:events'
 import { WebSocket } from 'ws'
-import { SOCKET, type StreamEnd } from '../../src/api/page/protocol.ts'
+import { SOCKET, type StreamEnd, type StreamStart } from '../../src/api/page/protocol.ts'
 
 export interface PageStream {
   readonly socket: WebSocket
   /** the exit code is -1 if the socket closed without one */
   readonly ended: Promise<StreamEnd & { readonly output: string }>
+  /** empty until the answer begins */
+  readonly headers: StreamStart['headers']
   /** @returns all output so far, as soon as it matches */
   until(pattern: RegExp): Promise<string>
 }
@@ -15,11 +17,14 @@ export interface PageStream {
 /** @param order is sent as JSON */
 export async function openStream(address: string, order: unknown): Promise<PageStream> {
   const socket = new WebSocket(new URL(SOCKET.path, address), [SOCKET.protocol, address.split('/')[3] ?? ''])
+  const headers = {}
   let output = ''
   let end: StreamEnd = { exitCode: -1 }
   socket.on('message', (data: Buffer, isBinary) => {
-    if (isBinary) output += data.toString()
-    else end = JSON.parse(data.toString()) as StreamEnd
+    const message = isBinary ? undefined : (JSON.parse(data.toString()) as StreamStart | StreamEnd)
+    if (!message) output += data.toString()
+    else if ('headers' in message) Object.assign(headers, message.headers)
+    else end = message
   })
   await once(socket, 'open')
   socket.send(JSON.stringify(order))
@@ -32,7 +37,7 @@ export async function openStream(address: string, order: unknown): Promise<PageS
     }
     return output
   }
-  return { socket, ended, until }
+  return { socket, ended, headers, until }
 }
 
 export async function streamResult(address: string, order: unknown): PageStream['ended'] {

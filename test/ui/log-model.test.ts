@@ -3,10 +3,11 @@
 import fc from 'fast-check'
 import t from 'tap'
 import { encodeFrame, lineStyler, STREAM } from '../../src/api/logs/log-frames.ts'
+import { KEPT_DETAILS } from '../../src/api/logs/log-headers.ts'
 import { compileGrep } from '../../src/api/logs/log-search.ts'
 import { LOG_LIMITS, LogBuffer } from '../../src/ui/model/log-buffer.ts'
 import { LINE_BYTES_MAX, type LogLine, LogReader } from '../../src/ui/model/log-reader.ts'
-import { linePieces, literalPattern } from '../../src/ui/model/log-text.ts'
+import { gapsOf, linePieces, literalPattern } from '../../src/ui/model/log-text.ts'
 
 const stampOf = (second: number): string => `2030-01-01T00:00:${String(second).padStart(2, '0')}.000000000Z`
 const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
@@ -18,10 +19,15 @@ const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
   ...fields,
 })
 /** as the leader sends it */
-const styled = ({ stamp, taskId, text }: LogLine, ending = '\n'): Buffer =>
+const styled = ({ stamp, taskId, text, kept }: LogLine, ending = '\n'): Buffer =>
   lineStyler({
     timestamps: true,
-    details: { 'com.docker.swarm.node.id': 'n', 'com.docker.swarm.task.id': taskId, zone: 'a b' },
+    details: {
+      'com.docker.swarm.node.id': 'n',
+      'com.docker.swarm.task.id': taskId,
+      zone: 'a b',
+      ...(kept && { [KEPT_DETAILS.slot]: String(kept.slot) }),
+    },
   })(Buffer.from(`${stamp} ${text}${ending}`), false)
 const framed = (one: LogLine, ending?: string): Buffer =>
   encodeFrame(one.kind === 'stderr' ? STREAM.stderr : STREAM.stdout, styled(one, ending))
@@ -129,4 +135,26 @@ t.test('a search means its text, on the nodes and in the marks', async (t) => {
 
 t.test('colours vanish, tabs stay, and other escape codes become text', async (t) => {
   t.same(linePieces('\x1b[31mred\x1b[0m\t\x1b[2J\u202e', ''), ['red\t\\u001b[2J\\u202e'])
+})
+
+t.test('lines of forgotten tasks have their slot, and share one tail', async (t) => {
+  const kept = ['b', 'c', 'd'].map((taskId, slot) => line('old', { taskId, kept: { slot, nodeId: 'n' } }))
+  const lines = [...kept, line(`${KEPT_DETAILS.slot}=7`)]
+  t.strictSame(
+    read(
+      lines.map((one) => framed(one)),
+      50,
+    ),
+    lines,
+  )
+  const buffer = new LogBuffer()
+  buffer.add(lines)
+  t.equal(buffer.longestTail, 3)
+})
+
+t.test('the headers tell which nodes are missing, and whether the search was ignored', async (t) => {
+  t.strictSame(gapsOf({ headers: {} }, ''), {})
+  t.strictSame(gapsOf({ headers: {} }, 'x'), { isUnfiltered: true })
+  const headers = { 'x-swarmd-grep': '1', 'x-swarmd-missing': encodeURIComponent('n2: a+b & 5%') }
+  t.strictSame(gapsOf({ headers }, 'x'), { missing: 'n2: a+b & 5%' })
 })

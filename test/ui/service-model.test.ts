@@ -7,10 +7,10 @@ import { type UsageRowJson, type UsageSeries, usageValues } from '../../src/api/
 import type { AuditRecord } from '../../src/api/people/audit.ts'
 import type { UpdateStatus } from '../../src/api/spec.ts'
 import { changeText } from '../../src/ui/model/change-text.ts'
-import { axisOf, chartsOf, chartText } from '../../src/ui/model/charts.ts'
+import { axisOf, type Chart, captionOf, chartsOf, chartText } from '../../src/ui/model/charts.ts'
 import type { Picture } from '../../src/ui/model/picture.ts'
 import { readable } from '../../src/ui/model/readable.ts'
-import { slotsOf, updateSteps } from '../../src/ui/model/slots.ts'
+import { slotsOf, taskListPauseMs, updateSteps } from '../../src/ui/model/slots.ts'
 
 const MIB = 2 ** 20
 const at = (minute: number): string => `2030-01-01T00:0${minute}:00Z`
@@ -125,4 +125,21 @@ t.test('texts get local times, and short ids of tasks only', async (t) => {
   const text = `task ${id} on node ${id} at ${noon.toISOString()}`
   t.equal(readable(text, noon.getTime()), `task abcdef on node ${id} at 12:00:00`)
   t.match(readable(text, 0), / at Jan 01, 12:00:00$/)
+})
+
+t.test('the more tasks a service has, the less often the page reads them', async (t) => {
+  t.same([3, 1_000, 100_000].map(taskListPauseMs), [30, 10_000, 60_000])
+})
+
+t.test('a plot says how much time it covers, and that memory shows peaks', async (t) => {
+  const chart: Chart = {
+    title: 'CPU',
+    timesMs: [0, 300_000],
+    curves: [],
+    bounds: [],
+    leastTop: 1,
+    isBinary: false,
+    text: String,
+  }
+  t.same([chart, { ...chart, title: 'Memory' }].map(captionOf), ['last 5 min', 'peaks of the last 5 min'])
 })

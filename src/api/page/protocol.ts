@@ -23,6 +23,12 @@ export interface TerminalSize {
   readonly rows: number
 }
 
+/** The first message of a `get` stream, as text. */
+export interface StreamStart {
+  /** those of the answer that begin with `x-swarmd-` */
+  readonly headers: Readonly<Record<string, string>>
+}
+
 /** Data arrives in binary messages. The last message is this text. */
 export interface StreamEnd {
   /** 0 after a complete answer; otherwise the exit code of the command or shell */

@@ -2,7 +2,7 @@
 
 import { on } from 'node:events'
 import type { WebSocket } from 'ws'
-import type { StreamEnd } from '../../api/page/protocol.ts'
+import type { StreamEnd, StreamStart } from '../../api/page/protocol.ts'
 
 /** With more unread messages than this, the socket is not read any further. */
 const QUEUED_MESSAGES = 16
@@ -29,6 +29,10 @@ export class PageSocket {
     if (!next || next.done) return undefined
     const [data, isBinary] = next.value as [Buffer, boolean]
     return isBinary ? data : data.toString()
+  }
+
+  start(start: StreamStart): void {
+    this.#socket.send(JSON.stringify(start), () => {})
   }
 
   /** Resolves when the system has taken the bytes, or the socket has closed. */

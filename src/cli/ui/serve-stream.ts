@@ -58,6 +58,8 @@ async function relay(target: string, socket: PageSocket, { connection, clock }: 
   if (path === undefined) throw new CliError(NOT_READABLE)
   await connection.use(async (client) => {
     const answer = await client.stream('GET', path, { signal: socket.closed, lasts: 'endless' })
+    const own = Object.entries(answer.headers).filter(([name]) => name.startsWith('x-swarmd-'))
+    socket.start({ headers: Object.fromEntries(own.map(([name, value]) => [name, String(value)])) })
     // A frozen manager or a dead link closes nothing, and the page would look live.
     const giveUp = (): void => void answer.destroy(new ConnectionError('the manager does not answer any more'))
     const watch = () => (path.startsWith('/swarmd/overview') ? clock.setTimer(OVERVIEW_SILENCE_MS, giveUp) : undefined)

@@ -112,7 +112,7 @@ function overviewNode({ id, spec, role, description, status }: Node, leaderId: s
 
 function overviewService(view: StoreView, service: Service): OverviewService {
   const { id, spec, meta, endpoint, updateStatus } = service
-  const { RunningTasks, DesiredTasks } = serviceStatus(view, service)
+  const { RunningTasks, DesiredTasks, CompletedTasks = 0 } = serviceStatus(view, service)
   const networks = (spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => view.get('network', Target))
   return {
     ID: id,
@@ -122,6 +122,7 @@ function overviewService(view: StoreView, service: Service): OverviewService {
     Image: spec.TaskTemplate?.ContainerSpec?.Image ?? '',
     Running: RunningTasks,
     Desired: DesiredTasks,
+    ...(isJob(spec) && { Completed: CompletedTasks }),
     Update: updateStatus?.State ?? '',
     Version: meta.version,
     Networks: networks.flatMap((network) => network?.spec.Name ?? []),

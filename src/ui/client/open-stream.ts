@@ -1,6 +1,12 @@
 // Opens a stream of `swarmctl ui`: a followed request, an act or a terminal.
 
-import { SOCKET, type StreamEnd, type StreamOrder, type TerminalSize } from '../../api/page/protocol.ts'
+import {
+  SOCKET,
+  type StreamEnd,
+  type StreamOrder,
+  type StreamStart,
+  type TerminalSize,
+} from '../../api/page/protocol.ts'
 import { ENDED } from './get-json.ts'
 
 export interface Stream {
@@ -10,7 +16,12 @@ export interface Stream {
   send(message: Uint8Array<ArrayBuffer> | TerminalSize): void
 }
 
-export function openStream(order: StreamOrder, onData: (data: Uint8Array) => void, signal: AbortSignal): Stream {
+export function openStream(
+  order: StreamOrder,
+  onData: (data: Uint8Array) => void,
+  signal: AbortSignal,
+  onStart?: (start: StreamStart) => void,
+): Stream {
   const token = location.pathname.split('/')[1] ?? ''
   const socket = new WebSocket(`ws://${location.host}${SOCKET.path}`, [SOCKET.protocol, token])
   socket.binaryType = 'arraybuffer'
@@ -19,8 +30,11 @@ export function openStream(order: StreamOrder, onData: (data: Uint8Array) => voi
   let end: StreamEnd = { exitCode: 1, error: ENDED }
   socket.onopen = () => socket.send(JSON.stringify(order))
   socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
-    if (typeof data === 'string') end = JSON.parse(data) as StreamEnd
-    else if (!signal.aborted) onData(new Uint8Array(data))
+    if (signal.aborted) return
+    if (typeof data !== 'string') return onData(new Uint8Array(data))
+    const message = JSON.parse(data) as StreamStart | StreamEnd
+    if ('headers' in message) onStart?.(message)
+    else end = message
   }
   const ended = new Promise<StreamEnd>((resolve) => {
     socket.onclose = () => {

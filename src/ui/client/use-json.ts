@@ -18,10 +18,13 @@ const LEAST_PAUSE_MS = 700
 /**
  * @param path of the API, such as `/swarmd/status`; undefined reads nothing
  * @param trigger a new value asks again before `everyMs` is over
+ * @param pauseMs not even a trigger asks again before this time
  */
-export function useJson<T>(path: string | undefined, everyMs: number, trigger?: unknown): Loaded<T> {
+export function useJson<T>(path: string | undefined, everyMs: number, trigger?: unknown, pauseMs = 0): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T> & { readonly path?: string }>({})
   const wake = useRef(new AbortController())
+  const pause = useRef(0)
+  pause.current = Math.max(LEAST_PAUSE_MS, pauseMs)
   useEffect(() => wake.current.abort(), [trigger])
   useEffect(() => {
     if (path === undefined) return
@@ -39,7 +42,7 @@ export function useJson<T>(path: string | undefined, everyMs: number, trigger?: 
       while (!stop.signal.aborted) {
         wake.current = new AbortController()
         await read()
-        await sleep(clock, LEAST_PAUSE_MS, stop.signal)
+        await sleep(clock, pause.current, stop.signal)
         await sleep(clock, document.hidden ? Math.max(everyMs, 60_000) : everyMs, stop.signal, wake.current.signal)
       }
     }

@@ -1,7 +1,7 @@
 // What the plots of a service show, also in words.
 
 import type { UsageRowJson, UsageSeries, UsageValues } from '../../api/observe/usage.ts'
-import { bytesText, coresText } from './texts.ts'
+import { bytesText, coresText, spanText } from './texts.ts'
 
 export interface Curve {
   readonly name: string
@@ -82,6 +82,12 @@ export function axisOf({ curves, bounds, leastTop, isBinary }: Chart): readonly 
     ? 2 ** Math.ceil(Math.log2(least))
     : [1, 2, 5, 10].map((factor) => factor * 10 ** Math.floor(Math.log10(least))).find((each) => each >= least)!
   return Array.from({ length: Math.ceil(top / step) + 1 }, (_, index) => index * step)
+}
+
+/** What the curves cover. A young service has less than the chosen span, and the peaks of memory lie above its present use. */
+export function captionOf({ title, timesMs }: Chart): string {
+  const span = spanText((timesMs.at(-1) ?? 0) - (timesMs[0] ?? 0))
+  return title === 'Memory' ? `peaks of the last ${span}` : `last ${span}`
 }
 
 /** The text alternative of the plot. */

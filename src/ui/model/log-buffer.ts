@@ -35,8 +35,8 @@ export class LogBuffer {
     return this.#dropped
   }
 
-  /** the most lines that one task has added */
-  get mostOfOneTask(): number {
+  /** The most lines that one task has added. All forgotten tasks count as one, as they do for the parameter `tail`. */
+  get longestTail(): number {
     return [...this.#counts.values()].reduce((most, count) => Math.max(most, count), 0)
   }
 
@@ -51,7 +51,8 @@ export class LogBuffer {
       if (this.#isRepeated(source, stamp)) continue
       if (mark?.stamp === stamp) mark.count++
       else if (stamp !== '') this.#marks.set(source, { stamp, count: 1 })
-      this.#counts.set(taskId, (this.#counts.get(taskId) ?? 0) + 1)
+      const counted = line.kept ? '' : taskId
+      this.#counts.set(counted, (this.#counts.get(counted) ?? 0) + 1)
       this.#lines.push(line)
       this.#characters += text.length
     }

@@ -1,6 +1,25 @@
-// A line of a log as the page shows it, and the search in it.
+// A line of a log as the page shows it, the search in it, and what a log lacks.
 
+import { GREP_HEADER, MISSING_HEADER } from '../../api/logs/log-headers.ts'
 import { plainOutput } from '../../api/observe/task-cause.ts'
+import type { StreamStart } from '../../api/page/protocol.ts'
+
+export interface LogGaps {
+  /** the nodes whose kept logs are missing, and why */
+  readonly missing?: string
+  /** An old leader has ignored the search, and sends all lines. */
+  readonly isUnfiltered?: true
+}
+
+/** Has only the gaps that this answer reports, so that those of an earlier answer can stay. */
+export function gapsOf({ headers }: StreamStart, search: string): LogGaps {
+  const missing = headers[MISSING_HEADER]
+  return {
+    // Unlike decodeURIComponent, this accepts a broken escape.
+    ...(missing && { missing: new URLSearchParams(`text=${missing}`).get('text') ?? '' }),
+    ...(search !== '' && headers[GREP_HEADER] === undefined && { isUnfiltered: true }),
+  }
+}
 
 /** The pattern that finds exactly this text, for the nodes and for the page. */
 export function literalPattern(text: string): string {

@@ -10,7 +10,7 @@ import { useJson } from '../client/use-json.ts'
 import { serviceCondition } from '../model/conditions.ts'
 import { shortName } from '../model/picture.ts'
 import { linkTo } from '../model/place.ts'
-import { bytesText, coresText, imageText } from '../model/texts.ts'
+import { bytesText, coresText, imageText, jobText } from '../model/texts.ts'
 import { Badge } from './badge.tsx'
 import { Meter } from './meter.tsx'
 import { useShowMore } from './show-more.tsx'
@@ -54,7 +54,7 @@ export function ServiceTable({ services, stack = '' }: ServiceTableProps): VNode
                 <Badge {...serviceCondition(service, problems)} />
               </td>
               <td>
-                {Mode === 'job' ? '–' : `${Running} of ${Desired}`}
+                {Mode === 'job' ? jobText(service) : `${Running} of ${Desired}`}
                 {Mode === 'global' && <span class="muted"> global</span>}
               </td>
               <td>{used ? <Meter used={used.Cores} limit={used.Limits.Cores} text={coresText} /> : '–'}</td>

@@ -72,17 +72,25 @@ function useAudit(object: string): Loaded<readonly AuditLine[]> {
   const [loaded, setLoaded] = useState<Loaded<readonly AuditLine[]>>({})
   useEffect(() => {
     const stop = new AbortController()
-    const path = apiPath`/swarmd/audit?object=${object}&tail=${RECORDS_MAX}&follow=1`
+    const path = apiPath`/swarmd/audit?object=${object}`
     const follow = async (): Promise<void> => {
+      // A followed log without records sends nothing, so only a request that ends can tell that there are none.
+      let isEmpty = true
+      const onData = (): void => {
+        isEmpty = false
+      }
+      const first = await openStream({ kind: 'get', path: `${path}&tail=1` }, onData, stop.signal).ended
+      if (isEmpty && first.error === undefined) setLoaded({ value: [] })
       while (!stop.signal.aborted) {
         let value: readonly AuditLine[] = []
         const onLines = (lines: readonly string[]): void => {
           value = [...lines.map((line) => JSON.parse(line) as AuditLine).reverse(), ...value].slice(0, RECORDS_MAX)
           setLoaded({ value })
         }
-        // A followed log without records sends nothing.
+        // After an error, silence is the only sign that an empty log is followed again.
         const silence = clock.setTimer(RETRY_MS, () => setLoaded({ value }))
-        const { error } = await openStream({ kind: 'get', path }, byLines(onLines), stop.signal).ended
+        const order = { kind: 'get', path: `${path}&tail=${RECORDS_MAX}&follow=1` } as const
+        const { error } = await openStream(order, byLines(onLines), stop.signal).ended
         silence.cancel()
         if (!stop.signal.aborted) setLoaded((last) => ({ ...last, error }))
         await sleep(clock, RETRY_MS, stop.signal)

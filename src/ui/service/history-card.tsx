@@ -3,9 +3,10 @@
 import type { VNode } from 'preact'
 import type { WhyJson } from '../../api/why.ts'
 import { clock } from '../client/clock.ts'
+import { useCluster } from '../client/use-cluster.ts'
 import type { Loaded } from '../client/use-json.ts'
 import { shortName } from '../model/picture.ts'
-import { readable } from '../model/readable.ts'
+import { readable, withNodeNames } from '../model/readable.ts'
 import { shellText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Card } from '../parts/card.tsx'
@@ -15,6 +16,7 @@ import { Table } from '../parts/table.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 
 export function HistoryCard({ why, stack }: { readonly why: Loaded<WhyJson>; readonly stack: string }): VNode {
+  const { picture } = useCluster()
   const [most, more] = useShowMore(why.value?.History.length ?? 0, 6, 'event')
   const command = why.value && (
     <Command line={shellText(['swarmctl', 'why', '--type', 'service', '-n', '100', why.value.Name])} />
@@ -33,7 +35,7 @@ export function HistoryCard({ why, stack }: { readonly why: Loaded<WhyJson>; rea
                   </td>
                   <td>{By}</td>
                   <td>{shortName(Task, stack)}</td>
-                  <td class="prose">{readable(What, clock.wallMs())}</td>
+                  <td class="prose">{readable(withNodeNames(What, picture), clock.wallMs())}</td>
                 </tr>
               ))}
           </Table>

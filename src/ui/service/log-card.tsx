@@ -5,17 +5,20 @@ import { useMemo, useState } from 'preact/hooks'
 import { LIMITS } from '../../api/limits.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { apiPath } from '../client/get-json.ts'
+import { useCluster } from '../client/use-cluster.ts'
 import type { Condition } from '../model/conditions.ts'
 import { LOG_LIMITS } from '../model/log-buffer.ts'
+import type { LogLine } from '../model/log-reader.ts'
 import { literalPattern } from '../model/log-text.ts'
 import { shortName } from '../model/picture.ts'
 import { shortId } from '../model/readable.ts'
-import type { Slot } from '../model/slots.ts'
+import { keptSlotName, type Slot } from '../model/slots.ts'
 import { shellText } from '../model/texts.ts'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
 import { Icon } from '../parts/icon.tsx'
+import { Warning } from '../parts/warning.tsx'
 import { LogLines } from './log-lines.tsx'
 import { type Log, useLog } from './use-log.ts'
 
@@ -94,33 +97,34 @@ export function LogCard({ service, slots }: LogCardProps): VNode {
 }
 
 function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
+  const { picture, isLive } = useCluster()
   const [tail, setTail] = useState(FIRST_TAIL)
   const path = taskId ? apiPath`/tasks/${taskId}/logs` : apiPath`/services/${service.ID}/logs`
-  const { buffer, state, hasEarlier, problem } = useLog({ path, isEndless: taskId === '', search, tail })
+  const { buffer, state, hasEarlier, problem, gaps } = useLog({ path, isEndless: taskId === '', search, tail })
   const { lines = [], dropped = 0 } = buffer ?? {}
   const loadEarlier = (): void => {
-    if (state !== 'loading') setTail(Math.min(LOG_LIMITS.lines, 10 * Math.max(tail, buffer?.mostOfOneTask ?? 0)))
+    if (state !== 'loading') setTail(Math.min(LOG_LIMITS.lines, 10 * Math.max(tail, buffer?.longestTail ?? 0)))
   }
+  const nameOf = ({ taskId: id, kept }: LogLine): string =>
+    names.get(id) ?? (kept ? `${shortName(service.Name, service.Stack)}.${keptSlotName(kept, picture)}` : '')
   const grep = search === '' ? [] : ['--grep', literalPattern(search), '--ignore-case']
   const command = ['swarmctl', 'service', 'logs', '-ft', '-n', String(tail), ...grep, taskId || service.Name]
   const noLines = search === '' ? 'The log is empty.' : 'No line has this text.'
   return (
     <>
-      {problem && (
-        <p class="notice warning">
-          <Icon name="warning" />
-          <span class="sentence">{problem}</span>
-        </p>
-      )}
-      <LogLines buffer={buffer} names={names} search={search} emptyText={buffer ? noLines : 'Loading…'} />
+      {problem && <Warning>{problem}</Warning>}
+      {gaps?.missing && <Warning>The lines of earlier tasks may be missing from {gaps.missing}.</Warning>}
+      {gaps?.isUnfiltered && <Warning>The leader is too old to search, so these are all lines.</Warning>}
+      <LogLines buffer={buffer} nameOf={nameOf} search={search} emptyText={buffer ? noLines : 'Loading…'} />
       <div class="log-foot">
         <div class="tools">
           <span role="status">
-            <Badge {...CONDITIONS[state]} />
+            {/* A frozen manager does not end the stream of a log. */}
+            <Badge {...CONDITIONS[state === 'live' && !isLive ? 'broken' : state]} />
           </span>
           <span class="muted">
             {dropped > 0 && 'the newest '}
-            {lines.length.toLocaleString('en')} {search && 'matching '}
+            {lines.length.toLocaleString('en')} {search && !gaps?.isUnfiltered && 'matching '}
             {lines.length === 1 ? 'line' : 'lines'}
           </span>
           {hasEarlier && dropped === 0 && tail < LOG_LIMITS.lines && (

@@ -12,8 +12,8 @@ import { countText } from '../model/texts.ts'
 
 interface LogLinesProps {
   readonly buffer: LogBuffer | undefined
-  /** of tasks, by their ids */
-  readonly names: ReadonlyMap<string, string>
+  /** of the line's task */
+  readonly nameOf: (line: LogLine) => string
   readonly search: string
   readonly emptyText: string
 }
@@ -31,7 +31,7 @@ const VISIBLE_ROWS = 22
 const SPARE_ROWS = 30
 const UPWARD_KEYS: ReadonlySet<string> = new Set(['Home', 'PageUp', 'ArrowUp'])
 
-export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): VNode {
+export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): VNode {
   const scroller = useRef<HTMLDivElement>(null)
   const [held, setHeld] = useState<Held>()
   const [topRow, setTopRow] = useState(0)
@@ -79,7 +79,7 @@ export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): V
   const rows = lines.slice(first, first + VISIBLE_ROWS + 2 * SPARE_ROWS)
   const offset = first + ((held ?? buffer)?.dropped ?? 0)
   const unseen = held && buffer ? buffer.dropped + buffer.lines.length - held.dropped - held.lines.length : 0
-  const nameWidth = Math.max(0, ...rows.map(({ taskId }) => names.get(taskId)?.length ?? 0))
+  const nameWidth = Math.max(0, ...rows.map((line) => nameOf(line).length))
   return (
     <div class="log">
       <div
@@ -96,12 +96,7 @@ export function LogLines({ buffer, names, search, emptyText }: LogLinesProps): V
       >
         <div style={{ height: pixels(lines.length), paddingTop: pixels(first), lineHeight: pixels(1) }}>
           {rows.map((line, index) => (
-            <Row
-              key={offset + index}
-              line={line}
-              name={(names.get(line.taskId) ?? '').padEnd(nameWidth)}
-              search={search}
-            />
+            <Row key={offset + index} line={line} name={nameOf(line).padEnd(nameWidth)} search={search} />
           ))}
         </div>
         {lines.length === 0 && <p class="empty">{emptyText}</p>}

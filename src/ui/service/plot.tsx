@@ -4,7 +4,7 @@ import type { VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
 import { clock } from '../client/clock.ts'
-import { axisOf, type Chart, chartText } from '../model/charts.ts'
+import { axisOf, type Chart, captionOf, chartText } from '../model/charts.ts'
 import { momentText } from '../model/readable.ts'
 
 const HEIGHT = 150
@@ -20,7 +20,9 @@ export function Plot({ chart }: { readonly chart: Chart }): VNode {
     <div class="plot">
       <div class="spread">
         <h3>{title}</h3>
-        <span class="muted">{pointed !== undefined && momentText(timesMs[pointed] ?? Number.NaN, clock.wallMs())}</span>
+        <span class="muted">
+          {pointed === undefined ? captionOf(chart) : momentText(timesMs[pointed] ?? Number.NaN, clock.wallMs())}
+        </span>
       </div>
       <ul class="legend">
         {curves.map(({ name, now, values }) => {
@@ -28,6 +30,7 @@ export function Plot({ chart }: { readonly chart: Chart }): VNode {
           return (
             <li key={name} class={name}>
               <strong>{typeof value === 'number' ? text(value) : '–'}</strong> {name}
+              {pointed === undefined && ' now'}
             </li>
           )
         })}

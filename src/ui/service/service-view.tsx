@@ -11,8 +11,8 @@ import { useCluster, useMay } from '../client/use-cluster.ts'
 import { useJson } from '../client/use-json.ts'
 import { serviceCondition } from '../model/conditions.ts'
 import { linkTo, OVERVIEW_LINK } from '../model/place.ts'
-import { slotsOf } from '../model/slots.ts'
-import { countText, imageText } from '../model/texts.ts'
+import { slotsOf, taskListPauseMs } from '../model/slots.ts'
+import { countText, imageText, jobText } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { PageHead } from '../parts/page-head.tsx'
 import { ProblemList } from '../parts/problem-list.tsx'
@@ -32,11 +32,13 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
   const { picture, status } = useCluster()
   const { ID, Name, Stack, Mode, Image, Ports, Running, Desired, Version } = service
   const problems = status.value?.Problems.filter((problem) => problem.Object.ID === ID) ?? []
-  const changes = JSON.stringify([service, [...picture.tasks.values()].filter(({ ServiceID }) => ServiceID === ID)])
+  const current = [...picture.tasks.values()].filter(({ ServiceID }) => ServiceID === ID)
+  const changes = JSON.stringify([service, current])
+  const pauseMs = taskListPauseMs(current.length)
   const details = useJson<ServiceJson>(apiPath`/services/${ID}`, EVERY_MS, Version).value
   const filters = JSON.stringify({ service: { [ID]: true } })
-  const tasks = useJson<readonly TaskJson[]>(apiPath`/tasks?filters=${filters}`, EVERY_MS, changes)
-  const why = useJson<WhyJson>(apiPath`/swarmd/why?type=service&of=${ID}&limit=100`, EVERY_MS, changes)
+  const tasks = useJson<readonly TaskJson[]>(apiPath`/tasks?filters=${filters}`, EVERY_MS, changes, pauseMs)
+  const why = useJson<WhyJson>(apiPath`/swarmd/why?type=service&of=${ID}&limit=100`, EVERY_MS, changes, pauseMs)
   const slots = useMemo(() => slotsOf(tasks.value ?? [], picture), [tasks.value, picture.nodes])
   const mayReadLogs = useMay('logs')
   const isAdmin = useMay('administer')
@@ -50,7 +52,7 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
         ]}
         condition={serviceCondition(service, problems)}
         facts={[
-          Mode === 'job' ? `${countText(Running, 'task')} running` : `${Running} of ${countText(Desired, 'replica')}`,
+          Mode === 'job' ? jobText(service) : `${Running} of ${countText(Desired, 'replica')}`,
           Mode === 'global' && 'global',
           <code key="image" title={Image}>
             {imageText(Image)}
@@ -73,7 +75,13 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
         <WhenLoaded loaded={tasks}>{() => <TaskTable service={service} slots={slots} />}</WhenLoaded>
       </Card>
       <UsageCard service={service} />
-      {mayReadLogs && <LogCard service={service} slots={slots} />}
+      {mayReadLogs ? (
+        <LogCard service={service} slots={slots} />
+      ) : (
+        <Card title="Log">
+          <p class="empty">You may not read logs. An admin can give you that right.</p>
+        </Card>
+      )}
       <HistoryCard why={why} stack={Stack} />
       {isAdmin && <ChangeCard service={service} />}
     </>

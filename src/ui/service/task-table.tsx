@@ -8,7 +8,7 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster, useMay } from '../client/use-cluster.ts'
-import { shortName } from '../model/picture.ts'
+import { isOnLostNode, shortName } from '../model/picture.ts'
 import { readable, shortId } from '../model/readable.ts'
 import { conditionOf, nodeName, type Slot } from '../model/slots.ts'
 import { countText, imageText } from '../model/texts.ts'
@@ -61,7 +61,7 @@ export function TaskTable({ service, slots }: TaskTableProps): VNode {
 }
 
 function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
-  const { picture } = useCluster()
+  const { picture, isLive } = useCluster()
   const mayExec = useMay('exec')
   const [isOpen, setOpen] = useState(false)
   const name = `${shortName(service.Name, service.Stack)}.${slot.name}`
@@ -92,12 +92,13 @@ function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
               {earlier.length} earlier
             </button>
           )}
-          {mayExec && task.Status.State === 'running' && (
+          {mayExec && task.Status.State === 'running' && !isOnLostNode(picture, task.NodeID) && (
             <button
               type="button"
               class="small"
               aria-label={`Terminal in ${fullName}`}
-              onClick={() => onTerminal({ taskId: task.ID, name: fullName })}
+              disabled={!isLive}
+              onClick={() => onTerminal({ taskId: task.ID, nodeId: task.NodeID ?? '', name: fullName })}
             >
               <Icon name="terminal" />
               Terminal
@@ -124,7 +125,11 @@ function TaskRow({ task, name, isEarlier, remarks, children }: TaskRowProps): VN
       </td>
       <td>{nodeName(picture, task) || '–'}</td>
       <td>
-        <Ago time={task.Status.Timestamp ?? ''} />
+        {task.Status.State === 'running' && isOnLostNode(picture, task.NodeID) ? (
+          '–'
+        ) : (
+          <Ago time={task.Status.Timestamp ?? ''} />
+        )}
       </td>
       <td class="mono long" title={image}>
         {imageText(image)}

@@ -1,12 +1,13 @@
 // Reads the last lines of a log, follows it from there, and continues after a broken stream.
 
 import { useEffect, useState } from 'preact/hooks'
+import type { StreamStart } from '../../api/page/protocol.ts'
 import { sleep } from '../../lib/clock.ts'
 import { clock } from '../client/clock.ts'
 import { openStream } from '../client/open-stream.ts'
 import { LogBuffer } from '../model/log-buffer.ts'
 import { LogReader } from '../model/log-reader.ts'
-import { literalPattern } from '../model/log-text.ts'
+import { gapsOf, type LogGaps, literalPattern } from '../model/log-text.ts'
 
 export interface LogQuery {
   /** of the API, for a service or a task */
@@ -23,6 +24,7 @@ export interface Log {
   readonly buffer?: LogBuffer
   readonly state: 'loading' | 'live' | 'ended' | 'broken'
   readonly hasEarlier?: boolean
+  readonly gaps?: LogGaps
   /** why lines are missing */
   readonly problem?: string | undefined
 }
@@ -48,6 +50,11 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
   const { path, isEndless, search, tail } = query
   let isBroken = false
   let isDue = false
+  let gaps: LogGaps = {}
+  const onStart = (start: StreamStart): void => {
+    gaps = { ...gaps, ...gapsOf(start, search) }
+    show({ gaps })
+  }
   const renderSoon = (): void => {
     if (isDue) return
     isDue = true
@@ -72,6 +79,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
       stderr: '1',
       timestamps: '1',
       details: '1',
+      kept: '1',
       ...grep,
       ...range,
     })
@@ -80,7 +88,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
       if (isBroken) show({ state: range.follow ? 'live' : 'loading', problem: undefined })
       isBroken = false
     })
-    const { error } = await openStream({ kind: 'get', path: `${path}?${parameters}` }, onData, signal).ended
+    const { error } = await openStream({ kind: 'get', path: `${path}?${parameters}` }, onData, signal, onStart).ended
     recovery.cancel()
     if (error === undefined && !(range.follow && isEndless)) return true
     isBroken = true
@@ -92,7 +100,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
   // A followed stream does not say where its old lines end, so these have a request of their own.
   let buffer = new LogBuffer()
   while (!(await read(buffer, { tail: String(tail) })) && !signal.aborted) buffer = new LogBuffer()
-  show({ buffer, state: 'live', hasEarlier: buffer.mostOfOneTask >= tail })
+  show({ buffer, state: 'live', hasEarlier: buffer.longestTail >= tail })
   while (!signal.aborted)
     if (await read(buffer, { follow: '1', since: buffer.resume() })) return show({ state: 'ended' })
 }

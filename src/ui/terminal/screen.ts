@@ -44,6 +44,7 @@ export function openScreen(element: HTMLElement, { onInput, onResize }: ScreenEv
     for (let at = 0; at < bytes.length; at += INPUT_BYTES_MAX) onInput(bytes.subarray(at, at + INPUT_BYTES_MAX))
   }
   terminal.onData((text) => send(new TextEncoder().encode(text)))
+  onTextWithoutKey(element, (text) => terminal.input(text), signal)
   terminal.onBinary((text) => send(Uint8Array.from(text, (character) => character.charCodeAt(0))))
   terminal.onResize(() => onResize(size()))
   // A key for which this returns false is left to the browser.
@@ -70,4 +71,15 @@ export function openScreen(element: HTMLElement, { onInput, onResize }: ScreenEv
       terminal.options.disableStdin = true
     },
   }
+}
+
+/** Emoji pickers and dictation insert text without a key, and xterm ignores such text in its mode for screen readers. */
+function onTextWithoutKey(element: HTMLElement, onText: (text: string) => void, signal: AbortSignal): void {
+  let isAfterKey = false
+  const listen = (event: Event): void => {
+    if (event instanceof InputEvent && event.inputType === 'insertText' && event.data && !isAfterKey) onText(event.data)
+    isAfterKey = event.type === 'keydown'
+  }
+  for (const type of ['keydown', 'keyup', 'blur', 'input'])
+    element.addEventListener(type, listen, { capture: true, signal })
 }

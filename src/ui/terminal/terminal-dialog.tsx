@@ -5,13 +5,17 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { StreamEnd } from '../../api/page/protocol.ts'
 import { ENDED } from '../client/get-json.ts'
 import { openStream, type Stream } from '../client/open-stream.ts'
+import { useCluster } from '../client/use-cluster.ts'
+import { isOnLostNode } from '../model/picture.ts'
 import { shellText } from '../model/texts.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
+import { Warning } from '../parts/warning.tsx'
 import type * as screenModule from './screen.ts'
 
 export interface TerminalTarget {
   readonly taskId: string
+  readonly nodeId: string
   readonly name: string
 }
 
@@ -20,7 +24,8 @@ interface TerminalDialogProps {
   readonly onClose: () => void
 }
 
-export function TerminalDialog({ target: { taskId, name }, onClose }: TerminalDialogProps): VNode {
+export function TerminalDialog({ target: { taskId, nodeId, name }, onClose }: TerminalDialogProps): VNode {
+  const { picture, isLive } = useCluster()
   const element = useRef<HTMLDivElement>(null)
   const [end, setEnd] = useState<StreamEnd>()
   useEffect(() => {
@@ -32,6 +37,10 @@ export function TerminalDialog({ target: { taskId, name }, onClose }: TerminalDi
     <Dialog title={`Terminal in ${name}`} isWide onClose={onClose}>
       <div class="shell">
         <Command line={shellText(['swarmctl', 'exec', '-it', taskId.slice(0, 12), '--', 'sh'])} />
+        {!end && !isLive && <Warning>The manager does not answer, so the shell may not get what you type.</Warning>}
+        {!end && isLive && isOnLostNode(picture, nodeId) && (
+          <Warning>The task’s node is down, so the shell does not answer.</Warning>
+        )}
         <div class="screen">
           <div ref={element} class="glass" />
         </div>
