@@ -495,7 +495,7 @@ t.test('500 short-lived tasks on a /24 reuse an address as late as possible, als
 t.test(
   'in random histories no address is used twice, none is reserved, and it is exhausted exactly when full',
   async (t) => {
-    for (let seed = 1; seed <= quickOrFull(4, 12); seed++) {
+    for (let seed = 1; seed <= quickOrFull(2, 12); seed++) {
       const bench = new AllocatorBench(seed, 28)
       const { store, random } = bench
       const pick = <T>(list: readonly T[]): T | undefined => list[random.below(list.length || 1)]

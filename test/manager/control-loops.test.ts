@@ -807,7 +807,7 @@ t.test('a published port that a host already uses is noted on the service, which
 })
 
 t.test('a deployment with elections at random moments reaches the same state', async (t) => {
-  for (let seed = 1; seed <= quickOrFull(2, 12); seed++) {
+  for (let seed = 1; seed <= quickOrFull(1, 12); seed++) {
     const cluster = await SmallCluster.start({ nodes: 4, seed })
     await cluster.create('web', replicatedSpec(20))
     await cluster.create('agent', { ...replicatedSpec(1), Mode: { Global: {} } })

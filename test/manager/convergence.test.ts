@@ -9,7 +9,7 @@ import { leftBehind } from '../sim/cluster-checkers.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
-const SEEDS = quickOrFull(6, 20)
+const SEEDS = quickOrFull(3, 20)
 const STEPS = 25
 
 class History {

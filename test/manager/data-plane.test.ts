@@ -16,6 +16,7 @@ import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts
 import type { Change } from '../../src/manager/store/types.ts'
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
@@ -600,21 +601,22 @@ t.test('a new ingress network reaches all nodes', async (t) => {
   t.same(keys(worker), ['peer n1'])
 })
 
-t.test('1,000 services × 10 tasks × 100 nodes: a change costs only the nodes that it concerns', async (t) => {
+t.test('many services × 10 tasks × 100 nodes: a change costs only the nodes that it concerns', async (t) => {
+  const services = quickOrFull(100, 1_000)
   const cluster = await Dispatched.start(...Array.from({ length: 100 }, (_, at) => numbered(at + 1)))
   const write = async (changes: readonly Change[]): Promise<void> => {
     for (let at = 0; at < changes.length; at += 200) await cluster.write(changes.slice(at, at + 200))
   }
   await write(
     creation(
-      ...Array.from({ length: 1_000 }, (_, at) =>
+      ...Array.from({ length: services }, (_, at) =>
         overlay(`net${at}`, `10.${at >> 8}.${at & 255}.0/24`, {}, 5_000 + at),
       ),
     ),
   )
   await write(
     creation(
-      ...Array.from({ length: 1_000 }, (_, at) =>
+      ...Array.from({ length: services }, (_, at) =>
         aService(`s${at}`, {
           endpoint: {
             spec: {},
@@ -627,7 +629,7 @@ t.test('1,000 services × 10 tasks × 100 nodes: a change costs only the nodes t
   )
   await write(
     creation(
-      ...Array.from({ length: 10_000 }, (_, at) => {
+      ...Array.from({ length: services * 10 }, (_, at) => {
         const [service, slot] = [Math.floor(at / 10), at % 10]
         const nodeId = `n${((service * 7 + slot * 11) % 100) + 1}`
         const address = `10.${service >> 8}.${service & 255}.${slot + 3}/24`
@@ -644,12 +646,12 @@ t.test('1,000 services × 10 tasks × 100 nodes: a change costs only the nodes t
   const workers: FakeWorker[] = []
   for (let number = 1; number <= 100; number++) workers.push(await cluster.session(`n${number}`, LEVELS.dataPlane))
   t.comment(`100 nodes were told all that concerns them in ${Math.round(performance.now() - startedMs)} ms`)
-  t.equal(held(workers[0]!).state.endpoints.size, 1_000)
-  t.equal(held(workers[0]!).state.services.size, 100)
+  t.equal(held(workers[0]!).state.endpoints.size, services)
+  t.equal(held(workers[0]!).state.services.size, services / 10)
   await cluster.clock.advance(2000) // the peers of the last sessions wait for the pause between records
   const before = workers.map((worker) => worker.heardOf('assignments').length)
   const changeMs = performance.now()
-  await desire(cluster, 't4321', 'shutdown')
+  await desire(cluster, 't321', 'shutdown')
   await cluster.clock.advance(10)
   t.comment(`one change in ${(performance.now() - changeMs).toFixed(1)} ms`)
   const told = workers.filter((worker, at) => worker.heardOf('assignments').length > before[at]!)

@@ -428,7 +428,7 @@ t.test('draining or losing a node during a move only cancels the move', async (t
 })
 
 t.test('a rebalancing finishes in spite of elections, without losing a replica', async (t) => {
-  for (let seed = 1; seed <= quickOrFull(4, 12); seed++) {
+  for (let seed = 1; seed <= quickOrFull(2, 12); seed++) {
     const cluster = await crowded(9, {}, 'ok:start=700', seed)
     const seen = watch(cluster, ['web'])
     await rebalance(cluster, { AtOnce: 2 })

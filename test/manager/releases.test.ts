@@ -291,7 +291,7 @@ t.test('a stack that needs several transactions is deployed and recorded', async
 })
 
 t.test('an election at any moment neither repeats a migration nor changes the result', async (t) => {
-  for (let seed = 1; seed <= quickOrFull(3, 50); seed++) {
+  for (let seed = 1; seed <= quickOrFull(1, 50); seed++) {
     const shop = await ReleasedStack.start(t, seed)
     await shop.deploy([...migrated('exit-500', 'ok:v1'), shopService('worker', 'ok:v1')])
     const worker = shopService('worker', 'broken', after('web:started'))

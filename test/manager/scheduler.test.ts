@@ -14,6 +14,7 @@ import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
+import { quickOrFull } from '../support/soak.ts'
 
 const NOW_MS = Date.parse('2026-01-02T00:00:00Z')
 
@@ -463,8 +464,9 @@ t.test('in any cluster, placements obey the filters, the spread is even, and onl
       }
     },
   )
-  fc.assert(property, { numRuns: 300, seed: 7 })
-  t.pass('300 clusters')
+  const numRuns = quickOrFull(100, 300)
+  fc.assert(property, { numRuns, seed: 7 })
+  t.pass(`${numRuns} clusters`)
   t.end()
 })
 

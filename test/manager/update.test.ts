@@ -576,7 +576,7 @@ t.test('losing a node during an update does not count as a failure', async (t) =
 t.test(
   'an update survives elections: every slot once, within the parallelism, with its count of failures',
   async (t) => {
-    for (let seed = 1; seed <= quickOrFull(2, 15); seed++) {
+    for (let seed = 1; seed <= quickOrFull(1, 15); seed++) {
       const cluster = await started(8, { Parallelism: 2 }, {}, 3, seed)
       const seen = watch(cluster, 'web')
       await cluster.setImage('web', 'ok:v=2')
@@ -637,7 +637,7 @@ t.test(
 )
 
 t.test('start-first keeps every replica in spite of elections', async (t) => {
-  for (let seed = 1; seed <= quickOrFull(2, 10); seed++) {
+  for (let seed = 1; seed <= quickOrFull(1, 10); seed++) {
     const cluster = await started(4, { Order: 'start-first' }, {}, 3, seed)
     const seen = watch(cluster, 'web')
     await cluster.setImage('web', 'ok:v=2')
@@ -653,7 +653,7 @@ t.test('start-first keeps every replica in spite of elections', async (t) => {
 })
 
 t.test('a failing update rolls back in spite of elections, which do not shorten the last monitor period', async (t) => {
-  for (let seed = 1; seed <= quickOrFull(2, 10); seed++) {
+  for (let seed = 1; seed <= quickOrFull(1, 10); seed++) {
     const cluster = await started(4, { FailureAction: 'rollback', MaxFailureRatio: 0.3 }, {}, 3, seed)
     await cluster.setImage('web', 'crash=300')
     for (let n = 0; n < 6; n++) {

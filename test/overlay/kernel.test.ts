@@ -28,6 +28,7 @@ import {
 } from '../../src/overlay/records/data-plane-config.ts'
 import { DesiredStore, EGRESS_NETWORK_ID, type Self } from '../../src/overlay/records/desired-state.ts'
 import { RuleSet } from '../../src/overlay/rules/rule-set.ts'
+import { variants } from '../support/soak.ts'
 import { LineKernel } from './support/line-kernel.ts'
 import { endpoint, INGRESS, localOf, network, peer, service } from './support/records.ts'
 
@@ -268,8 +269,8 @@ t.test(
   },
 )
 
-t.test('after each of 600 changes, the kernel has the same entries as after a fresh start', async (t) => {
-  for (const seed of [1, 2, 3]) {
+t.test('after each random change, the kernel has the same entries as after a fresh start', async (t) => {
+  for (const seed of variants([1, 2, 3])) {
     const world = new World(seed)
     for (let round = 0; round < 200; round++) {
       world.change()

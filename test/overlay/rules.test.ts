@@ -20,6 +20,7 @@ import { hostTable } from '../../src/overlay/rules/host-table.ts'
 import { hostTableDamage, rulesByChain } from '../../src/overlay/rules/host-table-damage.ts'
 import { type RuleChange, RuleSet } from '../../src/overlay/rules/rule-set.ts'
 import { flowDeletions, flowListings } from '../../src/overlay/rules/stale-flows.ts'
+import { quickOrFull } from '../support/soak.ts'
 
 const config = dataPlaneConfig({ dataPathPort: 4789 })
 
@@ -735,6 +736,6 @@ t.test('after changes in any order, the tables equal those of a full load', asyn
       anew.run(new RuleSet({ config, controlPorts: [2377] }).full(node.store.state, [here]))
       assert.deepEqual(node.kernel.meaning, anew.meaning)
     }),
-    { numRuns: 100 },
+    { numRuns: quickOrFull(30, 100) },
   )
 })

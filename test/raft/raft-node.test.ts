@@ -67,7 +67,7 @@ t.test('proposals of one turn share a sync on each member', async (t) => {
 })
 
 t.test('a killed leader is replaced within half a second, and no acknowledged write is lost', async (t) => {
-  for (let seed = 10; seed < quickOrFull(12, 22); seed++) {
+  for (let seed = 10; seed < quickOrFull(11, 22); seed++) {
     const cluster = new SimulatedCluster(seed)
     const nodes = await cluster.grow(3)
     await cluster.wait(proposeAll(nodes[1]!.node, texts(20)))
@@ -85,7 +85,7 @@ t.test('a killed leader is replaced within half a second, and no acknowledged wr
 })
 
 t.test('a leader that is killed and restarted at once is replaced as quickly', async (t) => {
-  for (let seed = 23; seed < quickOrFull(25, 28); seed++) {
+  for (let seed = 23; seed < quickOrFull(24, 28); seed++) {
     const cluster = new SimulatedCluster(seed)
     const [, n2] = await cluster.grow(3)
     const { term } = n2!.node.status()
@@ -99,7 +99,7 @@ t.test('a leader that is killed and restarted at once is replaced as quickly', a
 })
 
 t.test('a leader whose machine fails is replaced after one to two seconds', async (t) => {
-  for (let seed = 30; seed < quickOrFull(32, 36); seed++) {
+  for (let seed = 30; seed < quickOrFull(31, 36); seed++) {
     const cluster = new SimulatedCluster(seed)
     await cluster.grow(3)
     const failedAtMs = cluster.clock.nowMs()

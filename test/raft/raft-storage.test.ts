@@ -102,7 +102,7 @@ t.test('after a failed write, no write is acknowledged any more', async (t) => {
 })
 
 t.test('a crash between a snapshot and the deletion of its log leaves a log that recovers', async (t) => {
-  for (let seed = 1; seed <= quickOrFull(4, 30); seed++) {
+  for (let seed = 1; seed <= quickOrFull(2, 30); seed++) {
     const clock = new VirtualClock()
     const random = new SeededRandom(seed)
     const disk = new SimulatedDisk({ clock, random })

@@ -4,7 +4,7 @@ import t from 'tap'
 import { quickOrFull } from '../support/soak.ts'
 import { simulateCertificates } from './certificate-simulation.ts'
 
-const SEEDS = quickOrFull([1, 1], [1, 2, 1])
+const SEEDS = quickOrFull([1], [1, 2, 1])
 
 t.test('valid certificates stay, staging breaks no site, orders slow down, and a seed repeats', async (t) => {
   const digests: string[] = []

@@ -1,10 +1,10 @@
-// The whole cluster in the simulator: fixed seeds, some new ones, which are printed, and one seed twice.
+// The whole cluster in the simulator: fixed seeds, and one seed twice. `make soak` adds new seeds, which are printed.
 
 import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
-import { quickOrFull, variants } from '../support/soak.ts'
+import { quickOrFull, soakTest, variants } from '../support/soak.ts'
 import { ClusterCheckers } from './cluster-checkers.ts'
 import { type ClusterProfile, drawDataProfile, drawPeopleProfile, drawReleaseProfile } from './cluster-profile.ts'
 import { type ClusterSimulationResult, simulateCluster } from './cluster-simulation.ts'
@@ -14,8 +14,8 @@ import { ClusterViolation } from './cluster-violation.ts'
 const SHORT: Partial<ClusterProfile> = { managers: 3, workers: 3, calmMs: 8_000, stormMs: 20_000, maxServices: 4 }
 
 const FIXED_SEEDS = variants([4, 119, 134])
-const NEW_SEEDS = quickOrFull(1, 2)
-const DATA_SEEDS = [2, 3, 27, ...quickOrFull([], [4, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
+const NEW_SEEDS = 2
+const DATA_SEEDS = [2, 3, ...quickOrFull([], [4, 27, 1024, 1110, 10262, 21256, 30524, 30808, 34565, 41404])]
 const PEOPLE_SEEDS = quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])
 const RELEASE_SEEDS = Array.from({ length: quickOrFull(1, 30) }, (_, at) => at + 1)
 
@@ -35,7 +35,7 @@ t.test('clusters with fixed seeds keep all guarantees and converge', async (t) =
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 
-t.test('clusters with new seeds keep all guarantees and converge', async (t) => {
+soakTest('clusters with new seeds keep all guarantees and converge', async (t) => {
   const random = new SystemRandom()
   for (let run = 0; run < NEW_SEEDS; run++) {
     const seed = random.below(1_000_000)
@@ -124,10 +124,9 @@ t.test('a seed repeats its run exactly', async (t) => {
   const profile = { ...SHORT, stormMs: 10_000, volumeOperationShare: 0.4 }
   const first = await simulateCluster({ seed: 7, profile })
   const second = await simulateCluster({ seed: 7, profile })
-  const other = await simulateCluster({ seed: 8, profile })
   t.equal(second.digest, first.digest)
   t.equal(second.virtualMs, first.virtualMs)
-  t.not(other.digest, first.digest)
+  for (const seed of quickOrFull([], [8])) t.not((await simulateCluster({ seed, profile })).digest, first.digest)
 })
 
 t.test('the checkers detect the errors that they are for', async (t) => {

@@ -4,7 +4,7 @@ import t from 'tap'
 import { quickOrFull } from '../support/soak.ts'
 import { simulateImages } from './image-simulation.ts'
 
-const SEEDS = quickOrFull([1, 1], [1, 2, 1])
+const SEEDS = quickOrFull([1], [1, 2, 1])
 
 t.test(
   'a node gets the images of its tasks and no others, from nodes that may send them, and a seed repeats',

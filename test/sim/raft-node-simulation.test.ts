@@ -3,7 +3,7 @@
 
 import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
-import { variants } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 
 const FIXED_SEEDS = variants([1, 4, 7])
@@ -21,7 +21,7 @@ t.test('complete nodes keep all guarantees with faults and recover, and a seed r
   }
 })
 
-t.test('complete nodes with new seeds keep all guarantees', async (t) => {
+soakTest('complete nodes with new seeds keep all guarantees', async (t) => {
   const random = new SystemRandom()
   const first = random.below(2 ** 31)
   let seed = first

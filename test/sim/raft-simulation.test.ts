@@ -10,7 +10,7 @@ import { type Property, Violation } from './raft-checkers.ts'
 import { BROKEN_RULES, type BrokenRule, breakRule, provoke } from './raft-faults.ts'
 import { simulate } from './raft-simulation.ts'
 
-const FIXED_SEEDS = quickOrFull(3, 20)
+const FIXED_SEEDS = quickOrFull(1, 20)
 /** New seeds run until this many events have passed. */
 const FRESH_EVENTS = quickOrFull(30_000, 250_000)
 

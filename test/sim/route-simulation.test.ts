@@ -4,7 +4,7 @@ import t from 'tap'
 import { quickOrFull } from '../support/soak.ts'
 import { simulateRoutes } from './route-simulation.ts'
 
-const SEEDS = quickOrFull([1, 1], [1, 2, 1])
+const SEEDS = quickOrFull([1], [1, 2, 1])
 
 t.test('no worker gets a route without its guard, none loses an open one, and a seed repeats', async (t) => {
   const digests: string[] = []

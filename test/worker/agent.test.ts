@@ -11,6 +11,7 @@ import { SimulatedNetwork } from '../sim/network.ts'
 import { type Behaviour, SimulatedEngine } from '../sim/simulated-engine.ts'
 import { SimulatedExecutor } from '../sim/simulated-executor.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { FakeManager } from './fake-manager.ts'
 import { MemoryWorkerStorage } from './memory-worker-storage.ts'
 import { makeSecret, makeTask } from './task-factory.ts'
@@ -240,7 +241,7 @@ t.test('managers that redirect to each other are not asked in a tight loop', asy
 })
 
 t.test('a worker finds the next leader within half a second after a crash of the old one', async (t) => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= quickOrFull(5, 20); seed++) {
     const { manager, startAgent, until, network, clock } = world({ seed })
     const [m1, m2, m3] = [manager('m1'), manager('m2'), manager('m3')]
     m1.managers = m2.managers = m3.managers = [m1.address, m2.address, m3.address]
