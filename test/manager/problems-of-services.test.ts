@@ -58,8 +58,40 @@ t.test('services that need no running task are no problems', async (t) => {
     'pauses',
     replicatedSpec(1, { image: 'exit=500', TaskTemplate: { RestartPolicy: { Delay: nanos(400_000) } } }),
   )
+  await c.create(
+    'cronjob',
+    replicatedSpec(1, {
+      image: 'exit=700000',
+      Labels: { 'swarm.cronjob.enable': 'true', 'swarm.cronjob.schedule': '@daily' },
+      TaskTemplate: { RestartPolicy: { Condition: 'none' } },
+    }),
+  )
+  await c.create('worker', replicatedSpec(1, { image: 'exit=70000', TaskTemplate: RESTARTS }))
   await createJob(c, job('exit=500'))
   t.same(await listsDuring(c, 1_700), [''])
+})
+
+for (const [Condition, seconds, Mode, problem] of [
+  ['on-failure', 15, { Replicated: { Replicas: 1 } }, 'warning replicas-missing: web runs 0 of 1 replica'],
+  ['on-failure', 700, { Global: {} }, 'critical replicas-missing: web runs 0 of 3 replicas'],
+  ['none', 700, { Replicated: { Replicas: 1 } }, 'warning replicas-missing: web runs 0 of 1 replica'],
+] as const) {
+  t.test(`an exit with 0 after ${seconds} s leaves a service with the condition ${Condition} short`, async (t) => {
+    const TaskTemplate = { RestartPolicy: { Condition } }
+    const c = await started(t, replicatedSpec(1, { image: `exit=${seconds * 1000}`, Mode, TaskTemplate }))
+    await c.clock.advance(2 * HOUR_MS)
+    t.same(listed(c), [problem])
+    t.match(problemsOf(c), [{ Cause: /is not restarted.*exits with 0/, Advice: /One-shot work belongs in a job/ }])
+    if (!('Replicated' in Mode)) return
+    await c.update('web', (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }))
+    t.same(listed(c), [])
+  })
+}
+
+t.test('a service that exits with 0 every 15 s is a lasting warning', async (t) => {
+  const c = await started(t, replicatedSpec(1, { image: 'exit=15000', TaskTemplate: RESTARTS }))
+  const lists = await listsDuring(c, 300, ({ Severity, Summary }) => `${Severity} ${Summary}`)
+  t.same(lists, ['', 'warning web keeps ending in 1 of 1 replica'])
 })
 
 t.test('a task that no node takes is listed after 30 s with the reason, until a node fits', async (t) => {

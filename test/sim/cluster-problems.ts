@@ -1,7 +1,7 @@
 // Compares the list of problems with a converged cluster: each problem has a reason, and no lack of replicas stays out of it. It draws no
 // random number and lets no time pass, so it changes no run.
 
-import type { Service } from '../../src/api/objects.ts'
+import type { Service, Task } from '../../src/api/objects.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
@@ -47,10 +47,12 @@ function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJs
   return wanted === undefined ? tasks.some(({ nodeId }) => !running.has(nodeId)) : running.size < wanted
 }
 
-/** Tasks that complete, and tasks whose volume is moving, may be absent by design. */
+/** Tasks that complete under another restart condition than `on-failure`, and tasks whose volume is moving, may be absent by design. */
 function isShort(store: StoreView, service: Service): boolean {
   const { id, spec, schedule } = service
-  if (schedule || store.tasksOfService(id).some(({ status }) => status.state === 'complete')) return false
+  const mayBeDone = ({ status, spec }: Task): boolean =>
+    status.state === 'complete' && spec.RestartPolicy?.Condition !== 'on-failure'
+  if (schedule || store.tasksOfService(id).some(mayBeDone)) return false
   if (store.volumesOfService(spec.Name ?? '').some(({ move }) => move)) return false
   return runningPlaces(store, service).size < (spec.Mode?.Replicated?.Replicas ?? 0)
 }

@@ -15,9 +15,12 @@ export interface CrashLoop {
   readonly ended: Task | undefined
   /** the first end that the history of tasks still shows */
   readonly since: string
+  /** its tasks work for a while and exit with 0, which may be what the user wants */
+  readonly mayBeIntended: boolean
 }
 
 const ENDS_IN_A_LOOP = 3
+const AT_ONCE_MS = 5_000
 /** A task that fails after a longer life begins a new series. */
 const SHORT_LIFE_MS = 10 * 60_000
 
@@ -30,7 +33,18 @@ export function crashLoopOf(view: StoreView, task: Task, nowMs: number): CrashLo
   const { ends, longestLifeMs } = seriesBefore(view, task)
   const hasRecovered = ranMs > Math.max(RECOVERED_AFTER_MS, 2 * longestLifeMs)
   if (!isCounted && (ends.length < ENDS_IN_A_LOOP || hasRecovered)) return undefined
-  return { task, ended: hasEnded(task) ? task : ends[0]?.ended, since: ends.at(-1)?.at ?? task.meta.createdAt }
+  return {
+    task,
+    ended: hasEnded(task) ? task : ends[0]?.ended,
+    since: ends.at(-1)?.at ?? task.meta.createdAt,
+    mayBeIntended: longestLifeMs >= AT_ONCE_MS && ends.every(({ ended }) => ended.status.state === 'complete'),
+  }
+}
+
+/** @param task has ended */
+export function isShortLived(task: Task): boolean {
+  const placedMs = parseTime(task.placement?.at ?? task.meta.createdAt)
+  return parseTime(task.status.timestamp) - Math.max(startMs(task), placedMs) <= SHORT_LIFE_MS
 }
 
 interface Series {
@@ -56,11 +70,11 @@ function seriesBefore(view: StoreView, task: Task): Series {
   return { ends, longestLifeMs }
 }
 
-/** A program that exits with 0 and has a long restart delay is meant to run now and then. */
+/** A program that exits with 0 after a minute, or with a long restart delay, is meant to run now and then. */
 function isCrash({ status, spec }: Task, lifeMs: number): boolean {
   if (status.state !== 'complete') return status.state === 'failed' || status.state === 'rejected'
   const { delayMs } = restartSettings(spec)
-  return delayMs < RECOVERED_AFTER_MS && lifeMs < Math.max(delayMs, 5_000)
+  return delayMs < RECOVERED_AFTER_MS && lifeMs < RECOVERED_AFTER_MS
 }
 
 function startMs({ startAfter, meta }: Task): number {

@@ -1,12 +1,13 @@
 // Sorts the slots of a service into those that run, those that lack a running task, and those that need none.
 
+import { cronjobOf } from '../../api/cron/swarm-cronjob.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
-import { isGlobal, replicas } from '../orchestrator/service-settings.ts'
+import { isGlobal, replicas, restartSettings } from '../orchestrator/service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive, isRunning, newest, slotsOf } from '../orchestrator/slots.ts'
 import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
 import type { StoreView } from '../store/types.ts'
-import { type CrashLoop, crashLoopOf } from './crash-loop.ts'
+import { type CrashLoop, crashLoopOf, isShortLived } from './crash-loop.ts'
 
 export interface ReplicaCount {
   readonly service: Service
@@ -51,9 +52,12 @@ export function replicaCount(view: StoreView, service: Service, nowMs: number): 
   }
 }
 
-/** The task has done its work, and the restart policy wants no other. */
+/** Servers exit with 0 too, for example on SIGTERM. So that code means done work only where the spec says that the task is meant to end. */
 function hasFinished(service: Service, last: Task, slotTasks: readonly Task[]): boolean {
-  return last.status.state === 'complete' && !shouldRestart(service, last, slotTasks)
+  if (last.status.state !== 'complete' || shouldRestart(service, last, slotTasks)) return false
+  return (
+    cronjobOf(service.spec) !== undefined || (restartSettings(last.spec).condition === 'none' && isShortLived(last))
+  )
 }
 
 /** A global service makes a task for a node of any platform, but needs none where its image cannot run. */

@@ -1,14 +1,20 @@
 // Services that lack replicas, keep failing, or do not get what their spec asks for.
 
-import type { Service } from '../../api/objects.ts'
+import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { restartSettings } from '../orchestrator/service-settings.ts'
+import { isLive } from '../orchestrator/slots.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
+import { isShortLived } from './crash-loop.ts'
 import { loopText } from './failure-text.ts'
 import { type LateSlot, lateSlot, STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
 import { command, counted, type Finding, ofService, oldest } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
+
+const AFTER_EXIT_0 =
+  'A server needs the restart condition any. One-shot work belongs in a job; if it is done, remove the service or scale it to 0.'
 
 export function serviceProblem(view: StoreView, count: ReplicaCount, nowMs: number): ProblemJson | undefined {
   const { service } = count
@@ -24,12 +30,14 @@ function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding |
   const { Name = '' } = service.spec
   const { ended, since } = loop
   const hasOutput = ended?.status.state !== 'rejected'
+  const mayBeIntended = loops.every((one) => one.mayBeIntended)
+  const advice = hasOutput ? 'Read what its tasks printed last.' : 'Correct the service, or the node that rejects it.'
   return {
     Kind: 'crash-loop',
-    Severity: steady === 0 ? 'critical' : 'warning',
-    Summary: `${Name} keeps failing in ${Math.min(loops.length, desired)} of ${counted(desired, 'replica')}`,
+    Severity: steady === 0 && !mayBeIntended ? 'critical' : 'warning',
+    Summary: `${Name} keeps ${mayBeIntended ? 'ending' : 'failing'} in ${Math.min(loops.length, desired)} of ${counted(desired, 'replica')}`,
     Cause: loopText(loop),
-    Advice: hasOutput ? 'Read what its tasks printed last.' : 'Correct the service, or the node that rejects it.',
+    Advice: mayBeIntended ? `${advice} Work that repeats belongs in a scheduled job.` : advice,
     Command: hasOutput ? command('service', 'logs', '--tail', '20', Name) : command('why', '--type', 'service', Name),
     Since: since,
   }
@@ -42,15 +50,20 @@ function missingReplicas(view: StoreView, count: ReplicaCount, nowMs: number): F
   const late =
     oldest(lacking.flatMap((task) => lateSlot(view, service, task, nowMs) ?? [])) ?? withoutTasks(count, nowMs)
   if (!late) return undefined
+  const hasExited = lacking.length > 0 && lacking.every((task) => !isLive(task) && task.status.state === 'complete')
   return {
     Kind: 'replicas-missing',
-    Severity: running === 0 ? 'critical' : 'warning',
+    Severity: running === 0 && !(hasExited && lacking.every(mayBeOneShot)) ? 'critical' : 'warning',
     Summary: `${Name} runs ${running} of ${counted(desired, 'replica')}`,
     Cause: late.cause(),
-    Advice: 'Remove the cause, or change the service.',
+    Advice: hasExited ? AFTER_EXIT_0 : 'Remove the cause, or change the service.',
     Command: command('why', '--type', 'service', Name),
     Since: late.since,
   }
+}
+
+function mayBeOneShot(task: Task): boolean {
+  return isShortLived(task) || restartSettings(task.spec).condition === 'none'
 }
 
 function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSlot | undefined {
