@@ -159,6 +159,22 @@ t.test('a task gets a rotation unless its service or its engine has one', LONG, 
   t.equal(await engine(n2, 'ps', '-aq', '--filter=name=swarmd-log-options'), '')
 })
 
+t.test('a follower gets no line twice when the engine rotates', LONG, async (t) => {
+  const burst = 'seq 12000 | sed "s/$/ $(printf %2000s x)/"'
+  await create('burst', `echo ready; until [ -e /tmp/go ]; do sleep 0.2; done; ${burst}; sleep 5`)
+  await shows('burst', 'ready')
+  const [task] = await tasksOf(cluster, n1, 'burst')
+  const go = `docker exec ${await containerOf('burst')} touch /tmp/go`
+  const follow = `curl -sN --unix-socket "$0" "http://swarmd/tasks/${task?.ID}/logs?stdout=1&follow=1"`
+  const reader = `(head -c 1 >/dev/null; ${go}; grep -aoE '[0-9]+  ')`
+  const script = ['sh', '-c', `${follow} | ${reader}`, cluster.socket(n1)]
+  const lines = (await must(script, { env: n2.clientEnv('engine'), timeoutMs: LONG.timeout })).trim().split('\n')
+  t.comment(`${lines.length} lines of 12000`)
+  t.equal(lines.length, new Set(lines).size)
+  t.match(lines.at(-1), /12000$/)
+  await remove('burst')
+})
+
 const COUNTED = Array.from({ length: 100_000 }, (_, n) => `${n + 1}\n`).join('')
 
 t.test('100,000 kept lines arrive in order', LONG, async (t) => {

@@ -5,6 +5,7 @@ import type { EngineClient } from './engine-client.ts'
 import { asMultiplexed } from './multiplexed.ts'
 import type { InspectedContainer } from './observed.ts'
 import { ttyMessages } from './tty-messages.ts'
+import { withoutRepeats } from './without-repeats.ts'
 
 /** Ends when the log ends or `signal` aborts. With `follow`, the log ends when the container ends. Throws the errors of EngineClient. */
 export async function* containerLogs(
@@ -34,12 +35,16 @@ export async function* containerLogs(
   signal.addEventListener('abort', end, { once: true })
   try {
     if (details) yield DETAILS_FRAME
-    if (config.Tty) for await (const message of ttyMessages(body)) yield asMultiplexed(message)
-    else for await (const chunk of body) yield chunk as Uint8Array
+    const frames = config.Tty ? framesOfTerminal(body) : body
+    yield* follow ? withoutRepeats(frames) : frames
   } catch (error) {
     if (!signal.aborted) throw error
   } finally {
     signal.removeEventListener('abort', end)
     body.destroy()
   }
+}
+
+async function* framesOfTerminal(body: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  for await (const message of ttyMessages(body)) yield asMultiplexed(message)
 }
