@@ -66,6 +66,11 @@ t.test('services that need no running task are no problems', async (t) => {
       TaskTemplate: { RestartPolicy: { Condition: 'none' } },
     }),
   )
+  await c.create(
+    'migrate',
+    replicatedSpec(1, { image: 'exit=500', TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } }),
+  )
+  await c.create('app', replicatedSpec(1, { Labels: { 'io.swarmctl.depends-on': 'migrate:completed' } }))
   await c.create('worker', replicatedSpec(1, { image: 'exit=70000', TaskTemplate: RESTARTS }))
   await createJob(c, job('exit=500'))
   t.same(await listsDuring(c, 1_700), [''])
@@ -132,6 +137,23 @@ for (const [image, cause] of [
     t.equal((await listsDuring(c, 10)).at(-1), '', 'a corrected service leaves it at once')
   })
 }
+
+t.test('tasks that were lost with their node make no crash loop', async (t) => {
+  const Placement = { Constraints: ['node.id==n3'] }
+  const c = await started(t, replicatedSpec(1, { TaskTemplate: { ...RESTARTS, Placement } }))
+  for (let outage = 0; outage < 3; outage++) {
+    await c.untilRunning('web', 1)
+    await c.clock.advance(90_000)
+    const { id, status } = c.running('web')[0]!
+    await c.takeDown('n3')
+    await c.clock.advance(20_000)
+    const error = 'task: non-zero exit (255)'
+    await c.write([{ kind: 'task-status', taskId: id, status: { ...status, state: 'failed', error } }])
+    await c.bringBack('n3')
+  }
+  await c.untilRunning('web', 1)
+  t.same(listed(c), [])
+})
 
 t.test('a crash loop ends a minute after its cause, also across an election', async (t) => {
   const c = await started(t, replicatedSpec(2, { image: 'missing', TaskTemplate: RESTARTS }))

@@ -59,6 +59,8 @@ function seriesBefore(view: StoreView, task: Task): Series {
   let longestLifeMs = 0
   for (let later = task; later.origin?.kind === 'restart'; ) {
     const ended = view.get('task', later.origin.predecessorId ?? '')
+    // A node that returns reports the tasks that it has lost as failed.
+    if (later.origin.detail?.startsWith('node ')) break
     if (!ended || !specsEqual(ended.spec, task.spec)) break
     const lifeMs = parseTime(later.meta.createdAt) - startMs(ended)
     if (!isCrash(ended, lifeMs)) break

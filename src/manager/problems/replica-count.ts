@@ -1,6 +1,7 @@
 // Sorts the slots of a service into those that run, those that lack a running task, and those that need none.
 
 import { cronjobOf } from '../../api/cron/swarm-cronjob.ts'
+import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { isGlobal, replicas, restartSettings } from '../orchestrator/service-settings.ts'
@@ -38,7 +39,7 @@ export function replicaCount(view: StoreView, service: Service, nowMs: number): 
   for (const slot of slotsOf(others, byNode)) {
     const last = newest(slot.live) ?? newest(slot.tasks)!
     if (byNode && !isWantedOnNode(view, service, last)) continue
-    if (hasFinished(service, last, slot.tasks)) finished++
+    if (hasFinished(view, service, last, slot.tasks)) finished++
     else if (isLive(last) || !shouldRestart(service, last, slot.tasks)) lacking.push(last)
   }
   const desired = byNode ? running.size + lacking.length : Math.max(replicas(service.spec) - finished, 0)
@@ -52,12 +53,14 @@ export function replicaCount(view: StoreView, service: Service, nowMs: number): 
   }
 }
 
-/** Servers exit with 0 too, for example on SIGTERM. So that code means done work only where the spec says that the task is meant to end. */
-function hasFinished(service: Service, last: Task, slotTasks: readonly Task[]): boolean {
+/** Servers exit with 0 too, for example on SIGTERM. So that code means done work only where a spec says that the task is meant to end. */
+function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: readonly Task[]): boolean {
   if (last.status.state !== 'complete' || shouldRestart(service, last, slotTasks)) return false
-  return (
-    cronjobOf(service.spec) !== undefined || (restartSettings(last.spec).condition === 'none' && isShortLived(last))
-  )
+  if (cronjobOf(service.spec) || (restartSettings(last.spec).condition === 'none' && isShortLived(last))) return true
+  return view
+    .list('service')
+    .flatMap(({ spec }) => dependenciesOf(spec.Labels))
+    .some((awaited) => awaited.service === service.spec.Name && awaited.condition === 'completed')
 }
 
 /** A global service makes a task for a node of any platform, but needs none where its image cannot run. */
