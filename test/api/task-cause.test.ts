@@ -28,5 +28,9 @@ t.test("the cause leads Docker's error, and quotes the output only on request", 
     'out of memory (limit 64MiB); health check exited with 1; task: non-zero exit (137)',
   )
   t.equal(withCause('task: non-zero exit (1)', undefined, 'with-output'), 'task: non-zero exit (1)')
+  t.equal(
+    withCause('task: non-zero exit (3)', MEMORY, 'with-output'),
+    'out of memory (limit 64MiB) in a child process, earlier; task: non-zero exit (3)',
+  )
   t.equal(withCause('', MEMORY, 'with-output'), 'out of memory (limit 64MiB)')
 })

@@ -17,4 +17,8 @@ secrets: {pw: {file: ${join(t.testdir({ pw: 'SEKRETone111\n' }), 'pw')}}}`
   const { stderr } = await served.swarmctl(['stack', 'deploy', '--resolve-image=never', '-c', '-', 'shop'], { stdin })
   t.match(stderr, '  | pw=***!\n')
   t.match((await served.swarmctl(['service', 'logs', 'shop_once'])).stderr, 'SEKRETone111')
+  await served.swarmctl(['user', 'create', '--role=operator', 'op'])
+  const { stdout } = await served.swarmctl(['--as', 'op', 'why', 'shop_once'])
+  t.notMatch(stdout, 'pw=', 'an operator gets neither the secret nor its place')
+  t.match(stdout, /may show its secrets: swarmctl service logs --tail 10 \w+/)
 })

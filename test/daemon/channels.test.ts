@@ -158,6 +158,13 @@ t.test('only admins reach channels', async (t) => {
     t.match(await deployer.swarmctl('notify', ...words), { code: 1, stderr: 'admin' })
 })
 
+t.test('a stack without services gets a warning, because its name may be mistyped', async (t) => {
+  const own = await ServedCluster.start(t)
+  await own.swarmctl('service create -d --no-resolve-image --label=com.docker.stack.namespace=shop ok'.split(' '))
+  const ran = await own.swarmctl('notify create --type=slack --stack=shop,shpo ops'.split(' '), { stdin: address })
+  t.match(ran, { exitCode: 0, stderr: /^warning: the stack shpo has no service[^\n]*\n"swarmctl/ })
+})
+
 t.test('no channel is created while a manager is too old for it', async (t) => {
   const old = await ServedCluster.start(t, LEVELS.notifications - 1)
   t.match(await old.swarmctl(['notify', 'create', '--type', 'slack', 'ops'], { stdin: address }), {

@@ -162,6 +162,13 @@ t.test('the labels of the cluster set size and age, and a bad value is refused',
   t.match(await set('io.swarmctl.logs.age=1s'), 'a duration from 10m to 366d')
 })
 
+t.test('prune-logs fails for a name that neither a service nor a kept log has', async (t) => {
+  t.match(await served.swarmctl(['service', 'prune-logs', 'wbe']), {
+    exitCode: 1,
+    stderr: /no kept log has the name wbe/,
+  })
+})
+
 t.test('a node that is down or too old is named, and the other logs arrive', async (t) => {
   await cluster.addNode('old', { olderLevel: 10 })
   await cluster.takeDown('n2')
@@ -173,7 +180,10 @@ t.test('a node that is down or too old is named, and the other logs arrive', asy
 
 t.test('prune-logs deletes on all nodes, also what a running task has written so far', async (t) => {
   t.match(await served.swarmctl(['service', 'prune-logs', 'web']), { stdout: 'deleted the kept logs of 5 tasks\n' })
-  await lives(forgotten('f', 'web', 'shop', { serviceId }), { 9: 'password', [Math.ceil(Date.now() / 1000) + 1]: 'later' })
+  await lives(forgotten('f', 'web', 'shop', { serviceId }), {
+    9: 'password',
+    [Math.ceil(Date.now() / 1000) + 1]: 'later',
+  })
   t.same(await texts('web'), ['later'])
   t.same(await texts('gone'), ['farewell'])
   access.keptLogs = () => {

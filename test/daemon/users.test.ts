@@ -210,6 +210,7 @@ t.test('no advice leads to the role admin', async (t) => {
   const { message } = await eve.ask('POST', '/auth', { body: {} })
   t.match(message, /Only admins may.*--context default login/)
   t.notMatch(message, '--role admin')
+  t.match((await eve.ask('GET', '/swarmd/channels')).message, /Only admins may$/)
   t.match(await eve.swarmctl('login'), { code: 1, stderr: /--context default login/ })
   await user('rm', 'eve')
   t.match(await roleOf(eve), { code: 1, stderr: /no such user.*user create eve/ })

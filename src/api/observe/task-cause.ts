@@ -23,6 +23,7 @@ export interface FailedCheck {
 /** Whether a line may quote what the container has printed. Only callers with the right `logs` may read that. */
 export type Quoting = 'with-output' | 'without-output'
 
+const KILLED = '137'
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape begins a colour
 const COLOUR = /\x1b\[[\d;]*m/g
 
@@ -35,7 +36,12 @@ export function causeLine(cause: TaskCause | undefined, quoting: Quoting): strin
 
 /** Docker's error of a task, led by its cause: "out of memory (limit 64MiB); task: non-zero exit (137)". Either may be empty. */
 export function withCause(error: string, cause: TaskCause | undefined, quoting: Quoting): string {
-  return [causeLine(cause, quoting), error].filter((part) => part !== '').join('; ')
+  const exitCode = /non-zero exit \((\d+)\)/.exec(error)?.[1]
+  // The engine does not say when the kernel has killed, so the kill of a child may be long past and unrelated.
+  const hasSurvived = cause?.OutOfMemory && !cause.HealthCheck && exitCode !== undefined && exitCode !== KILLED
+  return [causeLine(cause, quoting) + (hasSurvived ? ' in a child process, earlier' : ''), error]
+    .filter((part) => part !== '')
+    .join('; ')
 }
 
 export function withoutOutput(cause: TaskCause): TaskCause {

@@ -8,6 +8,7 @@ import { errorCode } from '../../lib/errors.ts'
 import { type ApiClient, DaemonError } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
+import { PROGRAM } from '../line/program.ts'
 import { frames } from '../output/frames.ts'
 
 const LINES = 10
@@ -41,17 +42,26 @@ export function lastFailed(tasks: readonly TaskJson[]): TaskJson | undefined {
 }
 
 async function report(context: Context, { id, name }: FailedTask, said: string): Promise<readonly string[]> {
-  const { task, log } = await read(context, id)
+  const { task, log, isWithheld } = await read(context, id)
   const cause = causeLine(task?.Status.Cause, 'with-output')
   const subject = `the ${task?.Status.State === 'starting' ? 'starting' : 'failed'} task of ${name} (${id.slice(0, 12)})`
   const lines = log === '' ? [] : log.split(/\r?\n/).slice(-LINES)
   return [
     ...(said.includes(cause) ? [] : [`Cause of ${subject}: ${cause}`]),
     ...(lines.length === 0 ? [] : [`Last lines of ${subject}:`, ...lines.map((line) => `  | ${shown(line)}`)]),
+    ...(isWithheld
+      ? [`The log of ${subject} may show its secrets: ${PROGRAM} service logs --tail ${LINES} ${id}`]
+      : []),
   ]
 }
 
-async function read(context: Context, id: string): Promise<{ task: TaskJson | undefined; log: string }> {
+interface Found {
+  readonly task: TaskJson | undefined
+  readonly log: string
+  readonly isWithheld?: true
+}
+
+async function read(context: Context, id: string): Promise<Found> {
   const client = await context.client()
   const path = `/tasks/${encodeURIComponent(id)}`
   const late = new AbortController()
@@ -65,6 +75,8 @@ async function read(context: Context, id: string): Promise<{ task: TaskJson | un
     // A refused request would stand in the audit log.
     if (!actions.includes('logs')) return { task, log: '' }
     const masked = actions.includes('deploy') ? '1' : undefined
+    // These lines end up in the logs of CI. Lower roles get no masked lines, which would tell them which words are secrets.
+    if (!masked && task.Spec?.ContainerSpec?.Secrets?.length) return { task, log: '', isWithheld: true }
     const query = { stdout: '1', stderr: '1', tail: String(LINES), masked }
     const body = await client.stream('GET', `${path}/logs`, { query, signal })
     let bytes = 0

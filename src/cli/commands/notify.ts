@@ -9,6 +9,7 @@ import {
 } from '../../api/notify/channel-json.ts'
 import { CHANNEL_TYPES } from '../../api/notify/records.ts'
 import { stackList } from '../../api/people/socket-role.ts'
+import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
@@ -75,7 +76,16 @@ async function create(context: Context, flags: Flags, operands: readonly string[
   }
   await ask(context, 'POST', `${PATH}/create`, { body })
   context.stdout.write(`${name}\n`)
+  for (const stack of new Set(body.Stacks))
+    if (!(await hasServices(context, stack)))
+      context.stderr.write(`warning: the stack ${stack} has no service; check its name\n`)
   context.stderr.write(`"swarmctl notify test ${name}" tries the channel.\n`)
+}
+
+async function hasServices(context: Context, stack: string): Promise<boolean> {
+  const filters = JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] })
+  const client = await context.client()
+  return (await client.json<readonly unknown[]>('GET', '/services', { query: { filters } })).length > 0
 }
 
 async function list(context: Context, flags: Flags): Promise<void> {

@@ -176,12 +176,8 @@ function requireRight(
   isNew = false,
 ): void {
   const stack = stackIn(object.spec)
-  requireAction(
-    caller,
-    rights,
-    action,
-    fields.length > 0 ? `the request changes ${fields.slice(0, MAX_FIELDS_NAMED).join(', ')}, but ` : '',
-  )
+  const why = fields.length > 0 ? `the request changes ${fields.slice(0, MAX_FIELDS_NAMED).join(', ')}, but ` : ''
+  requireAction(caller, rights, action, { why })
   if ('httpRole' in object && object.httpRole === 'proxy')
     throw forbidden(object, { rule: 'stack', does: 'is the proxy of all stacks' })
   const own = rights.stacks ?? []

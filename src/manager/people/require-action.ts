@@ -7,13 +7,26 @@ import { SOCKET_ROLE_LABEL } from '../../api/people/socket-role.ts'
 import { forbidden } from './rights-of.ts'
 
 /** It does not advise the role admin, because an admin is root on every node. */
-const ADMINS_ONLY = `Only admins may. Run login, build and push on your own machine ("${LOCAL_DOCKER} login", or set DOCKER_AUTH_CONFIG); declare containers and volumes in a stack file`
+const INSTEAD_OF_ENGINE = `Run login, build and push on your own machine ("${LOCAL_DOCKER} login", or set DOCKER_AUTH_CONFIG); declare containers and volumes in a stack file`
+
+const OF_ENGINE = /^\/(auth|build|commit|containers|images|session|grpc|volumes)\b/
+
+interface Asked {
+  /** begins the message, where the request does not say by itself that it needs the action */
+  readonly why?: string
+  /** of the request, without version */
+  readonly path?: string
+}
 
 /**
- * @param why begins the message, where the request does not say by itself that it needs the action
  * @throws {CodedError} FORBIDDEN
  */
-export function requireAction({ identity, as }: Caller, rights: Rights, action: Action, why = ''): void {
+export function requireAction(
+  { identity, as }: Caller,
+  rights: Rights,
+  action: Action,
+  { why = '', path = '' }: Asked = {},
+): void {
   if (may(rights, action)) return
   const { role, verb } = ACTIONS[action]
   const name = as ?? identity.name
@@ -22,6 +35,7 @@ export function requireAction({ identity, as }: Caller, rights: Rights, action: 
     ? `service update --label-add ${SOCKET_ROLE_LABEL}=${role}`
     : `user update ${action === 'logs' ? '--logs' : `--role ${role}`}`
   const who = `${isService ? 'service' : 'user'} "${name}"`
-  const advice = role === 'admin' ? ADMINS_ONLY : `An admin can allow it: swarmctl ${remedy} ${name}`
+  const adminsOnly = OF_ENGINE.test(path) ? `Only admins may. ${INSTEAD_OF_ENGINE}` : 'Only admins may'
+  const advice = role === 'admin' ? adminsOnly : `An admin can allow it: swarmctl ${remedy} ${name}`
   throw forbidden('role', `${why}${who} has the role ${rights.role} and may not ${verb}. ${advice}`)
 }

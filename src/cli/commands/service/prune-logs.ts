@@ -1,14 +1,22 @@
 // `swarmctl service prune-logs` deletes the logs that the nodes keep of a service.
 
 import type { DeletedLogsJson } from '../../../api/logs/kept-logs.ts'
+import { DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 
 async function run(context: Context, _flags: Flags, [service = '']: readonly string[]): Promise<void> {
-  const path = `/swarmd/services/${encodeURIComponent(service)}/logs`
-  const { Deleted, Missing } = await (await context.client()).json<DeletedLogsJson>('DELETE', path)
+  const client = await context.client()
+  const path = `/services/${encodeURIComponent(service)}`
+  const { Deleted, Missing } = await client.json<DeletedLogsJson>('DELETE', `/swarmd${path}/logs`)
+  // Whoever mistypes the name must not believe that the password is gone.
+  if (Deleted === 0 && Missing.length === 0)
+    await client.json('GET', path).catch((error: unknown) => {
+      const isUnknown = error instanceof DaemonError && error.status === 404
+      throw isUnknown ? new CliError(`no service and no kept log has the name ${service}`) : error
+    })
   context.stdout.write(`deleted the kept logs of ${Deleted} ${Deleted === 1 ? 'task' : 'tasks'}\n`)
   if (Missing.length > 0)
     throw new CliError(['these nodes may still have some, so repeat the command later:', ...Missing].join('\n  '))

@@ -80,7 +80,7 @@ export class Door {
 
   #admit(request: Entered): Visit {
     const rights = this.#rights(request)
-    requireAction(request.caller, rights, request.name.action)
+    requireAction(request.caller, rights, request.name.action, { path: request.name.path })
     const checks = isBeyondRoles(request) ? [] : [() => requireKept(request, rights, this.#rights(request))]
     const visit: Visit = {
       rights,
