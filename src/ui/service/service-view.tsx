@@ -20,6 +20,7 @@ import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { ChangeCard } from './change-card.tsx'
 import { HistoryCard } from './history-card.tsx'
 import { LogCard } from './log-card.tsx'
+import { SpecCard } from './spec-card.tsx'
 import { TaskTable } from './task-table.tsx'
 import { UpdateCard } from './update-card.tsx'
 import { UsageCard } from './usage-card.tsx'
@@ -82,6 +83,7 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
           <p class="empty">You may not read logs. An admin can give you that right.</p>
         </Card>
       )}
+      {details && <SpecCard spec={details.Spec} />}
       <HistoryCard why={why} stack={Stack} />
       {isAdmin && <ChangeCard service={service} />}
     </>
