@@ -5,6 +5,7 @@
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { ANY_STACK, type CurrentPayload, planStack, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
+import { displayImage, withDefaultTag } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { orUndefined, plannedFilters, stackConfigs, stackNetworks, stackSecrets } from './stack-objects.ts'
 
@@ -15,7 +16,19 @@ import { orUndefined, plannedFilters, stackConfigs, stackNetworks, stackSecrets 
 export async function makePlan(client: ApiClient, stack: string, wanted: WantedStack): Promise<StackPlan> {
   const plan = (await askForPlan(client, stack, wanted)) ?? (await planHere(client, stack, wanted))
   if (plan.Missing.length > 0) throw new CliError(plan.Missing.join('\n'))
-  return plan
+  const kept = otherImages(plan, wanted)
+  return kept.length === 0 ? plan : { ...plan, Warnings: [...(plan.Warnings ?? []), ...kept] }
+}
+
+/** As in Docker, a service keeps its image while the files name the same one as last time, even if somebody has changed it since. */
+function otherImages({ Actions }: StackPlan, { Services }: WantedStack): readonly string[] {
+  const named = new Map(Services.map(({ Spec }) => [Spec.Name, Spec.TaskTemplate?.ContainerSpec?.Image ?? '']))
+  const shown = (image: string): string => displayImage(withDefaultTag(image.replace(/@.*/, '')))
+  return Actions.flatMap(({ Name, Kept }) => {
+    const [kept, wanted] = [Kept?.Image, named.get(Name)]
+    if (!kept || !wanted || shown(kept) === shown(wanted)) return []
+    return `service ${Name} keeps the image ${shown(kept)}, which was set outside the files. For ${shown(wanted)}, deploy with --resolve-image always`
+  })
 }
 
 async function askForPlan(client: ApiClient, stack: string, body: WantedStack): Promise<StackPlan | undefined> {
