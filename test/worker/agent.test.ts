@@ -497,6 +497,28 @@ t.test('logs are streamed with credit', async (t) => {
   await stop()
 })
 
+t.test('a followed log that is opened before its container starts has the lines of that container', async (t) => {
+  const { manager, startAgent, until, clock } = world({
+    behaviour: () => ({ output: ['first line'], exit: { afterMs: 20_000, code: 0 } }),
+  })
+  const m1 = manager('m1')
+  m1.assigned = [assigned(makeTask({ id: 'a', desiredState: 'ready' }))]
+  const { stop } = startAgent([m1])
+  await until(() => m1.state('a') === 'ready', 'a created container')
+  const options = { follow: true, tail: undefined, since: '', until: '', stdout: true, stderr: true }
+  m1.send({ kind: 'open-stream', streamId: 'stream1', request: { kind: 'task-logs', taskId: 'a', options } })
+  await until(() => m1.frames.length === 1, 'the stream to be opened')
+  m1.frame({ kind: 'credit', bytes: 1_000 })
+  await clock.advance(1_000)
+  m1.assign([assigned(makeTask({ id: 'a' }))])
+  await until(() => m1.frames.at(-1)?.kind === 'end', 'the end, with the container')
+  t.match(
+    Buffer.concat(m1.frames.flatMap((frame) => (frame.kind === 'data' ? [frame.data] : []))).toString(),
+    'first line',
+  )
+  await stop()
+})
+
 t.test('a stop announces a minute, leaving the cluster none', async (t) => {
   for (const leaves of [false, true]) {
     const { manager, startAgent, until } = world()
