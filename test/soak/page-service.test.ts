@@ -286,6 +286,27 @@ t.test('the log follows a task that starts later, and has the lines of forgotten
   await region(page, 'Log').getByText('602 lines').waitFor()
 })
 
+t.test('the page notices a frozen swarmctl ui, and a terminal outlives its service', async (t) => {
+  await create('frozen', [], 'pause')
+  const ui = await startUi(t, connection)
+  const page = await browser.open(t, `${ui.address}#/service/frozen`, { expectedErrors: /status of 404|WebSocket/ })
+  await region(page, 'Log').getByText('live', { exact: true }).waitFor()
+  const banner = page.getByText('This picture is not live. swarmctl ui is silent.')
+  process.kill(ui.pid, 'SIGSTOP')
+  try {
+    await banner.waitFor()
+    t.equal(await region(page, 'Log').getByRole('status').innerText(), 'reconnecting')
+    t.ok(await button(page, 'Restart frozen').isDisabled())
+  } finally {
+    process.kill(ui.pid, 'SIGCONT')
+  }
+  await button(page, 'Terminal in frozen.1').click()
+  await page.getByRole('dialog').getByRole('listitem').filter({ hasText: '#' }).waitFor()
+  await swarmctl('service', 'rm', 'frozen')
+  await page.getByText('It may have been removed.').waitFor()
+  await page.getByRole('dialog').getByRole('status').locator('strong').waitFor()
+})
+
 t.test('a viewer gets neither log nor terminal nor audit log', async (t) => {
   await swarmctl('user', 'create', '--role=viewer', 'vera')
   const viewer = await startUi(t, [...connection, '--as', 'vera'])

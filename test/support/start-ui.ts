@@ -9,6 +9,7 @@ import { swarmctlProgram } from '../../lab/lab-host.ts'
 export interface RunningUi {
   /** with the token, and a slash at its end */
   readonly address: string
+  readonly pid: number
   /** Presses Ctrl-C. */
   stop(): Promise<{ readonly exitCode: number | null; readonly stderr: string }>
 }
@@ -45,7 +46,7 @@ export async function startUi(
     return { exitCode: child.exitCode, stderr }
   }
   t.teardown(stop)
-  for await (const address of createInterface(child.stdout)) return { address, stop }
+  for await (const address of createInterface(child.stdout)) return { address, pid: child.pid!, stop }
   await closed
   throw new Error(`exit code ${child.exitCode}: ${stderr}`)
 }

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import fc from 'fast-check'
 import t from 'tap'
 import { linkTo, placeOf } from '../../src/ui/model/place.ts'
+import { summaryOf } from '../../src/ui/model/release-text.ts'
 import {
   bytesText,
   coresText,
@@ -46,4 +47,16 @@ t.test('messages become sentences, durations have units, and a job has its resul
     [0, 2].map((Running) => jobText(overviewService('once', { Running, Completed: 1 }))),
     ['1 completed', '2 running, 1 completed'],
   )
+})
+
+t.test('a release does not call a removed service deployed', async (t) => {
+  const summary = (...actions: readonly ('keep' | 'update' | 'remove')[]): string =>
+    summaryOf({
+      Stack: 'shop',
+      Cause: 'deploy',
+      Message: '',
+      Steps: actions.map((Action, at) => ({ Action, Service: `shop_s${at}` })),
+    })
+  t.equal(summary('remove', 'update', 'keep'), 'Deployed s1; removed s0')
+  t.equal(summary('keep', 'remove'), 'Removed s1')
 })

@@ -37,7 +37,9 @@ export async function serveStream(opened: WebSocket, sources: StreamSources): Pr
 
 /** A daemon's refusal is shown in its own words. */
 export function problemText(error: unknown): string {
-  if (errorCode(error) === 'ECONNRESET') return 'the manager has gone or lost its cluster, or your rights have changed'
+  const code = errorCode(error instanceof ConnectionError ? error.cause : error)
+  if (code === 'ECONNRESET' || code === 'EPIPE')
+    return 'the manager has gone or lost its cluster, or your rights have changed'
   return errorMessage(error).replace(/^Error response from daemon: /, '')
 }
 

@@ -5,11 +5,15 @@ import { useContext, useState } from 'preact/hooks'
 import { ACT_ACTIONS } from '../../api/page/acts.ts'
 import { useCluster, useMay } from '../client/use-cluster.ts'
 import { Icon, type IconName } from '../parts/icon.tsx'
+import { TerminalDialog, type TerminalTarget } from '../terminal/terminal-dialog.tsx'
 import { ActDialog } from './act-dialog.tsx'
 import { actTexts, type PlainAct } from './act-texts.ts'
 import { DeployDialog, type Draft } from './deploy-dialog.tsx'
 
-type Offer = PlainAct | { readonly kind: 'deploy'; readonly stack: string }
+type Offer =
+  | PlainAct
+  | { readonly kind: 'deploy'; readonly stack: string }
+  | { readonly kind: 'terminal'; readonly target: TerminalTarget }
 
 const OpenContext = createContext<(offer: Offer) => void>(() => {})
 
@@ -29,7 +33,8 @@ export function ActHost({ children }: { readonly children: ComponentChildren }):
     <OpenContext.Provider value={setOffer}>
       {children}
       {offer?.kind === 'deploy' && <DeployDialog stack={offer.stack} drafts={drafts} onClose={close} />}
-      {offer && offer.kind !== 'deploy' && <ActDialog act={offer} onClose={close} />}
+      {offer?.kind === 'terminal' && <TerminalDialog target={offer.target} onClose={close} />}
+      {offer && offer.kind !== 'deploy' && offer.kind !== 'terminal' && <ActDialog act={offer} onClose={close} />}
     </OpenContext.Provider>
   )
 }
@@ -49,7 +54,8 @@ export function ActButton({ act, isSmall }: { readonly act: PlainAct; readonly i
       onClick={() => open(act)}
     >
       {icon && <Icon name={icon} />}
-      {verb}
+      {/* A release's button stands below that release's changes, which it does not undo. */}
+      {act.kind === 'roll-back-stack' ? `${verb} ${object}` : verb}
     </button>
   )
 }
@@ -63,6 +69,24 @@ export function DeployButton({ stack }: { readonly stack: string }): VNode | nul
     <button type="button" class="primary" disabled={!isLive} onClick={() => open({ kind: 'deploy', stack })}>
       <Icon name="deploy" />
       Deploy a file
+    </button>
+  )
+}
+
+export function TerminalButton({ target }: { readonly target: TerminalTarget }): VNode | null {
+  const open = useContext(OpenContext)
+  const { isLive } = useCluster()
+  if (!useMay('exec')) return null
+  return (
+    <button
+      type="button"
+      class="small"
+      aria-label={`Terminal in ${target.name}`}
+      disabled={!isLive}
+      onClick={() => open({ kind: 'terminal', target })}
+    >
+      <Icon name="terminal" />
+      Terminal
     </button>
   )
 }

@@ -25,7 +25,7 @@ const CHOICE_TEXTS: Readonly<Record<PlanChoice, string>> = {
   prune: 'Remove services that the file does not name',
   keepScale: 'Keep the replicas where the file states none',
   sendLogins: 'Send my registry logins to the nodes',
-  keepTags: 'Do not ask registries for digests',
+  keepTags: 'Do not ask registries for digests, and keep an image that was changed by hand',
 }
 
 export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNode {

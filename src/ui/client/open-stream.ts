@@ -10,7 +10,7 @@ import {
 import { ENDED } from './get-json.ts'
 
 export interface Stream {
-  /** Never rejects. It also resolves after the signal has aborted. */
+  /** Never rejects. It resolves as soon as the signal aborts. */
   readonly ended: Promise<StreamEnd>
   /** for a terminal; does nothing while the stream is not open */
   send(message: Uint8Array<ArrayBuffer> | TerminalSize): void
@@ -25,8 +25,6 @@ export function openStream(
   const token = location.pathname.split('/')[1] ?? ''
   const socket = new WebSocket(`ws://${location.host}${SOCKET.path}`, [SOCKET.protocol, token])
   socket.binaryType = 'arraybuffer'
-  const close = (): void => socket.close()
-  signal.addEventListener('abort', close)
   let end: StreamEnd = { exitCode: 1, error: ENDED }
   socket.onopen = () => socket.send(JSON.stringify(order))
   socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
@@ -37,10 +35,14 @@ export function openStream(
     else end = message
   }
   const ended = new Promise<StreamEnd>((resolve) => {
-    socket.onclose = () => {
-      signal.removeEventListener('abort', close)
+    // The event `close` waits for the other side, which may be frozen.
+    const finish = (): void => {
+      signal.removeEventListener('abort', finish)
+      socket.close()
       resolve(end)
     }
+    socket.onclose = finish
+    signal.addEventListener('abort', finish)
   })
   return {
     ended,

@@ -14,8 +14,8 @@ export interface Followed {
 }
 
 const RETRY_MS = 1_000
-/** A manager sends a line every 10 s. A pulled cable closes no connection, so only silence shows it. */
-const SILENCE_MS = 25_000
+/** A manager sends a line every 10 s, and `swarmctl ui` reports its silence after 15 s. So a longer silence is that of `swarmctl ui` or of a tunnel. */
+const SILENCE_MS = 18_000
 
 export function usePicture(): Followed {
   const [followed, setFollowed] = useState<Followed>({})
@@ -46,7 +46,7 @@ async function follow(show: (followed: Followed) => void, signal: AbortSignal): 
     const { error } = await openStream(order, byLines(onLines), attempt.signal).ended
     silence.cancel()
     signal.removeEventListener('abort', end)
-    const reason = attempt.signal.aborted ? 'The manager is silent.' : (error ?? 'The manager has ended the stream.')
+    const reason = attempt.signal.aborted ? 'swarmctl ui is silent.' : (error ?? 'The manager has ended the stream.')
     show({ picture, lost: { reason, sinceMs: heardMs } })
     await sleep(clock, RETRY_MS, signal)
   }

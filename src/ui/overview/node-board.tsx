@@ -100,7 +100,7 @@ function NodeFacts({ node, usage }: { readonly node: OverviewNode; readonly usag
   return (
     <>
       <p class="muted">{[node.Role, node.Address].filter(Boolean).join(' · ')}</p>
-      <dl class="usage">
+      <dl class="usage" title="What the tasks of this node use, without its other processes">
         <dt>CPU</dt>
         <dd>{used ? <Meter used={used.Cores} limit={node.Cores} text={coresText} /> : '–'}</dd>
         <dt>Memory</dt>

@@ -19,7 +19,16 @@ export function Command({ line }: { readonly line: string }): VNode {
   }
   return (
     <div class="command">
-      <code>{text}</code>
+      <code>
+        {text === line ? (
+          line
+        ) : (
+          <>
+            swarmctl <span class="flags">{shellText(flags)}</span>
+            {line.slice('swarmctl'.length)}
+          </>
+        )}
+      </code>
       <button type="button" class="plain" aria-label={copied === text ? 'Copied' : 'Copy the command'} onClick={copy}>
         <Icon name={copied === text ? 'good' : 'copy'} />
       </button>

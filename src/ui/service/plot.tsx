@@ -59,7 +59,7 @@ function draw(area: HTMLElement, chart: Chart, onPoint: (index: number | undefin
     width: area.clientWidth,
     height: HEIGHT,
     ms: 1,
-    padding: [8, 14, 0, 0],
+    padding: [8, 20, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false }, points: { show: false }, sync: { key: 'usage' } },
     scales: { y: { range: [0, ticks.at(-1)!] } },

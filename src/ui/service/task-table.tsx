@@ -6,18 +6,17 @@ import type { TaskJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
+import { TerminalButton } from '../acts/act-button.tsx'
 import { clock } from '../client/clock.ts'
-import { useCluster, useMay } from '../client/use-cluster.ts'
+import { useCluster } from '../client/use-cluster.ts'
 import { isOnLostNode, shortName } from '../model/picture.ts'
 import { readable, shortId } from '../model/readable.ts'
 import { conditionOf, nodeName, type Slot } from '../model/slots.ts'
 import { countText, imageText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
-import { Icon } from '../parts/icon.tsx'
 import { useShowMore } from '../parts/show-more.tsx'
 import { Table } from '../parts/table.tsx'
-import { TerminalDialog, type TerminalTarget } from '../terminal/terminal-dialog.tsx'
 
 interface TaskTableProps {
   readonly service: OverviewService
@@ -27,7 +26,6 @@ interface TaskTableProps {
 interface SlotRowsProps {
   readonly service: OverviewService
   readonly slot: Slot
-  readonly onTerminal: (target: TerminalTarget) => void
 }
 
 interface TaskRowProps {
@@ -42,7 +40,6 @@ interface TaskRowProps {
 
 export function TaskTable({ service, slots }: TaskTableProps): VNode {
   const [most, more] = useShowMore(slots.length, 10, 'task')
-  const [terminal, setTerminal] = useState<TerminalTarget>()
   return (
     <div class="task-table">
       {slots.length === 0 ? (
@@ -50,19 +47,17 @@ export function TaskTable({ service, slots }: TaskTableProps): VNode {
       ) : (
         <Table label="tasks" columns={['Task', 'State', 'Node', 'Since', 'Image', 'Details']}>
           {slots.slice(0, most).map((slot) => (
-            <SlotRows key={slot.name} service={service} slot={slot} onTerminal={setTerminal} />
+            <SlotRows key={slot.name} service={service} slot={slot} />
           ))}
         </Table>
       )}
       {more}
-      {terminal && <TerminalDialog target={terminal} onClose={() => setTerminal(undefined)} />}
     </div>
   )
 }
 
-function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
-  const { picture, isLive } = useCluster()
-  const mayExec = useMay('exec')
+function SlotRows({ service, slot }: SlotRowsProps): VNode {
+  const { picture } = useCluster()
   const [isOpen, setOpen] = useState(false)
   const name = `${shortName(service.Name, service.Stack)}.${slot.name}`
   const fullName = `${service.Name}.${slot.name}`
@@ -92,17 +87,8 @@ function SlotRows({ service, slot, onTerminal }: SlotRowsProps): VNode {
               {earlier.length} earlier
             </button>
           )}
-          {mayExec && task.Status.State === 'running' && !isOnLostNode(picture, task.NodeID) && (
-            <button
-              type="button"
-              class="small"
-              aria-label={`Terminal in ${fullName}`}
-              disabled={!isLive}
-              onClick={() => onTerminal({ taskId: task.ID, nodeId: task.NodeID ?? '', name: fullName })}
-            >
-              <Icon name="terminal" />
-              Terminal
-            </button>
+          {task.Status.State === 'running' && !isOnLostNode(picture, task.NodeID) && (
+            <TerminalButton target={{ taskId: task.ID, nodeId: task.NodeID ?? '', name: fullName }} />
           )}
         </TaskRow>
       ))}

@@ -1,7 +1,7 @@
 // Draws a stack's graph. The boxes are HTML above an SVG with the edges, so that links and long names work as everywhere else.
 
 import type { VNode } from 'preact'
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { RouteJson } from '../../api/http/route-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { VolumeJson } from '../../api/volumes/json.ts'
@@ -30,6 +30,12 @@ const COLUMNS = [
 
 export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
   const { picture, status } = useCluster()
+  const scroller = useRef<HTMLDivElement>(null)
+  // A phone has room for one column, and the services are in the middle one.
+  useLayoutEffect(() => {
+    const element = scroller.current!
+    element.scrollLeft = (element.scrollWidth - element.clientWidth) / 2
+  }, [])
   const [chosen, choose] = useState('')
   const [most, more] = useShowMore(services.length, 16, 'service')
   const { rows, boxes, edges } = stackGraph(services.slice(0, most), routes, volumes)
@@ -65,7 +71,7 @@ export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
   }
   return (
     <>
-      <div class="scroller">
+      <div ref={scroller} class="scroller">
         <div class="graph" style={{ height: `${rows * ROW_PX}px` }}>
           <svg viewBox={`0 0 100 ${rows}`} preserveAspectRatio="none" aria-hidden="true">
             {edges.map(([from, to]) => (

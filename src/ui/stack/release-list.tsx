@@ -6,6 +6,7 @@ import type { ReleaseJson } from '../../api/releases/json.ts'
 import { ActButton } from '../acts/act-button.tsx'
 import type { Condition, Tone } from '../model/conditions.ts'
 import { shortName } from '../model/picture.ts'
+import { summaryOf } from '../model/release-text.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
 import { ReleaseChanges } from './release-changes.tsx'
@@ -70,18 +71,4 @@ function Release({ release, before, isNewest }: ReleaseProps): VNode {
       </details>
     </li>
   )
-}
-
-function summaryOf({ Stack, Cause, Message, Restores, Steps }: ReleaseJson): string {
-  if (Message) return Message
-  const changed = Steps.filter(({ Action }) => Action !== 'keep').map(({ Service }) => shortName(Service, Stack))
-  const texts: Readonly<Record<ReleaseJson['Cause'], string>> = {
-    deploy: `Deployed ${changed.join(', ')}`,
-    change: `Changed ${changed.join(', ')}`,
-    scale: `Scaled ${changed.join(', ')}`,
-    rollback: `Rolled back to release ${Restores}`,
-    'take-back': `Taken back to release ${Restores}`,
-    found: 'The stack as it was before its first release',
-  }
-  return texts[Cause]
 }
