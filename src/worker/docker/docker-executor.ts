@@ -453,7 +453,7 @@ export class DockerExecutor implements Executor {
   }
 
   logs({ containerId }: ObservedContainer, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array> {
-    return containerLogs(this.#engine, containerId, options, signal)
+    return containerLogs({ engine: this.#engine, clock: this.#options.clock }, containerId, options, signal)
   }
 
   /**

@@ -2,7 +2,7 @@
 // to the file of the driver json-file costs no space and no work while the task runs. It needs the engine's data on the same file system.
 
 import { createReadStream } from 'node:fs'
-import { link, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { LogOrigin } from '../../api/logs/kept-logs.ts'
 import { encodeDetails, encodeFrame, STREAM } from '../../api/logs/log-frames.ts'
@@ -62,8 +62,9 @@ export class LogLinks implements LogSafeguards {
       const known = notes.get(taskId)
       if (known && (await stat(path)).ino === (await stat(known.path)).ino) return
       const note = known ?? noteOf(await this.#inspect(container, signal), origin)
-      await link(note.path, `${path}.new`)
-      await rename(`${path}.new`, path)
+      // Engine 20.10 takes the renaming of any link for a rotation, and its followers then wait for the new file for ever.
+      await rm(path, { force: true })
+      await link(note.path, path)
       notes.set(taskId, note)
       if (!known) await writeFile(this.#path(taskId, 'json'), JSON.stringify(note), { mode: 0o600 })
     } catch (error) {
