@@ -45,9 +45,6 @@ export class LogBuffer {
       const { stamp, taskId, kind, text } = line
       const source = kind + taskId
       const mark = this.#marks.get(source)
-      // Engine 20.10 repeats lines when it rotates a followed log. A line after a clock was set back is older too, but unknown.
-      if (mark && stamp < mark.stamp && !this.#repeated.has(source) && this.#has(line))
-        this.#repeated.set(source, { ...mark })
       if (this.#isRepeated(source, stamp)) continue
       if (mark?.stamp === stamp) mark.count++
       else if (stamp !== '') this.#marks.set(source, { stamp, count: 1 })
@@ -67,10 +64,6 @@ export class LogBuffer {
     this.#repeated = new Map([...this.#marks].map(([source, mark]) => [source, { ...mark }]))
     const times = [...this.#marks.values()].map(({ stamp }) => parseTime(stamp)).sort((a, b) => a - b)
     return times.length === 0 ? '' : (Math.max(times[0]!, times.at(-1)! - OVERLAP_MS) / 1000).toFixed(3)
-  }
-
-  #has({ stamp, taskId, text }: LogLine): boolean {
-    return this.#lines.some((line) => line.stamp === stamp && line.taskId === taskId && line.text === text)
   }
 
   #isRepeated(source: string, stamp: string): boolean {
