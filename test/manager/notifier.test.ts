@@ -176,6 +176,22 @@ t.test('the next leader keeps to Retry-After too', async (t) => {
   t.same(await pass(MINUTE_MS), ['web firing'])
 })
 
+t.test('a problem that begins and ends while the channel waits for its turn arrives as resolved', async (t) => {
+  const { cluster, pass } = await start(t)
+  const lasts = async (name: string): Promise<readonly string[]> => {
+    cluster.begin(name)
+    const told = await pass(45_000)
+    cluster.end(name)
+    return [...told, ...(await pass(45_000))]
+  }
+  const names = Array.from({ length: 12 }, (_, n) => `s${n}`)
+  const told: string[] = []
+  for (const name of names) told.push(...(await lasts(name)))
+  told.push(...(await pass(10 * MINUTE_MS)))
+  t.ok(told.length < 2 * names.length, 'the channel has had to wait')
+  for (const name of names) t.match(told.join(), `${name} resolved`)
+})
+
 t.test('a clock that was a year ahead does not silence a channel', async (t) => {
   const { cluster, pass } = await start(t)
   cluster.clock.setAhead(365 * 24 * HOUR_MS)

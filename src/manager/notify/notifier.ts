@@ -103,9 +103,11 @@ export class Notifier {
   async #serve(stored: Channel, signal: AbortSignal): Promise<void> {
     const { view, clock } = this.#options
     if (stored.type === 'heartbeat') return this.#attempt(stored, undefined, signal)
-    if (stored.mutedUntilMs > clock.wallMs() || !hasTurn(stored.paceMs, clock.wallMs())) return
+    if (stored.mutedUntilMs > clock.wallMs()) return
     const alerts = nextAlerts(stored, this.#watch, clock.wallMs())
     if (alerts) await this.#store(stored.id, () => ({ alerts }), signal)
+    // News is stored also while the channel must wait, so that a problem that ends meanwhile is still told.
+    if (!hasTurn(stored.paceMs, clock.wallMs())) return
     const channel = view.get('channel', stored.id)
     const message = channel && dueMessage(channel, this.#watch, clock.wallMs())
     if (message && channel.mutedUntilMs <= clock.wallMs()) await this.#attempt(channel, message, signal)
