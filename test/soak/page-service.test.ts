@@ -1,5 +1,7 @@
 // The page's view of a service, in Chromium on a real cluster: reasons, causes, an update, plots, long logs and the terminal.
 
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Locator, Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { Lab } from '../../lab/lab.ts'
@@ -251,6 +253,29 @@ t.test('a dialog shows what a rollback changes, and waits after the changes of o
   t.equal(await confirm('Scale', true).count(), 1)
 })
 
+t.test('the dialog of a stack’s rollback shows the difference from now, and waits after a new release', async (t) => {
+  const deploy = async (image: string): Promise<void> => {
+    const file = join(dir, 'mini.json')
+    writeFileSync(file, JSON.stringify({ services: { app: { image, deploy: { replicas: 0 } } } }))
+    await swarmctl('stack', 'deploy', '--detach=false', '--resolve-image=never', '-c', file, 'mini')
+  }
+  await deploy('hello:1')
+  await deploy('hello:2')
+  const page = await browser.open(t, `${address}#/stack/mini`)
+  const dialog = page.getByRole('dialog')
+  const confirm = dialog.getByRole('button', { name: 'Roll back', exact: true })
+  await page.locator('summary', { hasText: 'superseded' }).click()
+  await button(page, 'Roll back mini to release 1').click()
+  await dialog.getByText('− hello:2').waitFor()
+  t.ok(await confirm.isEnabled())
+  await deploy('hello:3')
+  await dialog.getByText('− hello:3').waitFor()
+  t.notOk(await confirm.isEnabled())
+  await button(page, 'I have seen the change').click()
+  await confirm.click()
+  await dialog.getByText('Done', { exact: true }).waitFor()
+})
+
 t.test('a dialog keeps a typed file, and the terminal takes text without a key', async (t) => {
   await create('typed', [], 'pause')
   const page = await browser.open(t, address)
@@ -317,6 +342,7 @@ t.test('a viewer gets neither log nor terminal nor audit log', async (t) => {
     'Tasks',
     'Usage',
     'Log',
+    'Spec',
     'History',
   ])
   t.match(await region(page, 'Log').innerText(), 'You may not read logs')
