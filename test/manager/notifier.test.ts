@@ -187,6 +187,12 @@ t.test('a problem that begins and ends while the channel waits for its turn arri
   const names = Array.from({ length: 12 }, (_, n) => `s${n}`)
   const told: string[] = []
   for (const name of names) told.push(...(await lasts(name)))
+  for (const name of ['db', 'cache']) {
+    cluster.begin(name, { Severity: 'critical' })
+    const urgent = await pass(70_000)
+    t.match(urgent.join(), `${name} firing`, 'a critical problem does not wait')
+    told.push(...urgent)
+  }
   told.push(...(await pass(10 * MINUTE_MS)))
   t.ok(told.length < 2 * names.length, 'the channel has had to wait')
   for (const name of names) t.match(told.join(), `${name} resolved`)

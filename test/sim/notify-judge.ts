@@ -4,7 +4,7 @@ import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-bod
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
-/** ten in a row, then twelve in an hour */
+/** ten in a row, then twelve in an hour; critical news comes on top */
 const MOST_IN_AN_HOUR = 22
 /** the longest wait for a flapping problem's end, for a turn, and the usual delay */
 export const CALM_MS = 23 * MINUTE_MS
@@ -28,6 +28,8 @@ export class NotifyJudge {
   readonly #firing = new Map<string, string>()
   /** arrivals whose delivery a leader could record */
   readonly #arrivalsMs: number[] = []
+  /** when the end of each problem has last arrived */
+  readonly #endsMs = new Map<string, number>()
   #lastMs = 0
   #isInDoubt = false
 
@@ -45,6 +47,7 @@ export class NotifyJudge {
   /** @returns what the message was good for */
   arrives({ alerts }: AlertmanagerBody, nowMs: number): 'news' | 'reminder' | 'repetition' {
     let isNews = false
+    let isUrgent = false
     for (const { status, labels } of alerts) {
       const { service: name = '', severity = '' } = labels
       const spells = this.#spells.get(name) ?? []
@@ -53,7 +56,11 @@ export class NotifyJudge {
       if (status === 'resolved' && spells.length === 1 && spells[0]!.toMs > nowMs)
         this.#fail('no end is told while the problem lasts', name)
       isNews ||= status === 'resolved' || this.#firing.get(name) !== severity
-      if (status === 'resolved' && !this.#firing.has(name) && !this.#isInDoubt)
+      isUrgent ||= severity === 'critical' && this.#firing.get(name) !== severity
+      // A problem may begin and end while the channel waits for its turn.
+      const isUntold = spells.some(({ toMs }) => toMs > (this.#endsMs.get(name) ?? 0))
+      if (status === 'resolved') this.#endsMs.set(name, nowMs)
+      if (status === 'resolved' && !this.#firing.has(name) && !isUntold && !this.#isInDoubt)
         this.#fail('nothing is told twice', `the end of ${name}`)
       if (status === 'resolved') this.#firing.delete(name)
       else this.#firing.set(name, severity)
@@ -63,7 +70,8 @@ export class NotifyJudge {
     if (!isNews && !isReminder && !this.#isInDoubt) this.#fail('nothing is told twice', 'a message has no news')
     if (isReminder) this.#lastMs = nowMs
     this.#isInDoubt = false
-    this.#arrivalsMs.push(nowMs)
+    const hasRested = nowMs - (this.#arrivalsMs.at(-1) ?? 0) >= MINUTE_MS / 2
+    if (!isUrgent || !hasRested) this.#arrivalsMs.push(nowMs)
     const recent = this.#arrivalsMs.filter((atMs) => atMs > nowMs - HOUR_MS).length
     if (recent > MOST_IN_AN_HOUR) this.#fail('the rate is bounded', `${recent} messages in an hour`)
     return isNews ? 'news' : isReminder ? 'reminder' : 'repetition'

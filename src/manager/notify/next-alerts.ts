@@ -33,6 +33,13 @@ export function nextAlerts(channel: Channel, watch: ProblemWatch, wallMs: number
   return isDue ? [...alerts.values()] : undefined
 }
 
+/** What a channel notes while it waits for its turn, so that a problem that ends meanwhile is still told; undefined if nothing began. */
+export function withBeginnings({ alerts }: Channel, news: readonly Alert[]): readonly Alert[] | undefined {
+  const known = new Set(alerts.map(({ id }) => id))
+  const begun = news.filter(({ id }) => !known.has(id))
+  return begun.length > 0 ? [...alerts, ...begun] : undefined
+}
+
 /** The lasting problems that pass the channel's filters. Its own failure does not: that message could only arrive when it is over. */
 export function problemsOf({ id, stacks, severity }: Channel, watch: ProblemWatch): readonly LastingProblem[] {
   return watch

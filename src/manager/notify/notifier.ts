@@ -11,9 +11,9 @@ import { changeChannel } from '../control/channels.ts'
 import type { ControlLoopOptions } from '../control-loops.ts'
 import { channelRequest } from './channel-request.ts'
 import { afterDelivery, dueMessage, type Message } from './message.ts'
-import { nextAlerts } from './next-alerts.ts'
+import { nextAlerts, withBeginnings } from './next-alerts.ts'
 import { nextOutcome, waitMs } from './outcome.ts'
-import { hasTurn } from './pace.ts'
+import { hasTurn, isUrgent } from './pace.ts'
 import { ProblemWatch } from './problem-watch.ts'
 import type { Sender } from './sender.ts'
 
@@ -104,10 +104,11 @@ export class Notifier {
     const { view, clock } = this.#options
     if (stored.type === 'heartbeat') return this.#attempt(stored, undefined, signal)
     if (stored.mutedUntilMs > clock.wallMs()) return
-    const alerts = nextAlerts(stored, this.#watch, clock.wallMs())
+    const news = nextAlerts(stored, this.#watch, clock.wallMs())
+    const mayTell = hasTurn(stored.paceMs, clock.wallMs()) || isUrgent(stored, news ?? stored.alerts, clock.wallMs())
+    const alerts = mayTell ? news : withBeginnings(stored, news ?? [])
     if (alerts) await this.#store(stored.id, () => ({ alerts }), signal)
-    // News is stored also while the channel must wait, so that a problem that ends meanwhile is still told.
-    if (!hasTurn(stored.paceMs, clock.wallMs())) return
+    if (!mayTell) return
     const channel = view.get('channel', stored.id)
     const message = channel && dueMessage(channel, this.#watch, clock.wallMs())
     if (message && channel.mutedUntilMs <= clock.wallMs()) await this.#attempt(channel, message, signal)
