@@ -6,6 +6,7 @@ import type { Clock } from '../lib/clock.ts'
 import { encode } from '../lib/codec.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
+import { engineAnswer } from './engine-answer.ts'
 import type { Executor } from './executor.ts'
 import { keptLogStream, type LogStreamOptions, taskLogStream } from './logs/log-streams.ts'
 import { accessLogStream } from './proxy/access-log-stream.ts'
@@ -45,7 +46,8 @@ export async function* streamSource(
     case 'access-log': {
       const { taskId, query } = request
       const container = await containerOf(tasks, { taskId, options: query }, signal)
-      const folder = container && (await executor.accessLogFolder?.(container))
+      const findFolder = async () => container && (await executor.accessLogFolder?.(container))
+      const folder = await (query.follow ? findFolder() : engineAnswer(clock, signal, findFolder))
       const isRunning = (): boolean => ['created', 'running'].includes(tasks.container(taskId)?.state ?? '')
       if (folder && proxies?.lacksTable(taskId))
         throw new CodedError(

@@ -2,16 +2,12 @@
 
 import { DETAILS_FRAME, type LogOptions } from '../../api/dispatcher.ts'
 import type { Clock } from '../../lib/clock.ts'
-import { CodedError } from '../../lib/errors.ts'
-import { withinTime } from '../../lib/within-time.ts'
+import { engineAnswer } from '../engine-answer.ts'
 import type { EngineClient } from './engine-client.ts'
 import { asMultiplexed } from './multiplexed.ts'
 import type { InspectedContainer } from './observed.ts'
 import { ttyMessages } from './tty-messages.ts'
 import { withoutRepeats } from './without-repeats.ts'
-
-/** Only a follower waits longer for an engine that hangs. */
-const ANSWER_MS = 10_000
 
 /** Ends when the log ends or `signal` aborts. With `follow`, the log ends when the container ends. Throws the errors of EngineClient. */
 export async function* containerLogs(
@@ -21,29 +17,23 @@ export async function* containerLogs(
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
   const path = `/containers/${containerId}`
-  const inspect = (limited: AbortSignal) =>
-    engine
-      .json<InspectedContainer>({ method: 'GET', path: `${path}/json`, signal: limited })
-      .catch((error: unknown) => {
-        if (signal.aborted || !limited.aborted) throw error
-        throw new CodedError('ENGINE_UNAVAILABLE', 'the Docker Engine does not answer', { retryable: true })
-      })
-  const { Config: config } = await (follow ? inspect(signal) : withinTime(clock, ANSWER_MS, signal, inspect))
-  const body = await engine.stream({
-    method: 'GET',
-    path: `${path}/logs`,
-    query: {
-      follow,
-      stdout,
-      stderr,
-      timestamps: true,
-      details,
-      tail: tail === undefined ? 'all' : String(tail),
-      ...(since !== '' && { since }),
-      ...(until !== '' && { until }),
-    },
-    signal,
-  })
+  const query = {
+    follow,
+    stdout,
+    stderr,
+    timestamps: true,
+    details,
+    tail: tail === undefined ? 'all' : String(tail),
+    ...(since !== '' && { since }),
+    ...(until !== '' && { until }),
+  }
+  const open = async (limited: AbortSignal) => {
+    const request = { method: 'GET', signal: limited } as const
+    const { Config: config } = await engine.json<InspectedContainer>({ ...request, path: `${path}/json` })
+    return { config, body: await engine.stream({ ...request, path: `${path}/logs`, query }) }
+  }
+  // A follower waits for an engine that hangs.
+  const { config, body } = await (follow ? open(signal) : engineAnswer(clock, signal, open))
   const end = () => body.destroy()
   signal.addEventListener('abort', end, { once: true })
   try {
