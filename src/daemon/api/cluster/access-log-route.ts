@@ -21,6 +21,7 @@ import { routeTable } from '../../../manager/http/route-table.ts'
 import { mayRun } from '../../../manager/orchestrator/slots.ts'
 import { wholeView } from '../../../manager/people/scoped-view.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
@@ -28,13 +29,16 @@ import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { followService, hasLogs } from './logs-route.ts'
 import { mergeLogs, type TimedLine } from './merge-logs.ts'
+import { LEAD_LOST, type LogOutput, whileLeading } from './while-leading.ts'
+
+type Reader = LogOutput & Pick<Call, 'rights'>
 
 /** A worker may search all its files before it sends the first line. */
 const PACE = { patienceMs: 30_000, openingMax: 16, liveFromUs: Infinity } as const
 const MAX_LINE = 1024 * 1024
 
 export async function streamAccessLog(
-  server: ServerContext<StreamAccess>,
+  server: ServerContext<StateAccess & StreamAccess>,
   call: Call,
   state: ManagerState,
 ): Promise<void> {
@@ -51,7 +55,20 @@ export async function streamAccessLog(
   if (!proxySettings(view.cluster()?.spec).logsAccess)
     throw refusal(`the proxies keep no access log: the cluster has the label ${PROXY.logsAccess.label}=off`)
   call.response.writeHead(200, { 'Content-Type': 'application/x-ndjson' }).flushHeaders()
+  const send = (output: LogOutput) => relayRequests(server, { ...output, rights: call.rights }, state, proxy.id, query)
+  if (!query.follow) await send({ response: call.response, signal: call.signal })
+  else if (!(await whileLeading(server, call, send))) await writeChunk(call, encoded({ Problem: LEAD_LOST }))
+  call.response.end()
+}
 
+async function relayRequests(
+  server: ServerContext<StreamAccess>,
+  call: Reader,
+  state: ManagerState,
+  proxyId: string,
+  query: AccessQuery,
+): Promise<void> {
+  const view = wholeView(state.view)
   // Workers do not know the caller, so they cannot count his last requests unless he names a service.
   const isFilteredHere = call.rights.stacks !== undefined && query.service === '' && query.tail !== 0
   const asked = isFilteredHere ? { ...query, tail: undefined } : query
@@ -61,7 +78,7 @@ export async function streamAccessLog(
     logs.set(task.id, log)
     return log
   }
-  const tasks = view.tasksOfService(proxy.id).filter(hasLogs)
+  const tasks = view.tasksOfService(proxyId).filter(hasLogs)
   const past = mergeLogs(
     tasks.map((task) => () => logOf(task).untilEmptyLine()),
     { clock: server.clock, ...PACE },
@@ -72,8 +89,7 @@ export async function streamAccessLog(
   const relay = async (some: readonly Task[]): Promise<void> => {
     await Promise.all(some.map((task) => logOf(task).passOnRest()))
   }
-  await (query.follow ? followService(call, { ...state, view }, proxy.id, tasks, relay) : relay(tasks))
-  call.response.end()
+  await (query.follow ? followService(call, { ...state, view }, proxyId, tasks, relay) : relay(tasks))
 }
 
 /** @throws {ValueError} */
@@ -107,7 +123,7 @@ async function lastLines(chunks: AsyncIterable<Buffer>, count: number): Promise<
 
 /** The stream of one proxy's task. */
 class ProxyLog {
-  readonly #call: Call
+  readonly #call: Reader
   readonly #view: StoreView
   readonly #task: Task
   readonly #node: string
@@ -117,7 +133,7 @@ class ProxyLog {
   #isOver = false
   #problem: string | undefined
 
-  constructor({ cluster }: ServerContext<StreamAccess>, call: Call, view: StoreView, task: Task, query: AccessQuery) {
+  constructor({ cluster }: ServerContext<StreamAccess>, call: Reader, view: StoreView, task: Task, query: AccessQuery) {
     this.#call = call
     this.#view = view
     this.#task = task

@@ -5,13 +5,14 @@ import { CodedError } from '../../../lib/errors.ts'
 import { renewCertificate } from '../../../manager/control/renew-certificate.ts'
 import { listRoutes } from '../../../manager/control/routes.ts'
 import { ROOT_ID } from '../../../manager/http/web-certificates.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parameter, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ServerContext } from '../server-context.ts'
 import { streamAccessLog } from './access-log-route.ts'
 
-export function httpRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
+export function httpRoutes(server: ServerContext<StateAccess & StreamAccess>): readonly Route[] {
   return [
     {
       place: 'leader',

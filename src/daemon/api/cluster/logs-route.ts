@@ -5,24 +5,26 @@ import type { LogOptions } from '../../../api/dispatcher.ts'
 import { encodeFrame, STREAM } from '../../../api/logs/log-frames.ts'
 import { GREP_HEADER, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
 import { compileGrep, LogSearch } from '../../../api/logs/log-search.ts'
-import type { Task } from '../../../api/objects.ts'
+import { type Task, taskName } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import { isScoped, wholeView } from '../../../manager/people/scoped-view.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
-import { type KeptStream, keepsLogs, openKeptLogs } from './kept-log-streams.ts'
+import { type KeptStream, keepsLogs, nodeName, openKeptLogs } from './kept-log-streams.ts'
 import { LogLines } from './log-lines.ts'
 import type { LogSource } from './log-source.ts'
 import { type Log, mergeLogs, type TimedLine } from './merge-logs.ts'
+import { LEAD_LOST, type LogOutput, whileLeading } from './while-leading.ts'
 
-type Server = Pick<ServerContext<StreamAccess>, 'cluster' | 'clock'>
+type Server = Pick<ServerContext<StateAccess & StreamAccess>, 'cluster' | 'clock'>
 
 interface Reading {
   readonly source: LogSource
@@ -38,8 +40,13 @@ const SORTED_TASKS_MAX = 500
 const PATIENCE_MS = 5_000
 /** A followed log does not end, so only its silence shows that its old lines are through. */
 const FOLLOW_PATIENCE_MS = 1_000
-/** A followed log is opened again after these errors, because its node may return. */
-const NODE_LOST: ReadonlySet<string | undefined> = new Set(['NODE_UNREACHABLE', 'STREAM_TIMEOUT', 'STREAM_LOST'])
+/** A followed log is opened again after these errors, because its node or its engine may return. */
+const TRANSIENT: ReadonlySet<string | undefined> = new Set([
+  'NODE_UNREACHABLE',
+  'STREAM_TIMEOUT',
+  'STREAM_LOST',
+  'ENGINE_UNAVAILABLE',
+])
 const REOPEN_MS = { first: 100, max: 5_000 }
 const NAMED_NODES_MAX = 5
 
@@ -88,7 +95,16 @@ export async function streamLogs(call: Call, server: Server, state: ManagerState
     })
     call.response.flushHeaders()
     endWhenHidden(call, state, source.serviceId ?? stored[0]?.serviceId ?? '')
-    const problems = await relayLogs(call, server, state, { source, options, lines, kept: kept?.streams ?? [] })
+    const problems: string[] = []
+    const send = async (output: LogOutput): Promise<void> => {
+      problems.push(...(await relayLogs(output, server, state, { source, options, lines, kept: kept?.streams ?? [] })))
+    }
+    if (!options.follow) await send(call)
+    else if (!(await whileLeading(server, call, send))) {
+      // The log of a terminal has no frame for an error.
+      if (source.tty) call.response.destroy()
+      problems.push(LEAD_LOST)
+    }
     if (problems.length > 0 && !source.tty && !call.signal.aborted) {
       const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.join(', ')}\n`
       call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
@@ -111,32 +127,35 @@ function notFound(error: CodedError, missing: readonly string[]): CodedError {
 
 /** @returns why some logs are incomplete */
 async function relayLogs(
-  call: Call,
+  output: LogOutput,
   { cluster, clock }: Server,
   state: ManagerState,
   { source, options, lines, kept }: Reading,
 ): Promise<readonly string[]> {
   const problems: string[] = []
-  const noted = (where: string, open: Log): Log =>
+  const noted = (what: string, nodeId: string, open: Log): Log =>
     async function* () {
       try {
         yield* open()
       } catch (error) {
-        if (!call.signal.aborted) problems.push(`${where}: ${errorMessage(error)}`)
+        if (output.signal.aborted) return
+        const node = wholeView(state.view).get('node', nodeId)
+        const name = `node ${node ? nodeName(node) : nodeId}`
+        problems.push(`${what} on ${name}: ${errorMessage(error).replace(`node ${nodeId}`, () => name)}`)
       }
     }
   const followedId = options.follow ? source.serviceId : undefined
   const search = new LogSearch(clock)
   const logOf = (task: Task): Log => {
-    const fromNode = (asked: LogOptions) => cluster.taskLogs(task, asked, call.signal)
+    const fromNode = (asked: LogOptions) => cluster.taskLogs(task, asked, output.signal)
     const open = (asked: LogOptions) => {
       const searches = keepsLogs(wholeView(state.view).get('node', task.nodeId))
-      return lines.ofTask(task, searches ? fromNode(asked) : search.read(fromNode, asked, call.signal))
+      return lines.ofTask(task, searches ? fromNode(asked) : search.read(fromNode, asked, output.signal))
     }
-    const isWanted = () => !call.signal.aborted && state.view.get('task', task.id) !== undefined
-    const pause = (delayMs: number) => sleep(clock, delayMs, call.signal)
+    const isWanted = () => !output.signal.aborted && state.view.get('task', task.id) !== undefined
+    const pause = (delayMs: number) => sleep(clock, delayMs, output.signal)
     const asked = lines.asked(options)
-    return noted(`task ${task.id} on node ${task.nodeId}`, () =>
+    return noted(`task ${taskName(task)}`, task.nodeId, () =>
       followedId === undefined ? open(asked) : reopening(open, asked, isWanted, pause),
     )
   }
@@ -144,16 +163,16 @@ async function relayLogs(
     ? { patienceMs: FOLLOW_PATIENCE_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
     : { patienceMs: PATIENCE_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
   // The kept logs are the oldest, so they go with the first tasks.
-  const unsent = kept.map((stream) => noted(`kept logs on node ${stream.nodeId}`, () => lines.ofKept(stream)))
+  const unsent = kept.map((stream) => noted('kept logs', stream.nodeId, () => lines.ofKept(stream)))
   const relay = async (tasks: readonly Task[]) => {
     const logs = [...unsent.splice(0), ...tasks.map(logOf)]
-    for await (const chunk of mergeLogs(logs, { clock, ...pace })) await writeChunk(call, chunk)
+    for await (const chunk of mergeLogs(logs, { clock, ...pace })) await writeChunk(output, chunk)
   }
   // A task may have started while the nodes were asked, and no later event would announce it.
   const newer = followedId === undefined ? [] : state.view.tasksOfService(followedId)
   const now = [...new Map([...source.tasks, ...newer].map((task) => [task.id, task])).values()]
   const tasks = now.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
-  if (followedId !== undefined) await followService(call, state, followedId, tasks, relay)
+  if (followedId !== undefined) await followService(output, state, followedId, tasks, relay)
   else
     for (let at = 0; at === 0 || at < tasks.length; at += SORTED_TASKS_MAX)
       await relay(tasks.slice(at, at + SORTED_TASKS_MAX))
@@ -178,7 +197,7 @@ async function* reopening(
       }
       return
     } catch (error) {
-      if (!NODE_LOST.has(errorCode(error))) throw error
+      if (!TRANSIENT.has(errorCode(error))) throw error
       await pause(pauseMs)
       if (!isWanted()) throw error
     }
@@ -200,7 +219,7 @@ function endWhenHidden({ response }: Call, { view, subscribe }: ManagerState, se
  * removed and its last task has ended.
  */
 export function followService(
-  call: Call,
+  output: LogOutput,
   state: ManagerState,
   serviceId: string,
   tasks: readonly Task[],
@@ -232,8 +251,8 @@ export function followService(
         start([next])
       }
     })
-    call.signal.addEventListener('abort', finish, { once: true })
+    output.signal.addEventListener('abort', finish, { once: true })
     start(tasks)
-    if (call.signal.aborted) finish()
+    if (output.signal.aborted) finish()
   })
 }

@@ -21,6 +21,7 @@ import {
   updateService,
 } from '../../../manager/control/services.ts'
 import { listTasks, TASK_FILTERS } from '../../../manager/control/tasks.ts'
+import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import {
   booleanParameter,
@@ -41,7 +42,7 @@ import { serviceSource, taskSource } from './log-source.ts'
 import { streamLogs } from './logs-route.ts'
 import { specForVersion } from './spec-versions.ts'
 
-type Server = ServerContext<StreamAccess>
+type Server = ServerContext<StateAccess & StreamAccess>
 
 function registryAuth(call: Call): string {
   const header = call.request.headers['x-registry-auth']

@@ -9,7 +9,7 @@ import type { StateAccess } from '../access/state-access.ts'
 import { FORWARD_PREFIX } from '../access/state-access.ts'
 import { callerHeader } from '../door/caller-header.ts'
 import { PEER_MINOR, parseTarget, versionPrefix } from './api-version.ts'
-import { type Call, isRepeatable, OBJECT_ID_HEADER, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
+import { type Call, flagParameter, isRepeatable, OBJECT_ID_HEADER, REMOVAL_HEADER, RETRY_HEADER } from './call.ts'
 import { endToEndHeaders } from './end-to-end-headers.ts'
 
 /** Time limit for the leader's answer; the same as in dockerd. */
@@ -54,7 +54,7 @@ export function forward(
         ...(call.body.length > 0 || call.method === 'POST' ? { 'content-length': String(call.body.length) } : {}),
       },
     })
-    const deadlineMs = clock.nowMs() + ANSWER_MS
+    let deadlineMs = clock.nowMs() + ANSWER_MS
     let replacedMs: number | undefined
     const look = (): void => {
       const nowMs = clock.nowMs()
@@ -81,7 +81,7 @@ export function forward(
     outgoing.on('error', (error) => {
       timer.cancel()
       if (sent) call.removal.id ??= meant
-      if (call.signal.aborted) resolve('answered')
+      if (call.signal.aborted || call.response.headersSent) resolve('answered')
       else if (!sent || isRepeatable(call)) resolve('retry')
       else {
         reject(
@@ -101,6 +101,12 @@ export function forward(
         incoming.resume()
         resolve('retry')
         return
+      }
+      // A followed log may be silent for long, so only a new leader shows that its sender is cut off.
+      if (flagParameter(call, 'follow')) {
+        deadlineMs = Infinity
+        timer = clock.setTimer(LOOK_MS, look)
+        incoming.once('close', () => timer.cancel())
       }
       answer(call, incoming)
       call.response.once('close', () => resolve('answered'))
