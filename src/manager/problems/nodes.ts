@@ -2,9 +2,10 @@
 
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { countText } from '../../lib/count-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
-import { command, counted, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
+import { command, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
 
 export function noLeader(view: StoreView): ProblemJson {
   const managers = view.list('node').filter(({ manager }) => manager)
@@ -52,7 +53,7 @@ function unreachable(view: StoreView, node: Node, reached: number, managers: num
     Kind: 'manager-unreachable',
     Severity: isAtEdge ? 'critical' : 'warning',
     Summary: `manager ${nodeName(view, node.id)} is ${state}`,
-    Cause: `the leader reaches ${reached} of ${counted(managers, 'manager')}${isAtEdge ? ': the loss of one more ends the quorum' : ''}`,
+    Cause: `the leader reaches ${reached} of ${countText(managers, 'manager')}${isAtEdge ? ': the loss of one more ends the quorum' : ''}`,
     Advice: 'Start its machine and swarmd; if it is gone for good, demote and remove it, and promote another node.',
     Command: whyNode(view, node),
     Since: node.downSince,

@@ -5,6 +5,7 @@ import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { shellText } from '../../lib/shell-text.ts'
 import { storedObject, veiled } from '../people/scoped-view.ts'
 import { withoutValues } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
@@ -72,16 +73,11 @@ export function oldest<T extends { readonly since: string }>(all: readonly T[]):
 
 /** A command of swarmctl, quoted for a shell. */
 export function command(...words: readonly string[]): string {
-  const quoted = words.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
-  return ['swarmctl', ...quoted].join(' ')
+  return shellText(['swarmctl', ...words])
 }
 
 /** Errors of engines and registries may have many lines. */
 export function oneLine(text: string): string {
   const line = text.replace(/\s+/g, ' ').trim()
   return line.length > MAX_CAUSE_LENGTH ? `${[...line].slice(0, MAX_CAUSE_LENGTH - 1).join('')}…` : line
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

@@ -3,6 +3,7 @@
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { countText } from '../../lib/count-text.ts'
 import { restartSettings } from '../orchestrator/service-settings.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
@@ -10,7 +11,7 @@ import type { StoreView } from '../store/types.ts'
 import { isShortLived } from './crash-loop.ts'
 import { loopText } from './failure-text.ts'
 import { type LateSlot, lateSlot, STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
-import { command, counted, type Finding, ofService, oldest } from './problem.ts'
+import { command, type Finding, ofService, oldest } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
 
 const AFTER_EXIT_0 =
@@ -35,7 +36,7 @@ function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding |
   return {
     Kind: 'crash-loop',
     Severity: steady === 0 && !mayBeIntended ? 'critical' : 'warning',
-    Summary: `${Name} keeps ${mayBeIntended ? 'ending' : 'failing'} in ${Math.min(loops.length, desired)} of ${counted(desired, 'replica')}`,
+    Summary: `${Name} keeps ${mayBeIntended ? 'ending' : 'failing'} in ${Math.min(loops.length, desired)} of ${countText(desired, 'replica')}`,
     Cause: loopText(loop),
     Advice: mayBeIntended ? `${advice} Work that repeats belongs in a scheduled job.` : advice,
     Command: hasOutput ? command('service', 'logs', '--tail', '20', Name) : command('why', '--type', 'service', Name),
@@ -54,7 +55,7 @@ function missingReplicas(view: StoreView, count: ReplicaCount, nowMs: number): F
   return {
     Kind: 'replicas-missing',
     Severity: running === 0 && !(hasExited && lacking.every(mayBeOneShot)) ? 'critical' : 'warning',
-    Summary: `${Name} runs ${running} of ${counted(desired, 'replica')}`,
+    Summary: `${Name} runs ${running} of ${countText(desired, 'replica')}`,
     Cause: late.cause(),
     Advice: hasExited ? AFTER_EXIT_0 : 'Remove the cause, or change the service.',
     Command: command('why', '--type', 'service', Name),

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { argumentsOf, PLAN_CHOICES, type PlanChoice, type PlanChoices } from '../../api/page/acts.ts'
-import { shellText } from '../model/texts.ts'
+import { shellText } from '../../lib/shell-text.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { RunOutput } from './run-output.tsx'

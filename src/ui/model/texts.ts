@@ -1,4 +1,4 @@
-// Numbers, times and commands as the page writes them.
+// Numbers, times and names as the page writes them.
 
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
@@ -15,10 +15,6 @@ export function bytesText(bytes: number): string {
 /** As in `docker stats`, 100 % is one core. */
 export function coresText(cores: number): string {
   return `${Number((cores * 100).toFixed(cores < 0.1 ? 1 : 0))} %`
-}
-
-export function countText(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
 /** The tasks of the job's last run. */
@@ -47,9 +43,4 @@ export function spanText(spanMs: number): string {
 /** Without its digest, which fills a line. */
 export function imageText(image: string): string {
   return image.replace(/@sha256:[0-9a-f]+$/, '')
-}
-
-/** The words of a command, quoted for a POSIX shell. */
-export function shellText(words: readonly string[]): string {
-  return words.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(' ')
 }

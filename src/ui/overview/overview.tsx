@@ -2,9 +2,9 @@
 
 import type { VNode } from 'preact'
 import type { StatusJson } from '../../api/observe/problems.ts'
+import { countText } from '../../lib/count-text.ts'
 import { DeployButton } from '../acts/act-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
-import { countText } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { PageHead } from '../parts/page-head.tsx'

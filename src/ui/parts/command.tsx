@@ -2,8 +2,8 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { shellText } from '../../lib/shell-text.ts'
 import { useCluster } from '../client/use-cluster.ts'
-import { shellText } from '../model/texts.ts'
 import { Icon } from './icon.tsx'
 
 /** @param line begins with "swarmctl", after which the flags of the page's own connection are added */

@@ -2,12 +2,12 @@
 
 import type { VNode } from 'preact'
 import type { WhyJson } from '../../api/why.ts'
+import { shellText } from '../../lib/shell-text.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import type { Loaded } from '../client/use-json.ts'
 import { shortName } from '../model/picture.ts'
 import { readable, withNodeNames } from '../model/readable.ts'
-import { shellText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'

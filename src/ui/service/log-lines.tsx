@@ -3,12 +3,12 @@
 import type { VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { parseTime } from '../../lib/clock.ts'
+import { countText } from '../../lib/count-text.ts'
 import { clock } from '../client/clock.ts'
 import type { LogBuffer } from '../model/log-buffer.ts'
 import type { LogLine } from '../model/log-reader.ts'
 import { linePieces } from '../model/log-text.ts'
 import { momentText, shortId } from '../model/readable.ts'
-import { countText } from '../model/texts.ts'
 
 interface LogLinesProps {
   readonly buffer: LogBuffer | undefined

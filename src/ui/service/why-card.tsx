@@ -2,9 +2,10 @@
 
 import type { VNode } from 'preact'
 import type { WhyJson, WhyPlacementJson } from '../../api/why.ts'
+import { countText } from '../../lib/count-text.ts'
+import { shellText } from '../../lib/shell-text.ts'
 import { clock } from '../client/clock.ts'
 import { readable } from '../model/readable.ts'
-import { countText, shellText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
 import { Card } from '../parts/card.tsx'

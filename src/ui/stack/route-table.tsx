@@ -2,9 +2,9 @@
 
 import type { VNode } from 'preact'
 import type { RouteJson } from '../../api/http/route-json.ts'
+import { countText } from '../../lib/count-text.ts'
 import { shortName } from '../model/picture.ts'
 import { linkTo } from '../model/place.ts'
-import { countText } from '../model/texts.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
 import { Table } from '../parts/table.tsx'
