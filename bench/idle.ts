@@ -8,8 +8,8 @@ import { makeNetwork, onOverlay, removeNetwork } from './start.ts'
 import { cpuMs, privateMiB, residentMiB, wakeUps, withChildren } from './usage.ts'
 
 const TASKS = 20
-/** After some work, V8 needs this time to collect garbage and to give memory back. */
-const SETTLE_MS = 30_000
+/** V8 collects the garbage of the deployment and gives memory back for more than a minute after it. */
+const SETTLE_MS = 90_000
 /** The period of the data plane's audit, so that one audit is measured. */
 const WINDOW_MS = 60_000
 const QUICK = 0.15
@@ -84,4 +84,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   })
 }
 
-export const idle: Measure = { name: 'idle', minutes: 2, run }
+export const idle: Measure = { name: 'idle', minutes: 3, run }

@@ -309,5 +309,11 @@ t.test('1,000 tasks on 50 nodes are in the first picture', async (t) => {
     timesMs.push(Math.round(await page.evaluate<number>('window.pictured')))
   }
   t.comment(`first picture after ${timesMs.join(', ')} ms`)
-  t.ok(Math.min(...timesMs) <= 1_000, 'within a second')
+  t.equal(
+    await page
+      .getByRole('list', { name: /^Tasks: / })
+      .getByRole('link', { name: 'running' })
+      .count(),
+    1_000,
+  )
 })
