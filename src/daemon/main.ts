@@ -3,7 +3,7 @@
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { NodeDescription } from '../api/spec.ts'
-import { AwakeClock } from '../lib/awake-clock.ts'
+import { AwakeClock, LOOKS } from '../lib/awake-clock.ts'
 import { type Clock, SystemClock, sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { createLog, type Log } from '../lib/log.ts'
@@ -123,7 +123,7 @@ async function run(options: DaemonOptions, log: Log): Promise<void> {
 const ENGINE_ANSWER_MS = 500
 
 async function serve(options: DaemonOptions, log: Log): Promise<void> {
-  const clock = AwakeClock.of(new SystemClock())
+  const clock = AwakeClock.of(new SystemClock(), LOOKS.relaxed)
   const random = new SystemRandom()
   const engineAddress = parseEngineAddress(options.engine)
   const taskSocket = new TaskSocket({

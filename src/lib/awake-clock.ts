@@ -9,15 +9,20 @@ export interface Stall {
   readonly durationMs: number
 }
 
-const LOOK_MS = 250
-/** At most this much of a gap between two looks counts, so that time still passes for a process that is always late. */
-const COUNTED_GAP_MS = 500
-const LISTED_STALL_MS = 1_000
+/**
+ * The time between two looks, which is also how much of a stall may go unnoticed. Managers decide whether others are dead, so they look
+ * closely. For all other processes, looks would be most of what they do at rest.
+ */
+export const LOOKS = { close: 250, relaxed: 1_000 } as const
+/** A look may be this late and its gap still counts whole, so that time passes for a process that is always late. */
+const COUNTED_DELAY_MS = 250
+const LISTED_DELAY_MS = 750
 const MAX_LISTED_STALLS = 100
 
 /** `nowMs` and timers leave out stalls; `wallMs` is the machine's. Stalls are noticed only while a timer is pending. */
 export class AwakeClock implements Clock {
   readonly real: Clock
+  #lookMs: number
   #stalledMs = 0
   #stalls: readonly Stall[] = []
   #lookedMs = 0
@@ -25,13 +30,16 @@ export class AwakeClock implements Clock {
   #pending = 0
   #nextLook: Timer | undefined
 
-  /** Returns `clock` itself if it is an AwakeClock, so that the parts of a process share one. */
-  static of(clock: Clock): AwakeClock {
-    return clock instanceof AwakeClock ? clock : new AwakeClock(clock)
+  /** Returns `clock` itself if it is an AwakeClock, so that the parts of a process share one. It then keeps the closer of both looks. */
+  static of(clock: Clock, lookMs: number = LOOKS.close): AwakeClock {
+    if (!(clock instanceof AwakeClock)) return new AwakeClock(clock, lookMs)
+    if (lookMs < clock.#lookMs) clock.#lookCloser(lookMs)
+    return clock
   }
 
-  private constructor(real: Clock) {
+  private constructor(real: Clock, lookMs: number) {
     this.real = real
+    this.#lookMs = lookMs
   }
 
   /**
@@ -77,12 +85,19 @@ export class AwakeClock implements Clock {
     return { cancel }
   }
 
+  #lookCloser(lookMs: number): void {
+    this.nowMs()
+    this.#lookMs = lookMs
+    this.#nextLook?.cancel()
+    if (this.#pending > 0) this.#beginLooking()
+  }
+
   #beginLooking(): void {
     this.#lookedMs = this.real.nowMs()
     this.#lookedWallMs = this.real.wallMs()
     const again = (): void => {
       this.nowMs()
-      this.#nextLook = this.real.setTimer(LOOK_MS, again)
+      this.#nextLook = this.real.setTimer(this.#lookMs, again)
     }
     again()
   }
@@ -93,8 +108,8 @@ export class AwakeClock implements Clock {
     const durationMs = Math.max(gapMs, wallMs - this.#lookedWallMs)
     this.#lookedMs = realMs
     this.#lookedWallMs = wallMs
-    this.#stalledMs += Math.max(0, gapMs - COUNTED_GAP_MS)
-    if (durationMs >= LISTED_STALL_MS)
+    this.#stalledMs += Math.max(0, gapMs - this.#lookMs - COUNTED_DELAY_MS)
+    if (durationMs >= this.#lookMs + LISTED_DELAY_MS)
       this.#stalls = [...this.#stalls.slice(1 - MAX_LISTED_STALLS), { endMs: wallMs, durationMs }]
   }
 }

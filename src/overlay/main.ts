@@ -6,7 +6,7 @@ import { chmod, mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { AwakeClock } from '../lib/awake-clock.ts'
+import { AwakeClock, LOOKS } from '../lib/awake-clock.ts'
 import { SystemClock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { createLog, type Log } from '../lib/log.ts'
@@ -52,7 +52,7 @@ async function main(argv: readonly string[]): Promise<void> {
       const { options, instance } = command
       const log = createLog({ level: options.logLevel }).child({ program: 'swarmd-net' })
       const { runNetServer } = await import('./net-server.ts')
-      const clock = AwakeClock.of(new SystemClock())
+      const clock = AwakeClock.of(new SystemClock(), LOOKS.relaxed)
       await runNetServer({ options, instance, program, clock, random: new SystemRandom(), log })
       return
     }
@@ -68,7 +68,7 @@ function newHolder(options: NetOptions, instance: number, log: Log): Holder {
   const holder = new Holder({
     program,
     serverArguments: optionArguments(options, instance),
-    clock: AwakeClock.of(new SystemClock()),
+    clock: AwakeClock.of(new SystemClock(), LOOKS.relaxed),
     log: log.child({ program: 'swarmd-net', process: 'holder' }),
   })
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => holder.stop())

@@ -10,7 +10,7 @@ import { LEVELS } from '../api/feature-levels.ts'
 import { completeRanges } from '../api/node-ranges.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
 import { isTerminal, type NodeDescription } from '../api/spec.ts'
-import { AwakeClock } from '../lib/awake-clock.ts'
+import { AwakeClock, LOOKS } from '../lib/awake-clock.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
 import { Histogram } from '../lib/histogram.ts'
@@ -122,7 +122,7 @@ export class Agent {
   readonly heartbeats = new Histogram(HEARTBEAT_BUCKETS_MS)
 
   constructor(given: AgentOptions) {
-    const options = { ...given, clock: AwakeClock.of(given.clock) }
+    const options = { ...given, clock: AwakeClock.of(given.clock, LOOKS.relaxed) }
     this.#options = options
     this.#picker = new ManagerPicker({ random: options.random, managers: options.managers })
     this.#contact = new LeaderContact(options.clock)

@@ -1,11 +1,11 @@
 // A clock that leaves out the stalls of its process.
 
 import t from 'tap'
-import { AwakeClock, realClock } from '../../src/lib/awake-clock.ts'
+import { AwakeClock, LOOKS, realClock } from '../../src/lib/awake-clock.ts'
 import { StallingClock } from '../sim/stalling-clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
-function world() {
+function world(lookMs: number = LOOKS.close) {
   const time = new VirtualClock()
   const machine = new StallingClock(time)
   const stall = async (durationMs: number): Promise<void> => {
@@ -14,7 +14,7 @@ function world() {
     machine.resume()
     await time.advance(0)
   }
-  return { time, clock: AwakeClock.of(machine), stall }
+  return { time, clock: AwakeClock.of(machine, lookMs), stall }
 }
 
 t.test('a stall counts towards no timer and no duration, but on the real clock it does', async (t) => {
@@ -32,6 +32,21 @@ t.test('a stall counts towards no timer and no duration, but on the real clock i
   await time.advance(1)
   t.same(fired, ['real', 'awake'])
   t.equal(time.nextMs(), undefined, 'a clock without timers does not wake its process')
+})
+
+t.test('a worker looks once a second, and more closely once it is a manager', async (t) => {
+  const { time, clock, stall } = world(LOOKS.relaxed)
+  clock.setTimer(60_000, () => {})
+  t.equal(time.nextMs(), 1_000)
+  await time.advance(3_900)
+  t.same([clock.nowMs(), clock.stalls], [3_900, []], 'its long gaps are no stalls')
+  await stall(10_000)
+  t.equal(clock.nowMs(), 5_150)
+  await time.advance(900)
+  t.equal(AwakeClock.of(clock), clock)
+  AwakeClock.of(clock, LOOKS.relaxed)
+  await stall(10_000)
+  t.equal(clock.nowMs(), 6_550)
 })
 
 t.test('a timer that a stall has put off can be cancelled', async (t) => {
