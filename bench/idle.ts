@@ -10,7 +10,7 @@ import { cpuMs, privateMiB, residentMiB, wakeUps, withChildren } from './usage.t
 const TASKS = 20
 /** V8 collects the garbage of the deployment and gives memory back for more than a minute after it. */
 const SETTLE_MS = 90_000
-/** The period of the data plane's audit, so that one audit is measured. */
+/** For each run: the period of the data plane's audit. A single garbage collection adds a third to such a window. */
 const WINDOW_MS = 60_000
 const QUICK = 0.15
 
@@ -62,13 +62,14 @@ async function requireSampling(cluster: BenchCluster): Promise<void> {
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const part = bench.quick ? QUICK : 1
+  const windowMs = WINDOW_MS * (bench.quick ? QUICK : bench.runs)
   const clusters = sides(bench, 0)
   for (const cluster of clusters) await fill(cluster)
   await pause(SETTLE_MS * part)
   const seen = await Promise.all(
     clusters.map(async (cluster) => {
-      const leading = watch(cluster.pids(await cluster.leader()), WINDOW_MS * part)
-      const [worker, leader] = await Promise.all([watch(cluster.pids(workerOf(cluster)), WINDOW_MS * part), leading])
+      const leading = watch(cluster.pids(await cluster.leader()), windowMs)
+      const [worker, leader] = await Promise.all([watch(cluster.pids(workerOf(cluster)), windowMs), leading])
       return { title: cluster.title, worker, leader }
     }),
   )
@@ -84,4 +85,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   })
 }
 
-export const idle: Measure = { name: 'idle', minutes: 3, run }
+export const idle: Measure = { name: 'idle', minutes: 5, run }
