@@ -16,6 +16,7 @@ export const SETTLE_MS = 240_000
  */
 const POLL = { leastMs: 20, part: 0.02 } as const
 const OUR_PROGRAMS = /swarmd(-net)?\.mjs/
+const MANAGERS = `/nodes?filters=${encodeURIComponent(JSON.stringify({ role: ['manager'] }))}`
 const RAFT_LEADER_LINE = /"term":(\d+)[^\n]*"msg":"the Raft leader has changed"/g
 
 interface NodeObject {
@@ -80,7 +81,7 @@ export class BenchCluster {
   async leader(): Promise<LabHost> {
     return until('the cluster has a leader', async () => {
       for (const host of this.lab.managers) {
-        const nodes = await this.api<NodeObject[]>(host, 'GET', '/nodes').catch(() => [])
+        const nodes = await this.api<NodeObject[]>(host, 'GET', MANAGERS).catch(() => [])
         const leader = nodes.find((node) => node.ManagerStatus?.Leader)
         if (leader) return this.lab.host(leader.Description.Hostname)
       }

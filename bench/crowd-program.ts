@@ -10,7 +10,6 @@ import { SystemRandom } from '../src/lib/random.ts'
 import { WsDialer } from '../src/lib/ws-connection.ts'
 import { OWN_FEATURE_LEVEL } from '../src/manager/membership/feature-level.ts'
 import { Agent } from '../src/worker/agent.ts'
-import { Limiter } from '../src/worker/docker/limiter.ts'
 import { SimulatedEngine } from '../test/sim/simulated-engine.ts'
 import { SimulatedExecutor } from '../test/sim/simulated-executor.ts'
 import { MemoryWorkerStorage } from '../test/worker/memory-worker-storage.ts'
@@ -33,15 +32,12 @@ export interface CrowdReport {
 }
 
 const JOINS_AT_ONCE = 8
-/** One thread makes the handshakes of all workers. With hundreds at once, it would itself let all of them time out. */
-const DIALS_AT_ONCE = 16
 const JOIN_TIMEOUT_MS = 120_000
 
 const plan = JSON.parse(process.argv[2] ?? '') as CrowdPlan
 const clock = new SystemClock()
 const random = new SystemRandom()
 const { signal } = new AbortController()
-const dials = new Limiter(DIALS_AT_ONCE)
 const workers: { readonly agent: Agent; readonly engine: SimulatedEngine }[] = []
 
 async function join(number: number): Promise<void> {
@@ -56,10 +52,9 @@ async function join(number: number): Promise<void> {
   const engine = new SimulatedEngine({ clock, description })
   // from the block for benchmarks (RFC 2544); nothing is sent there
   const address = `198.18.${number >> 8}.${number & 255}`
-  const dialer = new WsDialer({ credentials: () => identity, clock })
   const agent = new Agent({
     ...{ nodeId: identity.nodeId, managers, address, dataPathAddress: address, clock, random, log: silentLog },
-    dialer: { dial: (options) => dials.run('begin', () => dialer.dial(options)) },
+    dialer: new WsDialer({ credentials: () => identity, clock }),
     executor: new SimulatedExecutor({ engine, clock }),
     storage: new MemoryWorkerStorage(),
     featureLevel: OWN_FEATURE_LEVEL,

@@ -1,43 +1,65 @@
-/** A process on the lab's client that runs many workers: see crowd-program.ts. */
+/** Many workers in processes on the lab's client: see crowd-program.ts. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import type { Lab } from '../lab/lab.ts'
 import type { CrowdPlan, CrowdReport } from './crowd-program.ts'
+import { sum } from './usage.ts'
 
 const program = fileURLToPath(new URL('crowd-program.js', import.meta.url))
+const WORKERS_PER_PROCESS = 1_250
+/** The garbage of a thousand workers would otherwise outlive V8's young generation. */
+const FLAGS = ['--max-old-space-size=4096', '--max-semi-space-size=64']
 
 export class Crowd {
-  readonly #child: ChildProcess
-  readonly #ended: Promise<unknown>
+  readonly #children: ChildProcess[] = []
+  readonly #ends: readonly Promise<unknown>[]
 
-  constructor(lab: Lab, plan: CrowdPlan) {
-    const [command = '', ...args] = lab.clientArgv([process.execPath, program, JSON.stringify(plan)])
-    // Its own session, as swarmd has: the kernel may share processor time by session.
-    this.#child = spawn(command, args, { detached: true, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
-    this.#ended = once(this.#child, 'exit')
+  constructor(lab: Lab, plan: CrowdPlan, env: Readonly<Record<string, string>> = {}) {
+    for (let done = 0; done < plan.workers; done += WORKERS_PER_PROCESS) {
+      const part = { ...plan, first: plan.first + done, workers: Math.min(WORKERS_PER_PROCESS, plan.workers - done) }
+      const [command = '', ...args] = lab.clientArgv([process.execPath, ...FLAGS, program, JSON.stringify(part)])
+      // They stay in the bench's session: the kernel may share processor time by session, and each manager has its own.
+      this.#children.push(
+        spawn(command, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }),
+      )
+    }
+    this.#ends = this.#children.map((child) => once(child, 'exit'))
   }
 
-  /** Rejects when the process ends. */
+  get pids(): readonly number[] {
+    return this.#children.flatMap(({ pid }) => pid ?? [])
+  }
+
+  /** Rejects when a process ends. */
   async failure(): Promise<never> {
-    await this.#ended
+    await Promise.race(this.#ends)
     throw new Error('a process with simulated workers has ended')
   }
 
-  /** Does not resolve if the process ends: see `failure`. */
+  /** Does not resolve if a process ends: see `failure`. */
   async report(): Promise<CrowdReport> {
-    this.#child.send('report', () => {})
-    const [report] = await once(this.#child, 'message')
-    return report as CrowdReport
+    const reports = await Promise.all(
+      this.#children.map(async (child) => {
+        child.send('report', () => {})
+        const [report] = await once(child, 'message')
+        return report as CrowdReport
+      }),
+    )
+    return {
+      sessions: sum(reports.map(({ sessions }) => sessions)),
+      runningContainers: sum(reports.map(({ runningContainers }) => runningContainers)),
+      heartbeatMs: Math.max(...reports.map(({ heartbeatMs }) => heartbeatMs)),
+    }
   }
 
   /** The workers fall silent and their connections stay open, as after a power loss. */
   silence(): void {
-    this.#child.kill('SIGSTOP')
+    for (const child of this.#children) child.kill('SIGSTOP')
   }
 
   async close(): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.#ended
+    for (const child of this.#children) child.kill('SIGKILL')
+    await Promise.all(this.#ends)
   }
 }

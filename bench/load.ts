@@ -5,7 +5,7 @@ import { must } from '../lab/run.ts'
 import type { LoadPlan, LoadResult } from './load-generator.ts'
 
 const program = join(fileURLToPath(new URL('.', import.meta.url)), 'load-generator.js')
-const TIMEOUT_MS = 120_000
+const TIMEOUT_MS = 600_000
 
 /** @throws if the server has refused a request, because refusals are faster than the work that is measured */
 export async function load(plan: LoadPlan): Promise<LoadResult> {

@@ -9,6 +9,9 @@
  *   --save        also keeps the results of a run that is quick, partial or without the comparison
  *   --swarmd FILE another build of swarmd
  *   --against FILE compares with this build of swarmd instead of Docker's Swarm; stack also uses the swarmctl.mjs beside it
+ *   --workers N   a size for scale, a multiple of 100; may be repeated
+ *   --profile DIR saves V8's profiles of each step of scale there
+ *   --lab NAME    another name for the labs, so that two benches can run at the same time
  */
 import { parseArgs } from 'node:util'
 import { contained } from '../lab/contained.ts'
@@ -24,9 +27,10 @@ import { loss } from './loss.ts'
 import { describeMachine, gitRevision, loadNow } from './machine.ts'
 import type { Bench, Figure, Measure } from './measure.ts'
 import { overlay } from './overlay.ts'
+import { Profiler } from './profiler.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
 import { routes } from './routes.ts'
-import { SCALE_LAB, scale } from './scale.ts'
+import { scale, scaleLabOf } from './scale.ts'
 import { secrets } from './secrets.ts'
 import { spreading } from './spread.ts'
 import { stack } from './stack.ts'
@@ -46,8 +50,6 @@ const MEASURES: readonly Measure[] = [
   ...[endurance, routes, stack],
 ]
 
-const OURS = 'bench'
-const THEIRS = 'benchdocker'
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
 const LIMIT_MINUTES = { full: 35, quick: 8 } as const
 /** The part of these minutes that is kept for starting the labs and for rounds that take longer than planned. */
@@ -63,7 +65,12 @@ interface Options {
   readonly save: boolean
   readonly swarmd: string | undefined
   readonly against: string | undefined
+  readonly workers: readonly number[] | undefined
+  readonly profile: string | undefined
+  readonly labName: string
 }
+
+const theirLabOf = (labName: string): string => `${labName}docker`
 
 function readOptions(): Options {
   const { values } = parseArgs({
@@ -75,6 +82,9 @@ function readOptions(): Options {
       save: { type: 'boolean', default: false },
       swarmd: { type: 'string' },
       against: { type: 'string' },
+      workers: { type: 'string', multiple: true },
+      profile: { type: 'string' },
+      lab: { type: 'string', default: 'bench' },
     },
   })
   const names = MEASURES.map((measure) => measure.name)
@@ -82,7 +92,9 @@ function readOptions(): Options {
   if (unknown !== undefined) throw new Error(`--only ${unknown}: unknown measure; there are ${names.join(', ')}`)
   const runs = Number(values.runs ?? (values.quick ? 1 : 5))
   if (!Number.isInteger(runs) || runs < 1) throw new Error(`--runs ${values.runs}: expected a whole number from 1`)
-  const complete = !values.only && !values.quick && !values['no-docker'] && !values.against
+  const wrong = values.workers?.find((size) => !/^[1-9]\d*00$/.test(size))
+  if (wrong !== undefined) throw new Error(`--workers ${wrong}: expected a multiple of 100`)
+  const complete = !values.only && !values.quick && !values['no-docker'] && !values.against && !values.profile
   return {
     measures: MEASURES.filter(({ name, onlyIfNamed }) => values.only?.includes(name) ?? !onlyIfNamed),
     runs,
@@ -91,6 +103,9 @@ function readOptions(): Options {
     save: values.save || complete,
     swarmd: values.swarmd,
     against: values.against,
+    workers: values.workers?.map(Number),
+    profile: values.profile,
+    labName: values.lab,
   }
 }
 
@@ -99,17 +114,24 @@ function say(line: string): void {
 }
 
 async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
+  const { labName, workers, runs, quick } = options
+  // One host is still needed to describe the machine.
+  const isUnused = options.measures.every(({ hasOwnLab }) => hasOwnLab)
+  const hosts = isUnused ? { managers: 1, workers: 0, images: false as const } : { managers: 3, workers: 2 }
   const lab = (name: string, swarmd: { program?: string } | false) =>
-    Lab.up({ name, managers: 3, workers: 2, swarmd, log: (line) => say(`  ${name}: ${line}`) })
-  say('two labs of 3 managers and 2 workers')
+    Lab.up({ name, ...hosts, swarmd, log: (line) => say(`  ${name}: ${line}`) })
+  const formTheirs = async (): Promise<BenchCluster | undefined> => {
+    const name = theirLabOf(labName)
+    if (options.against)
+      return BenchCluster.form(await lab(name, { program: options.against }), 'swarmd', 'other build')
+    return options.docker ? BenchCluster.form(await lab(name, false), 'engine') : undefined
+  }
+  if (!isUnused) say('two labs of 3 managers and 2 workers')
   const swarmd = options.swarmd ? { program: options.swarmd } : {}
-  const ours = await BenchCluster.form(await lab(OURS, swarmd), 'swarmd')
-  const theirs = options.against
-    ? await BenchCluster.form(await lab(THEIRS, { program: options.against }), 'swarmd', 'other build')
-    : options.docker
-      ? await BenchCluster.form(await lab(THEIRS, false), 'engine')
-      : undefined
-  return { ours, theirs, swarmd, runs: options.runs, quick: options.quick, say: (line) => say(`  ${line}`) }
+  const ours = await BenchCluster.form(await lab(labName, swarmd), 'swarmd')
+  const theirs = isUnused ? undefined : await formTheirs()
+  const profiler = options.profile === undefined ? undefined : new Profiler(options.profile)
+  return { ours, theirs, swarmd, labName, workers, profiler, runs, quick, say: (line) => say(`  ${line}`) }
 }
 
 /** How many milliseconds a measure gets for each minute that it asks for. The chosen measures share the whole time limit. */
@@ -172,8 +194,7 @@ async function measure(options: Options, endMs: number): Promise<void> {
   if (failed.length > 0) throw new Error(`these measures failed: ${failed.join(', ')}`)
 }
 
-async function main(): Promise<number> {
-  const options = readOptions()
+async function main(options: Options): Promise<number> {
   const minutes = options.quick ? LIMIT_MINUTES.quick : LIMIT_MINUTES.full
   const limit = setTimeout(() => {
     say(`\nnot done within ${minutes} minutes`)
@@ -190,8 +211,13 @@ async function main(): Promise<number> {
   }
 }
 
-const code = await contained(main, async () => {
-  for (const name of [OURS, THEIRS, SCALE_LAB]) await Lab.down({ name })
-})
+const chosen = readOptions()
+const code = await contained(
+  () => main(chosen),
+  async () => {
+    const { labName } = chosen
+    for (const name of [labName, theirLabOf(labName), scaleLabOf(labName)]) await Lab.down({ name })
+  },
+)
 // The labs' processes end only after this one, so it must not wait for its pipes and connections to them.
 process.stdout.write('', () => process.exit(code))

@@ -1,6 +1,7 @@
 /** The types of a measure and its results: figures of our cluster, each with a reference value from the same run. */
 import type { SwarmdOptions } from '../lab/state.ts'
 import type { BenchCluster } from './bench-cluster.ts'
+import type { Profiler } from './profiler.ts'
 
 export interface Sample {
   readonly median: number
@@ -35,6 +36,12 @@ export interface Bench {
   readonly theirs: BenchCluster | undefined
   /** how to start swarmd, for measures with a lab of their own */
   readonly swarmd: SwarmdOptions
+  /** the beginning of the name of each lab */
+  readonly labName: string
+  /** the sizes of --workers */
+  readonly workers: readonly number[] | undefined
+  /** set by --profile */
+  readonly profiler: Profiler | undefined
   readonly runs: number
   readonly quick: boolean
   readonly say: (line: string) => void
@@ -48,6 +55,8 @@ export interface Measure {
   readonly minutes: number
   /** true: the measure runs only if the option `--only` names it */
   readonly onlyIfNamed?: boolean
+  /** true: the measure uses neither `ours` nor `theirs` */
+  readonly hasOwnLab?: boolean
   readonly run: (bench: Bench) => Promise<readonly Figure[]>
 }
 

@@ -1,6 +1,7 @@
 /**
- * Measures three real managers with 100 to 1,000 workers and 30 tasks for each worker. The workers are real agents with
- * simulated engines (crowd-program.ts). Each size gets a new lab, so that its memory says nothing of the size before.
+ * Measures three real managers with many workers and 30 tasks for each worker. Every three services share an overlay, as in a
+ * small stack. The workers are real agents with simulated engines and kernels (crowd-program.ts).
+ * Each size gets a new lab, so that its memory says nothing of the size before.
  */
 import { Lab } from '../lab/lab.ts'
 import type { LabHost } from '../lab/lab-host.ts'
@@ -14,29 +15,35 @@ import { saveBesideResults } from './results.ts'
 import { serviceSpec, type TaskObject } from './services.ts'
 import { cpuMs, residentMiB, sum } from './usage.ts'
 
-export const SCALE_LAB = 'benchscale'
 const SIZES = [100, 300, 1000] as const
-const SERVICES_PER_WORKER = 3
+const SERVICES_PER_OVERLAY = 3
 const REPLICAS = 10
 const LOST_PART = 0.01
 const CLIENTS = 16
-const REST_MS = 5000
+const REST_MS = 10_000
 /** Every worker sends a heartbeat within this time. */
-const HEARTBEAT_MS = 1000
+const HEARTBEAT_MS = 2500
+/** A list of all nodes or services is work for the leader too. */
+const LIST_PAUSE_MS = 250
 
 const ROWS = {
   joinS: { name: 'all have joined', unit: 's' },
   joinCpuS: { name: "leader's CPU for the joins", unit: 's' },
-  deployS: { name: 'all tasks run', unit: 's', target: 60 },
+  overlaysS: { name: 'all overlays exist', unit: 's' },
+  deployS: { name: 'all tasks run', unit: 's' },
+  rate: { name: 'tasks started', unit: 'a second', target: 1500, better: 'higher' },
   deployCpuS: { name: "leader's CPU until all run", unit: 's' },
+  followersCpuS: { name: "both followers' CPU until all run", unit: 's' },
+  crowdCpuS: { name: "workers' CPU until all run", unit: 's' },
   restCpu: { name: "leader's CPU at rest", unit: '% of a core' },
-  memoryMiB: { name: "leader's memory", unit: 'MiB' },
+  memoryMiB: { name: "leader's memory", unit: 'MiB', target: 2048 },
   restHeartbeatMs: { name: 'slowest heartbeat at rest', unit: 'ms' },
   listS: { name: 'first list of all tasks', unit: 's', target: 1 },
   listHeartbeatMs: { name: 'slowest heartbeat during the list', unit: 'ms', target: 200 },
   replaceS: { name: '1 % lost → their tasks run elsewhere', unit: 's', target: 5 },
   afterDownS: { name: 'of that, after the last of them counted as down', unit: 's' },
   failoverS: { name: 'leader killed → all have a session', unit: 's' },
+  failoverCpuS: { name: "both managers' CPU until all are ready", unit: 's' },
   needless: { name: 'tasks replaced without need', unit: '', target: 0 },
 } as const
 
@@ -69,11 +76,12 @@ async function drainManagers(cluster: BenchCluster, leader: LabHost): Promise<vo
 /** Waits for the containers first, because asking the leader often would add to its work. */
 async function allRun(cluster: BenchCluster, leader: LabHost, crowds: readonly Crowd[], tasks: number): Promise<void> {
   await until('all containers run', async () => (await total(crowds, 'runningContainers')) >= tasks)
-  await until('the leader knows that all tasks run', async () => {
+  const areKnown = async () => {
     const path = '/services?status=true'
     const services = await cluster.api<{ ServiceStatus: { RunningTasks: number } }[]>(leader, 'GET', path)
     return services.every(({ ServiceStatus }) => ServiceStatus.RunningTasks >= REPLICAS)
-  })
+  }
+  await until('the leader knows that all tasks run', areKnown, LIST_PAUSE_MS)
 }
 
 /** Counts the tasks that were given up on other workers than the lost ones, which have the lowest numbers. */
@@ -101,70 +109,129 @@ async function seconds(work: () => Promise<unknown>): Promise<number> {
   return (performance.now() - startedMs) / 1000
 }
 
-async function exercise(cluster: BenchCluster, workers: number, staying: Crowd, lost: Crowd): Promise<Taken> {
+interface Scene {
+  readonly cluster: BenchCluster
+  readonly workers: number
+  readonly staying: Crowd
+  /** the workers that fall silent */
+  readonly lost: Crowd
+  readonly bench: Bench
+}
+
+/** @returns the seconds that `work` takes, and the processor seconds of each group of processes meanwhile */
+async function timed<Who extends string>(
+  { bench, workers }: Scene,
+  name: string,
+  groups: Readonly<Record<Who, readonly number[]>>,
+  work: () => Promise<unknown>,
+): Promise<Readonly<Record<Who | 'elapsed', number>>> {
+  const named = Object.entries<readonly number[]>(groups)
+  const measure = async () => {
+    const beforeMs = named.map(([, pids]) => cpuMs(pids))
+    const elapsed = await seconds(work)
+    const used = named.map(([who, pids], at) => [who, (cpuMs(pids) - beforeMs[at]!) / 1000] as const)
+    bench.say(
+      `${workers} workers: ${name} in ${elapsed.toFixed(1)} s; CPU: ${used.map(([who, s]) => `${who} ${s} s`).join(', ')}`,
+    )
+    return { elapsed, ...Object.fromEntries(used) } as Record<Who | 'elapsed', number>
+  }
+  const firsts = Object.fromEntries(named.map(([who, pids]) => [who, pids[0]!]))
+  return bench.profiler ? bench.profiler.during(`${workers}-${name}`, firsts, measure) : measure()
+}
+
+async function allReady(cluster: BenchCluster, leader: LabHost, nodes: number): Promise<void> {
+  const areReady = async () => {
+    const listed = await cluster.api<NodeObject[]>(leader, 'GET', '/nodes')
+    return listed.filter(({ Status }) => Status.State === 'ready').length >= nodes
+  }
+  await until('all nodes are ready', areReady, LIST_PAUSE_MS)
+}
+
+async function exercise(scene: Scene): Promise<Taken> {
+  const { cluster, workers, staying, lost } = scene
   const leader = await cluster.leader()
   const socketPath = cluster.socket(leader)
+  const { managers } = cluster.lab
+  const followers = managers.filter((host) => host !== leader).map((host) => cluster.pid(host))
   const pids = [cluster.pid(leader)]
-  const timed = async (work: () => Promise<unknown>): Promise<readonly [elapsedS: number, cpuS: number]> => {
-    const beforeMs = cpuMs(pids)
-    return [await seconds(work), (cpuMs(pids) - beforeMs) / 1000]
-  }
   const all = [staying, lost]
-  const [joinS, joinCpuS] = await timed(async () => {
+  await staying.report() // its processes have started
+  const everybody = { leader: pids, followers, workers: [...staying.pids, ...lost.pids] }
+  const join = await timed(scene, 'join', everybody, async () => {
     await until('all workers have a session', async () => (await total(all, 'sessions')) === workers)
-    await until('all nodes are ready', async () =>
-      (await cluster.api<NodeObject[]>(leader, 'GET', '/nodes')).every(({ Status }) => Status.State === 'ready'),
-    )
+    await allReady(cluster, leader, workers + managers.length)
   })
 
-  const requests = Array.from({ length: workers * SERVICES_PER_WORKER }, (_, at) => ({
-    ...{ method: 'POST', path: '/services/create', body: serviceSpec(`s${at}`, { replicas: REPLICAS }) },
-  }))
-  const tasks = requests.length * REPLICAS
-  const [deployS, deployCpuS] = await timed(async () => {
-    await load({ socketPath, clients: CLIENTS, requests })
+  const overlays = Array.from({ length: workers }, (_, at) => `net${at}`)
+  const create = (path: string, clients: number, bodies: readonly unknown[]) =>
+    load({ socketPath, clients, requests: bodies.map((body) => ({ method: 'POST', path, body })) })
+  const networks = await timed(scene, 'overlays', { leader: pids, followers }, () =>
+    create(
+      '/networks/create',
+      1,
+      overlays.map((Name) => ({ Name, Driver: 'overlay' })),
+    ),
+  )
+  const services = overlays.flatMap((Target) =>
+    Array.from({ length: SERVICES_PER_OVERLAY }, (_, at) => {
+      const spec = serviceSpec(`${Target}-s${at}`, { replicas: REPLICAS })
+      return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: [{ Target }] } }
+    }),
+  )
+  const tasks = services.length * REPLICAS
+  const deploy = await timed(scene, 'deploy', everybody, async () => {
+    await create('/services/create', CLIENTS, services)
     await allRun(cluster, leader, all, tasks)
   })
 
-  await pause(HEARTBEAT_MS)
+  await pause(REST_MS)
   await staying.report() // forgets the heartbeats of the deployment
-  const [restS, restCpuS] = await timed(() => pause(REST_MS))
-  const rest = { restCpu: (100 * restCpuS) / restS, restHeartbeatMs: (await staying.report()).heartbeatMs }
+  const rest = await timed(scene, 'rest', everybody, () => pause(REST_MS))
+  const restHeartbeatMs = (await staying.report()).heartbeatMs
   const memoryMiB = residentMiB(pids)
 
-  const { elapsedMs } = await load({ socketPath, clients: 1, requests: [{ method: 'GET', path: '/tasks' }] })
+  const list = await timed(scene, 'list', { leader: pids }, () =>
+    load({ socketPath, clients: 1, requests: [{ method: 'GET', path: '/tasks' }] }),
+  )
   await pause(HEARTBEAT_MS)
-  const list = { listS: elapsedMs / 1000, listHeartbeatMs: (await staying.report()).heartbeatMs }
+  const listHeartbeatMs = (await staying.report()).heartbeatMs
 
   const gone = await lost.report()
   lost.silence()
-  const replaceS = await seconds(() => allRun(cluster, leader, [staying], tasks))
+  const replace = await timed(scene, 'loss', { leader: pids }, () => allRun(cluster, leader, [staying], tasks))
   const afterDownS = (Date.now() - (await lastDownMs(cluster, leader))) / 1000
 
-  const failoverS = await seconds(async () => {
-    await cluster.killDaemon(leader)
-    await cluster.leader()
-    await until('all workers are back', async () => (await total([staying], 'sessions')) === workers - gone.sessions)
+  const living = workers - gone.sessions
+  let failoverS = 0
+  const [one = 0, other = 0] = followers
+  const failover = await timed(scene, 'failover', { one: [one], other: [other], workers: staying.pids }, async () => {
+    failoverS = await seconds(async () => {
+      await cluster.killDaemon(leader)
+      await cluster.leader()
+      await until('all workers are back', async () => (await total([staying], 'sessions')) === living)
+    })
+    await allReady(cluster, await cluster.leader(), living + followers.length)
   })
-  const needless = await stoppedOnLiving(cluster, gone.sessions)
   return {
-    joinS,
-    joinCpuS,
-    deployS,
-    deployCpuS,
-    ...rest,
-    memoryMiB,
-    ...list,
-    replaceS,
-    afterDownS,
-    failoverS,
-    needless,
+    ...{ joinS: join.elapsed, joinCpuS: join.leader, overlaysS: networks.elapsed },
+    ...{ deployS: deploy.elapsed, rate: tasks / deploy.elapsed, deployCpuS: deploy.leader },
+    ...{ followersCpuS: deploy.followers, crowdCpuS: deploy.workers },
+    ...{ restCpu: (100 * rest.leader) / rest.elapsed, restHeartbeatMs, memoryMiB },
+    ...{ listS: list.elapsed, listHeartbeatMs, replaceS: replace.elapsed, afterDownS },
+    ...{ failoverS, failoverCpuS: failover.one + failover.other },
+    needless: await stoppedOnLiving(cluster, gone.sessions),
   }
 }
 
+export function scaleLabOf(labName: string): string {
+  return `${labName}scale`
+}
+
 /** @param workers a multiple of 100 */
-async function measureSize(workers: number, swarmd: Bench['swarmd']): Promise<Taken> {
-  const lab = await Lab.up({ name: SCALE_LAB, managers: 3, workers: 0, images: false, swarmd })
+async function measureSize(workers: number, bench: Bench): Promise<Taken> {
+  const name = scaleLabOf(bench.labName)
+  const env = bench.profiler?.env ?? {}
+  const lab = await Lab.up({ name, managers: 3, workers: 0, images: false, swarmd: { ...bench.swarmd, env } })
   try {
     const cluster = await BenchCluster.form(lab, 'swarmd')
     const leader = await cluster.leader()
@@ -173,26 +240,23 @@ async function measureSize(workers: number, swarmd: Bench['swarmd']): Promise<Ta
     const at = { manager: `${leader.address}:${CONTROL_PORT}`, token: JoinTokens.Worker }
     const losses = workers * LOST_PART
     const lost = new Crowd(lab, { ...at, first: 1, workers: losses })
-    const staying = new Crowd(lab, { ...at, first: 1 + losses, workers: workers - losses })
+    const staying = new Crowd(lab, { ...at, first: 1 + losses, workers: workers - losses }, env)
     try {
-      return await Promise.race([exercise(cluster, workers, staying, lost), staying.failure(), lost.failure()])
+      const scene = { cluster, workers, staying, lost, bench }
+      return await Promise.race([exercise(scene), staying.failure(), lost.failure()])
     } finally {
       await Promise.all([staying.close(), lost.close()])
     }
   } finally {
-    await Lab.down({ name: SCALE_LAB })
+    await Lab.down({ name })
   }
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const sizes: { readonly workers: number; readonly taken: Taken }[] = []
-  for (const workers of bench.quick ? SIZES.slice(0, 1) : SIZES) {
-    const taken = await measureSize(workers, bench.swarmd)
-    for (const row of ALL_ROWS)
-      bench.say(`${workers} workers: ${ROWS[row].name}: ${taken[row].toFixed(2)} ${ROWS[row].unit}`)
-    sizes.push({ workers, taken })
-  }
-  if (!bench.quick) {
+  for (const workers of bench.workers ?? (bench.quick ? SIZES.slice(0, 1) : SIZES))
+    sizes.push({ workers, taken: await measureSize(workers, bench) })
+  if (sizes.length > 2) {
     const panels = PLOTTED.map((row) => ({
       title: `${ROWS[row].name}, ${ROWS[row].unit}`,
       points: sizes.map(({ workers, taken }) => ({ x: workers, y: taken[row] })),
@@ -202,9 +266,9 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   return sizes.flatMap(({ workers, taken }) =>
     ALL_ROWS.map((row): Figure => {
       const name = `${workers} workers: ${ROWS[row].name}`
-      return { ...ROWS[row], name, better: 'lower', ours: sampleOf([taken[row]]) }
+      return { better: 'lower', ...ROWS[row], name, ours: sampleOf([taken[row]]) }
     }),
   )
 }
 
-export const scale: Measure = { name: 'scale', minutes: 5, run }
+export const scale: Measure = { name: 'scale', minutes: 5, hasOwnLab: true, run }
