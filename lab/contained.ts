@@ -10,6 +10,7 @@ import { removeCgroups } from './cgroups.ts'
 import { projectRoot } from './layout.ts'
 import { hasSysAdmin } from './preflight.ts'
 import { childrenOf, type ProcessId, waitGone } from './processes.ts'
+import { productNode } from './product-node.ts'
 
 /** This environment variable marks the process that runs in the namespaces of contained.sh. */
 const INSIDE = 'SWARMCTL_CONTAINED'
@@ -18,6 +19,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /**
  * Starts this program a second time, with the same arguments, in the namespaces of contained.sh, and runs `main` there.
+ * It then runs on the product's Node.js, and so does all that it starts with `process.execPath`.
  * `cleanUp` removes the folders of the program's labs, before and after.
  * @returns the exit code of `main`; if a signal has stopped this process and all others, 128 plus the signal's number
  */
@@ -39,7 +41,7 @@ export async function contained(main: () => Promise<number>, cleanUp: () => Prom
   const cgroup = `swarmctl-${process.pid}`
   try {
     if (stoppedBy === undefined) {
-      const argv = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
+      const argv = [productNode, ...process.execArgv, ...process.argv.slice(1)]
       // The second process has its own session, so that Ctrl-C reaches only this process, which then kills all others.
       // If this process is killed, setpriv kills the second one.
       const child = spawn('setpriv', ['--pdeathsig=KILL', join(projectRoot, 'lab/contained.sh'), cgroup, ...argv], {

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { compareText } from '../src/lib/compare-text.ts'
 import { findBusybox, findPostgres, findRedis, findServer, librariesOf, type Program } from './image-sources.ts'
 import { projectRoot } from './layout.ts'
+import { machineNode } from './product-node.ts'
 import { must } from './run.ts'
 
 export type LayerName = 'busybox' | 'node' | 'hello' | 'voting' | 'redis' | 'postgres' | 'caddy' | 'echo'
@@ -19,7 +20,7 @@ export type Entry =
 /** @throws if a layer's programs are missing, with the package to install */
 export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>> = {
   busybox: busyboxLayer,
-  node: async () => programs([{ path: 'usr/local/bin/node', from: process.execPath }]),
+  node: async () => programs([{ path: 'usr/local/bin/node', from: machineNode }]),
   hello: async () => [copy('srv/hello.cjs', ownFile('hello.cjs'), 0o644), copy('bin/healthy', ownFile('healthy'))],
   caddy: async () => programs([{ path: 'usr/local/bin/caddy', from: findServer('caddy') }]),
   echo: async () => [copy('srv/echo.cjs', ownFile('echo.cjs'), 0o644)],

@@ -10,6 +10,7 @@ import { inHost, startInHost, tail } from './host-process.ts'
 import { type HostPaths, type HostPlan, hostPaths, projectRoot } from './layout.ts'
 import { connectHost, deleteNetns, disconnectHost, inNetns } from './network.ts'
 import { childrenOf, isAlive, type ProcessId, resume, signal, waitGone } from './processes.ts'
+import { productNode } from './product-node.ts'
 import { type RunOptions, type RunResult, run } from './run.ts'
 import {
   type ProcessName,
@@ -203,7 +204,7 @@ export class LabHost {
     if (!existsSync(program) || !existsSync(join(state, 'desired.jsonl'))) return
     const run = '/run/swarmd/net'
     const start = `mkdir -p ${run} && exec "$0" "$@" >>${run}/swarmd-net.log 2>&1`
-    const argv = [process.execPath, program, 'start', `--state-dir=${state}`, `--run-dir=${run}`]
+    const argv = [productNode, program, 'start', `--state-dir=${state}`, `--run-dir=${run}`]
     const [file = '', ...args] = [...inHost(this.#init()), 'sh', '-c', start, ...argv]
     spawn(file, args, { detached: true, stdio: 'ignore', env: hostEnv(), cwd: '/' }).unref()
     const answers = `until test -S ${run}/control.sock; do sleep 0.02; done`
@@ -225,7 +226,7 @@ export class LabHost {
   swarmdArgv(options: SwarmdOptions = this.#lastSwarmd() ?? {}): readonly string[] {
     const { paths } = this
     return [
-      process.execPath,
+      productNode,
       options.program ?? swarmdProgram,
       `--engine=unix://${paths.engineSocket}`,
       `--host=unix://${paths.swarmdSocket}`,
@@ -284,7 +285,7 @@ export class LabHost {
 
   /** Runs `swarmctl` with this host's `swarmd`. */
   swarmctl(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
-    const argv = [process.execPath, swarmctlProgram, ...args]
+    const argv = [productNode, swarmctlProgram, ...args]
     return run(argv, { ...options, env: { ...this.clientEnv('swarmd'), ...options.env } })
   }
 

@@ -8,6 +8,7 @@ import { isImageSet, tagsOf } from './images.ts'
 import { Lab } from './lab.ts'
 import { type LabHost, swarmdProgram, type Target } from './lab-host.ts'
 import { DEFAULT_LAB_NAME, defaultLabDir, projectRoot } from './layout.ts'
+import { productNode } from './product-node.ts'
 import { readState, stateFile } from './state.ts'
 
 const USAGE = `Several hosts on one machine, each with its own network namespace, Docker Engine and swarmd
@@ -217,7 +218,7 @@ function execOn(lab: Lab, command: string, name: string, args: readonly string[]
   const host = lab.host(name)
   if (command === 'exec') return interactive(host.execArgv(args))
   if (command === 'docker') return interactive(['docker', ...args], host.clientEnv('engine'))
-  return interactive([process.execPath, join(projectRoot, 'dist/swarmctl.mjs'), ...args], host.clientEnv('swarmd'))
+  return interactive([productNode, join(projectRoot, 'dist/swarmctl.mjs'), ...args], host.clientEnv('swarmd'))
 }
 
 /** Connects the command to this terminal. */

@@ -44,6 +44,7 @@ have npm || fail "npm is needed, and is not in PATH" "it comes with Node.js; on 
 
 work=
 npm_pid=
+node_pid=
 # npm is never left running, so that a second attempt does not meet the first.
 trap 'rm -rf "$work"; wait' EXIT
 await_npm() { [ -z "$npm_pid" ] || wait "$npm_pid" || fail "npm could not install the packages of package-lock.json" "see above; then run this again"; }
@@ -174,6 +175,11 @@ case ${1-} in
 *) lab_programs "$@" ;;
 esac
 
+if [ -z "${SWARMCTL_NODE-}" ] && { [ "${1-}" = --tests ] || [ "${1-}" = --bench ]; }; then
+  scripts/fetch-node.sh >/dev/null &
+  node_pid=$!
+fi
+
 if [ ${#packages[@]} -gt 0 ] || [ -n "$unpack_busybox$unpack_servers$unpack_openssh${plain_servers[*]}" ]; then
   have apt-get || fail "these are missing: ${packages[*]} ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${plain_servers[*]#*:}" \
     "this machine has no apt-get: install them with its own package manager (Debian's names), then run this again"
@@ -293,3 +299,4 @@ if [ -n "$unpack_servers" ]; then
 fi
 
 await_npm
+[ -z "$node_pid" ] || wait "$node_pid" || fail "the Node.js of the packages could not be fetched" "see above; then run this again"
