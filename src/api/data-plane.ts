@@ -12,7 +12,7 @@ import type { HttpRole } from './http/backend-address.ts'
 export interface Peer {
   readonly nodeId: string
   readonly hostname: string
-  /** 1–4094, unique in the cluster; determines the node's block of addresses on the ingress network */
+  /** 1–8190, unique in the cluster; determines the node's block of addresses on the ingress network */
   readonly number: number
   /** IP address to which other nodes send VXLAN packets for this node */
   readonly address: string

@@ -85,7 +85,7 @@ export const RESERVED_RANGES: readonly ReservedRange[] = [
   },
 ]
 
-/** Half of the smallest node subnet has an address for each node number. */
+/** Half of the smallest node subnet has addresses for 4,094 nodes. */
 export const NODE_SUBNET_PREFIXES = { min: 15, max: 19 } as const
 /** The last byte of an entry address leaves room for all nodes that can share a host. */
 export const ENTRY_BYTE_MAX = 190

@@ -118,7 +118,7 @@ export interface Node extends Base {
         readonly featureLevel: number
       }
     | undefined
-  /** 1–4094, unique in the cluster; determines the node's block of addresses on the ingress network */
+  /** 1–8190, unique in the cluster; determines the node's block of addresses on the ingress network */
   readonly number: number
   /** address to which other nodes send VXLAN packets for this node; empty: same as status.address */
   readonly dataPathAddress: string

@@ -2,6 +2,7 @@
 
 import { createHash, X509Certificate } from 'node:crypto'
 import t from 'tap'
+import { NODE_SUBNET_LABEL } from '../../src/api/node-ranges.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { readPem, writePem } from '../../src/lib/der.ts'
 import { CodedError } from '../../src/lib/errors.ts'
@@ -10,6 +11,7 @@ import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
 import { createKey, createRequest } from '../../src/lib/x509.ts'
 import { nodeIdentity, readNodeCertificate } from '../../src/lib/x509-node.ts'
 import { nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
+import { requireMovableRanges } from '../../src/manager/allocator/node-range-choice.ts'
 import { authorizeNode } from '../../src/manager/ca/authorize.ts'
 import { CertificateAuthority } from '../../src/manager/ca/certificate-authority.ts'
 import { createCluster, createFirstNode } from '../../src/manager/ca/create-cluster.ts'
@@ -20,7 +22,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
-import { aNode } from '../support/objects.ts'
+import { aCluster, aNode } from '../support/objects.ts'
 
 const clock = new SystemClock()
 const random = new SystemRandom()
@@ -179,24 +181,29 @@ t.test('many nodes that join at once get different numbers', async (t) => {
   )
 })
 
-t.test('a number is reused as late as possible; there are 4094', async (t) => {
-  const nodes = (numbers: readonly number[]) => ({
+t.test('a number is reused as late as possible; those above 4094 come last', async (t) => {
+  const nodes = (numbers: readonly number[], Labels = {}) => ({
+    cluster: () => aCluster({ spec: { Labels } }),
     list: (() => numbers.map((number) => aNode(`n${number}`, { number }))) as unknown as Store['list'],
   })
   t.equal(nextNodeNumber(nodes([1, 2, 4])), 5)
   t.equal(nextNodeNumber(nodes([1, 2, 4]), new Set([5])), 6)
   t.equal(nextNodeNumber(nodes([1, 2, 4094]), new Set([3])), 4)
   const all = Array.from({ length: 4094 }, (_, at) => at + 1)
-  t.equal(nextNodeNumber(nodes(all)), undefined)
+  t.equal(nextNodeNumber(nodes(all)), 4095)
+  t.equal(nextNodeNumber(nodes([...all.slice(1), 4095])), 1)
+  const small = { [NODE_SUBNET_LABEL]: '172.16.224.0/19' }
+  t.equal(nextNodeNumber(nodes(all, small)), undefined, 'the node subnet has no further address')
+  t.throws(() => requireMovableRanges(nodes([4095]), { Labels: small }), /19 has no address for node n4095/)
 })
 
 t.test('a full cluster refuses new nodes', async (t) => {
   const { authority, store, proposer, tokens, start } = aClusterOfOne()
   await start
-  const others = Array.from({ length: 4093 }, (_, at) => aNode(`n${at}`, { number: at + 2 }))
+  const others = Array.from({ length: 8189 }, (_, at) => aNode(`n${at}`, { number: at + 2 }))
   while (others.length > 0) await proposer.propose(others.splice(0, 100).map((object) => ({ kind: 'create', object })))
   await t.rejects(authority.issue({ csr: aRequest().csr, token: tokens.worker }, stranger), { code: 'CLUSTER_FULL' })
-  t.equal(store.count('node'), 4094)
+  t.equal(store.count('node'), 8190)
 })
 
 t.test('a missing, wrong or rotated token and a modified request are refused and change nothing', async (t) => {

@@ -4,7 +4,7 @@ import t from 'tap'
 import { holdsAddresses } from '../../src/api/object-facts.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
-import { MAX_NODE_NUMBER, nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
+import { MAX_INGRESS_NODE_NUMBER, nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
 import { encodeNode } from '../../src/manager/control/render.ts'
 import { serviceStatus } from '../../src/manager/control/services.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
@@ -528,7 +528,7 @@ t.test('node numbers rise and are reused only after all others', async (t) => {
   await cluster.addNode('a', { number: 1 })
   await cluster.addNode('b', { number: 7 })
   t.equal(nextNodeNumber(cluster.store), 8)
-  await cluster.addNode('c', { number: MAX_NODE_NUMBER })
+  await cluster.addNode('c', { number: MAX_INGRESS_NODE_NUMBER })
   t.equal(nextNodeNumber(cluster.store), 2)
   await cluster.stop()
 })

@@ -162,6 +162,13 @@ t.test('each filter refuses unsuitable nodes with its own text', (t) => {
     ],
     ['… for a task in clear', attachedTo('front'), infoOf({ dataPath: { ...dataPath, encryptionProblem: 'no' } }), ''],
     ['a node that can', attachedTo('secret'), infoOf({ dataPath }), ''],
+    [
+      'a node without a block of the ingress network',
+      taskOf({}, { endpoint: { ...port, ports: [{ TargetPort: 80, PublishedPort: 80 }] } }),
+      infoOf({ number: 4095 }),
+      'ingress network not available on 1 node',
+    ],
+    ['… for a port in host mode', taskOf({}, { endpoint: port }), infoOf({ number: 4095 }), ''],
     ['a node that has said nothing yet', attachedTo('secret'), infoOf(), ''],
     [
       'more CPUs than are left',

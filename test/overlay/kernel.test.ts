@@ -105,9 +105,9 @@ t.test('names and numbers', async (t) => {
     gatewayBlock(DEFAULT_NODE_RANGES, { ...INGRESS, subnets: [{ subnet: '10.11.0.0/24', gateway: '10.11.0.1' }] }, 16),
     undefined,
   )
-  for (const number of [1, 153, 154, 155, 300, 4094]) {
+  for (const number of [1, 153, 154, 155, 300, 4094, 8190]) {
     t.ok(routingTable(number) > 255 && routingTable(number) < 32_766, "no table or priority of the kernel's")
-    t.equal(peerMark(number) & 0xfff, number)
+    t.equal(peerMark(number) & 0xffff, number)
   }
 })
 

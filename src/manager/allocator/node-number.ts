@@ -1,22 +1,35 @@
 // Chooses the numbers of new nodes. A node's number decides which block of the ingress network's subnet the node has. A
 // new node gets the number after the highest one, so that the number of a removed node is reused as late as possible.
 
+import { nodeRangesOf } from '../../api/node-ranges.ts'
+import type { SwarmSpec } from '../../api/spec.ts'
+import { addressCount, parseCidr } from '../../lib/cidr.ts'
 import type { StoreView } from '../store/types.ts'
 
-export const MAX_NODE_NUMBER = 4094
+/** No ingress network has a block for higher numbers, so nodes get them only when all others are taken. */
+export const MAX_INGRESS_NODE_NUMBER = 4094
+/** A data plane has 13 bits of a conntrack zone for the number. */
+const MAX_NODE_NUMBER = 8190
+
+/** The highest number in a cluster with this spec: each node needs an address in the second half of the node subnet. */
+export function maxNodeNumber(spec: SwarmSpec | undefined): number {
+  const subnet = parseCidr(nodeRangesOf(spec).subnet)
+  return subnet ? Math.min(MAX_NODE_NUMBER, Number(addressCount(subnet)) / 2 - 2) : MAX_INGRESS_NODE_NUMBER
+}
 
 /**
- * A free number from 1 to 4094 for a new node; undefined if the cluster is full. If another node gets the number first,
+ * A free number for a new node; undefined if the cluster is full. If another node gets the number first,
  * the store refuses the new node.
  * @param inFlight numbers in unanswered proposals
  */
 export function nextNodeNumber(
-  view: Pick<StoreView, 'list'>,
+  view: Pick<StoreView, 'list' | 'cluster'>,
   inFlight: ReadonlySet<number> = new Set(),
 ): number | undefined {
-  const used = new Set([...view.list('node').map((node) => node.number), ...inFlight])
-  const highest = Math.max(0, ...used)
-  if (highest < MAX_NODE_NUMBER) return highest + 1
-  for (let number = 1; number <= MAX_NODE_NUMBER; number++) if (!used.has(number)) return number
-  return undefined
+  const used = new Uint8Array(maxNodeNumber(view.cluster()?.spec) + 1)
+  for (const { number } of view.list('node')) used[number] = 1
+  for (const number of [0, ...inFlight]) used[number] = 1
+  const highest = used.lastIndexOf(1)
+  const number = highest < MAX_INGRESS_NODE_NUMBER ? highest + 1 : used.indexOf(0)
+  return number > 0 ? number : undefined
 }

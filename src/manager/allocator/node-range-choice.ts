@@ -17,6 +17,7 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { type Cidr, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
 import type { StoreView } from '../store/types.ts'
+import { maxNodeNumber } from './node-number.ts'
 import { parseRoute, reportedRoutes } from './reported-routes.ts'
 import { uniqueLocalPool } from './subnets.ts'
 
@@ -80,6 +81,10 @@ export function withNodeRanges(spec: SwarmSpec, routes: readonly string[]): Swar
 /** @throws {CodedError} INVALID_ARGUMENT if the spec has another subnet than the cluster, and the nodes cannot move to it */
 export function requireMovableRanges(view: Pick<StoreView, 'list' | 'cluster'>, wanted: SwarmSpec): void {
   const [now, next] = [nodeRangesOf(view.cluster()?.spec), nodeRangesOf(wanted)]
+  const most = maxNodeNumber(wanted)
+  const beyond = view.list('node').find(({ number }) => number > most)
+  if (beyond)
+    throw invalidArgument(`label ${NODE_SUBNET_LABEL}: ${next.subnet} has no address for node ${nameOf(beyond)}`)
   for (const { field, label, excludesNetworks, collides, isLeftBehind } of SUBNET_SETTINGS) {
     const subnet = next[field]
     if (subnet === now[field]) continue

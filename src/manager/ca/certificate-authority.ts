@@ -12,7 +12,7 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { readRequest } from '../../lib/x509.ts'
 import { createNodeCertificate, issuerOf, nodeIdentity } from '../../lib/x509-node.ts'
-import { MAX_NODE_NUMBER, nextNodeNumber } from '../allocator/node-number.ts'
+import { maxNodeNumber, nextNodeNumber } from '../allocator/node-number.ts'
 import type { Proposer, StoreView } from '../store/types.ts'
 import { authorizeNode } from './authorize.ts'
 import { certLifeMs, newNode } from './create-cluster.ts'
@@ -131,7 +131,10 @@ export class CertificateAuthority {
       if (existing) return existing
       const number = nextNodeNumber(this.#view, this.#numbersInFlight)
       if (number === undefined)
-        throw new CodedError('CLUSTER_FULL', `the cluster has ${MAX_NODE_NUMBER} nodes, which is the most it can have`)
+        throw new CodedError(
+          'CLUSTER_FULL',
+          `the cluster has ${maxNodeNumber(this.#view.cluster()?.spec)} nodes, which is the most it can have`,
+        )
       const node = newNode({
         id,
         role,

@@ -8,7 +8,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { readRequest } from '../../lib/x509.ts'
 import { createNodeCertificate } from '../../lib/x509-node.ts'
-import { MAX_NODE_NUMBER, nextNodeNumber } from '../allocator/node-number.ts'
+import { maxNodeNumber, nextNodeNumber } from '../allocator/node-number.ts'
 import { certLifeMs, newNode } from '../ca/create-cluster.ts'
 import { trustOf } from '../ca/root-rotation.ts'
 import { packChanges } from '../loop/pack-changes.ts'
@@ -98,7 +98,10 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
 function addedNode(store: Store, { availability, host, wallMs, random }: RestoreOptions): Node {
   const number = nextNodeNumber(store)
   if (number === undefined)
-    throw new CodedError('CLUSTER_FULL', `the cluster has ${MAX_NODE_NUMBER} nodes, which is the most it can have`)
+    throw new CodedError(
+      'CLUSTER_FULL',
+      `the cluster has ${maxNodeNumber(store.cluster()?.spec)} nodes, which is the most it can have`,
+    )
   return newNode({ id: random.id(), role: 'manager', availability, number, address: host, wallMs })
 }
 

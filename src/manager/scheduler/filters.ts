@@ -4,6 +4,7 @@ import { isEncrypted } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { MountSpec, NodeDescription } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
+import { MAX_INGRESS_NODE_NUMBER } from '../allocator/node-number.ts'
 import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from './architecture.ts'
 import { constraintsOf, nodeMeets, unmetConstraint } from './constraint.ts'
@@ -177,6 +178,16 @@ function networks(task: Task): Filter | undefined {
   }
 }
 
+function ingress({ endpoint, httpRole }: Task): Filter | undefined {
+  if (!httpRole && !endpoint?.ports.some(({ PublishMode }) => PublishMode !== 'host')) return undefined
+  return {
+    check: ({ node }) => node.number <= MAX_INGRESS_NODE_NUMBER,
+    ...onNodes('ingress network not available'),
+    detail: () => `it has joined when the cluster had ${MAX_INGRESS_NODE_NUMBER} nodes or more`,
+    dependsOnTasks: false,
+  }
+}
+
 function encryption(task: Task, isEncrypted: (networkId: string) => boolean): Filter | undefined {
   if (!task.attachments.some(({ networkId }) => isEncrypted(networkId))) return undefined
   // A node with encryption keys is accepted even if it reports a problem, because such a problem is temporary.
@@ -223,6 +234,7 @@ export function filtersFor(
     hostPorts(task),
     maxReplicas(task),
     networks(task),
+    ingress(task),
     encryption(task, isEncrypted),
     version(task),
   ]

@@ -7,7 +7,7 @@ import { CodedError } from '../../lib/errors.ts'
 import type { DeviceChange, ObservedDevice, ObservedPeer } from './plan.ts'
 
 const ANSWER_WITHIN_MS = 3000
-/** Far more than needed: a device with 4,094 peers answers with about 1.2 MB. */
+/** Far more than needed: a device with 8,190 peers answers with about 2.4 MB. */
 const ANSWER_BYTES_MAX = 16 * 1024 * 1024
 const NO_KEY = '0'.repeat(64)
 
