@@ -168,7 +168,7 @@ async function exercise(scene: Scene): Promise<Taken> {
   const networks = await timed(scene, 'overlays', { leader: pids, followers }, () =>
     create(
       '/networks/create',
-      1,
+      CLIENTS,
       overlays.map((Name) => ({ Name, Driver: 'overlay' })),
     ),
   )

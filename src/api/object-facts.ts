@@ -1,6 +1,6 @@
 // Facts that follow from a stored object alone, such as whether a task occupies its node.
 
-import { type Cidr, overlaps, parseCidr } from '../lib/cidr.ts'
+import { type Cidr, parseCidr } from '../lib/cidr.ts'
 import type { Network, Service, Task } from './objects.ts'
 import { isTerminal, isToRun, type PortConfig, TASK_STATES } from './spec.ts'
 import { ENCRYPTED_OPTION } from './validation/payload.ts'
@@ -64,8 +64,4 @@ export function isEncrypted(network: Network | undefined): boolean {
 
 export function subnetsOf(network: Network): readonly Cidr[] {
   return (network.allocated?.subnets ?? []).flatMap(({ subnet }) => parseCidr(subnet) ?? [])
-}
-
-export function overlappingNetwork(networks: readonly Network[], subnets: readonly Cidr[]): Network | undefined {
-  return networks.find((network) => subnetsOf(network).some((one) => subnets.some((other) => overlaps(one, other))))
 }

@@ -14,6 +14,7 @@ import {
   parseAddress,
   parseCidr,
 } from '../../src/lib/cidr.ts'
+import { CidrTree } from '../../src/lib/cidr-tree.ts'
 import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import { overlapProblems, reportedRoutes } from '../../src/manager/allocator/reported-routes.ts'
 import { addressHolder, unsuitableAddress, wishedAddresses } from '../../src/manager/allocator/static-addresses.ts'
@@ -87,7 +88,9 @@ t.test('subnets come from the pools and avoid the requested ones', async (t) => 
   const routes = ['0.0.0.0/0', '10.0.3.0/24', '192.168.0.0/16']
   bench.apply([{ kind: 'create', object: aNode('n1', { dataPath: { ...reports, routes } }) }])
   t.same(
-    reportedRoutes(bench.store).map(({ cidr }) => formatCidr(cidr)),
+    reportedRoutes(bench.store)
+      .overlapping(parseCidr('0.0.0.0/0')!)
+      .map(({ cidr }) => formatCidr(cidr)),
     ['10.0.3.0/24', '192.168.0.0/16'],
     'a default route leads everywhere',
   )
@@ -96,9 +99,9 @@ t.test('subnets come from the pools and avoid the requested ones', async (t) => 
     'subnet 192.168.7.0/24 overlaps with the route 192.168.0.0/16 of node n1: containers on the network cannot reach the addresses behind it',
   ])
   t.same(networkWarnings(bench.store, next?.id ?? ''), [])
-  const avoid = reportedRoutes(bench.store).map(({ cidr }) => cidr)
+  const avoid = reportedRoutes(bench.store)
   t.match(
-    allocateNetwork(bench.store, 'x', {}, { avoid: [parseCidr('10.0.0.0/8')!] }),
+    allocateNetwork(bench.store, 'x', {}, { avoid: CidrTree.of([parseCidr('10.0.0.0/8')!]) }),
     { allocated: { subnets: [{ subnet: '10.0.3.0/24' }] } },
     'where routes cover all pools, one over a route is better than none',
   )

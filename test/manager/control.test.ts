@@ -109,6 +109,29 @@ t.test('a service whose spec is too large for later updates is refused', async (
   t.ok(serviceOf(cluster, 'web').previousSpec)
 })
 
+t.test('networks that are created at once get different subnets, each with one proposal', async (t) => {
+  const { cluster, control } = await newCluster()
+  let proposals = 0
+  const proposer: ControlContext['proposer'] = {
+    propose: async (transaction) => {
+      const isLost = ++proposals === 1
+      await Promise.resolve()
+      if (isLost) throw new CodedError('PROPOSAL_DROPPED', 'lost')
+      return control.proposer.propose(transaction)
+    },
+  }
+  const create = async (Name: string): Promise<readonly string[]> => {
+    const id = await createNetwork({ ...control, proposer }, { Name, EnableIPv6: true })
+    return cluster.store.get('network', id)?.allocated?.subnets.map(({ subnet }) => subnet) ?? []
+  }
+  const lost = t.rejects(create('lost'), { code: 'PROPOSAL_DROPPED' })
+  const subnets = await Promise.all(Array.from({ length: 50 }, (_, at) => create(`net${at}`)))
+  await lost
+  t.equal(new Set(subnets.flat()).size, 100)
+  t.equal(proposals, 51)
+  t.match(await create('next'), ['10.0.0.0/24', /::\/64$/], 'the subnets of a failed proposal are free again')
+})
+
 t.test('a service can only refer to existing secrets, configs and networks', async (t) => {
   const { cluster, control } = await newCluster()
   const secret = await createSecret(control, { Name: 's', Data: 'aGk=' })

@@ -11,8 +11,8 @@ import {
   NODE_SUBNET_LABEL,
   nodeRangesOf,
 } from '../../src/api/node-ranges.ts'
-import { overlappingNetwork } from '../../src/api/object-facts.ts'
-import { formatCidr, parseCidr } from '../../src/lib/cidr.ts'
+import { subnetsOf } from '../../src/api/object-facts.ts'
+import { formatCidr, overlaps, parseCidr } from '../../src/lib/cidr.ts'
 import { uniqueLocalPool } from '../../src/manager/allocator/subnets.ts'
 import type { Store } from '../../src/manager/store/store.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
@@ -36,7 +36,9 @@ export function rangeMoves(view: StoreView): readonly (readonly [string, string]
 export function rangeComplaints(store: Store, machines: readonly SimMachine[]): readonly string[] {
   const ranges = nodeRangesOf(store.cluster()?.spec)
   const clashes = [ranges.subnet, ranges.linkSubnet, ranges.ipv6Prefix].flatMap((range) => {
-    const network = overlappingNetwork(store.list('network'), [parseCidr(range)!])
+    const network = store
+      .list('network')
+      .find((one) => subnetsOf(one).some((cidr) => overlaps(cidr, parseCidr(range)!)))
     return network ? [`network ${network.id} overlaps with the nodes' range ${range}`] : []
   })
   const behind = machines.filter(

@@ -86,11 +86,15 @@ export function taskClaims(task: Task): readonly Claim[] {
 /** the claim that allows only one ingress network */
 export const INGRESS_NETWORK_KEY = 'ingress-network'
 
+export function vniKey(vni: number): string {
+  return `vni/${vni}`
+}
+
 export function networkClaims(network: Network): readonly Claim[] {
   const vni = network.allocated?.vni
   return [
     ...nameClaim('network', network.spec.Name),
-    ...(vni ? [{ key: `vni/${vni}`, code: 'VNI_CONFLICT', what: `VXLAN network id ${vni}` } as const] : []),
+    ...(vni ? [{ key: vniKey(vni), code: 'VNI_CONFLICT', what: `VXLAN network id ${vni}` } as const] : []),
     ...(network.spec.Ingress
       ? [{ key: INGRESS_NETWORK_KEY, code: 'NAME_CONFLICT', what: 'the ingress network' } as const]
       : []),

@@ -2,13 +2,21 @@
 // matches its objects.
 
 import { portKey } from '../object-facts.ts'
-import type { Service, Task, Volume } from '../objects.ts'
+import type { Node, Service, Task, Volume } from '../objects.ts'
 import type { MountSpec, ServiceSpec } from '../spec.ts'
 import { STACK_LABEL } from '../stack-plan.ts'
 import { KEPT_LABEL } from '../volumes/labels.ts'
 
 /** the group of the services that have a template in the name of a volume */
 export const VOLUME_TEMPLATES = 'volume-templates'
+
+export const MANAGERS = 'managers'
+
+/** the index groups of a node: its host name, and the managers if it is one in any sense */
+export function nodeGroups({ description, spec, role, manager }: Node): readonly string[] {
+  const name = `name/${description.Hostname ?? ''}`
+  return manager || role === 'manager' || spec.Role === 'manager' ? [name, MANAGERS] : [name]
+}
 
 /** the index groups of a service: each secret, config, network, mount, volume and port that it uses, its role in HTTP and its stack */
 export function serviceGroups({ spec, previousSpec, endpoint, httpRole, schedule }: Service): readonly string[] {

@@ -14,7 +14,7 @@ import {
   taskClaims,
   volumeClaims,
 } from './claims.ts'
-import { serviceGroups, taskGroups, volumeGroups } from './groups.ts'
+import { nodeGroups, serviceGroups, taskGroups, volumeGroups } from './groups.ts'
 
 export interface Kind<T> {
   /** The leader stores such objects only from this feature level on. */
@@ -59,7 +59,7 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
   node: {
     level: LEVELS.basics,
     format: 1,
-    groups: ({ description }) => [description.Hostname ?? ''],
+    groups: nodeGroups,
     claims: nodeClaims,
     events: 'changes',
     backup: { file: 'nodes.jsonl', place: 2, field: 'spec' },

@@ -152,8 +152,7 @@ export class Allocator implements Controller {
   ): Decision {
     const [network] = networks
     if (!network) return NOTHING
-    const avoid = reportedRoutes(view).map(({ cidr }) => cidr)
-    const allocation = allocateNetwork(view, network.id, network.spec, { avoid })
+    const allocation = allocateNetwork(view, network.id, network.spec, { avoid: reportedRoutes(view) })
     if (allocation.kind === 'refused') {
       this.#blocked.add(service.id)
       const message = `network ${networkName(network, network.id)}: ${allocation.message}`

@@ -6,7 +6,9 @@ import type { Cluster, Network } from '../../api/objects.ts'
 import { ADDRESS_RANGES } from '../../api/settings/cluster.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
+import { CidrTree } from '../../lib/cidr-tree.ts'
 import { formatTime } from '../../lib/clock.ts'
+import { Store } from '../store/store.ts'
 import { parseRoute } from './reported-routes.ts'
 import { allocateNetwork } from './subnets.ts'
 
@@ -43,7 +45,9 @@ export function ingressNetwork({ cluster, id, wallMs, routes = [] }: IngressNetw
     Ingress: true,
     Scope: 'swarm',
   }
-  const allocation = allocateNetwork({ list: () => [], cluster: () => cluster }, id, spec, { avoid })
+  const store = new Store()
+  store.restore(0, [cluster])
+  const allocation = allocateNetwork(store, id, spec, { avoid: CidrTree.of(avoid) })
   return {
     kind: 'network',
     id,

@@ -93,7 +93,12 @@ export function requireMovableRanges(view: Pick<StoreView, 'list' | 'cluster'>, 
     if (network) throw refusal(label, subnet, `network ${network.spec.Name ?? network.id}`)
     const pool = uniqueLocalPool(view)
     if (pool && collides(subnet, pool)) throw refusal(label, subnet, 'the pool from which networks get IPv6 subnets')
-    const route = reportedRoutes(view).find(({ cidr }) => collides(subnet, cidr))
+    const range = parseCidr(subnet)
+    const route =
+      range &&
+      reportedRoutes(view)
+        .overlapping(range)
+        .find(({ cidr }) => collides(subnet, cidr))
     if (route) throw refusal(label, subnet, `the route ${formatCidr(route.cidr)} of node ${nameOf(route.node)}`)
     const old = view
       .list('node')

@@ -3,9 +3,10 @@
 
 import type { DataPlaneProblem } from '../../api/data-plane.ts'
 import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
-import { subnetsOf } from '../../api/object-facts.ts'
 import type { Node } from '../../api/objects.ts'
 import { type Cidr, containsCidr, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
+import { CidrTree, type ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
+import { overlappingNetworks } from '../store/overlapping-networks.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface ReportedRoute {
@@ -26,27 +27,30 @@ export function parseRoute(text: string): Cidr | undefined {
   return cidr && cidr.prefix > EVERYWHERE_PREFIX ? cidr : undefined
 }
 
+/** The store gives the same list of nodes until a node changes. */
+const OF_NODES = new WeakMap<readonly Node[], ReadonlyCidrTree<ReportedRoute>>()
+
 /** All routes that nodes report, without duplicates. */
-export function reportedRoutes(view: Pick<StoreView, 'list'>): readonly ReportedRoute[] {
-  const routes = new Map<string, ReportedRoute>()
-  for (const node of view.list('node')) {
-    for (const text of node.dataPath?.routes ?? []) {
-      const cidr = parseRoute(text)
-      if (cidr) routes.set(formatCidr(cidr), { cidr, node })
-    }
+export function reportedRoutes(view: Pick<StoreView, 'list'>): ReadonlyCidrTree<ReportedRoute> {
+  const nodes = view.list('node')
+  const known = OF_NODES.get(nodes)
+  if (known) return known
+  const reporters = new Map<string, Node>()
+  for (const node of nodes) for (const text of node.dataPath?.routes ?? []) reporters.set(text, node)
+  const routes = new CidrTree<ReportedRoute>()
+  for (const [text, node] of reporters) {
+    const cidr = parseRoute(text)
+    if (cidr) routes.add(cidr, { cidr, node })
   }
-  return [...routes.values()]
+  OF_NODES.set(nodes, routes)
+  return routes
 }
 
 /**
  * Finds a node's routes that overlap with cluster networks, or with the subnets that every node uses for itself. A route within one that
  * has a problem gets none, because a VPN has a route for each of its peers.
  */
-export function overlapProblems(
-  view: Pick<StoreView, 'list' | 'cluster'>,
-  routes: readonly string[],
-): readonly DataPlaneProblem[] {
-  const networks = view.list('network')
+export function overlapProblems(view: StoreView, routes: readonly string[]): readonly DataPlaneProblem[] {
   const ranges = nodeRangesOf(view.cluster()?.spec)
   const own = parseCidr(ranges.subnet)
   const problems: DataPlaneProblem[] = []
@@ -58,7 +62,7 @@ export function overlapProblems(
   }
   for (const cidr of routes.flatMap((route) => parseRoute(route) ?? []).sort((a, b) => a.prefix - b.prefix)) {
     if (told.some((wider) => containsCidr(wider, cidr))) continue
-    const [network, ...more] = networks.filter((one) => subnetsOf(one).some((subnet) => overlaps(subnet, cidr)))
+    const [network, ...more] = overlappingNetworks(view, [cidr])
     const others = more.length > 0 ? ` and ${more.length} more` : ''
     if (network) tell(cidr, `network ${network.spec.Name ?? network.id}${others}: containers there do`, network.id)
     if (own && overlaps(own, cidr))

@@ -1,6 +1,5 @@
 // Chooses the subnets, gateways and VXLAN id of a new network. These functions only decide; if another network gets a
-// subnet or id first, the store refuses the change. There is no index of subnets, because networks are few and rarely
-// created.
+// subnet or id first, the store refuses the change.
 
 import { createHash } from 'node:crypto'
 import { ingressSubnetOf } from '../../api/cluster-settings.ts'
@@ -12,11 +11,12 @@ import {
   OTHER_INGRESS_SUBNETS,
 } from '../../api/defaults.ts'
 import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
-import { overlappingNetwork, subnetsOf } from '../../api/object-facts.ts'
 import type { AllocatedSubnet, Network } from '../../api/objects.ts'
 import type { IpamConfig, NetworkSpec } from '../../api/spec.ts'
 import { VXLAN_IDS_OPTION } from '../../api/validation/payload.ts'
 import { addressCount, type Cidr, formatAddress, formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
+import { CidrTree, type ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
+import { overlappingNetworks } from '../store/overlapping-networks.ts'
 import type { StoreView } from '../store/types.ts'
 import { ordinaryReserved } from './address-pool.ts'
 
@@ -39,21 +39,26 @@ export type NetworkAllocation =
 
 export interface AllocateNetworkOptions {
   /** routes of the nodes, which automatically chosen subnets avoid */
-  readonly avoid?: readonly Cidr[]
+  readonly avoid?: Taken
+  /** subnets in unanswered proposals, which they avoid too */
+  readonly proposed?: Taken
 }
+
+type Taken = ReadonlyCidrTree<unknown>
+
+const NONE: Taken = new CidrTree()
 
 /**
  * Allocates a VXLAN id and the requested subnets with their gateways. If the user has not requested a subnet, one is
  * chosen automatically.
- * @param id of the network, which may already be in the view
+ * @param id of the network, which has no subnets in the view
  */
 export function allocateNetwork(
-  view: Pick<StoreView, 'list' | 'cluster'>,
+  view: StoreView,
   id: string,
   spec: NetworkSpec,
-  { avoid = [] }: AllocateNetworkOptions = {},
+  { avoid = NONE, proposed = NONE }: AllocateNetworkOptions = {},
 ): NetworkAllocation {
-  const others = view.list('network').filter((network) => network.id !== id)
   const configs = spec.IPAMOptions?.Configs ?? []
   const given = configs.flatMap((config): readonly Given[] => {
     const cidr = parseCidr(config.Subnet ?? '')
@@ -62,7 +67,7 @@ export function allocateNetwork(
   const families = familiesProblem(spec, given)
   if (families !== undefined) return { kind: 'refused', code: 'FAMILIES', message: families }
   for (const { cidr } of given) {
-    const clash = overlappingNetwork(others, [cidr])
+    const [clash] = overlappingNetworks(view, [cidr])
     if (clash) return overlap(cidr, clash)
     const own = overlappedRange(view, cidr)
     if (own) {
@@ -73,17 +78,18 @@ export function allocateNetwork(
   const subnets = given.map(({ config, cidr }) => subnetOf(config, cidr))
   if (spec.EnableIPv4 !== false && !given.some(({ cidr }) => cidr.family === 4)) {
     // If routes cover all pools (for example 10.0.0.0/8 behind a VPN), the network gets a subnet that overlaps with a
-    // route: that is better than no subnet.
+    // route: that is better than no subnet. A proposal may fail, so the store decides who gets the last one.
     const cidr = spec.Ingress
-      ? ingressSubnet(view, others, avoid)
-      : (nextSubnet(view, others, avoid) ?? nextSubnet(view, others, []))
+      ? ingressSubnet(view, avoid)
+      : (nextSubnet(view, [avoid, proposed]) ?? nextSubnet(view, [proposed]) ?? nextSubnet(view, []))
     if (!cidr) return { kind: 'refused', code: 'SUBNETS_EXHAUSTED', message: poolsExhausted(view) }
-    const clash = overlappingNetwork(others, [cidr])
+    const [clash] = overlappingNetworks(view, [cidr])
     if (clash) return overlap(cidr, clash)
     subnets.unshift(subnetOf({}, cidr))
   }
   if (spec.EnableIPv6 && !given.some(({ cidr }) => cidr.family === 6)) {
-    const cidr = nextUniqueLocal(view, others)
+    const pool = uniqueLocalPool(view)
+    const cidr = pool && view.subnets().firstFree(pool, 64, [proposed])
     if (!cidr) return { kind: 'refused', code: 'SUBNETS_EXHAUSTED', message: NO_IPV6_SUBNET }
     subnets.push(subnetOf({}, cidr))
   }
@@ -94,7 +100,7 @@ export function allocateNetwork(
     const message = `subnet ${formatCidr(small.cidr)} is too small for an ingress network, in which each node has a block: use at least a /${INGRESS_PREFIX_MAX}`
     return { kind: 'refused', code: 'SUBNET_TOO_SMALL', message }
   }
-  return withVni(id, others, spec, subnets)
+  return withVni(view, id, spec, subnets)
 }
 
 function familiesProblem(spec: NetworkSpec, given: readonly Given[]): string | undefined {
@@ -126,19 +132,15 @@ function overlappedRange(view: Pick<StoreView, 'cluster'>, cidr: Cidr): string |
  * The subnet in the cluster's settings. Without one, the first default subnet that overlaps with no network and no
  * route, or else the first that overlaps with no network.
  */
-function ingressSubnet(
-  view: Pick<StoreView, 'cluster'>,
-  networks: readonly Network[],
-  avoid: readonly Cidr[],
-): Cidr | undefined {
+function ingressSubnet(view: StoreView, avoid: Taken): Cidr | undefined {
   const told = ingressSubnetOf(view.cluster()?.spec)
   const configured = told === undefined ? undefined : parseCidr(told)
   if (configured && !overlappedRange(view, configured)) return configured
   const free = [DEFAULT_INGRESS_SUBNET, ...OTHER_INGRESS_SUBNETS].flatMap((text) => {
     const cidr = parseCidr(text)
-    return cidr && !overlappingNetwork(networks, [cidr]) && !overlappedRange(view, cidr) ? [cidr] : []
+    return cidr && overlappingNetworks(view, [cidr]).length === 0 && !overlappedRange(view, cidr) ? [cidr] : []
   })
-  const clear = free.find((cidr) => !avoid.some((one) => overlaps(one, cidr)))
+  const clear = free.find((cidr) => avoid.overlapping(cidr).length === 0)
   return clear ?? free[0] ?? parseCidr(DEFAULT_INGRESS_SUBNET)
 }
 
@@ -178,27 +180,15 @@ function poolsExhausted(view: Pick<StoreView, 'cluster'>): string {
   return `could not find an available, non-overlapping IPv4 address pool among the defaults to assign to the network: no free /${size} is left in ${pools.join(', ')}`
 }
 
-/** The first subnet in the cluster's address pools that overlaps with no network and no route. */
-function nextSubnet(
-  view: Pick<StoreView, 'cluster'>,
-  networks: readonly Network[],
-  avoid: readonly Cidr[],
-): Cidr | undefined {
+/** The first subnet in the cluster's address pools that overlaps with no network and with nothing in `avoid`. */
+function nextSubnet(view: StoreView, avoid: readonly Taken[]): Cidr | undefined {
   const { pools, size } = poolsOf(view)
   // Other networks never get the ingress network's subnet, so that users can remove and recreate the ingress network.
   const { subnet, entryAddress } = nodeRangesOf(view.cluster()?.spec)
   const kept = [ingressSubnetOf(view.cluster()?.spec) ?? DEFAULT_INGRESS_SUBNET, subnet, `${entryAddress}/32`]
-  const taken = [...networks.flatMap(subnetsOf), ...avoid, ...kept.flatMap((text) => parseCidr(text) ?? [])].sort(
-    byBase,
-  )
-  for (const text of pools) {
-    const pool = parseCidr(text)
-    if (!pool || pool.prefix > size) continue
-    const found = firstGap(
-      pool,
-      size,
-      taken.filter((one) => overlaps(one, pool)),
-    )
+  const taken = [...avoid, CidrTree.of(kept.flatMap((text) => parseCidr(text) ?? []))]
+  for (const pool of pools.flatMap((text) => parseCidr(text) ?? [])) {
+    const found = view.subnets().firstFree(pool, size, taken)
     if (found) return found
   }
   return undefined
@@ -215,43 +205,19 @@ export function uniqueLocalPool(view: Pick<StoreView, 'cluster'>): Cidr | undefi
   return parseCidr(`fd${digest.slice(0, 2)}:${digest.slice(2, 6)}:${digest.slice(6, 10)}::/48`)
 }
 
-function nextUniqueLocal(view: Pick<StoreView, 'cluster'>, networks: readonly Network[]): Cidr | undefined {
-  const pool = uniqueLocalPool(view)
-  const taken = networks.flatMap(subnetsOf).filter((one) => one.family === 6)
-  return pool && firstGap(pool, 64, taken.filter((one) => overlaps(one, pool)).sort(byBase))
-}
-
-function byBase(a: Cidr, b: Cidr): number {
-  return a.base < b.base ? -1 : a.base > b.base ? 1 : a.prefix - b.prefix
-}
-
-/** @param taken sorted by their first address */
-function firstGap(pool: Cidr, prefix: number, taken: readonly Cidr[]): Cidr | undefined {
-  const end = pool.base + addressCount(pool)
-  const step = addressCount({ ...pool, prefix })
-  let base = pool.base
-  for (const one of taken) {
-    if (one.base >= base + step) break
-    const after = one.base + addressCount(one)
-    if (after > base) base = ((after + step - 1n) / step) * step
-  }
-  return base + step <= end ? { family: pool.family, base, prefix } : undefined
-}
-
 /**
  * Nodes may still have kernel entries for a removed network. To keep its packets out of new networks, the VXLAN id is
  * derived from the network's id, which is never reused.
  */
 function withVni(
+  view: StoreView,
   id: string,
-  networks: readonly Network[],
   spec: NetworkSpec,
   subnets: readonly AllocatedSubnet[],
 ): NetworkAllocation {
-  const holders = new Map(networks.map((network) => [network.allocated?.vni ?? 0, network]))
   const [wanted = ''] = (spec.DriverConfiguration?.Options?.[VXLAN_IDS_OPTION] ?? '').split(',')
   if (wanted !== '') {
-    const holder = holders.get(Number(wanted))
+    const holder = view.networkWithVni(Number(wanted))
     if (!holder) return { kind: 'allocated', allocated: { vni: Number(wanted), subnets } }
     const message = `requested vxlan id ${wanted} is in use by network ${holder.spec.Name ?? holder.id}`
     return { kind: 'refused', code: 'VNI_TAKEN', message }
@@ -260,7 +226,7 @@ function withVni(
   const first = createHash('sha256').update(id).digest().readUInt32BE() % count
   for (let step = 0; step < count; step++) {
     const vni = FIRST_VNI + ((first + step) % count)
-    if (!holders.has(vni)) return { kind: 'allocated', allocated: { vni, subnets } }
+    if (!view.networkWithVni(vni)) return { kind: 'allocated', allocated: { vni, subnets } }
   }
   return {
     kind: 'refused',

@@ -239,7 +239,7 @@ function checkSigned(certPem: string, rootPem: string, publicKey: Uint8Array, wa
 }
 
 function managerAddresses(view: StoreView): readonly ManagerAddress[] {
-  return view.list('node').flatMap(({ id, manager }) => (manager ? [{ nodeId: id, address: manager.address }] : []))
+  return view.managers().flatMap(({ id, manager }) => (manager ? [{ nodeId: id, address: manager.address }] : []))
 }
 
 /** 25 characters of 0-9a-z, derived from the node's public key. */

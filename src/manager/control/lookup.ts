@@ -40,7 +40,16 @@ export function findOptional<K extends Findable>(
 }
 
 function byFullName<K extends Findable>(view: StoreView, kind: K, name: string): readonly ObjectsByKind[K][] {
-  return view.list(kind).filter((each) => nameOf(each) === name)
+  // The store's index ignores case.
+  return (namesakes(view, kind, name) as readonly ObjectsByKind[K][]).filter((each) => nameOf(each) === name)
+}
+
+function namesakes(view: StoreView, kind: Findable, name: string): readonly ObjectsByKind[Findable][] {
+  if (kind === 'node') return view.nodesNamed(name)
+  if (kind === 'volume') return view.volumesNamed(name)
+  if (kind !== 'service' && kind !== 'network' && kind !== 'secret' && kind !== 'config') return view.list(kind)
+  const named = view.byName(kind, name)
+  return named ? [named] : []
 }
 
 export function nameOf(object: ObjectsByKind[Findable]): string {

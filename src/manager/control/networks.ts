@@ -9,13 +9,14 @@ import { compareTaskStates, isToRun, type NetworkSpec } from '../../api/spec.ts'
 import type { NetworkCreateBody } from '../../api/validation/object-decoders.ts'
 import { validateNetworkSpec } from '../../api/validation/payload.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
-import { formatCidr, overlaps, parseCidr } from '../../lib/cidr.ts'
+import { formatCidr, parseCidr } from '../../lib/cidr.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import { ProposedSubnets } from '../allocator/proposed-subnets.ts'
 import { reportedRoutes } from '../allocator/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../allocator/subnets.ts'
 import { veiled, wholeView } from '../people/scoped-view.ts'
-import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
+import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction } from '../store/types.ts'
 import { requireCluster } from './cluster.ts'
 import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
 import { equalsOne, type Filters, hasLabels } from './filters.ts'
@@ -60,7 +61,11 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
     spec,
     allocated: isLocal ? { vni: 0, subnets: [] } : undefined,
   }
-  await proposeCurrent(context, (view) => {
+  const whole = wholeView(context.view)
+  const proposed = ProposedSubnets.of(whole)
+  let release: (() => void) | undefined
+  const build = (view: StoreView): Transaction | undefined => {
+    release?.()
     if (view.get('network', network.id) !== undefined) return undefined
     if (view.byName('network', spec.Name ?? '') !== undefined) throw nameTaken(spec.Name ?? '')
     if (isLocal) return [{ kind: 'create', object: network }]
@@ -68,12 +73,16 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
     if (ingress !== undefined) {
       throw managerRefusal('ALREADY_EXISTS', `ingress network (${ingress.id}) is already present`)
     }
-    const allocation = allocateNetwork(wholeView(view), network.id, spec, {
-      avoid: reportedRoutes(view).map(({ cidr }) => cidr),
+    const allocation = allocateNetwork(whole, network.id, spec, {
+      avoid: reportedRoutes(whole),
+      proposed: proposed.tree,
     })
     if (allocation.kind === 'refused') throw notAllocated({ ...allocation, message: veiled(view, allocation.message) })
-    return [{ kind: 'create', object: { ...network, allocated: allocation.allocated } }]
-  })
+    const object = { ...network, allocated: allocation.allocated }
+    release = proposed.hold(object)
+    return [{ kind: 'create', object }]
+  }
+  await proposeCurrent(context, build).finally(() => release?.())
   return network.id
 }
 
@@ -113,7 +122,7 @@ function addressWarnings(view: StoreView, network: Network): readonly string[] {
   if (isNodeLocal(network) && hasSettings) return [SETTINGS_IGNORED]
   return (network.allocated?.subnets ?? []).flatMap(({ subnet }) => {
     const cidr = parseCidr(subnet)
-    const hidden = cidr && reportedRoutes(view).find((route) => overlaps(route.cidr, cidr))
+    const [hidden] = cidr ? reportedRoutes(view).overlapping(cidr) : []
     if (!hidden) return []
     const hostname = hidden.node.description.Hostname ?? hidden.node.id
     const text = `subnet ${subnet} overlaps with the route ${formatCidr(hidden.cidr)} of node ${hostname}: containers on the network cannot reach the addresses behind it`

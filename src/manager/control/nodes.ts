@@ -25,7 +25,7 @@ export function quorumWithout(
   nodeId: string,
   sight: ManagerSight,
 ): { readonly managers: number; readonly reachable: number; readonly keepsQuorum: boolean } {
-  const managers = view.list('node').filter((node) => node.manager !== undefined)
+  const managers = view.managers().filter((node) => node.manager !== undefined)
   const others = managers.filter((node) => node.id !== nodeId)
   const reachable = others.filter((node) => sight.leaderId === node.id || sight.reachability(node.id) !== 'unreachable')
   const quorum = Math.floor(others.length / 2) + 1
@@ -51,7 +51,7 @@ export async function updateNode(
 
 function checkDemotion(view: StoreView, sight: ManagerSight, node: Node): void {
   // Managers that are already being demoted do not count.
-  const staying = view.list('node').filter((each) => each.id !== node.id && each.spec.Role === 'manager')
+  const staying = view.managers().filter((each) => each.id !== node.id && each.spec.Role === 'manager')
   if (!staying.some((each) => each.manager !== undefined)) {
     throw managerRefusal('FAILED_PRECONDITION', 'attempting to demote the last manager of the swarm')
   }

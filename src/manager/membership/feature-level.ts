@@ -50,11 +50,11 @@ export class FeatureLevel implements Controller {
   reconcile(view: StoreView): Decision {
     const cluster = view.cluster()
     if (!cluster) return NOTHING
-    const featureLevel = raisedFeatureLevel(cluster, view.list('node'))
+    const featureLevel = raisedFeatureLevel(cluster, view.managers())
     if (featureLevel === undefined) return NOTHING
     const object = { ...cluster, featureLevel }
     // An older manager may be joining or returning at this moment.
-    const managers = view.list('node').filter(({ role, manager }) => role === 'manager' || manager)
+    const managers = view.managers().filter(({ role, manager }) => role === 'manager' || manager)
     return {
       transactions: [[{ kind: 'update', object, expectedVersion: cluster.meta.version }, ...managers.map(unchanged)]],
       done: { message: 'feature level raised', fields: { featureLevel } },

@@ -86,7 +86,7 @@ export class RoleManager {
           changed = true
           await sleep(this.#clock, RETRY_MS, signal)
         }
-        for (const node of this.#view.list('node')) {
+        for (const node of this.#view.managers()) {
           if (signal.aborted) return
           const step = nextRoleStep(node, this.#consensus.ownRaftId)
           if (step.kind !== 'none' && !(await this.#settle(node, step))) {

@@ -16,6 +16,7 @@ import type {
 } from '../../api/objects.ts'
 import { type Rights, sees } from '../../api/people/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import type { ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import { redacted } from './redacted.ts'
@@ -157,6 +158,10 @@ class ScopedView implements StoreView {
     return this.#all(this.whole.nodesNamed(hostname))
   }
 
+  managers(): readonly Node[] {
+    return this.#all(this.whole.managers())
+  }
+
   servicesOfStack(stack: string): readonly Service[] {
     return this.#all(this.whole.servicesOfStack(stack))
   }
@@ -187,6 +192,14 @@ class ScopedView implements StoreView {
 
   ingressNetwork(): Network | undefined {
     return this.#one(this.whole.ingressNetwork())
+  }
+
+  networkWithVni(vni: number): Network | undefined {
+    return this.#one(this.whole.networkWithVni(vni))
+  }
+
+  subnets(): ReadonlyCidrTree<string> {
+    return this.whole.subnets()
   }
 
   servicePublishing(protocol: string, publishedPort: number): Service | undefined {

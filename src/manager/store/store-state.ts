@@ -3,7 +3,9 @@
 
 import type { Claim } from '../../api/kinds/claims.ts'
 import { KINDS, kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
+import { subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject } from '../../api/objects.ts'
+import { CidrTree } from '../../lib/cidr-tree.ts'
 import { Reservations } from './reservations.ts'
 import { GroupedObjects, LogTable, ObjectTable, type Table } from './sorted-objects.ts'
 import { StateHash } from './state-hash.ts'
@@ -17,6 +19,8 @@ export class StoreState {
   /** by the key of a claim: the object that holds it */
   readonly claims = new Map<string, StoreObject>()
   readonly reservations = new Reservations()
+  /** the holders are ids of networks */
+  readonly subnets = new CidrTree<string>()
   readonly hash = new StateHash()
 
   insert(object: StoreObject, claimed: readonly Claim[] = kindOf(object).claims(object)): void {
@@ -28,6 +32,7 @@ export class StoreState {
     table.put(object)
     for (const key of kindOf(object).groups(object)) groups.put(key, object)
     if (object.kind === 'task') this.reservations.add(object)
+    if (object.kind === 'network') for (const cidr of subnetsOf(object)) this.subnets.add(cidr, object.id)
   }
 
   delete(object: StoreObject): void {
@@ -41,6 +46,7 @@ export class StoreState {
     this.tables[object.kind].delete(object.id)
     for (const key of kind.groups(object)) groups.delete(key, object.id)
     if (object.kind === 'task') this.reservations.subtract(object)
+    if (object.kind === 'network') for (const cidr of subnetsOf(object)) this.subnets.delete(cidr, object.id)
   }
 }
 

@@ -2,14 +2,16 @@
 // results on every manager. Invalid changes do not throw errors: they are refused in the results.
 
 import { isDeepStrictEqual } from 'node:util'
-import { INGRESS_NETWORK_KEY, type NamedKind, nameKey, volumeKey } from '../../api/kinds/claims.ts'
-import { VOLUME_TEMPLATES } from '../../api/kinds/groups.ts'
+import { INGRESS_NETWORK_KEY, type NamedKind, nameKey, vniKey, volumeKey } from '../../api/kinds/claims.ts'
+import { MANAGERS, VOLUME_TEMPLATES } from '../../api/kinds/groups.ts'
 import { kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
-import { occupiesNode, overlappingNetwork, portKey, subnetsOf } from '../../api/object-facts.ts'
+import { occupiesNode, portKey, subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus, Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import type { ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { atOnce, type Steps } from '../../lib/slices.ts'
+import { overlappingNetworks } from './overlapping-networks.ts'
 import { reservationOf } from './reservations.ts'
 import { StoreState } from './store-state.ts'
 import {
@@ -98,7 +100,11 @@ export class Store implements StoreView {
   }
 
   nodesNamed(hostname: string): readonly ObjectsByKind['node'][] {
-    return this.#state.groups.node.get(hostname)
+    return this.#state.groups.node.get(`name/${hostname}`)
+  }
+
+  managers(): readonly ObjectsByKind['node'][] {
+    return this.#state.groups.node.get(MANAGERS)
   }
 
   servicesOfStack(stack: string): readonly ObjectsByKind['service'][] {
@@ -141,6 +147,15 @@ export class Store implements StoreView {
   ingressNetwork(): ObjectsByKind['network'] | undefined {
     const holder = this.#state.claims.get(INGRESS_NETWORK_KEY)
     return holder && this.get('network', holder.id)
+  }
+
+  networkWithVni(vni: number): ObjectsByKind['network'] | undefined {
+    const holder = this.#state.claims.get(vniKey(vni))
+    return holder && this.get('network', holder.id)
+  }
+
+  subnets(): ReadonlyCidrTree<string> {
+    return this.#state.subnets
   }
 
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined {
@@ -363,8 +378,7 @@ export class Store implements StoreView {
   #overlap(old: StoreObject | undefined, next: StoreObject): Refusal | undefined {
     if (next.kind !== 'network' || !next.allocated) return undefined
     if (old?.kind === 'network' && old.allocated === next.allocated) return undefined
-    const others = this.list('network').filter((network) => network.id !== next.id)
-    const other = overlappingNetwork(others, subnetsOf(next))
+    const other = overlappingNetworks(this, subnetsOf(next)).find(({ id }) => id !== next.id)
     if (!other) return undefined
     const message = `a subnet of network '${nameOf(next)}' overlaps with network '${nameOf(other)}' (${other.id})`
     return { code: 'ADDRESS_CONFLICT', message, objectKind: 'network', id: next.id }

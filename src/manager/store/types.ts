@@ -2,6 +2,7 @@
 
 import type { ClaimCode, NamedKind } from '../../api/kinds/claims.ts'
 import type { Audit, ObjectKind, ObjectsByKind, StoreObject, TaskStatus } from '../../api/objects.ts'
+import type { ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
 
 /**
  * One change of one object. `expectedVersion` is the `meta.version` that the proposer has read; the transaction is refused if the object
@@ -98,6 +99,8 @@ export interface StoreView {
   servicesUsingNetwork(networkId: string): readonly ObjectsByKind['service'][]
   /** Host names are not unique: a machine that has joined again has two nodes. */
   nodesNamed(hostname: string): readonly ObjectsByKind['node'][]
+  /** nodes that are managers by their spec, their role or their membership; the three differ while a role changes */
+  managers(): readonly ObjectsByKind['node'][]
   /** services with a mount of this source, before templates are expanded */
   servicesMounting(source: string): readonly ObjectsByKind['service'][]
   servicesOfStack(stack: string): readonly ObjectsByKind['service'][]
@@ -111,6 +114,9 @@ export interface StoreView {
   /** tasks with an attachment to the network, including tasks that have ended */
   tasksUsingNetwork(networkId: string): readonly ObjectsByKind['task'][]
   ingressNetwork(): ObjectsByKind['network'] | undefined
+  networkWithVni(vni: number): ObjectsByKind['network'] | undefined
+  /** the subnets of all networks with the networks' ids, also of those that the view hides */
+  subnets(): ReadonlyCidrTree<string>
   /** the service that publishes this port in ingress mode */
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined
   volumeAt(nodeId: string, name: string): ObjectsByKind['volume'] | undefined

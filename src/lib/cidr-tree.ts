@@ -1,0 +1,93 @@
+// Subnets with their holders, in a binary tree over the bits of their addresses. Finding an overlap or a free subnet takes as many steps as
+// the subnet's prefix has bits, however many subnets there are.
+
+import { type Cidr, widthOf } from './cidr.ts'
+
+/** A subnet that has a holder, or contains one that has. */
+interface Branch<T> {
+  readonly holders: readonly T[]
+  readonly low: Branch<T> | undefined
+  readonly high: Branch<T> | undefined
+  /** how many bits longer the prefix of the largest free subnet in the branch is; Infinity if none is free */
+  readonly freeBelow: number
+}
+
+export type ReadonlyCidrTree<T> = Omit<CidrTree<T>, 'add' | 'delete'>
+
+export class CidrTree<T> {
+  readonly #roots: Record<Cidr['family'], Branch<T> | undefined> = { 4: undefined, 6: undefined }
+
+  static of(cidrs: Iterable<Cidr>): CidrTree<Cidr> {
+    const tree = new CidrTree<Cidr>()
+    for (const cidr of cidrs) tree.add(cidr, cidr)
+    return tree
+  }
+
+  add(cidr: Cidr, holder: T): void {
+    this.#roots[cidr.family] = changed(this.#roots[cidr.family], pathOf(cidr), (holders) => [...holders, holder])
+  }
+
+  delete(cidr: Cidr, holder: T): void {
+    const without = (holders: readonly T[]): readonly T[] => holders.filter((one) => one !== holder)
+    this.#roots[cidr.family] = changed(this.#roots[cidr.family], pathOf(cidr), without)
+  }
+
+  /** The holders of the subnets that contain `cidr`, the widest first, and then those within it, by address. */
+  overlapping(cidr: Cidr): readonly T[] {
+    const found: T[] = []
+    let branch = this.#roots[cidr.family]
+    for (const bit of pathOf(cidr)) {
+      if (!branch) break
+      found.push(...branch.holders)
+      branch = bit === '0' ? branch.low : branch.high
+    }
+    collect(branch, found)
+    return found
+  }
+
+  /** The lowest subnet of `pool` with this prefix that overlaps with nothing in this tree or in the `others`. */
+  firstFree(pool: Cidr, prefix: number, others: readonly ReadonlyCidrTree<unknown>[] = []): Cidr | undefined {
+    if (prefix < pool.prefix) return undefined
+    let branches = [this, ...others].flatMap((tree) => (tree as CidrTree<unknown>).#roots[pool.family] ?? [])
+    for (const bit of pathOf(pool)) {
+      if (branches.some(({ holders }) => holders.length > 0)) return undefined
+      branches = branches.flatMap(({ low, high }) => (bit === '0' ? low : high) ?? [])
+    }
+    return firstFree(branches, pool, prefix)
+  }
+}
+
+/** The bits of the prefix. */
+function pathOf({ family, base, prefix }: Cidr): string {
+  return base.toString(2).padStart(widthOf(family), '0').slice(0, prefix)
+}
+
+function changed<T>(
+  branch: Branch<T> | undefined,
+  path: string,
+  change: (holders: readonly T[]) => readonly T[],
+): Branch<T> | undefined {
+  let { holders = [], low, high }: Partial<Branch<T>> = branch ?? {}
+  if (path === '') holders = change(holders)
+  else if (path.startsWith('0')) low = changed(low, path.slice(1), change)
+  else high = changed(high, path.slice(1), change)
+  if (holders.length > 0) return { holders, low, high, freeBelow: Number.POSITIVE_INFINITY }
+  return (low ?? high) && { holders, low, high, freeBelow: 1 + Math.min(low?.freeBelow ?? 0, high?.freeBelow ?? 0) }
+}
+
+function collect<T>(branch: Branch<T> | undefined, found: T[]): void {
+  if (!branch) return
+  found.push(...branch.holders)
+  collect(branch.low, found)
+  collect(branch.high, found)
+}
+
+/** @param branches those of `within` */
+function firstFree(branches: readonly Branch<unknown>[], within: Cidr, prefix: number): Cidr | undefined {
+  if (branches.length === 0) return { ...within, prefix }
+  if (branches.some(({ freeBelow }) => within.prefix + freeBelow > prefix)) return undefined
+  const lower = { ...within, prefix: within.prefix + 1 }
+  const upper = { ...lower, base: lower.base + (1n << BigInt(widthOf(lower.family) - lower.prefix)) }
+  const halves = (half: 'low' | 'high'): readonly Branch<unknown>[] => branches.flatMap((one) => one[half] ?? [])
+  return firstFree(halves('low'), lower, prefix) ?? firstFree(halves('high'), upper, prefix)
+}

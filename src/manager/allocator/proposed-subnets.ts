@@ -1,0 +1,33 @@
+// The subnets of new networks whose proposals are unanswered. Without them, requests that arrive together would all choose the same free
+// subnet, and the store would accept only one of them in each round.
+
+import { subnetsOf } from '../../api/object-facts.ts'
+import type { Network } from '../../api/objects.ts'
+import { CidrTree, type ReadonlyCidrTree } from '../../lib/cidr-tree.ts'
+import type { StoreView } from '../store/types.ts'
+
+const OF_STORE = new WeakMap<StoreView, ProposedSubnets>()
+
+export class ProposedSubnets {
+  readonly #tree = new CidrTree<Network>()
+
+  /** All requests on one manager share one memory. */
+  static of(store: StoreView): ProposedSubnets {
+    const proposed = OF_STORE.get(store) ?? new ProposedSubnets()
+    OF_STORE.set(store, proposed)
+    return proposed
+  }
+
+  get tree(): ReadonlyCidrTree<Network> {
+    return this.#tree
+  }
+
+  /** @returns the function to call when the proposal is answered */
+  hold(network: Network): () => void {
+    const subnets = subnetsOf(network)
+    for (const cidr of subnets) this.#tree.add(cidr, network)
+    return () => {
+      for (const cidr of subnets) this.#tree.delete(cidr, network)
+    }
+  }
+}
