@@ -154,6 +154,8 @@ export type ManagerMessage =
       readonly tellsWithdrawals?: boolean
       /** Whether the manager knows `leaving` and `witness`. */
       readonly takesDepartures?: boolean
+      /** size of the cluster, which says how long the next leader's queue may be; undefined from older managers */
+      readonly nodes?: number
     }
   /**
    * This manager is not the leader. If `leader` is undefined or has an empty address, the leader is unknown, and the

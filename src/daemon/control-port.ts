@@ -7,7 +7,7 @@ import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Clock } from '../lib/clock.ts'
-import type { Connection, PeerIdentity } from '../lib/connection.ts'
+import type { Connection, Gate, PeerIdentity } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import {
@@ -42,6 +42,8 @@ export interface ControlPortOptions {
   readonly credentials: TlsCredentials
   /** Checks in the store whether a node with a verified certificate has this access. Returns undefined if it has. */
   readonly authorize: (identity: PeerIdentity, access: Access) => Refusal | undefined
+  /** decides on workers that want only the leader; undefined: all are admitted */
+  readonly gate?: Gate
   readonly clock: Clock
   readonly log: Log
   readonly limits?: Partial<ConnectionLimits>
@@ -49,6 +51,9 @@ export interface ControlPortOptions {
 
 /** WebSocket close code for a node that no longer has the required access; equal to SESSION_CLOSE.removed. */
 const CLOSE_FORBIDDEN = 4003
+
+/** All workers connect at once after an election. The kernel lowers this to `net.core.somaxconn`. */
+const BACKLOG = 65_535
 
 /** Error texts for the system's error codes. */
 const bindFailures: Readonly<Record<string, string>> = {
@@ -91,7 +96,7 @@ export class ControlPort {
     this.#log = options.log
     this.#acceptor = new WsAcceptor(options.limits)
     this.#credentials = options.credentials
-    this.#server = createTlsServer(options.credentials)
+    this.#server = createTlsServer(options.credentials, options.gate)
     const { server } = this.#server
     server.on('secureConnection', (socket) => this.#onSocket(socket))
     server.on('tlsClientError', (error, socket) => {
@@ -132,7 +137,7 @@ export class ControlPort {
         reject(new CodedError('LISTEN_FAILED', `listen tcp ${shown}:${address.port}: ${why}`, { cause: error }))
       }
       server.once('error', onError)
-      server.listen({ host: address.host, port: address.port }, () => {
+      server.listen({ host: address.host, port: address.port, backlog: BACKLOG }, () => {
         server.off('error', onError)
         server.on('error', (error) => this.#log.error({ reason: errorMessage(error) }, 'control port failed'))
         const bound = server.address()

@@ -137,6 +137,7 @@ export class LocalManager {
     this.#port = new ControlPort({
       credentials: identity.value,
       authorize: (peer, access) => this.manager.authorize(peer, access),
+      gate: (decided) => this.manager.gate.ask(decided),
       clock,
       log,
     })

@@ -42,6 +42,15 @@ export interface Connection {
   destroy(): void
 }
 
+/** Asks for a connection only if the other node is the leader. A follower then refuses it, unless its version is older. */
+export interface LeaderOnly {
+  /** The time limit once the other machine has answered, if it is above `timeoutMs`: the leader may have a queue. */
+  readonly patienceMs: number
+}
+
+/** The other node's decision on such a connection. */
+export type Gate = (decided: (isAdmitted: boolean) => void) => void
+
 export interface DialOptions {
   /** `host:port` of the other node's control port */
   readonly address: string
@@ -50,6 +59,7 @@ export interface DialOptions {
   /** the node id that the other node's certificate must contain; otherwise the connection attempt fails */
   readonly nodeId?: string
   readonly timeoutMs: number
+  readonly leaderOnly?: LeaderOnly | undefined
   readonly signal?: AbortSignal
 }
 

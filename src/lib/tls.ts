@@ -5,7 +5,7 @@ import { constants, type X509Certificate } from 'node:crypto'
 import { createServer, type Server } from 'node:https'
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import type { Clock } from './clock.ts'
-import type { PeerIdentity } from './connection.ts'
+import type { Gate, LeaderOnly, PeerIdentity } from './connection.ts'
 import { CodedError, errorCode, errorMessage } from './errors.ts'
 import { issuerOf, nodeIdentity } from './x509-node.ts'
 
@@ -33,6 +33,7 @@ export interface ConnectOptions {
   readonly trust: Trust
   readonly clock: Clock
   readonly timeoutMs: number
+  readonly leaderOnly?: LeaderOnly | undefined
   readonly signal?: AbortSignal | undefined
 }
 
@@ -44,6 +45,13 @@ export interface SecureSocket {
 
 const TLS_VERSION = 'TLSv1.3'
 const SERVER_NAME = 'swarm-manager'
+/** A client that wants only the leader asks for this name in its first message, so that a follower can refuse it at little cost. */
+const LEADER_NAME = 'swarm-leader'
+/**
+ * The key exchanges that a client offers; `*` sends a key at once. OpenSSL knows the post-quantum one since 3.5. With the default of
+ * Node.js 24, which agrees on the same exchange, a handshake costs the client twice as much.
+ */
+const KEY_EXCHANGES = /^3\.[0-4]\./.test(process.versions.openssl) ? 'auto' : '*X25519MLKEM768:*X25519:P-256:P-384'
 /**
  * If a connection is idle for this long, TCP tests whether the peer still answers. Node.js sends one probe a second and
  * gives up after ten, so a dead peer is detected after 40 seconds.
@@ -56,18 +64,20 @@ const TCP_KEEP_ALIVE_MS = 30_000
  *   the handshake), CONNECTION_TIMEOUT, CONNECTION_ABORTED, CONNECTION_UNTRUSTED
  */
 export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
-  const { address, trust, clock, timeoutMs, signal } = options
+  const { address, trust, clock, timeoutMs, leaderOnly, signal } = options
   return new Promise((resolve, reject) => {
     if (signal?.aborted) throw aborted(signal)
     const socket = connect({
       ...splitAddress(address),
-      servername: SERVER_NAME,
+      servername: leaderOnly ? LEADER_NAME : SERVER_NAME,
       minVersion: TLS_VERSION,
       secureContext: clientContext(trust),
       rejectUnauthorized: trust.kind !== 'unverified',
       // `checkServer` checks the names in the certificate, and gives each error its own code.
       checkServerIdentity: () => undefined,
     })
+    // Node.js would convert the whole chain for that check, which is a fifth of the handshake's cost.
+    Object.assign(socket, { getPeerCertificate: () => ({}) })
     socket.setNoDelay(true)
     socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS)
     const settle = () => {
@@ -82,7 +92,16 @@ export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
       reject(error)
     }
     const onAbort = () => fail(aborted(signal))
-    const timer = clock.setTimer(timeoutMs, () => fail(timedOut(address)))
+    const giveUp = () => fail(timedOut(address))
+    const waitInQueue = () => {
+      const leftMs = (leaderOnly?.patienceMs ?? 0) - timeoutMs
+      if (socket.connecting || leftMs <= 0) giveUp()
+      else timer = clock.setTimer(leftMs, giveUp)
+    }
+    let timer = clock.setTimer(timeoutMs, () => {
+      // A busy process runs its timers before it reads what has arrived in the meantime.
+      timer = clock.setTimer(0, waitInQueue)
+    })
     signal?.addEventListener('abort', onAbort, { once: true })
     socket.once('error', (error) => fail(connectError(address, error)))
     socket.once('secureConnect', () => {
@@ -192,12 +211,14 @@ const contexts = new WeakMap<TlsCredentials, SecureContext>()
  * part of connecting after the handshake itself.
  */
 function clientContext(trust: Trust): SecureContext {
-  if (trust.kind === 'unverified') return createSecureContext({ minVersion: TLS_VERSION })
-  if (trust.kind === 'roots') return createSecureContext({ minVersion: TLS_VERSION, ca: [...trust.rootsPem] })
+  const common = { minVersion: TLS_VERSION, ecdhCurve: KEY_EXCHANGES } as const
+  // Without `ca`, Node.js would load all public roots.
+  if (trust.kind === 'unverified') return createSecureContext({ ...common, ca: [] })
+  if (trust.kind === 'roots') return createSecureContext({ ...common, ca: [...trust.rootsPem] })
   const { credentials } = trust
   let context = contexts.get(credentials)
   if (!context) {
-    context = createSecureContext(contextOptions(credentials))
+    context = createSecureContext({ ...common, ...contextOptions(credentials) })
     contexts.set(credentials, context)
   }
   return context
@@ -224,10 +245,15 @@ export interface TlsServer {
 /**
  * Creates an HTTPS server for the control port; the caller makes it listen. The server also accepts clients without a valid certificate, so
  * each client has to be checked with `clientOf`.
+ * @param gate decides on clients that want only the leader, before the server computes any key or signature
  */
-export function createTlsServer(credentials: TlsCredentials): TlsServer {
+export function createTlsServer(credentials: TlsCredentials, gate?: Gate): TlsServer {
   const server = createServer({
     ...contextOptions(credentials),
+    SNICallback: (name, proceed) => {
+      if (!gate || name !== LEADER_NAME) proceed(null)
+      else gate((isAdmitted) => proceed(isAdmitted ? null : new Error('this manager is not the leader')))
+    },
     requestCert: true,
     rejectUnauthorized: false,
     handshakeTimeout: 10_000,

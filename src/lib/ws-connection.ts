@@ -140,16 +140,19 @@ export class WsDialer implements Dialer {
   }
 
   async dial(options: DialOptions): Promise<Connection> {
-    const { address, timeoutMs, signal } = options
+    const { address, timeoutMs, leaderOnly, signal } = options
     const deadlineMs = this.#clock.nowMs() + timeoutMs
     const { socket, peer } = await connectTls({
       address,
       trust: { kind: 'cluster', credentials: this.#credentials(), nodeId: options.nodeId },
       clock: this.#clock,
       timeoutMs,
+      leaderOnly,
       signal,
     })
-    return this.#upgrade(socket, peer, options, Math.max(deadlineMs - this.#clock.nowMs(), 0))
+    // The wait in the leader's queue does not count, or the handshake that it has just paid for might be thrown away.
+    const leftMs = leaderOnly ? Math.max(timeoutMs, leaderOnly.patienceMs) : deadlineMs - this.#clock.nowMs()
+    return this.#upgrade(socket, peer, options, Math.max(leftMs, 0))
   }
 
   #upgrade(

@@ -119,17 +119,18 @@ export function newSerial(random: Random): Uint8Array {
  * @throws {CodedError} CERTIFICATE_INVALID if the certificate does not belong to a node
  */
 export function nodeIdentity(certificate: X509Certificate): PeerIdentity {
-  const { O: clusterId, OU: unit, CN: nodeId } = subjectOf(certificate)
+  const [clusterId, unit, nodeId] = ['O', 'OU', 'CN'].map((name) => subjectField(certificate, name))
   const role = unit === OU_OF_ROLE.manager ? 'manager' : unit === OU_OF_ROLE.worker ? 'worker' : undefined
-  // If a field occurs twice, Node.js returns a list, which is refused like every other invalid value.
   if (certificate.ca || !role || !isId(clusterId) || !isId(nodeId))
     throw new CodedError('CERTIFICATE_INVALID', "this is not a cluster node's certificate")
   return { nodeId, clusterId, role }
 }
 
-function subjectOf(certificate: X509Certificate): Readonly<Record<string, unknown>> {
-  const { subject } = certificate.toLegacyObject() as { readonly subject?: Readonly<Record<string, unknown>> }
-  return subject ?? {}
+/** undefined unless the subject has the field exactly once. OpenSSL escapes line breaks and `+` in values, so no value can forge a field. */
+function subjectField(certificate: X509Certificate, name: string): string | undefined {
+  const subject: string | undefined = certificate.subject // undefined if it is empty, whatever its type says
+  const found = (subject ?? '').split(/\n| \+ /).filter((field) => field.startsWith(`${name}=`))
+  return found.length === 1 ? found[0]?.slice(name.length + 1) : undefined
 }
 
 function isId(value: unknown): value is string {

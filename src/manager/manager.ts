@@ -35,6 +35,7 @@ import { forcedChanges } from './membership/forced-cluster.ts'
 import { newHistory } from './membership/new-history.ts'
 import type { Sender } from './notify/sender.ts'
 import { SchedulingDelay } from './scheduling-delay.ts'
+import { SessionGate } from './session-gate.ts'
 import { updateNode } from './store/node-writer.ts'
 import { Store } from './store/store.ts'
 import { StoreMachine } from './store/store-machine.ts'
@@ -129,6 +130,7 @@ export class Manager {
   readonly store = new Store()
   readonly raft: RaftNode<readonly TransactionResult[]>
   readonly dispatcher: Dispatcher
+  readonly gate: SessionGate
   readonly proposer: StoreProposer
   /**
    * For users' requests: like `proposer`, but while the disk is nearly full, it throws RESOURCE_EXHAUSTED for changes
@@ -195,6 +197,10 @@ export class Manager {
       clock: options.clock,
       random: options.random,
       log: options.log,
+    })
+    this.gate = new SessionGate(options.clock, () => {
+      if (this.isLeader) return 'leads'
+      return this.leader() ? 'follows' : 'undecided'
     })
     this.#leadership = new Leadership({
       store: this.store,
@@ -312,6 +318,7 @@ export class Manager {
           scope.spawn('leadership', () => Promise.reject(error)),
         )
       } else if (change.kind === 'leadership') void this.#leadership.end()
+      if (change.kind === 'leader') this.gate.leaderChanged()
       if (change.kind === 'removed') {
         scope.spawn('membership', async () => {
           throw new CodedError('MEMBER_REMOVED', 'this manager was removed from the consensus group')

@@ -455,7 +455,7 @@ export class Agent {
     if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))
     this.#images.sessionBegan((message) => session.send(message), (welcome.featureLevel ?? 1) >= LEVELS.builtImages)
     this.#previousSessionId = welcome.sessionId
-    this.#picker.connected()
+    this.#picker.connected(welcome.nodes)
     this.#picker.update(welcome.managers)
     this.#writer.add([
       { kind: 'session', sessionId: welcome.sessionId },

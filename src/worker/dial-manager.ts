@@ -1,24 +1,25 @@
 // Opens a connection from a worker to a manager, for a session or a node stream.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
-import type { Connection, Dialer } from '../lib/connection.ts'
+import type { Connection, Dialer, LeaderOnly } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 
 export const DIAL_TIMEOUT_MS = 2_000
 /** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
-const BUSY_DIAL_TIMEOUT_MS = 8_000
+export const BUSY_DIAL_TIMEOUT_MS = 8_000
 
 export interface DialOptions {
   readonly manager: ManagerAddress
   readonly path: '/session' | '/bulk'
   readonly isBusy?: boolean
+  readonly leaderOnly?: LeaderOnly | undefined
   readonly signal: AbortSignal
 }
 
 /** Returns a failure instead of throwing it. Its code is NODE_REMOVED if the cluster has removed this node. */
 export async function dialManager(
   dialer: Dialer,
-  { manager, path, isBusy, signal }: DialOptions,
+  { manager, path, isBusy, leaderOnly, signal }: DialOptions,
 ): Promise<Connection | CodedError> {
   try {
     return await dialer.dial({
@@ -26,6 +27,7 @@ export async function dialManager(
       path,
       ...(manager.nodeId !== '' && { nodeId: manager.nodeId }),
       timeoutMs: isBusy ? BUSY_DIAL_TIMEOUT_MS : DIAL_TIMEOUT_MS,
+      leaderOnly,
       signal,
     })
   } catch (error) {

@@ -1,8 +1,12 @@
 // Chooses which manager the worker dials next, and when. The first attempt after a lost session is quick, because a killed leader is
 // replaced within half a second. After that, the delays grow and are randomized, so that a thousand workers do not connect at once.
+// Most rounds ask each manager for a connection only if it leads, which costs a follower no handshake. Every fourth round also accepts a
+// follower, which names the leader: the worker may not know that manager yet.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
+import type { LeaderOnly } from '../lib/connection.ts'
 import type { Random } from '../lib/random.ts'
+import { BUSY_DIAL_TIMEOUT_MS } from './dial-manager.ts'
 
 export interface Attempt {
   readonly manager: ManagerAddress
@@ -12,6 +16,7 @@ export interface Attempt {
    * example with all other workers after an election.
    */
   readonly isBusy: boolean
+  readonly leaderOnly?: LeaderOnly
 }
 
 const PAUSE_MS = { first: 50, max: 3_000, growth: 1.4 }
@@ -20,6 +25,9 @@ const PAUSE_MS = { first: 50, max: 3_000, growth: 1.4 }
  * managers disagree about the leader.
  */
 const QUICK_REDIRECTS = 2
+const ROUNDS_PER_QUESTION = 4
+/** The worker waits this long in the leader's queue for each node that may stand before it. */
+const PATIENCE_MS_PER_NODE = 10
 
 export class ManagerPicker {
   readonly #random: Random
@@ -28,6 +36,8 @@ export class ManagerPicker {
   #round: ManagerAddress[] = []
   #hint: ManagerAddress | undefined
   #attempts = 0
+  #rounds = 0
+  #patienceMs = 0
   #redirects = 0
   #avoid = ''
   /** address in the previous redirect since the last session */
@@ -54,9 +64,14 @@ export class ManagerPicker {
     this.#hint = leader?.address === '' ? undefined : leader
   }
 
-  /** Call this when a session was accepted: the first attempt after its loss is quick again. */
-  connected(): void {
+  /**
+   * Call this when a session was accepted: the first attempt after its loss is quick again.
+   * @param nodes size of the cluster
+   */
+  connected(nodes = 0): void {
+    this.#patienceMs = Math.min(BUSY_DIAL_TIMEOUT_MS, nodes * PATIENCE_MS_PER_NODE)
     this.#attempts = 0
+    this.#rounds = 0
     this.#redirects = 0
     this.#named = ''
     this.#hint = undefined
@@ -76,15 +91,24 @@ export class ManagerPicker {
     const isBusy = hint?.address === this.#named
     if (hint) this.#named = hint.address
     if (hint && this.#redirects++ < QUICK_REDIRECTS) return { manager: hint, delayMs: 0, isBusy }
+    const beginsRound = this.#round.length === 0
     const manager = hint ?? this.#take()
     if (!manager) return undefined
+    if (hint || this.#rounds % ROUNDS_PER_QUESTION === 0) return { manager, delayMs: this.#pauseMs(), isBusy }
+    return { manager, delayMs: beginsRound ? this.#pauseMs() : 0, isBusy, leaderOnly: { patienceMs: this.#patienceMs } }
+  }
+
+  #pauseMs(): number {
     const pauseMs = Math.min(PAUSE_MS.max, PAUSE_MS.first * PAUSE_MS.growth ** this.#attempts)
     this.#attempts = Math.min(this.#attempts + 1, 64)
-    return { manager, delayMs: pauseMs * (0.5 + this.#random.float() / 2), isBusy }
+    return pauseMs * (0.5 + this.#random.float() / 2)
   }
 
   #take(): ManagerAddress | undefined {
-    if (this.#round.length === 0) this.#round = this.#shuffled()
+    if (this.#round.length === 0) {
+      this.#round = this.#shuffled()
+      this.#rounds++
+    }
     return this.#round.shift()
   }
 

@@ -81,9 +81,10 @@ export class SessionKeeper {
     }
   }
 
-  async #runSession({ manager, isBusy }: Attempt, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
+  async #runSession(attempt: Attempt, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
+    const { manager } = attempt
     const { dialer, picker, contact, clock, goodbye, onHeartbeat } = this.#options
-    const connection = await dialManager(dialer, { manager, path: '/session', isBusy, signal })
+    const connection = await dialManager(dialer, { ...attempt, path: '/session', signal })
     if (connection instanceof CodedError)
       return { kind: connection.code === 'NODE_REMOVED' ? 'removed' : 'lost', reason: connection.message }
     const session: Session = new Session({

@@ -1,5 +1,6 @@
 // WebSocket connections over real TLS on loopback.
 
+import { EventEmitter, once } from 'node:events'
 import {
   type AddressInfo,
   connect as connectTcp,
@@ -9,10 +10,11 @@ import {
 import { connect, createServer as createPlainTlsServer, type TLSSocket } from 'node:tls'
 import t from 'tap'
 import { SystemClock } from '../../src/lib/clock.ts'
-import type { CloseInfo, Connection } from '../../src/lib/connection.ts'
+import type { CloseInfo, Connection, Gate } from '../../src/lib/connection.ts'
 import { clientOf, createTlsServer, splitAddress, type TlsCredentials } from '../../src/lib/tls.ts'
 import { PeerClient, readBody, requestOverTls } from '../../src/lib/tls-request.ts'
 import { type ConnectionLimits, refuseUpgrade, WsAcceptor, WsDialer } from '../../src/lib/ws-connection.ts'
+import { VirtualClock } from '../sim/virtual-clock.ts'
 import { TestAuthority } from '../support/credentials.ts'
 
 const clock = new SystemClock()
@@ -36,8 +38,9 @@ async function serve(
   t: Teardown,
   credentials: TlsCredentials = manager,
   limits: Partial<ConnectionLimits> = {},
+  gate?: Gate,
 ): Promise<TestServer> {
-  const { server, renew } = createTlsServer(credentials)
+  const { server, renew } = createTlsServer(credentials, gate)
   const acceptor = new WsAcceptor(limits)
   const sockets: TLSSocket[] = []
   const arrived: Connection[] = []
@@ -430,4 +433,35 @@ t.test('a TCP connection that never begins TLS does not disturb the server', asy
   const connection = await dial(server.address)
   t.ok(connection.peer)
   connection.destroy()
+})
+
+t.test('the gate decides only on dials for the leader, before their handshake', async (t) => {
+  const answers = [false, true]
+  const server = await serve(t, manager, {}, (decided) => decided(answers.shift() ?? false))
+  const dialer = new WsDialer({ credentials: () => worker, clock })
+  const plain = { address: server.address, path: '/raft', timeoutMs: TIMEOUT_MS }
+  const forLeader = { ...plain, leaderOnly: { patienceMs: 0 } }
+  await t.rejects(dialer.dial(forLeader), { code: 'CONNECTION_REFUSED', retryable: true })
+  t.equal(server.sockets.length, 0)
+  await dialer.dial(forLeader)
+  await dialer.dial(plain)
+  t.equal(server.sockets.length, 2)
+})
+
+t.test("a dial waits in the leader's queue beyond its time limit, as long as its patience", async (t) => {
+  const virtual = new VirtualClock()
+  const queue = new EventEmitter()
+  const server = await serve(t, manager, {}, (decided) => queue.emit('waits', decided))
+  const dialer = new WsDialer({ credentials: () => worker, clock: virtual })
+  const admittedAfter = async (waitMs: number): Promise<Connection> => {
+    const leaderOnly = { patienceMs: 8000 }
+    const dialed = dialer.dial({ address: server.address, path: '/raft', timeoutMs: 2000, leaderOnly })
+    dialed.catch(() => {}) // it may fail before the caller has it
+    const [decided] = await once(queue, 'waits')
+    await virtual.advance(waitMs)
+    decided(true)
+    return dialed
+  }
+  await t.resolves(admittedAfter(7900))
+  await t.rejects(admittedAfter(8100), { code: 'CONNECTION_TIMEOUT' })
 })

@@ -205,3 +205,20 @@ t.test('the DER reader never reads beyond its input, and accepts only minimal le
   t.equal(oid('1.2.840.10045.4.3.2').toString('hex'), '06082a8648ce3d040302')
   t.equal(sequence(Buffer.alloc(300)).subarray(0, 4).toString('hex'), '3082012c')
 })
+
+t.test("a subject names a node only with each field once, and no field's value forges another", async (t) => {
+  const key = file('subject.key', createKey())
+  const identityOf = (subject: string) => {
+    const flags = ['-multivalue-rdn', '-addext', 'basicConstraints=CA:FALSE', '-config', '/dev/null']
+    return nodeIdentity(new X509Certificate(openssl('req', '-x509', '-key', key, '-subj', subject, ...flags).output))
+  }
+  t.same(identityOf('/O=c+OU=swarm-worker/CN=n'), { clusterId: 'c', role: 'worker', nodeId: 'n' })
+  for (const subject of [
+    '/O=c/OU=swarm-worker/OU=swarm-manager/CN=n',
+    '/O=c/OU=swarm-worker/CN=n+CN=other',
+    '/O=c/CN=n\nOU=swarm-manager',
+    '/O=c/CN=n \\+ OU=swarm-manager',
+    '/',
+  ])
+    t.throws(() => identityOf(subject), { code: 'CERTIFICATE_INVALID' }, JSON.stringify(subject))
+})

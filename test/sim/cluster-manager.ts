@@ -100,7 +100,12 @@ export class ManagerPart {
     const stop = new AbortController()
     const scope = new Scope(stop.signal)
     const ends = [
-      network.listen(address, (connection, path) => this.#accept(connection, path), identity),
+      network.listen(
+        address,
+        (connection, path) => this.#accept(connection, path),
+        identity,
+        (decided) => this.manager.gate.ask(decided),
+      ),
       this.manager.raft.subscribe(() => {
         if (this.manager.mayJudge()) this.#recheck(() => true)
       }),

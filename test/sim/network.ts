@@ -1,8 +1,8 @@
 // The simulator's network: production's Dialer and Connection on virtual time. A stream may be late, stall or break, but its data arrives
 // unchanged and in order, as with TLS over TCP. So lost packets appear as lost connections.
 
-import type { Clock, Timer } from '../../src/lib/clock.ts'
-import type { CloseInfo, Connection, Dialer, DialOptions, PeerIdentity } from '../../src/lib/connection.ts'
+import { type Clock, sleep, type Timer } from '../../src/lib/clock.ts'
+import type { CloseInfo, Connection, Dialer, DialOptions, Gate, PeerIdentity } from '../../src/lib/connection.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 
@@ -36,6 +36,7 @@ interface Listener {
   readonly host: string
   readonly identity: PeerIdentity | undefined
   readonly accept: Accept
+  readonly gate: Gate | undefined
 }
 
 /** The host is the part of an address before the colon, or before a `+` that tells its later addresses apart. */
@@ -67,8 +68,8 @@ export class SimulatedNetwork {
   }
 
   /** Accepts connections on `address` until the returned function is called or the host's process is killed. */
-  listen(address: string, accept: Accept, identity?: PeerIdentity): () => void {
-    const listener = { host: hostOf(address), identity, accept }
+  listen(address: string, accept: Accept, identity?: PeerIdentity, gate?: Gate): () => void {
+    const listener = { host: hostOf(address), identity, accept, gate }
     this.#listeners.set(address, listener)
     return () => {
       if (this.#listeners.get(address) === listener) this.#listeners.delete(address)
@@ -153,7 +154,7 @@ export class SimulatedNetwork {
     }
     await this.#pause(this.latencyMs() + this.latencyMs(), signal)
     const listener = this.#listeners.get(address)
-    if (!listener)
+    if (!listener || !(await this.#isAdmitted(host, listener, options)))
       throw new CodedError('CONNECTION_REFUSED', `${address} refuses connections`, {
         retryable: true,
         details: { refused: true },
@@ -166,6 +167,21 @@ export class SimulatedNetwork {
     this.#pipes.add(pipe)
     listener.accept(pipe.ends[1], path)
     return pipe.ends[0]
+  }
+
+  /** The listener may end or be cut off while the dial waits at its gate. */
+  async #isAdmitted(host: string, listener: Listener, options: DialOptions): Promise<boolean> {
+    const { address, leaderOnly, timeoutMs, signal } = options
+    if (!leaderOnly || !listener.gate) return true
+    const decided = new AbortController()
+    let isAdmitted = false
+    listener.gate((answer) => {
+      isAdmitted = answer
+      decided.abort()
+    })
+    await sleep(this.#clock, timeoutMs, decided.signal, signal)
+    const isOpen = this.#listeners.get(address) === listener && !signal?.aborted
+    return isAdmitted && isOpen && this.passes(host, listener.host) && this.passes(listener.host, host)
   }
 
   async #pause(delayMs: number, signal: AbortSignal | undefined): Promise<void> {

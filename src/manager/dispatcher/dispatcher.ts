@@ -300,6 +300,7 @@ export class Dispatcher {
       featureLevel: OWN_FEATURE_LEVEL,
       tellsWithdrawals: true,
       takesDepartures: true,
+      nodes: this.#view.count('node'),
     })
     this.#sendCluster(session, node)
     this.#dataPlane.begins(session)

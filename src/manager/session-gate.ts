@@ -1,0 +1,48 @@
+// Decides on workers that look for the leader, before their TLS handshake costs either side much. A follower turns them away. During an
+// election they wait, so that they neither slow it down nor come back too early. The leader lets in a few in each turn of the event loop,
+// so that Raft and the open sessions get their turns too.
+
+import type { Clock, Timer } from '../lib/clock.ts'
+
+/** `undecided`: this manager knows no leader, or has won and still applies the log. */
+export type Standing = 'leads' | 'follows' | 'undecided'
+
+/** An election that takes longer may never end on this side of a partition, so workers try other managers. */
+const ELECTION_MS = 1_000
+const ELECTION_LOOK_MS = 5
+/** Each admitted worker costs the leader about 3 ms. */
+const WORKERS_PER_TURN = 8
+
+export class SessionGate {
+  readonly #clock: Clock
+  readonly #standing: () => Standing
+  readonly #waiting: ((isAdmitted: boolean) => void)[] = []
+  #electionEndsMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | undefined
+
+  constructor(clock: Clock, standing: () => Standing) {
+    this.#clock = clock
+    this.#standing = standing
+  }
+
+  /** Call this when Raft's leader has changed or is lost. */
+  leaderChanged(): void {
+    this.#electionEndsMs = this.#clock.nowMs() + ELECTION_MS
+  }
+
+  /** Calls `decided` once, in the order of arrival, and never in this turn of the event loop. */
+  ask(decided: (isAdmitted: boolean) => void): void {
+    this.#waiting.push(decided)
+    this.#decideAfter(0)
+  }
+
+  #decideAfter(delayMs: number): void {
+    this.#timer ??= this.#clock.setTimer(delayMs, () => {
+      this.#timer = undefined
+      const standing = this.#standing()
+      const waits = standing === 'undecided' && this.#clock.nowMs() < this.#electionEndsMs
+      if (!waits) for (const decided of this.#waiting.splice(0, WORKERS_PER_TURN)) decided(standing === 'leads')
+      if (this.#waiting.length > 0) this.#decideAfter(waits ? ELECTION_LOOK_MS : 0)
+    })
+  }
+}
