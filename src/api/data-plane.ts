@@ -6,8 +6,8 @@ import { type IpAddress, parseAddress } from '../lib/cidr.ts'
 import type { HttpRole } from './http/backend-address.ts'
 
 /**
- * What other nodes have to know about a node to send packets to it. Every node gets these records of all nodes, because
- * it may have to forward connections to any of them: published ports are open on every node.
+ * What other nodes have to know about a node to send packets to it. In a small cluster, every node gets these records of
+ * all nodes. In a large one, it gets those that it needs (docs/overlay.md).
  */
 export interface Peer {
   readonly nodeId: string
@@ -28,6 +28,8 @@ export interface Peer {
   readonly encryptionProblem: string
   /** port on which a manager listens for other nodes; undefined for workers, and in records from older managers */
   readonly controlPort?: number
+  /** true: the cluster is so large that not every node knows every other */
+  readonly sparse?: boolean
 }
 
 /** A cluster-wide network. */
@@ -173,6 +175,8 @@ export interface DataPlaneReport {
   readonly nodeSubnet?: string
   /** The same for `NodeRanges.ipv6Prefix`. */
   readonly ipv6Prefix?: string
+  /** true: the data plane knows `Peer.sparse`; undefined from older versions, and from a data plane that does not work */
+  readonly takesSparsePeers?: boolean
   /**
    * What does not work on this node, for example because another program uses a published port or the kernel lacks a
    * feature.
@@ -188,6 +192,11 @@ export function hasFixedRanges({ port, nodeSubnet }: DataPlaneReport): boolean {
 /** Whether the report comes from a version that always uses the defaults of RESERVED_RANGES. */
 export function hasFixedPrefix({ port, ipv6Prefix }: DataPlaneReport): boolean {
   return port > 0 && ipv6Prefix === undefined
+}
+
+/** Whether the report comes from a version that keeps containers only from the tunnel ports of the peers that it knows. */
+export function needsAllPeers({ port, takesSparsePeers }: DataPlaneReport): boolean {
+  return port > 0 && takesSparsePeers !== true
 }
 
 /** Problem code: the host has lost an address at which other nodes reach the node, and the node could not follow. */

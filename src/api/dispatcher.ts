@@ -122,7 +122,7 @@ export type WorkerMessage =
   | { readonly kind: 'leaving' }
   /** the only message on the connection of a witness */
   | { readonly kind: 'witness'; readonly sequence: number; readonly testimony: Testimony }
-  /** The assignments up to this sequence number are on the worker's disk. */
+  /** The assignments up to this sequence number are on the worker's disk. Managers do not use it. */
   | { readonly kind: 'applied'; readonly sequence: number }
   /** The kernel has applied all data plane records up to this sequence number. */
   | { readonly kind: 'programmed'; readonly sequence: number }
@@ -179,6 +179,11 @@ export type ManagerMessage =
        * which `more` is false.
        */
       readonly more: boolean
+      /**
+       * true: the manager waits for nothing, so the worker need not answer with `applied` or `programmed`. The next
+       * message without `quiet` asks for these answers, even if it is empty.
+       */
+      readonly quiet?: boolean
       /** number of this `assignments` message in the session, counted from 1 */
       readonly sequence: number
       readonly set: readonly Assigned[]

@@ -74,6 +74,8 @@ export interface ManagerOptions {
   readonly send?: Sender
   /** used while this manager leads; undefined: nodes get no images from other nodes */
   readonly copyImage?: ImageCopier
+  /** overrides ALL_PEERS_UP_TO, so that a simulated cluster can be large with a few nodes */
+  readonly allPeersUpTo?: number
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -194,6 +196,7 @@ export class Manager {
       proposer: this.proposer,
       secretDrivers: options.secretDrivers,
       copyImage: options.copyImage,
+      allPeersUpTo: options.allPeersUpTo,
       clock: options.clock,
       random: options.random,
       log: options.log,

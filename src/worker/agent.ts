@@ -287,7 +287,7 @@ export class Agent {
       clock,
       log,
       onProgrammed: (sequence) => this.#sessions.current?.session.send({ kind: 'programmed', sequence }),
-      isOccupied: (endpoint) => tasks.isOccupied(endpoint),
+      occupancy: () => tasks.occupancy(),
     })
     this.#link = link
     const receiver = new AssignmentReceiver({

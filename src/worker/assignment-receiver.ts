@@ -60,7 +60,8 @@ export class AssignmentReceiver {
       ...change.removed.map((key) => ({ kind: 'removed' as const, key })),
       ...change.set.map((assigned) => ({ kind: 'assigned' as const, assigned })),
     ]
-    writer.addDurable(changes, () => session.send({ kind: 'applied', sequence: message.sequence }))
+    if (!message.quiet) writer.addDurable(changes, () => session.send({ kind: 'applied', sequence: message.sequence }))
+    else if (changes.length > 0) writer.addDurable(changes, () => {})
     for (const key of change.removed)
       if (key.kind === 'task') {
         statuses.drop(key.id)
@@ -72,10 +73,12 @@ export class AssignmentReceiver {
       if (isAttachment(assigned.task)) this.#reportAttached(assigned.task)
       else tasks.assign(assigned.task)
     }
-    if (change.set.some(({ kind }) => kind !== 'task')) tasks.pokeAll()
+    // No task waits for a network, which comes with the first task on it.
+    if (change.set.some(({ kind }) => kind !== 'task' && kind !== 'network')) tasks.pokeAll()
     // The records follow the tasks, because the tasks decide which addresses are still in use. Under an older manager, the data plane keeps
     // the records that it has.
     if (sendsRecords()) link.accept({ complete: change.complete, ...change.records }, message.sequence)
+    if (!message.quiet) link.answer()
     if (!change.complete) return
     this.#helloAnswered()
     this.#reportNews()

@@ -24,13 +24,13 @@ export interface DataPlaneLinkOptions {
   readonly dataPlane: Pick<DataPlane, 'apply'>
   readonly clock: Clock
   readonly log: Log
-  /** called when the kernel has applied all records up to this sequence number of the current session */
+  /** called after `answer`, when the kernel has applied all records up to this sequence number of the current session */
   readonly onProgrammed: (sequence: number) => void
   /**
-   * Whether another task's container on this node still uses the end point's address. The end point is then held back
-   * until that container has ended.
+   * Returns a test, valid for the moment, of whether another task's container on this node still uses an end point's
+   * address. The end point is then held back until that container has ended.
    */
-  readonly isOccupied: (endpoint: OverlayEndpoint) => boolean
+  readonly occupancy: () => (endpoint: OverlayEndpoint) => boolean
 }
 
 const RETRY_MS = { first: 100, max: 5_000 }
@@ -38,6 +38,7 @@ const RETRY_MS = { first: 100, max: 5_000 }
 export class DataPlaneLink {
   readonly #options: DataPlaneLinkOptions
   readonly #wanted = new DesiredStore()
+  /** by the id in the record's key, which no other record has */
   readonly #dirty = new Map<string, DataPlaneKey>()
   /** new end points whose address is still used by another container on this node */
   readonly #held = new Map<string, DataPlaneKey>()
@@ -49,6 +50,8 @@ export class DataPlaneLink {
   /** the last sequence number of this session, and the last one that the data plane has applied */
   #sequence = 0
   #programmed = 0
+  /** the last sequence number for which the manager wants an answer */
+  #asked = 0
   #session = 0
   #wake = (): void => {}
 
@@ -76,6 +79,7 @@ export class DataPlaneLink {
     this.#session++
     this.#sequence = 0
     this.#programmed = 0
+    this.#asked = 0
   }
 
   /** Processes the records of the assignment message `sequence`. */
@@ -84,18 +88,23 @@ export class DataPlaneLink {
     if (!complete && !this.#everythingKnown) return
     if (!complete && set.length === 0 && removed.length === 0) return
     const changes = complete ? this.#differenceTo(set) : change
-    for (const key of this.#wanted.apply({ self: undefined, revision: 0, ...changes }))
-      this.#dirty.set(textOf(key), key)
+    for (const key of this.#wanted.apply({ self: undefined, revision: 0, ...changes })) this.#dirty.set(key.id, key)
     this.#everythingKnown = true
     this.#sequence = sequence
     if (complete) this.#programmed = 0
     this.#wake()
   }
 
+  /** Calls `onProgrammed` when the kernel has all records that were accepted so far. */
+  answer(): void {
+    this.#asked = this.#sequence
+    this.#wake()
+  }
+
   /** Call this when a container has ended: the addresses of held end points may be free now. */
   released(): void {
     if (this.#held.size === 0) return
-    for (const [text, key] of this.#held) this.#dirty.set(text, key)
+    for (const [id, key] of this.#held) this.#dirty.set(id, key)
     this.#held.clear()
     this.#wake()
   }
@@ -141,7 +150,7 @@ export class DataPlaneLink {
   }
 
   #tell(session: number, sequence: number): void {
-    if (session !== this.#session || sequence <= this.#programmed) return
+    if (session !== this.#session || sequence <= this.#programmed || this.#asked <= this.#programmed) return
     this.#programmed = sequence
     this.#options.onProgrammed(sequence)
   }
@@ -159,14 +168,15 @@ export class DataPlaneLink {
     const set: DataPlaneRecord[] = []
     const removed: DataPlaneKey[] = []
     if (complete) this.#held.clear()
-    for (const [text, key] of complete ? this.#keysByText() : this.#dirty) {
+    const isOccupied = this.#options.occupancy()
+    for (const key of complete ? this.#keys() : this.#dirty.values()) {
       const record = this.#get(key)
       if (!record) removed.push(key)
-      else if (record.kind === 'end-point' && this.#options.isOccupied(record.endpoint)) {
-        this.#held.set(text, key)
+      else if (record.kind === 'end-point' && isOccupied(record.endpoint)) {
+        this.#held.set(key.id, key)
         removed.push(key)
       } else set.push(record)
-      if (!record) this.#held.delete(text)
+      if (!record) this.#held.delete(key.id)
     }
     this.#dirty.clear()
     return { self, revision: ++this.#revision, complete, set, removed: complete ? [] : removed }
@@ -196,19 +206,16 @@ export class DataPlaneLink {
 
   /** Turns a complete set into an increment: most of its records are usually known already. */
   #differenceTo(all: readonly DataPlaneRecord[]): RecordChange {
-    const gone = new Map(this.#keysByText())
+    const gone = new Map(this.#keys().map((key) => [key.id, key]))
     const set = all.filter((record) => {
       const key = dataPlaneKey(record)
-      return !gone.delete(textOf(key)) || !isDeepStrictEqual(this.#get(key), record)
+      return !gone.delete(key.id) || !isDeepStrictEqual(this.#get(key), record)
     })
     return { complete: false, set, removed: [...gone.values()] }
   }
 
-  #keysByText(): Iterable<readonly [string, DataPlaneKey]> {
-    return this.#wanted.records().map((record) => {
-      const key = dataPlaneKey(record)
-      return [textOf(key), key] as const
-    })
+  #keys(): readonly DataPlaneKey[] {
+    return this.#wanted.records().map(dataPlaneKey)
   }
 }
 
@@ -224,8 +231,4 @@ async function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<
   } finally {
     signal.removeEventListener('abort', leave)
   }
-}
-
-function textOf({ kind, id }: DataPlaneKey): string {
-  return `${kind}/${id}`
 }

@@ -167,19 +167,20 @@ export class TaskManager implements ContainerWatcher {
   }
 
   /**
-   * Whether another task's container still runs here with the address of this end point. The managers may consider that
+   * Returns a test of whether another task's container still runs here with an end point's address. The managers may consider that
    * task ended, and have given its address to a new task.
    */
-  isOccupied({ networkId, addresses, taskId }: OverlayEndpoint): boolean {
-    for (const entry of this.#entries.values()) {
-      const { container, task } = entry
-      const isOver = !entry.assigned || isTerminal(entry.status.state)
-      const runs = entry.hasStep || (typeof container === 'object' && container.state === 'running')
-      if (entry.taskId === taskId || !isOver || !runs) continue
-      const own = (task?.attachments ?? []).filter((attachment) => attachment.networkId === networkId)
-      if (own.some((one) => one.addresses.some((cidr) => addresses.includes(cidr.split('/')[0] ?? '')))) return true
-    }
-    return false
+  occupancy(): (endpoint: OverlayEndpoint) => boolean {
+    const lingering = [...this.#entries.values()].filter(({ assigned, status, hasStep, container }) => {
+      const runs = hasStep || (typeof container === 'object' && container.state === 'running')
+      return runs && (!assigned || isTerminal(status.state))
+    })
+    return ({ networkId, addresses, taskId }) =>
+      lingering.some((entry) => {
+        const own = (entry.task?.attachments ?? []).filter((attachment) => attachment.networkId === networkId)
+        const has = (cidr: string): boolean => addresses.includes(cidr.split('/')[0] ?? '')
+        return entry.taskId !== taskId && own.some((one) => one.addresses.some(has))
+      })
   }
 
   /** Call this when the complete assignments have arrived. From then on, containers without a task are removed. */

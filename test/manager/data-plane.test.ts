@@ -91,21 +91,22 @@ t.test('a message from encoded items equals the encoded message', async (t) => {
   for (const count of [0, 1, 15, 16, 300, 66_000]) {
     const set = Array.from({ length: count }, (_, at) => ({ kind: 'peer', at }))
     const removed = [{ kind: 'peer', id: 'x' }] as const
-    const message = { complete: true, more: false, sequence: 1000, removed }
-    const whole = [1, { kind: 'assignments', complete: true, more: false, sequence: 1000, set, removed }]
+    const message = { complete: true, more: false, quiet: true, sequence: 1000, removed }
+    const whole = [1, { kind: 'assignments', complete: true, more: false, quiet: true, sequence: 1000, set, removed }]
     t.strictSame(decode(encodeAssignments({ ...message, set: set.map(encode) })), whole, `${count} items`)
   }
 })
 
 t.test("records for many nodes are gathered, but a node's own task does not wait", async (t) => {
-  const nodes = Array.from({ length: 110 }, (_, at) => numbered(at + 1))
+  const hub = (number: number): Node => numbered(number, { role: 'manager' })
+  const nodes = Array.from({ length: 110 }, (_, at) => hub(at + 1))
   const cluster = await Dispatched.start(...nodes)
   const workers: FakeWorker[] = []
   for (const { id } of nodes) workers.push(await cluster.session(id, LEVELS.dataPlane))
   const [busy, other] = [workers[0]!, workers[1]!]
   await cluster.clock.advance(1000)
   const before = other.heardOf('assignments').length
-  for (let number = 111; number <= 130; number++) await cluster.write(creation(numbered(number)))
+  for (let number = 111; number <= 130; number++) await cluster.write(creation(hub(number)))
   await cluster.write(creation(aService('s1'), attached('t1', 'n1', {})))
   await cluster.clock.advance(20)
   t.equal(held(other).state.peers.size, 111, 'the first change goes out at once')

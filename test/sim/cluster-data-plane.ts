@@ -4,12 +4,14 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/data-plane.ts'
+import type { Node } from '../../src/api/objects.ts'
 import { isTerminal } from '../../src/api/spec.ts'
 import {
   deriveRecord,
   hasEndpoints,
   isDraining,
   networksOfService,
+  peerOf,
 } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { WITHDRAWAL_MAX_MS } from '../../src/manager/dispatcher/withdrawals.ts'
 import type { Store } from '../../src/manager/store/store.ts'
@@ -20,6 +22,9 @@ import { ClusterViolation } from './cluster-violation.ts'
 
 /** How long managers wait for a node that does not answer; their clocks may be a little fast. */
 const WITHDRAWAL_MS = 0.97 * WITHDRAWAL_MAX_MS
+
+/** Stands in for ALL_PEERS_UP_TO, so that simulated clusters are small or large, and some change between the two. */
+export const SIMULATED_ALL_PEERS_UP_TO = 5
 
 function textOf(key: DataPlaneKey): string {
   return `${key.kind} ${key.id}`
@@ -34,15 +39,40 @@ function recordsOf({ peers, networks, endpoints, services }: DesiredState): read
   ]
 }
 
+function networksOf(store: Store, nodeId: string): readonly string[] {
+  const own = store.tasksOfNode(nodeId).filter(hasEndpoints)
+  return own.flatMap(({ attachments }) => attachments.map(({ networkId }) => networkId))
+}
+
+/** The nodes that the node may exchange packets with, or that decide its MTU. The relation is symmetric. */
+function expectedPeers(store: Store, nodeId: string): readonly DataPlaneRecord[] {
+  const nodes = store.list('node')
+  const isSparse = nodes.length > SIMULATED_ALL_PEERS_UP_TO
+  const mtuOf = (node: Node): number => node.dataPath?.mtu || Infinity
+  const [narrowest] = nodes
+    .filter((node) => mtuOf(node) < Infinity)
+    .sort((a, b) => mtuOf(a) - mtuOf(b) || a.number - b.number)
+  const talksToAll = (node: Node): boolean =>
+    node.role === 'manager' ||
+    node.manager !== undefined ||
+    node === narrowest ||
+    (node.dataPath !== undefined && !node.dataPath.takesSparsePeers) ||
+    networksOf(store, node.id).includes(store.ingressNetwork()?.id ?? '')
+  const own = networksOf(store, nodeId).filter((id) => deriveRecord(store, { kind: 'overlay-network', id }))
+  const needsAll = !isSparse || nodes.some((node) => node.id === nodeId && talksToAll(node))
+  const isNeeded = (node: Node): boolean =>
+    needsAll || node.id === nodeId || talksToAll(node) || networksOf(store, node.id).some((id) => own.includes(id))
+  return nodes.filter(isNeeded).flatMap((node): readonly DataPlaneRecord[] => {
+    const peer = peerOf(store, node)
+    return peer ? [{ kind: 'peer', peer: isSparse ? { ...peer, sparse: true } : peer }] : []
+  })
+}
+
 /** Derived from the whole store, without the dispatcher's bookkeeping. */
 function expectedRecords(store: Store, nodeId: string): readonly DataPlaneRecord[] {
   const ingress = store.ingressNetwork()
-  const own = store.tasksOfNode(nodeId).filter(hasEndpoints)
-  const networks = new Set([
-    ...(ingress ? [ingress.id] : []),
-    ...own.flatMap(({ attachments }) => attachments.map(({ networkId }) => networkId)),
-  ])
-  const keys: DataPlaneKey[] = store.list('node').map(({ id }) => ({ kind: 'peer', id }))
+  const networks = new Set([...(ingress ? [ingress.id] : []), ...networksOf(store, nodeId)])
+  const keys: DataPlaneKey[] = []
   for (const id of networks) keys.push({ kind: 'overlay-network', id })
   for (const service of store.list('service')) {
     for (const networkId of networksOfService(service))
@@ -52,7 +82,7 @@ function expectedRecords(store: Store, nodeId: string): readonly DataPlaneRecord
     for (const { networkId } of task.attachments)
       if (networks.has(networkId)) keys.push({ kind: 'end-point', id: `${task.id}/${networkId}` })
   }
-  return keys.flatMap((key) => deriveRecord(store, key) ?? [])
+  return [...expectedPeers(store, nodeId), ...keys.flatMap((key) => deriveRecord(store, key) ?? [])]
 }
 
 /** @returns texts for people; empty if everything is right */
@@ -78,6 +108,18 @@ export function dataPlaneComplaints(store: Store, machines: readonly SimMachine[
   })
 }
 
+/** At no moment does a kernel have an end point without knowing the way to its node. @throws {ClusterViolation} */
+function requirePeers({ host, dataPlane }: SimMachine): void {
+  const { peers, endpoints } = dataPlane.state
+  const numbers = new Set([...peers.values()].map(({ number }) => number))
+  for (const { taskId, nodeNumber } of endpoints.values())
+    if (!numbers.has(nodeNumber))
+      throw new ClusterViolation(
+        'an end point comes with its peer',
+        `${host} has ${taskId}, but not node ${nodeNumber}`,
+      )
+}
+
 /** Watches committed entries, and stop signals while no fault is active. */
 export class DataPlaneWatch {
   /** when the first manager knew that a task has to stop */
@@ -85,6 +127,7 @@ export class DataPlaneWatch {
 
   /** @throws {ClusterViolation} */
   observe({ id, new: next }: StoreEvent, machines: readonly SimMachine[], nowMs: number): void {
+    if (next?.kind === 'task' && next.attachments.length > 0) for (const machine of machines) requirePeers(machine)
     const isOver = next?.kind === 'task' && isTerminal(next.status.state) && next.status.state !== 'orphaned'
     if (isOver && next.attachments.length > 0) {
       const running = machines.find(

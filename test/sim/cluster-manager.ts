@@ -18,6 +18,7 @@ import { RaftStorage } from '../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../src/raft/record-codec.ts'
 import { answer, call } from './cluster-calls.ts'
 import { type Certificate, type CertifiedPeer, issueCertificate, verifies } from './cluster-certificate.ts'
+import { SIMULATED_ALL_PEERS_UP_TO } from './cluster-data-plane.ts'
 import type { SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
 import { simulatedSecretDriver } from './simulated-secret-driver.ts'
@@ -74,6 +75,7 @@ export class ManagerPart {
       storage: new RaftStorage({ records: disk.attach(), codec: new RecordCodec({ keys, random }), clock }),
       transport: this.#transport,
       raftConfig,
+      allPeersUpTo: SIMULATED_ALL_PEERS_UP_TO,
       secretDrivers: simulatedSecretDriver(clock, random.fork()),
       clock,
       random,

@@ -33,6 +33,7 @@ export type ClusterProperty =
   | 'peers find a starting task'
   | 'nothing fails unseen'
   | 'nothing stops that is served'
+  | 'an end point comes with its peer'
   | 'an address is free when nobody has it'
   | 'a task that cannot start has an exit code'
   | 'a removed service holds no network'

@@ -132,6 +132,9 @@ export class SimulatedCluster {
       onFailure: (_machine, error) => unseen(`swarmd on ${host} ended: ${stackOf(error)}`),
     })
     machine.volumes.isOld = startsOld
+    // two kinds of workers that every node has to know
+    if (host === 'w4') machine.dataPlane.say({ mtu: 1400 })
+    if (host === 'w6') machine.dataPlane.say({ takesSparsePeers: false })
     return machine
   }
 

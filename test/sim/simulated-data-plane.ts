@@ -21,6 +21,7 @@ export const QUIET_REPORT: DataPlaneReport = {
   routes: [],
   nodeSubnet: DEFAULT_NODE_RANGES.subnet,
   ipv6Prefix: DEFAULT_NODE_RANGES.ipv6Prefix,
+  takesSparsePeers: true,
   problems: [],
 }
 

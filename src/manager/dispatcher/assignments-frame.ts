@@ -7,6 +7,7 @@ import { encodeTransient } from '../../lib/codec.ts'
 export interface AssignmentsFrame {
   readonly complete: boolean
   readonly more: boolean
+  readonly quiet: boolean
   readonly sequence: number
   /** items as `encode` returns them */
   readonly set: readonly Uint8Array[]
@@ -17,9 +18,9 @@ const FIXARRAY = 0x90
 const ARRAY_16 = 0xdc
 const ARRAY_32 = 0xdd
 
-export function encodeAssignments({ complete, more, sequence, set, removed }: AssignmentsFrame): Uint8Array {
+export function encodeAssignments({ complete, more, quiet, sequence, set, removed }: AssignmentsFrame): Uint8Array {
   // `set` is the last field, so the last byte is its empty array, which the items replace.
-  const message = { kind: 'assignments', complete, more, sequence, removed, set: [] }
+  const message = { kind: 'assignments', complete, more, quiet, sequence, removed, set: [] }
   const head = encodeTransient([DISPATCHER_PROTOCOL_VERSION, message]).subarray(0, -1)
   return Buffer.concat([head, arrayHeader(set.length), ...set])
 }

@@ -10,6 +10,7 @@ import { overlapProblems } from '../allocator/reported-routes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { DataPlaneIndex } from './data-plane-index.ts'
 import { hasEndpoints, isDraining } from './data-plane-records.ts'
+import { RecordPacer } from './record-pacer.ts'
 import type { Session } from './session.ts'
 import { Withdrawals } from './withdrawals.ts'
 
@@ -58,6 +59,7 @@ const RETURN_MS = 10_000
 
 export class DataPlaneDispatch {
   readonly index: DataPlaneIndex
+  readonly pacer: RecordPacer
   readonly #view: StoreView
   readonly #clock: Clock
   readonly #log: Log
@@ -75,8 +77,10 @@ export class DataPlaneDispatch {
     readonly sessions: ReadonlyMap<string, Session>
     readonly clock: Clock
     readonly log: Log
+    readonly allPeersUpTo?: number | undefined
   }) {
-    this.index = new DataPlaneIndex(options.view)
+    this.index = new DataPlaneIndex(options.view, options.allPeersUpTo)
+    this.pacer = new RecordPacer(options.clock, options.sessions)
     this.#view = options.view
     this.#clock = options.clock
     this.#log = options.log
@@ -89,12 +93,14 @@ export class DataPlaneDispatch {
    * draining tasks start again.
    */
   lead(): void {
+    this.index.load()
     const untilMs = this.#clock.nowMs() + RETURN_MS
     for (const { id, status } of this.#view.list('node')) if (status.state !== 'down') this.#away.set(id, untilMs)
     for (const task of this.#view.list('task')) if (isDraining(task)) this.#withdraw(task)
   }
 
   clear(): void {
+    this.index.clear()
     this.#withdrawals.clear()
     this.#bypasses.clear()
     this.#whenBypassed.clear()
@@ -105,7 +111,7 @@ export class DataPlaneDispatch {
   begins(session: Session): void {
     const { nodeId } = session
     this.#away.delete(nodeId)
-    if (!session.dataPlane) {
+    if (!session.hasDataPlane) {
       this.#withdrawals.left(nodeId)
       return
     }
@@ -125,9 +131,7 @@ export class DataPlaneDispatch {
   /** Calls `then` when all connected nodes know that these tasks are on a leaving node. The store must already say so. */
   bypass(nodeId: string, tasks: readonly Task[], then: () => void): void {
     const networkIds = [...new Set(tasks.flatMap(({ attachments }) => attachments.map(({ networkId }) => networkId)))]
-    const sessions = [...this.#sessions.values()].filter(({ dataPlane }) =>
-      networkIds.some((id) => dataPlane?.follows(id)),
-    )
+    const sessions = this.#following(networkIds)
     this.#whenBypassed.set(nodeId, then)
     this.#bypasses.begin(
       { id: nodeId, nodeId },
@@ -143,8 +147,8 @@ export class DataPlaneDispatch {
    */
   ended(nodeId: string, announcedMs = RETURN_MS): void {
     this.#bypasses.left(nodeId)
-    this.#away.set(nodeId, this.#clock.nowMs() + Math.min(announcedMs, RETURN_MS))
-    this.expire()
+    if (announcedMs <= 0) this.gone(nodeId)
+    else this.#away.set(nodeId, this.#clock.nowMs() + Math.min(announcedMs, RETURN_MS))
   }
 
   /** The node is down or removed. */
@@ -191,19 +195,23 @@ export class DataPlaneDispatch {
     // If the service was removed, clients cannot reach the task by a port or name any more, so no node has to confirm
     // the withdrawal.
     const hasClients = this.#view.get('service', task.serviceId) !== undefined
-    const sessions = [...this.#sessions.values()].filter(({ dataPlane }) =>
-      networkIds.some((id) => hasClients && dataPlane?.follows(id)),
-    )
-    const away = [...this.#away.keys()].filter((nodeId) => hasClients && this.#mayFollow(nodeId, networkIds))
+    const sessions = hasClients ? this.#following(networkIds) : []
+    const away = hasClients ? this.#awayFrom(networkIds) : []
     this.#withdrawals.begin(task, [...sessions.map(({ nodeId }) => nodeId), ...away], this.#clock.nowMs())
     for (const session of sessions) session.awaitWithdrawal(task.id)
   }
 
-  #mayFollow(nodeId: string, networkIds: readonly string[]): boolean {
-    if (networkIds.some((id) => id === this.#view.ingressNetwork()?.id)) return true
-    return this.#view
-      .tasksOfNode(nodeId)
-      .some((task) => hasEndpoints(task) && task.attachments.some(({ networkId }) => networkIds.includes(networkId)))
+  #following(networkIds: readonly string[]): readonly Session[] {
+    return [...this.index.followers(networkIds)].flatMap((nodeId) => this.#sessions.get(nodeId) ?? [])
+  }
+
+  /** The nodes without a session whose kernels may have end points of these networks. */
+  #awayFrom(networkIds: readonly string[]): readonly string[] {
+    if (this.#away.size === 0) return []
+    if (networkIds.some((id) => id === this.#view.ingressNetwork()?.id)) return [...this.#away.keys()]
+    return networkIds
+      .flatMap((id) => this.#view.tasksUsingNetwork(id))
+      .flatMap((task) => (hasEndpoints(task) && this.#away.has(task.nodeId) ? [task.nodeId] : []))
   }
 
   #bypassed(nodeId: string): void {
@@ -216,7 +224,7 @@ export class DataPlaneDispatch {
     this.#log.debug({ nodeId, tasks: taskIds.length }, 'end points withdrawn on all nodes')
     const session = this.#sessions.get(nodeId)
     // Older workers do not know this message.
-    if (session?.dataPlane) session.send({ kind: 'withdrawn', taskIds })
+    if (session?.hasDataPlane) session.send({ kind: 'withdrawn', taskIds })
     if (session?.isHasty) for (const taskId of taskIds) session.taskChanged(taskId)
   }
 }

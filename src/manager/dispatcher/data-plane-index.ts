@@ -1,78 +1,94 @@
-// The data plane records that nodes with a session need. The records are grouped in scopes: one for each network, and
-// one for all nodes. A scope is built from the store for the first node that follows it, and is then kept up to date
-// with events. So a change causes work only for the nodes that it concerns. Each record is encoded once for all nodes.
+// The data plane records that nodes with a session need. The records are grouped in scopes: one for each network, which
+// also has the peer records of the nodes on it, and three kinds that have only peer records. A scope is built from the
+// store for the first node that follows it, and is then kept up to date with events. So a change causes work only for
+// the nodes that it concerns.
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
-import { encode } from '../../lib/codec.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { deriveRecord, EVERYWHERE, networksOfService } from './data-plane-records.ts'
+import { deriveRecord, networksOfService } from './data-plane-records.ts'
+import { PeerDirectory } from './peer-directory.ts'
+import { isSameEntry, type RecordEntry, recordEntry } from './record-entry.ts'
 
-export interface RecordEntry {
-  readonly key: DataPlaneKey
-  /** the encoded record */
-  readonly bytes: Uint8Array
+/** The scopes of peer records. Any other scope is a network's id. */
+export const ALL_PEERS = '/all'
+export const HUBS = '/hubs'
+export function ownScope(nodeId: string): string {
+  return `/node/${nodeId}`
 }
 
 export interface ChangedRecord {
   readonly scope: string
   readonly key: DataPlaneKey
-  /** the result of `recordKeyText` */
-  readonly text: string
   /** number of nodes that get this change */
   readonly followers: number
+  /** An end point is lost: nodes send connections into the void until they know it. */
+  readonly isUrgent: boolean
 }
 
 export interface RecordFollower {
+  readonly nodeId: string
   /** A record in a followed scope was added, changed or removed. */
   recordChanged(change: ChangedRecord): void
 }
 
-interface ScopeRecords {
+interface Scope {
+  readonly name: string
+  /** by the id in the record's key */
   readonly entries: Map<string, RecordEntry>
+  /** number of end points by node */
+  readonly nodes: Map<string, number>
   readonly followers: Set<RecordFollower>
-}
-
-export function recordKeyText({ kind, id }: DataPlaneKey): string {
-  return `${kind}/${id}`
 }
 
 export class DataPlaneIndex {
   readonly #view: StoreView
-  readonly #scopes = new Map<string, ScopeRecords>()
+  readonly #peers: PeerDirectory
+  readonly #scopes = new Map<string, Scope>()
 
-  constructor(view: StoreView) {
+  constructor(view: StoreView, allPeersUpTo?: number) {
     this.#view = view
+    this.#peers = new PeerDirectory(view, allPeersUpTo)
+  }
+
+  /** Call this before the first `join`, and pass all later events to `observe`. */
+  load(): void {
+    this.#peers.load()
+  }
+
+  clear(): void {
+    this.#peers.clear()
+  }
+
+  isHub(nodeId: string): boolean {
+    return this.#peers.isHub(nodeId)
   }
 
   /** Returns the records of the scope, and tells the follower of all later changes. */
-  join(scope: string, follower: RecordFollower): Iterable<RecordEntry> {
-    let records = this.#scopes.get(scope)
-    if (!records) {
-      records = { entries: new Map(), followers: new Set() }
-      for (const key of this.#keys(scope)) {
-        const record = deriveRecord(this.#view, key)
-        if (record) records.entries.set(recordKeyText(key), { key, bytes: encode(record) })
-      }
-      this.#scopes.set(scope, records)
-    }
-    records.followers.add(follower)
-    return records.entries.values()
+  join(name: string, follower: RecordFollower): Iterable<RecordEntry> {
+    const scope = this.#scopes.get(name) ?? this.#build(name, follower.nodeId)
+    scope.followers.add(follower)
+    return scope.entries.values()
   }
 
-  leave(scope: string, follower: RecordFollower): void {
-    const records = this.#scopes.get(scope)
-    records?.followers.delete(follower)
-    if (records?.followers.size === 0) this.#scopes.delete(scope)
+  leave(name: string, follower: RecordFollower): void {
+    const scope = this.#scopes.get(name)
+    scope?.followers.delete(follower)
+    if (scope?.followers.size === 0) this.#scopes.delete(name)
   }
 
   /** The scope's records; empty if the scope has no followers. */
-  entries(scope: string): Iterable<RecordEntry> {
-    return this.#scopes.get(scope)?.entries.values() ?? []
+  entries(name: string): Iterable<RecordEntry> {
+    return this.#scopes.get(name)?.entries.values() ?? []
   }
 
-  get({ scope, text }: ChangedRecord): RecordEntry | undefined {
-    return this.#scopes.get(scope)?.entries.get(text)
+  get(name: string, id: string): RecordEntry | undefined {
+    return this.#scopes.get(name)?.entries.get(id)
+  }
+
+  /** The nodes that follow any of these scopes. */
+  followers(names: readonly string[]): ReadonlySet<string> {
+    return new Set(names.flatMap((name) => [...(this.#scopes.get(name)?.followers ?? [])].map(({ nodeId }) => nodeId)))
   }
 
   /** Updates the records after a change of the store. The view must already contain the change. */
@@ -113,7 +129,13 @@ export class DataPlaneIndex {
    * other data of the node is only in its peer record.
    */
   #nodeChanged({ id, old, new: next }: StoreEvent): void {
-    this.#refresh(EVERYWHERE, { kind: 'peer', id })
+    for (const nodeId of this.#peers.refresh(id)) {
+      const networks = new Set(this.#view.tasksOfNode(nodeId).flatMap(attachedTo))
+      for (const name of [ALL_PEERS, HUBS, ownScope(nodeId), ...networks]) {
+        const scope = this.#scopes.get(name)
+        if (scope) this.#refreshPeer(scope, nodeId)
+      }
+    }
     const before = old?.kind === 'node' ? factsOf(old) : ''
     const after = next?.kind === 'node' ? factsOf(next) : ''
     if (before === after) return
@@ -121,33 +143,61 @@ export class DataPlaneIndex {
       for (const networkId of attachedTo(task)) this.#refreshEndpoint(task.id, networkId)
   }
 
-  #refreshEndpoint(taskId: string, networkId: string): void {
-    this.#refresh(networkId, { kind: 'end-point', id: `${taskId}/${networkId}` })
+  #build(name: string, nodeId: string): Scope {
+    const scope: Scope = { name, entries: new Map(), nodes: new Map(), followers: new Set() }
+    this.#scopes.set(name, scope)
+    if (name === ALL_PEERS || name === HUBS) for (const id of this.#peers.nodeIds()) this.#refreshPeer(scope, id)
+    else if (name === ownScope(nodeId)) this.#refreshPeer(scope, nodeId)
+    else {
+      this.#refresh(name, { kind: 'overlay-network', id: name })
+      for (const { id } of this.#view.servicesUsingNetwork(name))
+        this.#refresh(name, { kind: 'overlay-service', id: `${id}/${name}` })
+      for (const { id } of this.#view.tasksUsingNetwork(name)) this.#refreshEndpoint(id, name)
+    }
+    return scope
   }
 
-  #refresh(scope: string, key: DataPlaneKey): void {
-    const records = this.#scopes.get(scope)
-    if (!records) return
-    const text = recordKeyText(key)
-    const before = records.entries.get(text)
+  #refresh(name: string, key: DataPlaneKey): void {
+    const scope = this.#scopes.get(name)
+    if (!scope) return
     const record = deriveRecord(this.#view, key)
-    const after = record && { key, bytes: encode(record) }
-    if (before && after ? Buffer.compare(before.bytes, after.bytes) === 0 : before === after) return
-    if (after) records.entries.set(text, after)
-    else records.entries.delete(text)
-    const change = { scope, key, text, followers: records.followers.size }
-    for (const follower of records.followers) follower.recordChanged(change)
+    this.#put(scope, key, record && recordEntry(record, ''))
   }
 
-  #keys(scope: string): readonly DataPlaneKey[] {
-    if (scope === EVERYWHERE) return this.#view.list('node').map(({ id }) => ({ kind: 'peer', id }))
-    return [
-      { kind: 'overlay-network', id: scope },
-      ...this.#view
-        .servicesUsingNetwork(scope)
-        .map(({ id }) => ({ kind: 'overlay-service', id: `${id}/${scope}` }) as const),
-      ...this.#view.tasksUsingNetwork(scope).map(({ id }) => ({ kind: 'end-point', id: `${id}/${scope}` }) as const),
-    ]
+  /** A node's peer record comes with its first end point on the network, and goes with its last one. */
+  #refreshEndpoint(taskId: string, networkId: string): void {
+    const scope = this.#scopes.get(networkId)
+    if (!scope) return
+    const key: DataPlaneKey = { kind: 'end-point', id: `${taskId}/${networkId}` }
+    const record = deriveRecord(this.#view, key)
+    const before = scope.entries.get(key.id)
+    const after = record && recordEntry(record, this.#view.get('task', taskId)?.nodeId ?? '')
+    this.#put(scope, key, after, record?.kind === 'end-point' && record.endpoint.lost === true)
+    if (before?.nodeId === after?.nodeId) return
+    if (before) this.#countEndpoint(scope, before.nodeId, -1)
+    if (after) this.#countEndpoint(scope, after.nodeId, 1)
+  }
+
+  #countEndpoint(scope: Scope, nodeId: string, change: 1 | -1): void {
+    const count = (scope.nodes.get(nodeId) ?? 0) + change
+    if (count > 0) scope.nodes.set(nodeId, count)
+    else scope.nodes.delete(nodeId)
+    this.#refreshPeer(scope, nodeId)
+  }
+
+  #refreshPeer(scope: Scope, nodeId: string): void {
+    const { name, nodes } = scope
+    const belongs =
+      nodes.has(nodeId) || name === ALL_PEERS || (name === HUBS ? this.isHub(nodeId) : name === ownScope(nodeId))
+    this.#put(scope, { kind: 'peer', id: nodeId }, belongs ? this.#peers.entry(nodeId) : undefined)
+  }
+
+  #put({ name, entries, followers }: Scope, key: DataPlaneKey, entry: RecordEntry | undefined, isUrgent = false): void {
+    if (isSameEntry(entries.get(key.id), entry)) return
+    if (entry) entries.set(entry.key.id, entry)
+    else entries.delete(key.id)
+    const change = { scope: name, key: entry?.key ?? key, followers: followers.size, isUrgent }
+    for (const follower of followers) follower.recordChanged(change)
   }
 }
 

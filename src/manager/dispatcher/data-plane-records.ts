@@ -1,5 +1,4 @@
-// Derives data plane records from stored objects. Pure. Each record belongs to a scope, which decides who gets the
-// record: the scope of a network is for the nodes that use the network, and the scope of peers is for all nodes.
+// Derives data plane records from stored objects. Pure.
 
 import type {
   AddressedPort,
@@ -7,6 +6,7 @@ import type {
   DataPlaneRecord,
   OverlayEndpoint,
   OverlayService,
+  Peer,
   PublishedPort,
 } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
@@ -22,9 +22,6 @@ import { MTU_OPTION } from '../../api/validation/payload.ts'
 import type { StoreView } from '../store/types.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
-
-/** The scope of records that every node receives. Any other scope is a network's id, and its records go to the nodes on that network. */
-export const EVERYWHERE = ''
 
 /**
  * Whether other nodes may have connections to the task: from its assignment to a node until the worker reports that the
@@ -67,8 +64,11 @@ export function networksOfService(service: Service): readonly string[] {
 export function deriveRecord(view: RecordView, { kind, id }: DataPlaneKey): DataPlaneRecord | undefined {
   const [objectId = '', networkId = ''] = id.split('/')
   switch (kind) {
-    case 'peer':
-      return peerRecord(view, id)
+    case 'peer': {
+      const node = view.get('node', id)
+      const peer = node && peerOf(view, node)
+      return peer && { kind, peer }
+    }
     case 'overlay-network':
       return networkRecord(view.get('network', id))
     case 'end-point':
@@ -78,13 +78,13 @@ export function deriveRecord(view: RecordView, { kind, id }: DataPlaneKey): Data
   }
 }
 
-function peerRecord(view: RecordView, nodeId: string): DataPlaneRecord | undefined {
-  const node = view.get('node', nodeId)
-  const address = node && (node.dataPathAddress || node.status.address)
-  if (!node || !address || node.number === 0) return undefined
+/** undefined while the node has no address or number */
+export function peerOf(view: RecordView, node: Node): Peer | undefined {
+  const address = node.dataPathAddress || node.status.address
+  if (!address || node.number === 0) return undefined
   const { port = 0, mtu = 0, encryptionKeys = [], encryptionProblem = '' } = node.dataPath ?? {}
   const peer = {
-    nodeId,
+    nodeId: node.id,
     hostname: node.description.Hostname ?? '',
     number: node.number,
     address,
@@ -94,7 +94,7 @@ function peerRecord(view: RecordView, nodeId: string): DataPlaneRecord | undefin
     encryptionProblem,
   }
   const controlPort = Number(/:(\d+)$/.exec(node.manager?.address ?? '')?.[1] ?? 0)
-  return { kind: 'peer', peer: controlPort === 0 ? peer : { ...peer, controlPort } }
+  return controlPort === 0 ? peer : { ...peer, controlPort }
 }
 
 function networkRecord(network: Network | undefined): DataPlaneRecord | undefined {

@@ -54,6 +54,8 @@ export interface DispatcherOptions {
   /** undefined if this manager has no secret drivers; tasks that need one are then rejected */
   readonly secretDrivers?: SecretDrivers | undefined
   readonly copyImage?: ImageCopier | undefined
+  /** overrides ALL_PEERS_UP_TO */
+  readonly allPeersUpTo?: number | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -286,6 +288,7 @@ export class Dispatcher {
       connection,
       view: this.#view,
       index: this.#dataPlane.index,
+      pacer: this.#dataPlane.pacer,
       secrets: this.#secrets,
       clock,
     })
@@ -336,7 +339,6 @@ export class Dispatcher {
         scope.spawn('departure', () => this.#departures.leaves(session))
         break
       case 'applied':
-        session.noteApplied(message.sequence)
         break
       case 'resync':
         session.sendComplete()

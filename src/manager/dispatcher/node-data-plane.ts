@@ -1,16 +1,17 @@
-// The data plane records that one node needs: those for all nodes, those of the ingress network, and those of the
-// networks that its tasks use. The node's session asks for the differences and sends them.
+// The data plane records that one node needs: its own peer record, those of the hubs, and those of the ingress network and
+// of the networks that its tasks use. The node's session asks for the differences and sends them.
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import type { StoreView } from '../store/types.ts'
 import {
+  ALL_PEERS,
   type ChangedRecord,
   type DataPlaneIndex,
-  type RecordEntry,
+  HUBS,
+  ownScope,
   type RecordFollower,
-  recordKeyText,
 } from './data-plane-index.ts'
-import { EVERYWHERE, hasEndpoints } from './data-plane-records.ts'
+import { hasEndpoints } from './data-plane-records.ts'
 
 export interface RecordDifference {
   /** encoded records */
@@ -19,43 +20,44 @@ export interface RecordDifference {
 }
 
 export class NodeDataPlane implements RecordFollower {
-  readonly #nodeId: string
+  readonly nodeId: string
   readonly #view: StoreView
   readonly #index: DataPlaneIndex
-  readonly #changed: (followers: number) => void
+  readonly #changed: (change: ChangedRecord) => void
   /** `#networks` holds the networks of each task on this node, `#users` the number of tasks that need each network. */
   readonly #networks = new Map<string, readonly string[]>()
   readonly #users = new Map<string, number>()
   readonly #followed = new Set<string>()
+  /** by the id in the record's key, which no other record has */
   readonly #dirty = new Map<string, ChangedRecord>()
+  /** whether the node follows ALL_PEERS, so that the peers in other scopes are no news for it */
+  #hasAllPeers = false
 
-  /** @param changed called when there is a difference to send, with the number of nodes that get it */
+  /** @param options.changed called when there may be a difference to send */
   constructor(options: {
     readonly nodeId: string
     readonly view: StoreView
     readonly index: DataPlaneIndex
-    readonly changed: (followers: number) => void
+    readonly changed: (change: ChangedRecord) => void
   }) {
-    this.#nodeId = options.nodeId
+    this.nodeId = options.nodeId
     this.#view = options.view
     this.#index = options.index
     this.#changed = options.changed
   }
 
   recordChanged(change: ChangedRecord): void {
-    this.#dirty.set(change.text, change)
-    this.#changed(change.followers)
-  }
-
-  /** Whether the node's kernel may have end points of the network. */
-  follows(networkId: string): boolean {
-    return this.#followed.has(networkId)
+    const { scope, key } = change
+    const isNews = key.kind !== 'peer' || !this.#hasAllPeers || scope === ALL_PEERS
+    if (isNews) this.#dirty.set(key.id, change)
+    // A node that is no hub any more follows other scopes.
+    if (isNews || (scope === HUBS && key.id === this.nodeId)) this.#changed(change)
   }
 
   /** All records that the node needs. Call this when the node has none yet. */
   complete(): RecordDifference {
     this.close()
-    const tasks = this.#view.tasksOfNode(this.#nodeId).map(({ id }) => id)
+    const tasks = this.#view.tasksOfNode(this.nodeId).map(({ id }) => id)
     return this.difference(tasks)
   }
 
@@ -66,27 +68,30 @@ export class NodeDataPlane implements RecordFollower {
   difference(taskIds: Iterable<string>): RecordDifference {
     for (const id of taskIds) this.#count(id)
     const wanted = this.#wanted()
-    const removed: DataPlaneKey[] = []
+    const hadAllPeers = this.#hasAllPeers
+    this.#hasAllPeers = wanted.has(ALL_PEERS)
+    const set = new Map<string, Uint8Array>()
+    const gone = new Map<string, DataPlaneKey>()
     for (const scope of this.#followed) {
       if (wanted.has(scope)) continue
-      for (const { key } of this.#index.entries(scope)) removed.push(key)
+      for (const { key } of this.#index.entries(scope)) gone.set(key.id, key)
       this.#index.leave(scope, this)
       this.#followed.delete(scope)
     }
-    const set: RecordEntry[] = []
     for (const scope of wanted) {
       if (this.#followed.has(scope)) continue
       this.#followed.add(scope)
-      set.push(...this.#index.join(scope, this))
+      for (const { key, bytes } of this.#index.join(scope, this))
+        if (key.kind !== 'peer' || !hadAllPeers) set.set(key.id, bytes)
     }
-    const joined = new Set(this.#dirty.size > 0 ? set : [])
-    for (const change of this.#dirty.values()) {
-      const entry = this.#followed.has(change.scope) ? this.#index.get(change) : undefined
-      if (!entry) removed.push(change.key)
-      else if (!joined.has(entry)) set.push(entry)
+    for (const { scope, key } of this.#dirty.values()) {
+      const entry = this.#entry(scope, key)
+      if (entry) set.set(key.id, entry)
+      else gone.set(key.id, key)
     }
     this.#dirty.clear()
-    return { set: set.map(({ bytes }) => bytes), removed: distinct(removed) }
+    const removed = [...gone.values()].filter((key) => key.kind !== 'peer' || !this.#peer(key.id))
+    return { set: [...set.values()], removed }
   }
 
   /** Stops following all scopes. */
@@ -96,16 +101,36 @@ export class NodeDataPlane implements RecordFollower {
     this.#networks.clear()
     this.#users.clear()
     this.#dirty.clear()
+    this.#hasAllPeers = false
   }
 
+  /** A peer may have left one scope and still be in another. */
+  #entry(scope: string, { kind, id }: DataPlaneKey): Uint8Array | undefined {
+    const there = this.#followed.has(scope) ? this.#index.get(scope, id)?.bytes : undefined
+    return there ?? (kind === 'peer' ? this.#peer(id) : undefined)
+  }
+
+  #peer(nodeId: string): Uint8Array | undefined {
+    for (const scope of this.#followed) {
+      const entry = this.#index.get(scope, nodeId)
+      if (entry) return entry.bytes
+    }
+    return undefined
+  }
+
+  /** Any node may forward connections to a task on the ingress network, so the task's node must know them all. */
   #wanted(): ReadonlySet<string> {
+    const wanted = new Set([ownScope(this.nodeId), HUBS])
     const ingress = this.#view.ingressNetwork()
-    return new Set([EVERYWHERE, ...(ingress ? [ingress.id] : []), ...this.#users.keys()])
+    if (this.#index.isHub(this.nodeId) || (ingress && this.#users.has(ingress.id))) wanted.add(ALL_PEERS)
+    if (ingress) wanted.add(ingress.id)
+    for (const networkId of this.#users.keys()) wanted.add(networkId)
+    return wanted
   }
 
   #count(taskId: string): void {
     const task = this.#view.get('task', taskId)
-    const isHere = task?.nodeId === this.#nodeId && hasEndpoints(task)
+    const isHere = task?.nodeId === this.nodeId && hasEndpoints(task)
     const now = isHere ? task.attachments.map(({ networkId }) => networkId) : []
     for (const id of now) this.#users.set(id, (this.#users.get(id) ?? 0) + 1)
     for (const id of this.#networks.get(taskId) ?? []) {
@@ -116,9 +141,4 @@ export class NodeDataPlane implements RecordFollower {
     if (now.length > 0) this.#networks.set(taskId, now)
     else this.#networks.delete(taskId)
   }
-}
-
-/** A record may be removed twice: by its own change and together with its network. */
-function distinct(keys: readonly DataPlaneKey[]): readonly DataPlaneKey[] {
-  return [...new Map(keys.map((key) => [recordKeyText(key), key])).values()]
 }

@@ -17,9 +17,10 @@ import { errorCode } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import { AssignmentSet } from './assignment-set.ts'
 import { encodeAssignments } from './assignments-frame.ts'
-import type { DataPlaneIndex } from './data-plane-index.ts'
+import type { ChangedRecord, DataPlaneIndex } from './data-plane-index.ts'
 import type { DriverSecrets } from './driver-secrets.ts'
 import { NodeDataPlane, type RecordDifference } from './node-data-plane.ts'
+import type { RecordPacer } from './record-pacer.ts'
 
 /** Limits the size of a message and its encoding time: 100 objects, or 2,000 of the data plane's small records. */
 const WEIGHT_PER_MESSAGE = 2_000
@@ -45,8 +46,8 @@ const MAX_WAITING = 100_000
 
 /**
  * A record that many nodes need causes a message to each of them. So a node that has just received records gets the next
- * ones after a pause that grows with the number of these nodes. The leader then sends at most 500 such messages a second,
- * however large the cluster is and however fast it changes. The node's own tasks and withdrawals never wait.
+ * ones after a pause that grows with the number of these nodes. After the pause, it waits for its turn (RecordPacer).
+ * The node's own tasks and withdrawals never wait.
  */
 const PAUSE_MS_PER_FOLLOWER = 2
 const UNPAUSED_FOLLOWERS = 10
@@ -70,7 +71,7 @@ interface Part {
   readonly withdraws: readonly string[]
 }
 
-/** Workers answer `programmed` only to complete sets and to messages with data plane records. */
+/** `programmed` names only complete sets and messages with data plane records. */
 function isAnswered({ complete, pieces }: Part): boolean {
   return complete || pieces.some(({ isRecord }) => isRecord)
 }
@@ -87,8 +88,9 @@ export class Session {
   readonly #view: StoreView
   readonly #clock: Clock
   readonly #assignments: AssignmentSet
-  /** Tells which networks the node's data plane follows. undefined for older workers, which have no data plane. */
-  readonly dataPlane: Pick<NodeDataPlane, 'follows'> | undefined
+  readonly #pacer: RecordPacer
+  /** false for older workers */
+  readonly hasDataPlane: boolean
   /**
    * The worker has an older version: it stops a task at most a second after the request, even if other nodes still send
    * the task new connections.
@@ -113,7 +115,8 @@ export class Session {
    */
   #answeredSequence = 0
   #programmedSequence = 0
-  #appliedSequence = 0
+  /** whether the last sent message was `quiet` */
+  #wasQuiet = false
   #open = true
   #started = false
 
@@ -128,6 +131,7 @@ export class Session {
     readonly connection: Connection
     readonly view: StoreView
     readonly index: DataPlaneIndex
+    readonly pacer: RecordPacer
     readonly secrets: Pick<DriverSecrets, 'get'>
     readonly clock: Clock
   }) {
@@ -136,21 +140,13 @@ export class Session {
     this.#connection = options.connection
     this.#view = options.view
     this.#clock = options.clock
+    this.#pacer = options.pacer
     this.#assignments = new AssignmentSet(options.nodeId, options.secrets, options.featureLevel)
     this.#onWithdrawn = options.onWithdrawn
     if (options.featureLevel >= LEVELS.dataPlane)
-      this.#dataPlane = new NodeDataPlane({ ...options, changed: (followers) => this.#recordChanged(followers) })
-    this.dataPlane = this.#dataPlane
+      this.#dataPlane = new NodeDataPlane({ ...options, changed: (change) => this.#recordChanged(change) })
+    this.hasDataPlane = this.#dataPlane !== undefined
     this.isHasty = this.#dataPlane !== undefined && !options.awaitsWithdrawals
-  }
-
-  /** Sequence number of the last assignments that are stored on the worker's disk. */
-  get appliedSequence(): number {
-    return this.#appliedSequence
-  }
-
-  noteApplied(sequence: number): void {
-    this.#appliedSequence = Math.max(this.#appliedSequence, sequence)
   }
 
   /** The worker's kernel has applied all messages up to `sequence`. */
@@ -219,13 +215,16 @@ export class Session {
   ended(): void {
     this.#open = false
     this.#nextFlush?.timer.cancel()
+    this.#pacer.cancel(this.#flush)
     this.#paceTimer?.cancel()
     this.#waiting = []
     this.#dataPlane?.close()
   }
 
-  #recordChanged(followers: number): void {
-    this.#flushAt(this.#recordsSentMs + (followers - UNPAUSED_FOLLOWERS) * PAUSE_MS_PER_FOLLOWER)
+  #recordChanged({ followers, isUrgent }: ChangedRecord): void {
+    const atMs = this.#recordsSentMs + (followers - UNPAUSED_FOLLOWERS) * PAUSE_MS_PER_FOLLOWER
+    if (isUrgent) this.#flushAt(atMs)
+    else this.#pacer.ask(this.#flush, atMs)
   }
 
   #flushSoon(): void {
@@ -236,12 +235,14 @@ export class Session {
   #flushAt(atMs: number): void {
     if (!this.#started || !this.#open || (this.#nextFlush && this.#nextFlush.atMs <= atMs)) return
     this.#nextFlush?.timer.cancel()
-    const timer = this.#clock.setTimer(Math.max(0, atMs - this.#clock.nowMs()), () => this.#flush())
+    const timer = this.#clock.setTimer(Math.max(0, atMs - this.#clock.nowMs()), this.#flush)
     this.#nextFlush = { atMs, timer }
   }
 
-  #flush(): void {
+  readonly #flush = (): void => {
+    this.#nextFlush?.timer.cancel()
     this.#nextFlush = undefined
+    this.#pacer.cancel(this.#flush)
     const tasks = [...this.#dirty]
     this.#dirty.clear()
     const records = this.#dataPlane?.difference(tasks)
@@ -288,6 +289,9 @@ export class Session {
     else {
       this.#awaited = [...this.#awaited, { sequence: this.#answeredSequence, taskIds }]
       this.noteProgrammed(this.#programmedSequence)
+      // An empty message asks for the answer that a quiet one has waived.
+      if (this.#wasQuiet && this.#awaited.length > 0 && this.#waiting.length === 0)
+        this.#waiting.push({ pieces: [], complete: false, more: false, withdraws: [] })
     }
   }
 
@@ -329,7 +333,8 @@ export class Session {
     const sequence = ++this.#sequence
     if (isAnswered(part)) this.#answeredSequence = sequence
     if (withdraws.length > 0) this.#awaited = [...this.#awaited, { sequence, taskIds: withdraws }]
-    this.#sendBytes(encodeAssignments({ complete, more, sequence, set, removed }))
+    this.#wasQuiet = this.#awaited.length === 0
+    this.#sendBytes(encodeAssignments({ complete, more, quiet: this.#wasQuiet, sequence, set, removed }))
   }
 
   #sendBytes(bytes: Uint8Array): void {

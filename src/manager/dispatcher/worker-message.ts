@@ -112,6 +112,7 @@ function parseDataPath(value: unknown): DataPlaneReport {
     ),
     ...(report.nodeSubnet !== undefined && { nodeSubnet: text(report.nodeSubnet, 'nodeSubnet') }),
     ...(report.ipv6Prefix !== undefined && { ipv6Prefix: text(report.ipv6Prefix, 'ipv6Prefix') }),
+    ...(report.takesSparsePeers === true && { takesSparsePeers: true }),
     problems: list(report.problems, 'problems', MAX_REPORTED, (each) => {
       const problem = fields(each, 'problem')
       return {

@@ -118,19 +118,11 @@ export class DesiredStore {
   apply(change: DesiredChange): readonly DataPlaneKey[] {
     this.#self = change.self
     this.#revision = change.revision
-    const named = new Map<string, DataPlaneKey>()
-    for (const record of change.set) {
-      const key = dataPlaneKey(record)
-      named.set(`${key.kind}/${key.id}`, key)
-    }
-    const removed = change.complete
-      ? this.records()
-          .map(dataPlaneKey)
-          .filter((key) => !named.has(`${key.kind}/${key.id}`))
-      : change.removed
+    const named = change.set.map(dataPlaneKey)
+    const removed = change.complete ? this.#keysExcept(named) : change.removed
     for (const key of removed) this.#mapOf(key.kind).delete(key.id)
-    for (const record of change.set) this.#put(record)
-    return [...removed, ...named.values()]
+    for (const [at, record] of change.set.entries()) this.#put(named[at]!.id, record)
+    return [...removed, ...named]
   }
 
   records(): readonly DataPlaneRecord[] {
@@ -142,8 +134,14 @@ export class DesiredStore {
     ]
   }
 
-  #put(record: DataPlaneRecord): void {
-    const { id } = dataPlaneKey(record)
+  #keysExcept(keys: readonly DataPlaneKey[]): readonly DataPlaneKey[] {
+    const kept = new Set(keys.map(({ kind, id }) => `${kind}/${id}`))
+    return this.records()
+      .map(dataPlaneKey)
+      .filter(({ kind, id }) => !kept.has(`${kind}/${id}`))
+  }
+
+  #put(id: string, record: DataPlaneRecord): void {
     switch (record.kind) {
       case 'peer':
         this.#peers.set(id, record.peer)

@@ -94,6 +94,7 @@ export class DataPlaneReporter {
     ]
     this.board.post({
       ...parts,
+      takesSparsePeers: true,
       mtu: this.#machine.mtu,
       routes: this.#machine.routes,
       problems: all.slice(0, MAX_REPORTED),

@@ -48,6 +48,8 @@ table inet ${name} {
   set tunnels_sealed { type inet_service; }
   # ports that containers may not reach on any node
   set control { type inet_proto . inet_service; }
+  # UDP ports that they may not reach at any address, because this node does not know all nodes
+  set control_anywhere { type inet_service; }
   # bridges of the engine's other networks
   set engine_bridges { type ifname; }
   # the address of docker_gwbridge, by the host's address on the link
@@ -125,6 +127,7 @@ table inet ${name} {
     ct state established,related accept
     ip daddr @nodes4 meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
     ip6 daddr @nodes6 meta l4proto . th dport @control counter name "${GUARDED_COUNTER}" drop
+    udp dport @control_anywhere counter name "${GUARDED_COUNTER}" drop
     ct status dnat accept
     # containers on the engine's own networks
     oifname "docker0" counter name "${GUARDED_COUNTER}" drop

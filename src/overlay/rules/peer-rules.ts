@@ -39,7 +39,9 @@ export function peersFragment(view: PeersView): Fragment {
   const tunnels = new Set([config.dataPathPort])
   const sealed = new Set([config.encryptedPort])
   const control = new Set(view.controlPorts)
+  let isSparse = false
   for (const peer of view.peers) {
+    if (peer.sparse) isSparse = true
     tunnels.add(peer.port)
     sealed.add(encryptedPortOf(peer.port))
     if (peer.controlPort !== undefined) control.add(peer.controlPort)
@@ -54,6 +56,8 @@ export function peersFragment(view: PeersView): Fragment {
   for (const port of sealed) elements.push({ table: 'host', set: 'tunnels_sealed', key: String(port), value: '' })
   for (const port of [...tunnels, ...sealed]) {
     elements.push({ table: 'host', set: 'control', key: `udp . ${port}`, value: '' })
+    // Another node may know this one first. It then accepts tunnel packets from the host's address, which containers share.
+    if (isSparse) elements.push({ table: 'host', set: 'control_anywhere', key: String(port), value: '' })
   }
   for (const port of control) {
     elements.push({ table: 'host', set: 'control', key: `tcp . ${port}`, value: '' })

@@ -1,0 +1,107 @@
+// The peer records of all nodes, and which nodes are hubs. A hub knows every node, and every node knows it. In a small
+// cluster all nodes are hubs. In a large one, the others know only the hubs and the nodes on their networks.
+
+import { needsAllPeers, type Peer } from '../../api/data-plane.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import type { StoreView } from '../store/types.ts'
+import { peerOf } from './data-plane-records.ts'
+import { isSameEntry, type RecordEntry, recordEntry } from './record-entry.ts'
+
+/** Up to this many nodes, all are hubs. */
+export const ALL_PEERS_UP_TO = 100
+
+interface Listed {
+  readonly peer: Peer
+  readonly entry: RecordEntry
+  /** whether the node is a hub whatever other nodes there are */
+  readonly standsOut: boolean
+}
+
+export class PeerDirectory {
+  readonly #view: StoreView
+  readonly #allPeersUpTo: number
+  readonly #listed = new Map<string, Listed>()
+  /** The node with the smallest MTU is a hub, because all nodes derive the MTU of overlays from it. */
+  #narrowest: Peer | undefined
+  #isSparse = false
+
+  constructor(view: StoreView, allPeersUpTo = ALL_PEERS_UP_TO) {
+    this.#view = view
+    this.#allPeersUpTo = allPeersUpTo
+  }
+
+  /** Reads all nodes. */
+  load(): void {
+    this.clear()
+    this.#isSparse = this.#view.count('node') > this.#allPeersUpTo
+    for (const { id } of this.#view.list('node')) this.#list(id)
+    this.#findNarrowest()
+  }
+
+  clear(): void {
+    this.#listed.clear()
+    this.#narrowest = undefined
+  }
+
+  nodeIds(): Iterable<string> {
+    return this.#listed.keys()
+  }
+
+  /** undefined if the node is unknown or has no address yet */
+  entry(nodeId: string): RecordEntry | undefined {
+    return this.#listed.get(nodeId)?.entry
+  }
+
+  isHub(nodeId: string): boolean {
+    return !this.#isSparse || this.#narrowest?.nodeId === nodeId || this.#listed.get(nodeId)?.standsOut === true
+  }
+
+  /**
+   * Call this when a node has changed in the store.
+   * @returns the nodes for which `entry` or `isHub` may have another result now
+   */
+  refresh(nodeId: string): readonly string[] {
+    if (this.#isSparse !== this.#view.count('node') > this.#allPeersUpTo) {
+      const before = [...this.#listed.keys()]
+      this.load()
+      return [...new Set([...before, ...this.#listed.keys()])]
+    }
+    const before = this.#listed.get(nodeId)
+    const after = this.#list(nodeId)
+    if (isSameEntry(before?.entry, after?.entry) && before?.standsOut === after?.standsOut) return []
+    const former = this.#narrowest
+    if (former?.nodeId === nodeId) this.#findNarrowest()
+    else if (after && isNarrower(after.peer, former)) this.#narrowest = after.peer
+    if (former === this.#narrowest) return [nodeId]
+    return [nodeId, ...[former, this.#narrowest].flatMap((peer) => peer?.nodeId ?? [])]
+  }
+
+  #list(nodeId: string): Listed | undefined {
+    const node = this.#view.get('node', nodeId)
+    const plain = node && peerOf(this.#view, node)
+    if (!node || !plain) {
+      this.#listed.delete(nodeId)
+      return undefined
+    }
+    const peer: Peer = this.#isSparse ? { ...plain, sparse: true } : plain
+    // Every node keeps its containers from all control ports and tunnel ports, so it must know the unusual ones. New
+    // generations of WireGuard keys spread from managers too.
+    const hasOwnPort = peer.port !== (this.#view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT)
+    const isOld = node.dataPath !== undefined && needsAllPeers(node.dataPath)
+    const standsOut = node.role === 'manager' || node.manager !== undefined || hasOwnPort || isOld
+    const listed = { peer, entry: recordEntry({ kind: 'peer', peer }, nodeId), standsOut }
+    this.#listed.set(nodeId, listed)
+    return listed
+  }
+
+  #findNarrowest(): void {
+    this.#narrowest = undefined
+    for (const { peer } of this.#listed.values()) if (isNarrower(peer, this.#narrowest)) this.#narrowest = peer
+  }
+}
+
+/** Among equals the lowest number wins, so that all managers choose the same node. */
+function isNarrower(peer: Peer, other: Peer | undefined): boolean {
+  if (peer.mtu === 0) return false
+  return !other || peer.mtu < other.mtu || (peer.mtu === other.mtu && peer.number < other.number)
+}

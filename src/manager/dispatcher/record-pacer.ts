@@ -1,0 +1,64 @@
+// Limits how many messages the leader sends only for the sake of data plane records. Such a message costs both sides
+// far more than a record in it, and a mass deployment changes some record of every node all the time. So sessions
+// wait for their turn, and meanwhile gather more. A message that goes out for another reason takes the records along.
+
+import type { Clock, Timer } from '../../lib/clock.ts'
+
+const TURNS_PER_SECOND = 500
+/** Unused turns are saved up, so that two changes for all nodes go out at once. */
+const SAVED_TURNS = { base: 100, perSession: 2 }
+const LOOK_MS = 20
+
+/** Sends what a session has gathered. */
+type Flush = () => void
+
+export class RecordPacer {
+  readonly #clock: Clock
+  readonly #sessions: { readonly size: number }
+  readonly #early = new Map<Flush, { readonly atMs: number; readonly timer: Timer }>()
+  /** in the order of their arrival */
+  readonly #due = new Set<Flush>()
+  #turns = 0
+  #countedMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | undefined
+
+  constructor(clock: Clock, sessions: { readonly size: number }) {
+    this.#clock = clock
+    this.#sessions = sessions
+  }
+
+  /** Calls `flush` once when its turn has come, not before `atMs` and not in this turn of the event loop. */
+  ask(flush: Flush, atMs: number): void {
+    if (this.#due.has(flush) || (this.#early.get(flush)?.atMs ?? Number.POSITIVE_INFINITY) <= atMs) return
+    const waitMs = atMs - this.#clock.nowMs()
+    this.cancel(flush)
+    if (waitMs <= 0) this.#enqueue(flush)
+    else this.#early.set(flush, { atMs, timer: this.#clock.setTimer(waitMs, () => this.#enqueue(flush)) })
+  }
+
+  cancel(flush: Flush): void {
+    this.#early.get(flush)?.timer.cancel()
+    this.#early.delete(flush)
+    this.#due.delete(flush)
+  }
+
+  #enqueue(flush: Flush): void {
+    this.#early.delete(flush)
+    this.#due.add(flush)
+    this.#timer ??= this.#clock.setTimer(0, () => this.#serve())
+  }
+
+  #serve(): void {
+    const nowMs = this.#clock.nowMs()
+    const most = SAVED_TURNS.base + SAVED_TURNS.perSession * this.#sessions.size
+    this.#turns = Math.min(most, this.#turns + ((nowMs - this.#countedMs) * TURNS_PER_SECOND) / 1000)
+    this.#countedMs = nowMs
+    for (const flush of this.#due) {
+      if (this.#turns < 1) break
+      this.#turns--
+      this.#due.delete(flush)
+      flush()
+    }
+    this.#timer = this.#due.size > 0 ? this.#clock.setTimer(LOOK_MS, () => this.#serve()) : undefined
+  }
+}
