@@ -12,6 +12,10 @@ export class RecentMap<Key, Value> {
     return this.#entries.get(key)
   }
 
+  values(): Iterable<Value> {
+    return this.#entries.values()
+  }
+
   set(key: Key, value: Value): void {
     this.#entries.set(key, value)
     for (const oldest of this.#entries.keys()) {

@@ -4,11 +4,22 @@
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { RecentMap } from '../../lib/recent-map.ts'
+import { SetMap } from '../../lib/set-map.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import type { SharedFilter } from './filters.ts'
 import { NodeInfo } from './node-info.ts'
+import { NodeRanking } from './node-ranking.ts'
+import { spreadOver } from './placement.ts'
+
+/** Each ranking takes about 0.5 MB with 5,000 nodes, and is told of every change. */
+const MAX_RANKINGS = 32
 
 export class ClusterMap {
-  readonly #nodes = new Map<string, NodeInfo>();
+  readonly #nodes = new Map<string, NodeInfo>()
+  /** by service id: the nodes on which its tasks have failed, which outlasts these tasks */
+  readonly #failedOn = new SetMap()
+  #rankings = new RecentMap<string, NodeRanking>(MAX_RANKINGS);
 
   /**
    * Reads all nodes and their tasks. The caller may pause at each `yield`, but must pass all events that happen during
@@ -16,6 +27,8 @@ export class ClusterMap {
    */
   *build(view: StoreView): Iterable<undefined> {
     this.#nodes.clear()
+    this.#failedOn.clear()
+    this.#rankings = new RecentMap(MAX_RANKINGS)
     for (const { id } of view.list('node')) {
       const node = view.get('node', id)
       if (node && !this.#nodes.has(id)) this.#add(node, view)
@@ -32,6 +45,25 @@ export class ClusterMap {
     return this.#nodes.get(nodeId)
   }
 
+  failedOn(serviceId: string): ReadonlySet<string> {
+    return this.#failedOn.of(serviceId)
+  }
+
+  /** Tasks that ask the same of a node share a ranking. */
+  ranking(filters: readonly SharedFilter[], spreadLabels: readonly string[]): NodeRanking {
+    const shared = filters.filter(({ isOfService }) => !isOfService)
+    const key = JSON.stringify([spreadLabels, shared.map(({ what, asks }) => [what, asks])])
+    const ranking = this.#rankings.get(key) ?? new NodeRanking(this.#nodes, shared, spreadOver(spreadLabels))
+    this.#rankings.set(key, ranking)
+    return ranking
+  }
+
+  /** Counts an assignment until `confirm`. */
+  propose(task: Task): void {
+    this.#nodes.get(task.nodeId)?.put(task)
+    this.#changed(task.nodeId)
+  }
+
   observe(event: StoreEvent, view: StoreView): void {
     const { old, new: next } = event
     if (event.objectKind === 'node') {
@@ -41,9 +73,10 @@ export class ClusterMap {
         if (info) info.node = next
         else this.#add(next, view)
       }
+      this.#changed(event.id)
     } else if (event.objectKind === 'task') {
-      this.#observeTask(old?.kind === 'task' ? old : undefined, next?.kind === 'task' ? next : undefined)
-    }
+      this.#observeTask(old?.kind === 'task' ? old : undefined, next?.kind === 'task' ? next : undefined, view)
+    } else if (event.objectKind === 'service' && !next) this.#failedOn.deleteAll(event.id)
   }
 
   /**
@@ -54,20 +87,33 @@ export class ClusterMap {
     const info = this.#nodes.get(nodeId)
     if (!task || task.nodeId !== nodeId || !occupiesNode(task)) info?.remove(taskId)
     else info?.put(task)
+    this.#changed(nodeId)
   }
 
-  #observeTask(old: Task | undefined, next: Task | undefined): void {
+  #observeTask(old: Task | undefined, next: Task | undefined, view: StoreView): void {
     const task = next ?? old
     if (!task?.nodeId) return
     const info = this.#nodes.get(task.nodeId)
     if (!info) return
     if (next && occupiesNode(next)) info.put(next)
     else info.remove(task.id)
-    if (next && isFailure(next) && old && old.status.state !== next.status.state) noteFailure(info, next)
+    this.#changed(task.nodeId)
+    if (!next || !isFailure(next) || !old || old.status.state === next.status.state) return
+    noteFailure(info, next)
+    this.#failed(next, view)
+  }
+
+  #failed({ serviceId, nodeId }: Task, view: StoreView): void {
+    if (view.get('service', serviceId)) this.#failedOn.add(serviceId, nodeId)
+  }
+
+  #changed(nodeId: string): void {
+    for (const ranking of this.#rankings.values()) ranking.changed(nodeId)
   }
 
   #add(node: Node, view: StoreView): void {
     this.#nodes.set(node.id, nodeInfoOf(node, view))
+    for (const task of view.tasksOfNode(node.id)) if (isFailure(task)) this.#failed(task, view)
   }
 }
 

@@ -24,11 +24,20 @@ export interface Filter {
   readonly dependsOnTasks: boolean
 }
 
+/** A filter whose verdicts other tasks can use too. */
+export interface SharedFilter extends Filter {
+  /** all that `check` takes from the task, as JSON */
+  readonly asks: unknown
+  /** true: it refuses only nodes that have tasks of the same service */
+  readonly isOfService?: true
+}
+
 function onNodes(what: string): Pick<Filter, 'what' | 'explain'> {
   return { what, explain: (nodes) => (nodes === 1 ? `${what} on 1 node` : `${what} on ${nodes} nodes`) }
 }
 
-const ready: Filter = {
+const ready: SharedFilter = {
+  asks: null,
   check: ({ node }) => node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active',
   explain: (nodes) =>
     nodes === 1 ? '1 node not available for new tasks' : `${nodes} nodes not available for new tasks`,
@@ -40,6 +49,8 @@ const ready: Filter = {
   dependsOnTasks: false,
 }
 
+export const diskPressure: SharedFilter = { ...diskPressureFilter(() => false), asks: null }
+
 function cpus(nanoCpus: number): number {
   return Math.round(nanoCpus / 1e6) / 1e3
 }
@@ -48,7 +59,7 @@ function mebibytes(bytes: number): number {
   return Math.round(bytes / 2 ** 20)
 }
 
-function resources(task: Task): Filter | undefined {
+function resources(task: Task): SharedFilter | undefined {
   const { NanoCPUs = 0, MemoryBytes = 0, GenericResources } = task.spec.Resources?.Reservations ?? {}
   const generic = GenericResources ?? []
   if (NanoCPUs === 0 && MemoryBytes === 0 && generic.length === 0) return undefined
@@ -57,6 +68,7 @@ function resources(task: Task): Filter | undefined {
       (NanoCPUs === 0 || NanoCPUs <= info.freeNanoCpus) &&
       (MemoryBytes === 0 || MemoryBytes <= info.freeMemoryBytes) &&
       (generic.length === 0 || info.freeGenericResources().choose(generic) !== undefined),
+    asks: [NanoCPUs, MemoryBytes, generic],
     ...onNodes('insufficient resources'),
     detail: (info) =>
       [
@@ -85,7 +97,7 @@ function hasPlugin(description: NodeDescription, type: string, name: string): bo
   return plugins.length === 0 || plugins.some((plugin) => plugin.Name === name || plugin.Name === `${name}:latest`)
 }
 
-function plugins(task: Task): Filter | undefined {
+function plugins(task: Task): SharedFilter | undefined {
   const volumes = (task.spec.ContainerSpec?.Mounts ?? []).flatMap((mount) => volumeDriver(mount) ?? [])
   const logDriver = task.spec.LogDriver?.Name
   const log = logDriver && logDriver !== 'none' ? logDriver : undefined
@@ -94,6 +106,7 @@ function plugins(task: Task): Filter | undefined {
     check: ({ node }) =>
       volumes.every((name) => hasPlugin(node.description, 'Volume', name)) &&
       (!log || hasPlugin(node.description, 'Log', log)),
+    asks: [volumes, log],
     ...onNodes('missing plugin'),
     detail: ({ node }) =>
       [
@@ -106,18 +119,19 @@ function plugins(task: Task): Filter | undefined {
   }
 }
 
-function constraints(task: Task): Filter | undefined {
+function constraints(task: Task): SharedFilter | undefined {
   const wanted = constraintsOf(task.spec.Placement?.Constraints)
   if (wanted.length === 0) return undefined
   return {
     check: ({ node }) => nodeMeets(node, wanted),
+    asks: wanted,
     ...onNodes('scheduling constraints not satisfied'),
     detail: ({ node }) => unmetConstraint(node, wanted) ?? '',
     dependsOnTasks: false,
   }
 }
 
-function platform(task: Task): Filter | undefined {
+function platform(task: Task): SharedFilter | undefined {
   const wanted = task.spec.Placement?.Platforms ?? []
   if (wanted.length === 0) return undefined
   return {
@@ -132,6 +146,7 @@ function platform(task: Task): Filter | undefined {
         )
       )
     },
+    asks: wanted,
     ...onNodes('unsupported platform'),
     detail: ({ node }) => {
       const { OS = '?', Architecture = '?' } = node.description.Platform ?? {}
@@ -142,22 +157,25 @@ function platform(task: Task): Filter | undefined {
   }
 }
 
-function hostPorts(task: Task): Filter | undefined {
+function hostPorts(task: Task): SharedFilter | undefined {
   const ports = hostPortsOf(task)
   if (ports.length === 0) return undefined
   return {
     check: (info) => !ports.some((port) => info.usesHostPort(port)),
+    asks: ports,
     ...onNodes('host-mode port already in use'),
     detail: (info) => ports.filter((port) => info.usesHostPort(port)).join(', '),
     dependsOnTasks: true,
   }
 }
 
-function maxReplicas(task: Task): Filter | undefined {
+function maxReplicas(task: Task): SharedFilter | undefined {
   const limit = task.spec.Placement?.MaxReplicas ?? 0
   if (limit === 0) return undefined
   return {
     check: (info) => info.activeOf(task.serviceId) < limit,
+    asks: limit,
+    isOfService: true,
     explain: () => 'max replicas per node limit exceed',
     what: 'max replicas per node limit exceed',
     detail: (info) => `it has ${info.activeOf(task.serviceId)} of at most ${limit}`,
@@ -166,46 +184,50 @@ function maxReplicas(task: Task): Filter | undefined {
 }
 
 /** Refuses nodes whose host cannot run overlay networks. */
-function networks(task: Task): Filter | undefined {
+function networks(task: Task): SharedFilter | undefined {
   if (task.attachments.length === 0) return undefined
   const reason = ({ node }: NodeInfo): string =>
     node.dataPath?.problems.find(({ code }) => code === 'DATA_PLANE_UNAVAILABLE')?.message ?? ''
   return {
     check: (info) => reason(info) === '',
+    asks: null,
     ...onNodes('overlay networks not available'),
     reason,
     dependsOnTasks: false,
   }
 }
 
-function ingress({ endpoint, httpRole }: Task): Filter | undefined {
+function ingress({ endpoint, httpRole }: Task): SharedFilter | undefined {
   if (!httpRole && !endpoint?.ports.some(({ PublishMode }) => PublishMode !== 'host')) return undefined
   return {
     check: ({ node }) => node.number <= MAX_INGRESS_NODE_NUMBER,
+    asks: null,
     ...onNodes('ingress network not available'),
     detail: () => `it has joined when the cluster had ${MAX_INGRESS_NODE_NUMBER} nodes or more`,
     dependsOnTasks: false,
   }
 }
 
-function encryption(task: Task, isEncrypted: (networkId: string) => boolean): Filter | undefined {
+function encryption(task: Task, isEncrypted: (networkId: string) => boolean): SharedFilter | undefined {
   if (!task.attachments.some(({ networkId }) => isEncrypted(networkId))) return undefined
   // A node with encryption keys is accepted even if it reports a problem, because such a problem is temporary.
   const reason = ({ node }: NodeInfo): string =>
     node.dataPath?.encryptionKeys.length === 0 ? node.dataPath.encryptionProblem : ''
   return {
     check: (info) => reason(info) === '',
+    asks: null,
     ...onNodes('encrypted networks not available'),
     reason,
     dependsOnTasks: false,
   }
 }
 
-function version(task: Task): Filter | undefined {
+function version(task: Task): SharedFilter | undefined {
   const need = workerNeed(task)
   if (!need) return undefined
   return {
     check: ({ node }) => (node.olderLevel ?? need.level) >= need.level,
+    asks: need.level,
     ...onNodes(`swarmd too old for ${need.what}`),
     detail: ({ node }) => `it has feature level ${node.olderLevel} and needs ${need.level}: upgrade its swarmd`,
     dependsOnTasks: false,
@@ -214,18 +236,18 @@ function version(task: Task): Filter | undefined {
 
 /** The filters for a task of a slot that may have a home, where disk pressure does not refuse it. */
 export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
-  return filtersFor(
-    task,
-    (networkId) => isEncrypted(view.get('network', networkId)),
-    (nodeId) => isHomeOf(view, task, nodeId),
-  )
+  const filters = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)))
+  return withHome(filters, (nodeId) => isHomeOf(view, task, nodeId))
+}
+
+export function withHome(filters: readonly Filter[], isHome: (nodeId: string) => boolean): readonly Filter[] {
+  return filters.map((filter) => (filter === diskPressure ? diskPressureFilter(isHome) : filter))
 }
 
 export function filtersFor(
   task: Task,
   isEncrypted: (networkId: string) => boolean = () => false,
-  isHome: (nodeId: string) => boolean = () => false,
-): readonly Filter[] {
+): readonly SharedFilter[] {
   const optional = [
     resources(task),
     plugins(task),
@@ -238,39 +260,50 @@ export function filtersFor(
     encryption(task, isEncrypted),
     version(task),
   ]
-  return [ready, diskPressureFilter(isHome), ...optional.filter((filter) => filter !== undefined)]
+  return [ready, diskPressure, ...optional.filter((filter) => filter !== undefined)]
 }
 
 export function passes(filters: readonly Filter[], info: NodeInfo): boolean {
   return filters.every((filter) => filter.check(info))
 }
 
-/** Counts the nodes that each filter refuses. The counts are stored with the placed task, to explain later why it got its node. */
+export function firstRefusing(filters: readonly Filter[], info: NodeInfo): Filter | undefined {
+  return filters.find((filter) => !filter.check(info))
+}
+
+/** Counts each node for the first filter that refuses it. The counts are stored with the placed task, to explain later why it got its node. */
 export class Tally {
-  readonly #filters: readonly Filter[]
-  readonly #refused = new Map<Filter, number>()
+  /** by the filters' `what` */
+  #refused = new Map<string, number>()
   nodes = 0
   fit = 0
 
-  constructor(filters: readonly Filter[]) {
-    this.#filters = filters
+  copy(): Tally {
+    const copy = Object.assign(new Tally(), { nodes: this.nodes, fit: this.fit })
+    copy.#refused = new Map(this.#refused)
+    return copy
   }
 
-  /** Call this once for each node. */
-  passes(info: NodeInfo): boolean {
-    this.nodes++
-    for (const filter of this.#filters) {
-      if (filter.check(info)) continue
-      this.#refused.set(filter, (this.#refused.get(filter) ?? 0) + 1)
-      return false
+  /** @param refusing undefined for a node that fits */
+  add(refusing: Filter | undefined, nodes = 1): void {
+    this.nodes += nodes
+    if (refusing) this.#refused.set(refusing.what, this.refusedBy(refusing) + nodes)
+    else this.fit += nodes
+  }
+
+  refusedBy({ what }: Filter): number {
+    return this.#refused.get(what) ?? 0
+  }
+
+  /** @param said gives a node's own words for a filter that has a `reason` */
+  explain(filters: readonly Filter[], said: (filter: Filter) => string = () => ''): Explanation {
+    const reasons = filters
+      .filter((one) => this.refusedBy(one) > 0)
+      .sort((a, b) => this.refusedBy(b) - this.refusedBy(a))
+    return {
+      text: reasons.map((filter) => `${filter.explain(this.refusedBy(filter))}${said(filter)}`).join('; '),
+      dependsOnTasks: reasons.some((filter) => filter.dependsOnTasks),
     }
-    this.fit++
-    return true
-  }
-
-  text(): string {
-    const sorted = [...this.#refused].sort(([, a], [, b]) => b - a)
-    return sorted.map(([filter, count]) => filter.explain(count)).join('; ')
   }
 }
 
@@ -282,7 +315,7 @@ export function refusalOf(
   filters: readonly Filter[],
   info: NodeInfo,
 ): { readonly reason: string; readonly detail: string } | undefined {
-  const refusing = filters.find((filter) => !filter.check(info))
+  const refusing = firstRefusing(filters, info)
   return refusing && { reason: refusing.what, detail: (refusing.detail ?? refusing.reason)?.(info) ?? '' }
 }
 
@@ -292,19 +325,17 @@ export interface Explanation {
   readonly dependsOnTasks: boolean
 }
 
-/** Explains why no node fits. Counts each node only for the first filter that refuses it. */
+/** Explains why no node fits. */
 export function explain(filters: readonly Filter[], nodes: Iterable<NodeInfo>): Explanation {
-  const counts = new Map<Filter, number>(filters.map((filter) => [filter, 0]))
-  const said = new Map<Filter, string>()
-  for (const info of nodes) {
-    const refusing = filters.find((filter) => !filter.check(info))
-    if (!refusing) continue
-    counts.set(refusing, (counts.get(refusing) ?? 0) + 1)
-    if (refusing.reason && !said.has(refusing)) said.set(refusing, `: ${refusing.reason(info)}`)
-  }
-  const reasons = [...counts].filter(([, count]) => count > 0).sort(([, a], [, b]) => b - a)
-  return {
-    text: reasons.map(([filter, count]) => `${filter.explain(count)}${said.get(filter) ?? ''}`).join('; '),
-    dependsOnTasks: reasons.some(([filter]) => filter.dependsOnTasks),
-  }
+  const all = [...nodes]
+  const tally = new Tally()
+  for (const info of all) tally.add(firstRefusing(filters, info))
+  return tally.explain(filters, (filter) => firstSaid(filters, filter, all))
+}
+
+/** The cause that the first node which `filter` refuses has reported, as the end of an explanation. */
+export function firstSaid(filters: readonly Filter[], filter: Filter, nodes: Iterable<NodeInfo>): string {
+  if (filter.reason)
+    for (const info of nodes) if (firstRefusing(filters, info) === filter) return `: ${filter.reason(info)}`
+  return ''
 }

@@ -4,15 +4,18 @@
 // so the same state gives the same placement.
 
 import { compareText } from '../../lib/compare-text.ts'
+import { labelOf } from './constraint.ts'
 import type { NodeInfo } from './node-info.ts'
 import { MAX_FAILURES } from './node-info.ts'
+
+/** One function for each placement preference, in the order of the preferences; it returns a node's value. */
+export type Spread = readonly ((info: NodeInfo) => string)[]
 
 export interface PlacementRequest {
   readonly serviceId: string
   readonly specVersion: number
   readonly count: number
-  /** one function for each placement preference, in the order of the preferences; it returns a node's value */
-  readonly spread: readonly ((info: NodeInfo) => string)[]
+  readonly spread: Spread
   readonly nodes: Iterable<NodeInfo>
   readonly nowMs: number
   /** Checks a node before the first task is placed; called once for each node. */
@@ -29,7 +32,7 @@ export interface PlacementRequest {
  */
 class Branch {
   readonly #children = new Map<string, Branch>()
-  #order: readonly Branch[] = []
+  #order: readonly Branch[] | undefined
   readonly #nodes: Ranked[] = []
   /** number of the service's tasks on all nodes of the branch, including full nodes */
   tasks = 0
@@ -40,7 +43,6 @@ class Branch {
     if (!child) {
       child = new Branch()
       this.#children.set(value, child)
-      this.#order = [...this.#children].sort(([a], [b]) => compareText(a, b)).map(([, branch]) => branch)
     }
     return child
   }
@@ -61,6 +63,7 @@ class Branch {
 
   /** Places one task in the branch; false if no node can take it. */
   placeOne(request: PlacementRequest): boolean {
+    this.#order ??= [...this.#children].sort(([a], [b]) => compareText(a, b)).map(([, branch]) => branch)
     for (;;) {
       if (this.#order.length === 0) return this.#placeOnBest(request)
       let best: Branch | undefined
@@ -132,6 +135,10 @@ function ranked(info: NodeInfo, { serviceId, specVersion, nowMs }: PlacementRequ
 function before(a: Ranked, b: Ranked): boolean {
   const order = a.failures - b.failures || a.ofService - b.ofService || a.active - b.active
   return order < 0 || (order === 0 && a.id < b.id)
+}
+
+export function spreadOver(labels: readonly string[]): Spread {
+  return labels.map((label) => (info) => labelOf(info.node, label) ?? '')
 }
 
 /**

@@ -9,6 +9,7 @@ import { isToRun } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
+import { SetMap } from '../../lib/set-map.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
@@ -17,11 +18,24 @@ import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
 import { trackedMounts } from '../volumes/volume-users.ts'
 import { waitText } from '../volumes/wait-texts.ts'
 import { ClusterMap } from './cluster-map.ts'
-import { labelOf } from './constraint.ts'
 import { waitsFor } from './dependencies.ts'
-import { explain, type Filter, filtersFor, filtersOfSlot, passes, refusalOf, Tally } from './filters.ts'
+import {
+  diskPressure,
+  type Explanation,
+  explain,
+  type Filter,
+  filtersFor,
+  filtersOfSlot,
+  firstRefusing,
+  firstSaid,
+  passes,
+  refusalOf,
+  type SharedFilter,
+  Tally,
+} from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
-import { placeTasks } from './placement.ts'
+import type { Shortlist } from './node-ranking.ts'
+import { placeTasks, spreadOver } from './placement.ts'
 import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
@@ -40,16 +54,22 @@ export class Scheduler implements Controller {
   readonly #proposed = new Map<string, ReadonlyMap<string, string>>()
   /** by service id: the names of the volumes of those assignments */
   readonly #proposedNames = new Map<string, ReadonlySet<string>>()
-  /** ids of services with tasks that fit on no node; true if the end of another task could help */
-  readonly #unplaced = new Map<string, boolean>()
+  /** ids of services with tasks that fit on no node */
+  readonly #unplaced = new Set<string>()
+  /** those of them that the end of another task could help */
+  readonly #needRoom = new Set<string>()
   /** ids of services whose tasks wait for other services, with the names of these other services */
-  readonly #dependent = new Map<string, readonly string[]>();
+  readonly #dependent = new Map<string, readonly string[]>()
+  /** the same by the names */
+  readonly #awaited = new SetMap();
 
   *start(view: StoreView): Iterable<string | undefined> {
     this.#proposed.clear()
     this.#proposedNames.clear()
     this.#unplaced.clear()
+    this.#needRoom.clear()
     this.#dependent.clear()
+    this.#awaited.clear()
     yield* this.#map.build(view)
     for (const service of view.list('service')) {
       if (view.tasksOfService(service.id).some(isWaiting)) yield service.id
@@ -61,25 +81,28 @@ export class Scheduler implements Controller {
     this.#map.observe(event, view)
     const { old, new: next } = event
     if (event.objectKind === 'node' || event.objectKind === 'volume' || event.objectKind === 'cluster') {
-      yield* this.#unplaced.keys()
+      yield* emptied(this.#unplaced)
     } else if (event.objectKind === 'service') {
       const service = next ?? old
-      if (this.#unplaced.has(event.id)) yield event.id // its labels may have freed it from its volumes
-      if (service?.kind === 'service') yield* this.#dependentOn(service.spec.Name, service.id)
+      // Its labels may have freed it from its volumes, or changed its dependencies.
+      if (this.#unplaced.has(event.id) || this.#dependent.has(event.id)) yield event.id
+      if (service?.kind === 'service') yield* this.#awaited.of(service.spec.Name ?? '')
     } else if (event.objectKind === 'task') {
       if (next?.kind === 'task' && (old?.kind !== 'task' || old.status.state !== next.status.state)) {
-        yield* this.#dependentOn(next.serviceName)
+        if (this.#dependent.size > 0) yield* this.#awaited.of(next.serviceName)
       }
       if (next?.kind === 'task' && isWaiting(next)) {
         if (old?.kind !== 'task' || !isWaiting(old)) yield next.serviceId
       } else if (old?.kind === 'task' && makesRoom(old, next?.kind === 'task' ? next : undefined)) {
-        for (const [serviceId, tasksMatter] of this.#unplaced) if (tasksMatter) yield serviceId
+        yield* emptied(this.#needRoom)
       }
     }
   }
 
   reconcile(view: StoreView, serviceId: string, context: ReconcileContext): Decision {
     this.#unplaced.delete(serviceId)
+    this.#needRoom.delete(serviceId)
+    for (const name of this.#dependent.get(serviceId) ?? []) this.#awaited.delete(name, serviceId)
     this.#dependent.delete(serviceId)
     const service = view.get('service', serviceId)
     // The tasks of a removed service get no node, because they are about to be removed too.
@@ -87,6 +110,7 @@ export class Scheduler implements Controller {
     const dependency = waiting.length > 0 ? waitsFor(view, service) : undefined
     if (dependency) {
       this.#dependent.set(serviceId, dependency.services)
+      for (const name of dependency.services) this.#awaited.add(name, serviceId)
       return { transactions: packChanges(waiting.flatMap((task) => left(task, dependency.text, context.nowMs))) }
     }
     const batch = waiting.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)
@@ -98,19 +122,10 @@ export class Scheduler implements Controller {
     for (const [, group] of groupBy(free, (task) => task.specVersion)) pass.place(group)
     if (pass.proposed.size > 0) this.#proposed.set(serviceId, pass.proposed)
     if (pass.names.size > 0) this.#proposedNames.set(serviceId, pass.names)
-    if (pass.unplaced !== undefined) this.#unplaced.set(serviceId, pass.unplaced)
+    if (pass.unplaced !== undefined) this.#unplaced.add(serviceId)
+    if (pass.unplaced) this.#needRoom.add(serviceId)
     const more = waiting.length > batch.length && (pass.unplaced === undefined || batch.some(isNew))
     return { transactions: packChanges(pass.units), requeueAtMs: more ? context.nowMs : pass.againAtMs }
-  }
-
-  /**
-   * Yields the services that wait for the service `name`. Also yields the service `id` if it waits itself, because its own dependencies may
-   * have changed.
-   */
-  *#dependentOn(name: string | undefined, id?: string): Iterable<string> {
-    for (const [serviceId, names] of this.#dependent) {
-      if (serviceId === id || names.includes(name ?? '')) yield serviceId
-    }
   }
 
   settled(serviceId: string, view: StoreView): void {
@@ -167,12 +182,34 @@ class Pass {
   /** Places tasks that belong to the same service and the same version of its spec. */
   place(group: readonly Task[]): void {
     const first = group[0]!
-    const filters = filtersFor(first, this.#isEncrypted)
-    if (trackedMounts(this.#view, first).length === 0)
-      this.#leaveAll(this.#placeAtHome(this.#spread(group, filters, this.#map.nodes())), filters)
+    if (trackedMounts(this.#view, first).length === 0) this.#placeAlike(group, filtersFor(first, this.#isEncrypted))
     else
       for (const task of group)
         if (this.againAtMs !== this.#nowMs) this.#placeWithVolumes(task, filtersOfSlot(this.#view, task))
+  }
+
+  #placeAlike(group: readonly Task[], filters: readonly SharedFilter[]): void {
+    const first = group[0]!
+    const { nodes, tally } = this.#shortlist(first, filters, group.length)
+    const unfit = this.#spread(group, filters, nodes, tally)
+    const rest = tally.refusedBy(diskPressure) > 0 ? this.#placeAtHome(unfit) : unfit
+    if (rest.length === 0) return
+    const now = this.#shortlist(first, filters, 0)
+    for (const info of now.nodes) now.tally.add(firstRefusing(filters, info))
+    this.#leaveAll(
+      rest,
+      now.tally.explain(filters, (filter) => firstSaid(filters, filter, this.#map.nodes())),
+    )
+  }
+
+  #shortlist(task: Task, filters: readonly SharedFilter[], taskCount: number): Shortlist {
+    const stored = this.#view.tasksOfService(task.serviceId).map(({ nodeId }) => nodeId)
+    const used = new Set<NodeInfo>()
+    for (const nodeId of [...stored, ...this.proposed.values(), ...this.#map.failedOn(task.serviceId)]) {
+      const info = this.#map.get(nodeId)
+      if (info) used.add(info)
+    }
+    return this.#map.ranking(filters, spreadLabels(task)).shortlist(used, taskCount)
   }
 
   /** A slot that fits nowhere else stays on its node despite disk pressure. @returns the tasks that are left */
@@ -205,7 +242,7 @@ class Pass {
     }
     const [volume] = filter?.needed ?? []
     if (!volume) {
-      this.#leaveAll([task], filters)
+      this.#leaveAll([task], explain(filters, this.#map.nodes()))
       return
     }
     const claims = claimFoundData(this.#view, task)
@@ -221,23 +258,34 @@ class Pass {
     this.againAtMs = Math.min(this.againAtMs ?? Infinity, this.#nowMs + delayMs)
   }
 
-  /** @returns the tasks that fit on none of the nodes */
-  #spread(group: readonly Task[], filters: readonly Filter[], nodes: Iterable<NodeInfo>): readonly Task[] {
+  /**
+   * @param tally gets the counts of `nodes` too
+   * @returns the tasks that fit on none of the nodes
+   */
+  #spread(
+    group: readonly Task[],
+    filters: readonly Filter[],
+    nodes: Iterable<NodeInfo>,
+    tally = new Tally(),
+  ): readonly Task[] {
     const first = group[0]!
-    const tally = new Tally(filters)
     let kept: Omit<TaskPlacement, 'there'> | undefined
     let next = 0
     placeTasks({
       serviceId: first.serviceId,
       specVersion: first.specVersion,
       count: group.length,
-      spread: spreadOf(first),
+      spread: spreadOver(spreadLabels(first)),
       nodes,
       nowMs: this.#nowMs,
-      admits: (info) => tally.passes(info),
+      admits: (info) => {
+        const refusing = firstRefusing(filters, info)
+        tally.add(refusing)
+        return !refusing
+      },
       fits: (info) => passes(filters, info),
       place: (info) => {
-        kept ??= this.#kept(tally)
+        kept ??= this.#kept(tally, filters)
         const placement = { ...kept, there: info.activeOf(first.serviceId) }
         this.#assign(group[next++]!, info, 'scheduler assigned task to node', placement)
       },
@@ -245,17 +293,16 @@ class Pass {
     return group.slice(next)
   }
 
-  #leaveAll(tasks: readonly Task[], filters: readonly Filter[]): void {
-    if (tasks.length === 0) return
-    const { text, dependsOnTasks } = explain(filters, this.#map.nodes())
+  #leaveAll(tasks: readonly Task[], { text, dependsOnTasks }: Explanation): void {
     const error = text ? `no suitable node (${text})` : 'no suitable node'
     for (const task of tasks) this.#leave(task, error, dependsOnTasks)
   }
 
-  #kept(tally: Tally): Omit<TaskPlacement, 'there'> {
+  #kept(tally: Tally, filters: readonly Filter[]): Omit<TaskPlacement, 'there'> {
     const { nodes, fit } = tally
     const at = formatTime(this.#nowMs)
-    return nodes === fit ? { at, nodes, fit } : { at, nodes, fit, refused: tally.text().slice(0, MAX_REFUSED_LENGTH) }
+    if (nodes === fit) return { at, nodes, fit }
+    return { at, nodes, fit, refused: tally.explain(filters).text.slice(0, MAX_REFUSED_LENGTH) }
   }
 
   #assign(task: Task, info: NodeInfo, message: string, placement?: TaskPlacement): void {
@@ -279,7 +326,7 @@ class Pass {
     }
     this.units.push([...changes, ...binding.changes])
     this.proposed.set(task.id, info.node.id)
-    info.put({ ...assigned, status })
+    this.#map.propose({ ...assigned, status })
   }
 
   /** A pass changes each record of a volume once. If it has done so, another pass follows. */
@@ -309,12 +356,11 @@ export function spreadLabels(task: Task): readonly string[] {
   return descriptors.filter((descriptor) => /^(node|engine)\.labels\../i.test(descriptor))
 }
 
-function spreadOf(task: Task): readonly ((info: NodeInfo) => string)[] {
-  return spreadLabels(task).map(
-    (descriptor) =>
-      ({ node }: NodeInfo) =>
-        labelOf(node, descriptor) ?? '',
-  )
+/** The next pass over a service notes again what it waits for. Until then, further events need not name it. */
+function emptied(serviceIds: Set<string>): readonly string[] {
+  const all = [...serviceIds]
+  serviceIds.clear()
+  return all
 }
 
 function isWaiting(task: Task): boolean {

@@ -7,7 +7,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { newTask } from '../orchestrator/new-task.ts'
 import { isDown, isLive, newest } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
-import { filtersFor, refusalOf } from '../scheduler/filters.ts'
+import { filtersFor, refusalOf, withHome } from '../scheduler/filters.ts'
 import type { StoreView } from '../store/types.ts'
 import { isUnheard, nodesInDoubt } from './history.ts'
 import { isContested } from './lines.ts'
@@ -78,9 +78,8 @@ export function targetObstacle(view: StoreView, group: VolumeGroup, nodeId: stri
   const info = nodeInfoOf({ ...node, status: { ...node.status, state: 'ready' } }, view)
   for (const task of futureTasks(view, group)) {
     const refusal = refusalOf(
-      filtersFor(
-        task,
-        (id) => isEncrypted(view.get('network', id)),
+      withHome(
+        filtersFor(task, (id) => isEncrypted(view.get('network', id))),
         () => hasData,
       ),
       info,

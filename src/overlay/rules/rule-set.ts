@@ -3,6 +3,7 @@
 // again.
 
 import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/data-plane.ts'
+import { SetMap } from '../../lib/set-map.ts'
 import { atOnce, type Steps } from '../../lib/slices.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
@@ -42,31 +43,6 @@ export interface TaskAddresses {
   readonly bridged: readonly string[]
 }
 
-/** Lists which keys belong to an owner, for example a service's end points. */
-class Index {
-  readonly #members = new Map<string, Set<string>>()
-
-  of(owner: string): ReadonlySet<string> {
-    return this.#members.get(owner) ?? new Set()
-  }
-
-  add(owner: string, member: string): void {
-    const members = this.#members.get(owner)
-    if (members) members.add(member)
-    else this.#members.set(owner, new Set([member]))
-  }
-
-  delete(owner: string, member: string): void {
-    const members = this.#members.get(owner)
-    members?.delete(member)
-    if (members?.size === 0) this.#members.delete(owner)
-  }
-
-  clear(): void {
-    this.#members.clear()
-  }
-}
-
 /**
  * Call `full` first, and again after a script has failed or the kernel's tables were damaged. The scripts of all other
  * methods contain only the difference to the previous script. No script interrupts a connection.
@@ -83,10 +59,10 @@ export class RuleSet {
   /** The records as of the last call. When a record was removed, its old version shows which fragments depended on it. */
   readonly #endpoints = new Map<string, OverlayEndpoint>()
   readonly #services = new Map<string, OverlayService>()
-  readonly #endpointsOfService = new Index()
+  readonly #endpointsOfService = new SetMap()
   /** End points by task, only for tasks on this node. */
-  readonly #endpointsOfTask = new Index()
-  readonly #servicesOfNetwork = new Index()
+  readonly #endpointsOfTask = new SetMap()
+  readonly #servicesOfNetwork = new SetMap()
 
   constructor(options: RuleSetOptions) {
     this.#options = options

@@ -1,0 +1,120 @@
+// Keeps the nodes that pass a list of filters in the order of their load, from one pass to the next. A pass then looks only at the nodes
+// that have changed since, and at as many of the best as it has tasks.
+
+import { type Filter, firstRefusing, Tally } from './filters.ts'
+import type { NodeInfo } from './node-info.ts'
+import type { Spread } from './placement.ts'
+
+/** Placing tasks on these nodes has the same result as placing them on all. */
+export interface Shortlist {
+  readonly nodes: Iterable<NodeInfo>
+  /** has counted all other nodes */
+  readonly tally: Tally
+}
+
+/** A node as it was when it was ranked. */
+interface Entry {
+  readonly info: NodeInfo
+  readonly id: string
+  readonly active: number
+  readonly refusing: Filter | undefined
+  /** the node's values for the placement preferences */
+  readonly group: string
+}
+
+export class NodeRanking {
+  readonly #nodes: ReadonlyMap<string, NodeInfo>
+  readonly #filters: readonly Filter[]
+  readonly #spread: Spread
+  readonly #entries = new Map<string, Entry>()
+  /** the nodes that fit, the best first */
+  readonly #groups = new Map<string, Entry[]>()
+  readonly #tally = new Tally()
+  readonly #changed = new Set<string>()
+
+  /** @param nodes by id; the owner calls `changed` for each change */
+  constructor(nodes: ReadonlyMap<string, NodeInfo>, filters: readonly Filter[], spread: Spread) {
+    this.#nodes = nodes
+    this.#filters = filters
+    this.#spread = spread
+    for (const info of nodes.values()) {
+      const entry = this.#judge(info)
+      if (!entry.refusing) this.#groupOf(entry).push(entry)
+    }
+    for (const group of this.#groups.values()) group.sort(byRank)
+  }
+
+  changed(nodeId: string): void {
+    this.#changed.add(nodeId)
+  }
+
+  /**
+   * Each task goes to a node that the service has used, or to the best other node of some group.
+   * @param used all nodes on which the service has tasks or has failed
+   */
+  shortlist(used: ReadonlySet<NodeInfo>, taskCount: number): Shortlist {
+    for (const nodeId of this.#changed) this.#rankAgain(nodeId)
+    this.#changed.clear()
+    const nodes = [...used]
+    for (const group of this.#groups.values()) {
+      const enough = nodes.length + taskCount
+      for (const { info } of group) {
+        if (nodes.length >= enough) break
+        if (!used.has(info)) nodes.push(info)
+      }
+    }
+    const tally = this.#tally.copy()
+    for (const { node } of nodes) tally.add(this.#entries.get(node.id)?.refusing, -1)
+    return { nodes, tally }
+  }
+
+  #rankAgain(nodeId: string): void {
+    const old = this.#entries.get(nodeId)
+    if (old) this.#forget(old)
+    const info = this.#nodes.get(nodeId)
+    const entry = info && this.#judge(info)
+    if (!entry || entry.refusing) return
+    const group = this.#groupOf(entry)
+    group.splice(position(group, entry), 0, entry)
+  }
+
+  #judge(info: NodeInfo): Entry {
+    const refusing = firstRefusing(this.#filters, info)
+    const group = this.#spread.length === 0 ? '' : JSON.stringify(this.#spread.map((valueFor) => valueFor(info)))
+    const entry = { info, id: info.node.id, active: info.active, refusing, group }
+    this.#entries.set(entry.id, entry)
+    this.#tally.add(refusing)
+    return entry
+  }
+
+  #forget(entry: Entry): void {
+    this.#entries.delete(entry.id)
+    this.#tally.add(entry.refusing, -1)
+    if (entry.refusing) return
+    const group = this.#groupOf(entry)
+    group.splice(position(group, entry), 1)
+    if (group.length === 0) this.#groups.delete(entry.group)
+  }
+
+  #groupOf(entry: Entry): Entry[] {
+    const group = this.#groups.get(entry.group) ?? []
+    this.#groups.set(entry.group, group)
+    return group
+  }
+}
+
+/** The order of placement.ts, for nodes without tasks and failures of the service. */
+function byRank(a: Entry, b: Entry): number {
+  return a.active - b.active || (a.id < b.id ? -1 : Number(a.id > b.id))
+}
+
+/** Where the entry is, or belongs. */
+function position(group: readonly Entry[], entry: Entry): number {
+  let [low, high] = [0, group.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (byRank(group[middle]!, entry) < 0) low = middle + 1
+    else high = middle
+  }
+  return low
+}
