@@ -33,7 +33,7 @@ export interface RaftConfig {
    * without a leader.
    */
   readonly tickMs: number
-  /** a snapshot is taken after this many entries or after `snapshotLogBytes`, whichever comes first */
+  /** a snapshot is taken after this many entries or after `snapshotLogBytes` (more for a large state), whichever comes first */
   readonly snapshotInterval: number
   readonly snapshotLogBytes: number
   /**

@@ -10,6 +10,9 @@ import type { RaftStorage, SavedSnapshot } from './raft-storage.ts'
 import type { RaftTransport, SnapshotMessage } from './transport.ts'
 import type { Entry, RaftId, SnapshotMeta } from './types.ts'
 
+/** With a fixed limit for the log, the snapshots of a growing state would take time in proportion to the square of its size. */
+const LOG_PER_SNAPSHOT = 3
+
 export interface SnapshotKeeperOptions {
   readonly storage: RaftStorage
   readonly stateMachine: StateMachine<unknown>
@@ -33,6 +36,8 @@ export class SnapshotKeeper {
   #recentBytes: number[] = []
   #lastIndex: number
   #bytesSince = 0
+  /** size of the last snapshot that this process has taken */
+  #snapshotBytes = 0
   #taking = false
   #saved: SavedSnapshot | undefined
   #receiving: AbortController | undefined
@@ -59,7 +64,8 @@ export class SnapshotKeeper {
    */
   takeIfDue(index: number): void {
     const { snapshotInterval, snapshotLogBytes } = this.#options.config()
-    const due = index - this.#lastIndex >= snapshotInterval || this.#bytesSince >= snapshotLogBytes
+    const logBytes = Math.max(snapshotLogBytes, LOG_PER_SNAPSHOT * this.#snapshotBytes)
+    const due = index - this.#lastIndex >= snapshotInterval || this.#bytesSince >= logBytes
     if (!due || this.#taking) return
     const meta = this.#options.snapshotMeta()
     if (!meta || meta.index !== index) return
@@ -157,6 +163,7 @@ export class SnapshotKeeper {
       const saved = await storage.saveSnapshot(meta, chunks, signal)
       if (signal.aborted) return
       if (await storage.adoptSnapshot(saved, firstKept)) {
+        this.#snapshotBytes = saved.sizeBytes
         metrics.snapshotsTaken++
         metrics.snapshot.observe(clock.nowMs() - startMs)
         log.info({ index: meta.index, sizeBytes: saved.sizeBytes, chunks: saved.chunkCount }, 'took a Raft snapshot')

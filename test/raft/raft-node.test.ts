@@ -238,6 +238,17 @@ t.test('a member that was away for long catches up with a snapshot in small chun
   t.equal(n3.machine.texts.length, 2_100)
 })
 
+t.test('the larger the state, the more log lies between two snapshots', async (t) => {
+  const cluster = new SimulatedCluster(50, { snapshotLogBytes: 200 })
+  const { node } = (await cluster.grow(1))[0]!
+  for (let i = 0; i < 40; i++) {
+    await cluster.wait(proposeAll(node, texts(50, `${i}-`)))
+    await cluster.clock.advance(100)
+  }
+  const taken = node.metrics.snapshotsTaken
+  t.ok(taken >= 2 && taken <= 5, `${taken} snapshots for 40 times the limit`)
+})
+
 t.test('a snapshot whose stream breaks is sent again', async (t) => {
   const cluster = new SimulatedCluster(48, { snapshotInterval: 200, keepEntries: 20 })
   const nodes = await cluster.grow(3)
