@@ -309,6 +309,30 @@ t.test('snapshots of large objects are sent in chunks of the allowed size', asyn
   t.same([copy.index, copy.count('config'), copy.count('service')], [7, 5, 250])
 })
 
+t.test('tasks of one spec share it in memory, also after a change and after a snapshot', async (t) => {
+  const store = new Store()
+  const machine = new StoreMachine({ store, log: silentLog })
+  const send = (change: Change) =>
+    machine.apply({ index: store.index + 1, data: encodeEntry(WALL_MS, undefined, [encodeTransaction([change])]) })
+  const specs = {
+    a: { ContainerSpec: { Image: 'web', Env: ['A=1'] } },
+    b: { ContainerSpec: { Image: 'web', Env: ['A=1'] } },
+    reordered: { ContainerSpec: { Env: ['A=1'], Image: 'web' } },
+    shorter: { ContainerSpec: { Image: 'web' } },
+    other: { ContainerSpec: { Image: 'web', Env: ['A=2'] } },
+  }
+  for (const [id, spec] of Object.entries(specs)) send({ kind: 'create', object: { ...aTask(id, 'web'), spec } })
+  const b = store.get('task', 'b')!
+  send({ kind: 'update', object: { ...b, desiredState: 'shutdown' }, expectedVersion: b.meta.version })
+  const loaded = new Store()
+  await new StoreMachine({ store: loaded, log: silentLog }).restore(machine.snapshot())
+  for (const one of [store, loaded]) {
+    t.equal(one.get('task', 'a')?.spec, one.get('task', 'b')?.spec)
+    const stored = Object.fromEntries(one.list('task').map(({ id, spec }) => [id, JSON.stringify(spec)]))
+    t.strictSame(stored, Object.fromEntries(Object.entries(specs).map(([id, spec]) => [id, JSON.stringify(spec)])))
+  }
+})
+
 t.test('hashes are computed step by step; after a snapshot nothing is compared until they are complete', async (t) => {
   const store = new Store()
   const machine = new StoreMachine({ store, log: silentLog })
@@ -322,9 +346,11 @@ t.test('hashes are computed step by step; after a snapshot nothing is compared u
   machine.apply({ index: CHECKPOINT_INTERVAL, data: empty })
   t.equal(machine.takeCheckpoint(), undefined, 'hundreds are missing')
   t.ok(store.unhashed > 0 && store.unhashed < services.length)
+  const left = store.unhashed
   for (let at = 1; at < 5; at++) machine.apply({ index: CHECKPOINT_INTERVAL + at, data: empty })
+  t.equal(store.unhashed, left, 'they may change again before the next checkpoint')
+  for (let at = 5; at <= CHECKPOINT_INTERVAL; at++) machine.apply({ index: CHECKPOINT_INTERVAL + at, data: empty })
   t.equal(store.unhashed, 0)
-  machine.apply({ index: 2 * CHECKPOINT_INTERVAL, data: empty })
   t.strictSame(machine.takeCheckpoint(), { index: 2 * CHECKPOINT_INTERVAL, hash })
 })
 

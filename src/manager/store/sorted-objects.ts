@@ -18,11 +18,17 @@ class SortedObjects<T extends Identified> {
     return this.#items
   }
 
+  find(wanted: (item: T) => boolean): T | undefined {
+    return this.#items.find(wanted)
+  }
+
   /** Adds the object, or replaces the one with the same id. */
   put(item: T): void {
     this.#own()
     const at = search(this.#items, item.id)
     if (this.#items[at]?.id === item.id) this.#items[at] = item
+    // An array that grows gets room for 16 more, but most groups keep their one object.
+    else if (this.#items.length === 0) this.#items = [item]
     else this.#items.splice(at, 0, item)
   }
 
@@ -142,6 +148,11 @@ export class GroupedObjects<T extends Identified> {
 
   get(key: string): readonly T[] {
     return this.#groups.get(key)?.toArray() ?? []
+  }
+
+  /** Unlike `get`, it does not make the next change copy the group. */
+  find(key: string, wanted: (item: T) => boolean): T | undefined {
+    return this.#groups.get(key)?.find(wanted)
   }
 
   put(key: string, item: T): void {

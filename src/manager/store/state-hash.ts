@@ -5,8 +5,6 @@ import { hash as digest } from 'node:crypto'
 import type { StoreObject } from '../../api/objects.ts'
 import { encodeTransient } from '../../lib/codec.ts'
 
-const MODULUS = 1n << 64n
-
 function objectHash(object: StoreObject): bigint {
   // A digest as text is faster than one as a Buffer, which would get memory of its own outside the heap.
   return Buffer.from(digest('sha1', encodeTransient(object), 'binary'), 'binary').readBigUInt64LE(0)
@@ -14,18 +12,25 @@ function objectHash(object: StoreObject): bigint {
 
 /** The sum of the objects' hashes, which does not depend on their order. */
 export class StateHash {
-  readonly #hashes = new Map<string, bigint>()
-  readonly #dirty = new Map<string, StoreObject | undefined>()
+  readonly #hashes = new Map<StoreObject, bigint>()
+  /** The longest unchanged come first, because they are the least likely to change again. */
+  readonly #unhashed = new Set<StoreObject>()
   #sum = 0n
 
   /** number of objects whose hash has not been computed yet */
   get pending(): number {
-    return this.#dirty.size
+    return this.#unhashed.size
   }
 
-  /** Records a change. The object's hash is computed later, and only once after several changes. */
-  changed(key: string, object: StoreObject | undefined): void {
-    this.#dirty.set(key, object)
+  /** The object's hash is computed later, and not at all if it is deleted before. */
+  insert(object: StoreObject): void {
+    this.#unhashed.add(object)
+  }
+
+  delete(object: StoreObject): void {
+    if (this.#unhashed.delete(object)) return
+    this.#sum -= this.#hashes.get(object) ?? 0n
+    this.#hashes.delete(object)
   }
 
   /** For an object that counts only by a number. Add the negative number when it is removed. */
@@ -36,22 +41,19 @@ export class StateHash {
   /** Computes up to `limit` hashes, so that `value` has little left to do. */
   work(limit: number): void {
     let left = limit
-    for (const [key, object] of this.#dirty) {
+    for (const object of this.#unhashed) {
       if (left-- <= 0) return
-      this.#dirty.delete(key)
-      this.#sum -= this.#hashes.get(key) ?? 0n
-      if (object) {
-        const hash = objectHash(object)
-        this.#hashes.set(key, hash)
-        this.#sum += hash
-      } else this.#hashes.delete(key)
+      const hash = objectHash(object)
+      this.#unhashed.delete(object)
+      this.#hashes.set(object, hash)
+      this.#sum += hash
     }
   }
 
   /** 16 hexadecimal digits */
   value(): string {
     this.work(Number.POSITIVE_INFINITY)
-    this.#sum = ((this.#sum % MODULUS) + MODULUS) % MODULUS
+    this.#sum = BigInt.asUintN(64, this.#sum)
     return this.#sum.toString(16).padStart(16, '0')
   }
 }

@@ -9,11 +9,17 @@ import type { Log } from '../../lib/log.ts'
 import { atOnce, inSlices } from '../../lib/slices.ts'
 import { type Checkpoint, decodeEntry, decodeObject, encodeObject } from './entry.ts'
 import type { Store } from './store.ts'
-import type { TransactionResult } from './types.ts'
+import { MAX_CHANGES_PER_ENTRY, type TransactionResult } from './types.ts'
 
 /** Managers compare the hashes of their states after each entry whose index is a multiple of this number. */
 export const CHECKPOINT_INTERVAL = 1000
 const CHECKPOINTS_KEPT = 16
+
+/**
+ * Objects are hashed as late as possible, because a new task changes several times within seconds. An entry can hash this many more than
+ * it changes, so this many for each entry before the next checkpoint may wait.
+ */
+const SPARE_HASHES = 100
 
 /** If more objects than this still have to be hashed, the state's hash is not compared. Hashing this many objects takes about 10 ms. */
 const MAX_UNHASHED = 300
@@ -89,6 +95,9 @@ export class StoreMachine {
   }
 
   #note(index: number): void {
+    const entriesLeft = (CHECKPOINT_INTERVAL - (index % CHECKPOINT_INTERVAL)) % CHECKPOINT_INTERVAL
+    const overdue = this.#store.unhashed - entriesLeft * SPARE_HASHES
+    if (overdue > 0) this.#store.prepareHash(Math.min(overdue, MAX_CHANGES_PER_ENTRY + SPARE_HASHES))
     // After a snapshot was loaded, the hashes of its objects are computed step by step. Until all are computed, there is no hash to
     // compare.
     if (index % CHECKPOINT_INTERVAL !== 0 || this.#store.unhashed > MAX_UNHASHED) return

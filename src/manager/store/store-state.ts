@@ -4,9 +4,10 @@
 import type { Claim } from '../../api/kinds/claims.ts'
 import { KINDS, kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { subnetsOf } from '../../api/object-facts.ts'
-import type { ObjectKind, ObjectsByKind, StoreObject } from '../../api/objects.ts'
+import type { ObjectKind, ObjectsByKind, StoreObject, Task } from '../../api/objects.ts'
 import { CidrTree } from '../../lib/cidr-tree.ts'
 import { Reservations } from './reservations.ts'
+import { withPartsOf } from './shared-parts.ts'
 import { GroupedObjects, LogTable, ObjectTable, type Table } from './sorted-objects.ts'
 import { StateHash } from './state-hash.ts'
 
@@ -23,28 +24,48 @@ export class StoreState {
   readonly subnets = new CidrTree<string>()
   readonly hash = new StateHash()
 
-  insert(object: StoreObject, claimed: readonly Claim[] = kindOf(object).claims(object)): void {
+  /**
+   * Stores the object.
+   * @param old its stored version, if it has one
+   */
+  put(object: StoreObject, old?: StoreObject, claimed: readonly Claim[] = kindOf(object).claims(object)): void {
     const table: Table<StoreObject> = this.tables[object.kind]
     const groups: GroupedObjects<StoreObject> = this.groups[object.kind]
+    const keys = kindOf(object).groups(object)
+    if (old) this.#release(old, keys, claimed)
     for (const claim of claimed) this.claims.set(claim.key, object)
     if (kindOf(object).isLog) this.hash.add(object.meta.version)
-    else this.hash.changed(keyOf(object), object)
+    else this.hash.insert(object)
     table.put(object)
-    for (const key of kindOf(object).groups(object)) groups.put(key, object)
+    for (const key of keys) groups.put(key, object)
     if (object.kind === 'task') this.reservations.add(object)
     if (object.kind === 'network') for (const cidr of subnetsOf(object)) this.subnets.add(cidr, object.id)
   }
 
   delete(object: StoreObject): void {
+    this.#release(object, [], [])
+    this.tables[object.kind].delete(object.id)
+  }
+
+  /** The object with the parts that it has in common with its old version, or with another task of the same spec. */
+  sharing(object: StoreObject, old?: StoreObject): StoreObject {
+    if (object.kind !== 'task') return object
+    const isSibling = ({ specVersion }: Task): boolean => specVersion === object.specVersion
+    const model = old ?? this.groups.task.find(`service/${object.serviceId}`, isSibling)
+    return model ? withPartsOf(model, object) : object
+  }
+
+  /** Most changes keep an object's groups and claims, and to replace an entry of a large map costs less than to delete and add it. */
+  #release(object: StoreObject, keptGroups: readonly string[], keptClaims: readonly Claim[]): void {
     const kind = kindOf(object)
-    const groups = this.groups[object.kind]
-    for (const claim of kind.claims(object)) {
-      if (this.claims.get(claim.key)?.id === object.id) this.claims.delete(claim.key)
+    for (const [at, { key }] of kind.claims(object).entries()) {
+      if (key !== keptClaims[at]?.key && this.claims.get(key)?.id === object.id) this.claims.delete(key)
+    }
+    for (const [at, key] of kind.groups(object).entries()) {
+      if (key !== keptGroups[at]) this.groups[object.kind].delete(key, object.id)
     }
     if (kind.isLog) this.hash.add(-object.meta.version)
-    else this.hash.changed(keyOf(object), undefined)
-    this.tables[object.kind].delete(object.id)
-    for (const key of kind.groups(object)) groups.delete(key, object.id)
+    else this.hash.delete(object)
     if (object.kind === 'task') this.reservations.subtract(object)
     if (object.kind === 'network') for (const cidr of subnetsOf(object)) this.subnets.delete(cidr, object.id)
   }
@@ -52,8 +73,4 @@ export class StoreState {
 
 function forEachKind(create: (kind: ObjectKind) => unknown): Readonly<Record<string, unknown>> {
   return Object.fromEntries(OBJECT_KINDS.map((kind) => [kind, create(kind)]))
-}
-
-function keyOf(object: StoreObject): string {
-  return `${object.kind}/${object.id}`
 }

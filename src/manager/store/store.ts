@@ -17,19 +17,12 @@ import { StoreState } from './store-state.ts'
 import {
   auditRecordOf,
   type Change,
-  MAX_CHANGES_PER_ENTRY,
   type RefusalCode,
   type StoreEvent,
   type StoreView,
   type Transaction,
   type TransactionResult,
 } from './types.ts'
-
-/**
- * Maximum number of objects that are hashed after each entry. It is higher than the number of changes in an entry, so that the objects of a
- * loaded snapshot are gradually hashed too.
- */
-const MAX_HASHES_PER_ENTRY = MAX_CHANGES_PER_ENTRY + 100
 
 interface Refusal {
   readonly code: RefusalCode
@@ -197,6 +190,11 @@ export class Store implements StoreView {
     return this.#state.hash.pending
   }
 
+  /** Hashes up to `limit` objects ahead of `stateHash`. */
+  prepareHash(limit: number): void {
+    this.#state.hash.work(limit)
+  }
+
   /** Hash of the whole state: equal on all managers at the same index. */
   stateHash(): string {
     return this.#state.hash.value()
@@ -232,7 +230,6 @@ export class Store implements StoreView {
       if (user !== undefined) for (let at = start; at < events.length - 1; at++) Object.assign(events[at]!, { user })
       return { kind: 'applied', index }
     })
-    this.#state.hash.work(MAX_HASHES_PER_ENTRY)
     this.#publish(events)
     return results
   }
@@ -246,7 +243,7 @@ export class Store implements StoreView {
   *restoring(index: number, objects: Iterable<StoreObject>): Steps<void> {
     const next = new StoreState()
     for (const object of objects) {
-      next.insert(object)
+      next.put(next.sharing(object))
       yield
     }
     const events = yield* differences(index, this.#state, next)
@@ -280,7 +277,7 @@ export class Store implements StoreView {
       return { code: 'EXISTS', message: `${object.kind} ${object.id} exists`, objectKind: object.kind, id: object.id }
     }
     const created = stamped(object, { version: index, createdAt: object.meta.createdAt || time, updatedAt: time })
-    return this.#replace(index, undefined, created, events)
+    return this.#replace(index, undefined, this.#state.sharing(created), events)
   }
 
   #update(
@@ -300,7 +297,7 @@ export class Store implements StoreView {
     const updated = stamped(merged, { version: index, createdAt: old.meta.createdAt, updatedAt: time })
     if (old.kind === 'node' && updated.kind === 'node' && isDeepStrictEqual(old.spec, updated.spec))
       this.#specUnchangedSince.set(updated, this.specUnchangedSince(old))
-    return this.#replace(index, old, updated, events)
+    return this.#replace(index, old, this.#state.sharing(updated, old), events)
   }
 
   #remove(index: number, change: Extract<Change, { kind: 'remove' }>, events: StoreEvent[]): Refusal | undefined {
@@ -357,8 +354,7 @@ export class Store implements StoreView {
     }
     const obstacle = this.#shortage(old, next) ?? this.#overlap(old, next)
     if (obstacle) return obstacle
-    if (old) this.#state.delete(old)
-    this.#state.insert(next, claimed)
+    this.#state.put(next, old, claimed)
     const kind = old ? 'update' : 'create'
     events.push({ index, kind, objectKind: next.kind, id: next.id, old, new: next })
     return undefined
@@ -387,7 +383,7 @@ export class Store implements StoreView {
   #undo(events: readonly StoreEvent[]): void {
     for (const event of events.toReversed()) {
       if (event.new) this.#state.delete(event.new)
-      if (event.old) this.#state.insert(event.old)
+      if (event.old) this.#state.put(event.old)
     }
   }
 }
