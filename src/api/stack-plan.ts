@@ -481,3 +481,6 @@ function byNetworkName(spec: ServiceSpec, { networkName }: CurrentStack): Servic
   const Networks = networks.map((each) => ({ ...each, Target: networkName(each.Target ?? '') }))
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } }
 }
+
+/** The exit code of a plan if there are changes, the same as of `terraform plan -detailed-exitcode`. */
+export const CHANGES_EXIT_CODE = 2

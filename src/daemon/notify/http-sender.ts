@@ -6,6 +6,7 @@ import { request as tlsRequest } from 'node:https'
 import { type Clock, parseTime } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { VERSION } from '../../lib/version.ts'
+import { withinTime } from '../../lib/within-time.ts'
 import type { ChannelRequest, Sender, SendResult } from '../../manager/notify/sender.ts'
 
 /** A test of a webhook makes two requests, within the time that a follower gives the leader. */
@@ -22,22 +23,15 @@ const REASONS: Readonly<Record<string, string>> = {
 }
 
 export function httpSender(clock: Clock): Sender {
-  return async (request, signal) => {
-    const ended = new AbortController()
-    const end = (): void => ended.abort()
-    const timer = clock.setTimer(TIMEOUT_MS, end)
-    signal.addEventListener('abort', end, { once: true })
-    if (signal.aborted) end()
-    try {
-      return resultOf(await exchange(request, ended.signal), clock.wallMs())
-    } catch (error) {
-      const reason = ended.signal.aborted ? `the receiver gave no answer within ${TIMEOUT_MS / 1e3}s` : reasonOf(error)
-      return { kind: 'failed', error: reason, retryAfterMs: 0 }
-    } finally {
-      timer.cancel()
-      signal.removeEventListener('abort', end)
-    }
-  }
+  return (request, signal) =>
+    withinTime(clock, TIMEOUT_MS, signal, async (limited): Promise<SendResult> => {
+      try {
+        return resultOf(await exchange(request, limited), clock.wallMs())
+      } catch (error) {
+        const reason = limited.aborted ? `the receiver gave no answer within ${TIMEOUT_MS / 1e3}s` : reasonOf(error)
+        return { kind: 'failed', error: reason, retryAfterMs: 0 }
+      }
+    })
 }
 
 function exchange({ method, url, headers, body }: ChannelRequest, signal: AbortSignal): Promise<IncomingMessage> {

@@ -1,6 +1,7 @@
 // A message as plain text for people.
 
 import type { Severity } from '../../api/observe/problems.ts'
+import { countText } from '../../lib/count-text.ts'
 import type { DescribedAlert, Message } from './message.ts'
 
 /** room for the last line, which counts what is left out */
@@ -12,7 +13,7 @@ export function chatTitle(clusterName: string, { kind, alerts, leftOut }: Messag
   const count = (state: DescribedAlert['state']): number => alerts.filter((alert) => alert.state === state).length
   const [added, ended, open] = [count('new'), count('ended'), count('told') + leftOut]
   const parts = [
-    ...(added > 0 ? [`${added} new ${added === 1 ? 'problem' : 'problems'}`] : []),
+    ...(added > 0 ? [countText(added, 'new problem')] : []),
     ...(ended > 0 ? [`${ended} resolved`] : []),
     ...(open > 0 ? [`${open} still open`] : []),
   ]

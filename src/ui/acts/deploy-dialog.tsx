@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { argumentsOf, PLAN_CHOICES, type PlanChoice, type PlanChoices } from '../../api/page/acts.ts'
+import { CHANGES_EXIT_CODE } from '../../api/stack-plan.ts'
 import { shellText } from '../../lib/shell-text.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'
@@ -17,9 +18,6 @@ interface DeployDialogProps {
   readonly drafts: Map<string, Draft>
   readonly onClose: () => void
 }
-
-/** of `stack plan`, if there is something to do */
-const CHANGES_EXIT_CODE = 2
 
 const CHOICE_TEXTS: Readonly<Record<PlanChoice, string>> = {
   prune: 'Remove services that the file does not name',

@@ -1,6 +1,7 @@
 // `swarmctl service prune-logs` deletes the logs that the nodes keep of a service.
 
 import type { DeletedLogsJson } from '../../../api/logs/kept-logs.ts'
+import { countText } from '../../../lib/count-text.ts'
 import { DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
@@ -17,7 +18,7 @@ async function run(context: Context, _flags: Flags, [service = '']: readonly str
       const isUnknown = error instanceof DaemonError && error.status === 404
       throw isUnknown ? new CliError(`no service and no kept log has the name ${service}`) : error
     })
-  context.stdout.write(`deleted the kept logs of ${Deleted} ${Deleted === 1 ? 'task' : 'tasks'}\n`)
+  context.stdout.write(`deleted the kept logs of ${countText(Deleted, 'task')}\n`)
   if (Missing.length > 0)
     throw new CliError(['these nodes may still have some, so repeat the command later:', ...Missing].join('\n  '))
 }

@@ -2,7 +2,7 @@
 // leader carries out. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
-import type { StackPlan } from '../../../api/stack-plan.ts'
+import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
@@ -27,7 +27,7 @@ import {
 import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { makePlan } from './make-plan.ts'
 import { readPlan, requireUnmoved, withContents, writePlan } from './plan-file.ts'
-import { CHANGES_EXIT_CODE, hasChanges, planText } from './plan-text.ts'
+import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice } from './release/deploy-release.ts'
 import { releaseFlags } from './release/release-flags.ts'
 import { releasesFor } from './release/releases-for.ts'

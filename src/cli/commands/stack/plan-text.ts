@@ -4,9 +4,6 @@ import type { FieldChange } from '../../../api/spec-diff.ts'
 import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 
-/** The exit code if there are changes, the same as of `terraform plan -detailed-exitcode`. */
-export const CHANGES_EXIT_CODE = 2
-
 const SIGNS: Readonly<Record<PlannedAction['Action'], string>> = {
   create: '+',
   update: '~',

@@ -2,6 +2,7 @@
 
 import type { ProblemJson, StatusJson } from '../../../api/observe/problems.ts'
 import { parseTime } from '../../../lib/clock.ts'
+import { countText } from '../../../lib/count-text.ts'
 import { printable } from '../../../lib/escape-units.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
 import { groupBy } from '../../../lib/group-by.ts'
@@ -50,7 +51,7 @@ function label(severity: string): string {
 }
 
 function verdict({ Problems, Nodes, Services, Tasks }: StatusJson): string {
-  const count = `${Problems.length || 'No'} ${Problems.length === 1 ? 'problem' : 'problems'}`
+  const count = Problems.length > 0 ? countText(Problems.length, 'problem') : 'No problems'
   if (Problems.some(({ Kind }) => Kind === 'no-leader')) return `${count}. All else is unknown until there is a leader.`
   return `${count}. Nodes ready: ${Nodes.Ready}/${Nodes.Total}, services whole: ${Services.Whole}/${Services.Total}, tasks running: ${Tasks.Running}/${Tasks.Desired}.`
 }

@@ -2,6 +2,7 @@
 
 import { releaseDiff } from '../../../../api/releases/diff.ts'
 import type { ReleaseJson } from '../../../../api/releases/json.ts'
+import { CHANGES_EXIT_CODE } from '../../../../api/stack-plan.ts'
 import { parseTime } from '../../../../lib/clock.ts'
 import { printable } from '../../../../lib/escape-units.ts'
 import { writeExactJson } from '../../../../lib/exact-json.ts'
@@ -14,7 +15,7 @@ import { inspect } from '../../../output/inspect.ts'
 import { renderListing, row } from '../../../output/listing.ts'
 import { bool, int, list, pointer, string, strings, struct, time } from '../../../output/shapes/shape.ts'
 import { serviceSpecShape } from '../../../output/shapes/swarm.ts'
-import { CHANGES_EXIT_CODE, changeLines } from '../plan-text.ts'
+import { changeLines } from '../plan-text.ts'
 import { checkStackName } from '../stack-objects.ts'
 import { StackReleases } from './stack-releases.ts'
 
