@@ -32,11 +32,6 @@ const NODE_ID = 'node1'
 const STEADY = 'trap "exit 0" TERM; while :; do sleep 60 & wait $!; done'
 /** Doubles a text up to 256 MiB, so that it also ends where no limit works. */
 const EAT = 'x=x; for i in $(seq 28); do x=$x$x; done'
-/**
- * The engine watches a container's memory only some time after its start, and can lose the news of a kill if the container ends with it. So a
- * child is killed in the middle of the container's life. test/soak/causes.test.ts has the kill of the main process.
- */
-const KILL_CHILD = `sleep 2; (${EAT}); sleep 1`
 const HANGING_REGISTRY_PORT = 5999
 
 const clock = new SystemClock()
@@ -73,8 +68,8 @@ const FIXTURES: Readonly<Record<Fixture, ContainerSpec>> = {
   'stays-starting': shell(STEADY, {
     Healthcheck: { ...check('echo not ready; exit 1'), Interval: 1e9, StartPeriod: 900e9 },
   }),
-  'eats-memory': shell(`${KILL_CHILD}; exit 137`),
-  'child-eats-memory': shell(`${KILL_CHILD}; exit 3`),
+  'eats-memory': shell(`sleep 0.2; ${EAT}`),
+  'child-eats-memory': shell(`sleep 0.2; (${EAT}); exit 3`),
   stubborn: shell('trap "" TERM; while :; do sleep 1; done', { StopGracePeriod: 1e9 }),
   'slow-pull': { Image: `127.0.0.1:${HANGING_REGISTRY_PORT}/slow:1` },
 }

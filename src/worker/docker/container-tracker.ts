@@ -44,6 +44,8 @@ export class ContainerTracker {
   readonly #looks = new Map<string, Promise<ObservedContainer | undefined>>()
   readonly #starting = new Set<string>()
   readonly #stopping = new Set<string>()
+  /** A busy engine can send the event `oom` and still leave `OOMKilled` false. */
+  readonly #withOomEvent = new Set<string>()
   /** ids of tasks whose container is being created by this process */
   readonly #making = new Set<string>()
   /** the next inspection of each container that waits for its first successful check */
@@ -149,7 +151,8 @@ export class ContainerTracker {
         method: 'GET',
         path: `/containers/${containerId}/json`,
       })
-      const container = await this.#withCause(observed(inspected), inspected.State.FinishedAt ?? '')
+      const State = this.#withOomEvent.has(containerId) ? { ...inspected.State, OOMKilled: true } : inspected.State
+      const container = await this.#withCause(observed({ ...inspected, State }), State.FinishedAt ?? '')
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
         await this.#engine.json({
           method: 'DELETE',
@@ -262,6 +265,7 @@ export class ContainerTracker {
     const there = new Set(ids)
     // Keep containers that were created during the listing, because they may be missing from the list.
     for (const [id, { seen }] of this.#known) if (!there.has(id) && seen < begun) this.#known.delete(id)
+    for (const id of this.#withOomEvent) if (!there.has(id)) this.#withOomEvent.delete(id)
     const looker = async () => {
       for (let id = ids.shift(); id !== undefined; id = ids.shift()) await this.inspect(id)
     }
@@ -278,7 +282,9 @@ export class ContainerTracker {
     const taskId = attributes[TASK_ID_LABEL] ?? ''
     const action = event.Action.split(':')[0]
     const before = this.#known.get(containerId)?.container
+    if (action === 'oom') this.#withOomEvent.add(containerId)
     if (action === 'destroy') {
+      this.#withOomEvent.delete(containerId)
       const gone = () => {
         this.#known.delete(containerId)
         watcher.onGone({ taskId, containerId })
