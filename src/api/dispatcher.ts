@@ -9,11 +9,11 @@ import type { AccessQuery } from './http/access-log.ts'
 import type { SitesMessage } from './http/site.ts'
 import type { KeptQuery } from './logs/kept-logs.ts'
 import type { ProbeRequest } from './network-check.ts'
+import type { NodeOrder, OrderNote } from './node-order.ts'
 import type { NodeRanges } from './node-ranges.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { UsageQuery } from './observe/usage-report.ts'
 import type { NodeDescription } from './spec.ts'
-import type { VolumeNote, VolumeOrder } from './volumes/orders.ts'
 import type { Testimony } from './witness.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
@@ -302,8 +302,8 @@ export type StreamRequest =
    * (see Tunnel).
    */
   | { readonly kind: 'tunnel' }
-  /** a tunnel too; only for nodes whose description has `VolumeProblem` */
-  | { readonly kind: 'volume'; readonly order: VolumeOrder }
+  /** a tunnel too, for any order; only for nodes whose description has `VolumeProblem` */
+  | { readonly kind: 'volume'; readonly order: NodeOrder }
 
 /**
  * Frames on a `/bulk` connection, each encode([DISPATCHER_PROTOCOL_VERSION, frame]). The worker sends `open` first. It
@@ -323,7 +323,7 @@ export type StreamFrame =
    */
   | { readonly kind: 'data'; readonly data: Uint8Array }
   /** a message beside the data, which needs no credit */
-  | { readonly kind: 'note'; readonly note: VolumeNote }
+  | { readonly kind: 'note'; readonly note: OrderNote }
   | { readonly kind: 'end' }
   | { readonly kind: 'error'; readonly code: string; readonly message: string }
 

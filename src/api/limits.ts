@@ -97,6 +97,8 @@ export const LIMITS = {
   usageServices: 500,
   /** One node's answer about usage. A row with the series of a day has 13 KiB. */
   usageReportBytes: 32 * MIB,
+  /** Direct connections of one node to others. Further transfers pass through the leader. */
+  linksPerNode: 128,
   /** Open WebSockets of one `swarmctl ui`. A tab has a few. */
   pageStreams: 200,
   /** Acts that run at one time; also the plans that wait for their deployment. */

@@ -4,7 +4,7 @@
 import { Duplex } from 'node:stream'
 import { CodedError, errorCode } from '../lib/errors.ts'
 import type { StreamFrame } from './dispatcher.ts'
-import type { VolumeNote } from './volumes/orders.ts'
+import type { OrderNote } from './node-order.ts'
 
 const FRAME_BYTES_MAX = 64 * 1024
 /** Limit of unread data in one direction. Copying files needs a higher limit than logs (STREAM_CREDIT_BYTES). */
@@ -32,7 +32,7 @@ export interface TunnelConnection {
  */
 export class Tunnel extends Duplex {
   readonly #connection: TunnelConnection
-  readonly #notes: VolumeNote[] = []
+  readonly #notes: OrderNote[] = []
   #onNote: () => void = () => {}
   #creditBytes = 0
   /** bytes that were received since the last `credit` frame */
@@ -65,12 +65,12 @@ export class Tunnel extends Duplex {
     else if (frame.kind === 'error') this.destroy(new CodedError(frame.code, frame.message))
   }
 
-  sendNote(note: VolumeNote): void {
+  sendNote(note: OrderNote): void {
     this.#try({ kind: 'note', note })
   }
 
   /** One caller at a time. @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel */
-  async nextNote(): Promise<VolumeNote> {
+  async nextNote(): Promise<OrderNote> {
     while (this.#notes.length === 0) {
       if (this.destroyed) throw this.errored ?? new CodedError('STREAM_LOST', 'the stream was closed')
       await new Promise<void>((resolve) => {

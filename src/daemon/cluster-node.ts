@@ -13,6 +13,7 @@ import type { SwarmSpec } from '../api/spec.ts'
 import { sleep } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
+import { tlsPeerSockets } from '../lib/peer-sockets.ts'
 import { Scope } from '../lib/scope.ts'
 import { PeerClient } from '../lib/tls-request.ts'
 import { VERSION } from '../lib/version.ts'
@@ -46,6 +47,7 @@ import { CurrentIdentity, certificateOf, type Identity } from './identity/identi
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'
 import { CertificateRenewer, overdueCertificate } from './identity/renewal.ts'
+import { imageOrders } from './image-orders.ts'
 import type { Machine } from './machine.ts'
 import { ManagerRole } from './manager-role.ts'
 import type { MembershipFacts } from './metrics/node-facts.ts'
@@ -185,6 +187,8 @@ export class ClusterNode {
         dismiss: () => dataPlane.dismissWitness(),
       },
       volumes: this.volumes,
+      images: imageOrders(new Engine(engineAddress, clock)),
+      peerSockets: tlsPeerSockets(hostOf(membership.listenAddress), credentials, clock),
       usage: this.usage,
       logs: this.#logs,
       storage: new LevelWorkerStorage(join(directory, 'worker'), { clock, onFull: () => disk.full() }),

@@ -1,12 +1,15 @@
-// On the leader: copies an image between the engines of two nodes, through a tunnel to each.
+// On the leader: copies an image between the engines of two nodes. The leader decides and checks through a tunnel to each. The archive
+// travels on a link between the nodes, or else through these tunnels.
 
 import { parseBuiltImage, variantNames } from '../api/images/built-image.ts'
 import type { Node } from '../api/objects.ts'
 import type { Clock } from '../lib/clock.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { ImageCopier } from '../manager/dispatcher/image-supply.ts'
+import { type ImageRoute, passImage } from '../manager/links/pass-image.ts'
 import type { Manager } from '../manager/manager.ts'
-import { copyImage, imageSource } from './api/cluster/image-copy.ts'
+import { type ImageContents, listedContents } from './api/cluster/image-contents.ts'
+import { copyImage, type ImageSource, imageSource, savedName } from './api/cluster/image-copy.ts'
 import { canRun } from './api/cluster/image-platform.ts'
 import { type EngineImage, engineImage } from './api/engine/engine-image.ts'
 import { nodeEngine } from './api/engine/node-engine.ts'
@@ -15,7 +18,10 @@ import { nodeEngine } from './api/engine/node-engine.ts'
 const LOOK_MS = 20_000
 const COPY_MS = 3_600_000
 
-export function peerImages(manager: () => Pick<Manager, 'store' | 'dispatcher'>, clock: Clock): ImageCopier {
+export function peerImages(
+  manager: () => Pick<Manager, 'store' | 'dispatcher' | 'volumeLoops'>,
+  clock: Clock,
+): ImageCopier {
   return async (name, from, to, signal) => {
     const { store: view, dispatcher } = manager()
     const late = new AbortController()
@@ -36,12 +42,34 @@ export function peerImages(manager: () => Pick<Manager, 'store' | 'dispatcher'>,
       if (!image) return false
       timer.cancel()
       timer = limit(COPY_MS)
-      await copyImage(imageSource(source, image, name), engineOf(to), platform, () => {})
+      const route: ImageRoute = { ...manager().volumeLoops(), nodeIds: [from.id, to.id], signal: options.signal }
+      await copyImage(linkedSource(imageSource(source, image, name), route), engineOf(to), platform, () => {})
       return true
     } catch (error) {
       throw late.signal.aborted ? new CodedError('STREAM_TIMEOUT', 'an engine did not answer in time') : error
     } finally {
       timer.cancel()
     }
+  }
+}
+
+/** Leaves the reading and sending to the nodes, and falls back on `relayed`. */
+function linkedSource(relayed: ImageSource, route: ImageRoute): ImageSource {
+  const { orders, nodeIds, signal } = route
+  const name = savedName(relayed.image, relayed.name)
+  let read: Promise<ImageContents> | undefined
+  return {
+    ...relayed,
+    contents: () => {
+      // An older node does not know the order, and a listing may be too large for an answer.
+      read ??= orders
+        .call(nodeIds[0], { kind: 'list-image', name }, signal)
+        .then((text) => listedContents(String(text), relayed.image.id), relayed.contents)
+      return read
+    },
+    send: (plan, to, onBytes) => {
+      const { paths, isBare, added } = plan
+      return passImage(route, name, { paths, isBare, added: [...added] }, () => relayed.send(plan, to, onBytes))
+    },
   }
 }

@@ -1,5 +1,5 @@
-// TLS between nodes: version 1.3 only, with certificates of the cluster on both sides. A client refuses a server that is not a manager of
-// its cluster. A server accepts every client and checks its identity afterwards, so that it can refuse a request with a reason.
+// TLS between nodes: version 1.3 only, with certificates of the cluster on both sides. Unless told otherwise, a client refuses a server that is
+// not a manager of its cluster. A server accepts every client and checks its identity afterwards, so that it can refuse a request with a reason.
 
 import { constants, type X509Certificate } from 'node:crypto'
 import { createServer, type Server } from 'node:https'
@@ -21,7 +21,12 @@ export interface TlsCredentials {
 
 /** Which servers a client accepts, and which certificate it shows. */
 export type Trust =
-  | { readonly kind: 'cluster'; readonly credentials: TlsCredentials; readonly nodeId?: string | undefined }
+  | {
+      readonly kind: 'cluster'
+      readonly credentials: TlsCredentials
+      readonly nodeId?: string | undefined
+      readonly mayBeWorker?: true
+    }
   /** For a joining node, which does not have a certificate yet. */
   | { readonly kind: 'roots'; readonly rootsPem: readonly string[] }
   /** Accepts any server. Only for reading a root certificate that is then compared with a digest. */
@@ -147,7 +152,8 @@ function checkServer(
   }
   if (trust.kind === 'cluster' && identity.clusterId !== trust.credentials.clusterId)
     throw new CodedError('CONNECTION_UNTRUSTED', `${address} belongs to another cluster`)
-  if (identity.role !== 'manager') throw new CodedError('CONNECTION_UNTRUSTED', `${address} is not a manager`)
+  if (identity.role !== 'manager' && !(trust.kind === 'cluster' && trust.mayBeWorker))
+    throw new CodedError('CONNECTION_UNTRUSTED', `${address} is not a manager`)
   if (trust.kind === 'cluster' && trust.nodeId !== undefined && identity.nodeId !== trust.nodeId)
     throw new CodedError('CONNECTION_REFUSED', `${address} is node ${identity.nodeId}, not ${trust.nodeId}`, {
       retryable: true,
@@ -224,7 +230,7 @@ function clientContext(trust: Trust): SecureContext {
   return context
 }
 
-function contextOptions(credentials: TlsCredentials): SecureContextOptions {
+export function contextOptions(credentials: TlsCredentials): SecureContextOptions {
   return {
     minVersion: TLS_VERSION,
     cert: credentials.certPem,

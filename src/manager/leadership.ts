@@ -14,6 +14,7 @@ import type { Dispatcher } from './dispatcher/dispatcher.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { AcmeOrders } from './http/acme-orders.ts'
 import { RenewalWatch } from './http/renewal-watch.ts'
+import { Links } from './links/links.ts'
 import type { KeyedLoop } from './loop/keyed-loop.ts'
 import { type Consensus, RoleManager } from './membership/role-manager.ts'
 import { Notifier } from './notify/notifier.ts'
@@ -114,8 +115,9 @@ export class Leadership {
       clock,
     )
     const surveyor = new Surveyor({ ...shared, orders })
-    const keeper = new VolumeKeeper({ ...shared, orders, surveyor })
-    this.#volumes = { orders, surveyor, keeper }
+    const links = new Links({ ...shared, orders })
+    const keeper = new VolumeKeeper({ ...shared, orders, links, surveyor })
+    this.#volumes = { orders, links, surveyor, keeper }
     this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...web, surveyor, keeper, ...this.#loops]
     for (const loop of [...loops, ...this.#notifiers(shared)])

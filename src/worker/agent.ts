@@ -15,6 +15,7 @@ import type { Clock } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
 import { Histogram } from '../lib/histogram.ts'
 import type { Log } from '../lib/log.ts'
+import type { PeerSockets } from '../lib/peer-sockets.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
@@ -29,12 +30,14 @@ import type { WitnessHost } from './departure.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
 import { ImageRequests } from './image-requests.ts'
 import { LeaderContact } from './leader-contact.ts'
+import { NodeLinks } from './links/node-links.ts'
 import type { LogKeeper } from './logs/log-keeper.ts'
 import { ManagerPicker } from './manager-picker.ts'
 import { NodeDescriber } from './node-describer.ts'
 import { PlannedStop } from './planned-stop.ts'
 import { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import { RequestCounter } from './proxy/request-counter.ts'
+import type { NodeImages } from './serve-order.ts'
 import type { AgentMessage, SessionOptions, Welcome } from './session.ts'
 import { type ManagerSession, SessionKeeper } from './session-keeper.ts'
 import { StatusSender } from './status-sender.ts'
@@ -55,6 +58,10 @@ export interface AgentOptions {
   readonly dataPlane?: DataPlane
   /** undefined if the node takes no orders about volumes */
   readonly volumes?: NodeVolumes
+  /** undefined if the node takes no orders about images */
+  readonly images?: NodeImages
+  /** undefined if all transfers of the node pass through the leader */
+  readonly peerSockets?: PeerSockets | undefined
   /** run by the agent; undefined if the node measures no usage */
   readonly usage?: UsageMonitor
   /** told about containers by the agent, and run by its owner; undefined if the node keeps no logs */
@@ -312,6 +319,8 @@ export class Agent {
       logs: this.#options.logs,
       localApi,
       volumes,
+      images: this.#options.images,
+      links: this.#options.peerSockets && new NodeLinks(this.#options.peerSockets, clock),
       clock,
       log,
     })
@@ -496,7 +505,7 @@ export class Agent {
         this.#options.onClusterChange(message)
         return
       case 'open-stream':
-        // An order about volumes ends with its session, because the next leader gives its own orders.
+        // An order ends with its session, because the next leader gives its own orders.
         running.scope.spawn('stream', (signal) =>
           running.streams.serve(
             message.streamId,

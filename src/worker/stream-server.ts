@@ -1,4 +1,4 @@
-// Serves the node streams that managers request: logs, probes, tunnels to this node's API, and orders about volumes.
+// Serves the node streams that managers request: logs, probes, tunnels to this node's API, and orders.
 
 import type { Duplex } from 'node:stream'
 import type { ManagerAddress, StreamRequest } from '../api/dispatcher.ts'
@@ -8,13 +8,12 @@ import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { dialManager } from './dial-manager.ts'
 import { serveStream, serveTunnel, spliced } from './node-stream.ts'
+import { type OrderParts, serveOrder } from './serve-order.ts'
 import { type StreamSourceOptions, streamSource } from './stream-source.ts'
-import { type NodeVolumes, serveOrder } from './volumes/node-volumes.ts'
 
-export interface StreamServerOptions extends Omit<StreamSourceOptions, 'search'> {
+export interface StreamServerOptions extends Omit<StreamSourceOptions, 'search'>, OrderParts {
   readonly dialer: Dialer
   readonly localApi: (() => Promise<Duplex>) | undefined
-  readonly volumes: NodeVolumes | undefined
   readonly log: Log
 }
 
@@ -30,23 +29,25 @@ export class StreamServer {
 
   /** Connects to `manager` and serves the stream until it ends. */
   async serve(streamId: string, request: StreamRequest, manager: ManagerAddress, signal: AbortSignal): Promise<void> {
-    const { dialer, localApi, volumes, clock, log } = this.#options
+    const { dialer, localApi, volumes, log } = this.#options
     const connection = await dialManager(dialer, { manager, path: '/bulk', signal })
     if (connection instanceof CodedError) {
       log.warn({ streamId, err: connection.message }, 'could not open a node stream')
       return
     }
+    // Links have a limit of their own, because a transfer can do without one.
+    const weight = request.kind === 'volume' && request.order.kind === 'link' ? 0 : 1
     const full = this.#streams >= STREAMS_MAX
     const source = (inner: AbortSignal) => (full ? exhausted() : streamSource(this.#options, request, inner))
-    this.#streams++
+    this.#streams += weight
     try {
       if (request.kind === 'tunnel' && localApi && !full) {
         await serveTunnel(connection, streamId, async (tunnel) => spliced(tunnel, await localApi(), signal))
       } else if (request.kind === 'volume' && volumes && !full) {
-        await serveTunnel(connection, streamId, (tunnel) => serveOrder(volumes, request.order, tunnel, clock, signal))
+        await serveTunnel(connection, streamId, (tunnel) => serveOrder(this.#options, request.order, tunnel, signal))
       } else await serveStream(connection, streamId, source, signal)
     } finally {
-      this.#streams--
+      this.#streams -= weight
     }
   }
 }

@@ -5,6 +5,7 @@ import type { Cluster } from '../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
+import { Links } from '../../src/manager/links/links.ts'
 import { KeyedLoop, type Subscribe } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { removed, updated } from '../../src/manager/volumes/binding.ts'
@@ -207,7 +208,7 @@ t.test('a copy that meets a starting or stopping task begins again five times be
     }, c.clock)
     const subscribe: Subscribe = (listener) => c.store.subscribe(listener)
     const options = { view: c.store, subscribe, proposer: c.log, orders, clock: c.clock, random, log: silentLog }
-    const keeper = new VolumeKeeper({ ...options, surveyor: new Surveyor(options) })
+    const keeper = new VolumeKeeper({ ...options, links: new Links(options), surveyor: new Surveyor(options) })
     const loop = new KeyedLoop({ ...options, controller: keeper, budget: new TurnBudget(c.clock) })
     const leadership = new AbortController()
     const ended = Promise.all([keeper.run(leadership), loop.run(leadership)])

@@ -8,9 +8,10 @@ import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { startSshServer } from '../e2e/support/ssh-server.ts'
-import { shell, useXfs, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
+import { bytesInto, shell, useXfs, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
 
 const RUNS = 3
+const MOVE_MIB = Number(process.env.MOVE_MIB ?? 1024)
 const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
 const [n1, n2, n3] = cluster.lab.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(cluster)
@@ -25,12 +26,12 @@ async function timeMs(work: () => Promise<unknown>): Promise<number> {
 
 const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!
 
-/** Creates a volume of 1 GiB in this many files. */
-async function fill(host: LabHost, name: string, files: number): Promise<void> {
+/** Creates a volume of this size in this many files. */
+async function fill(host: LabHost, name: string, files: number, mib = 1024): Promise<void> {
   await host.docker(['volume', 'create', name])
   await shell(
     host,
-    `cd ${volumeDirectory(host, name)}; head -c 1G /dev/urandom | split -a 4 -d -b ${1024 / files}M - f; sync -f .`,
+    `cd ${volumeDirectory(host, name)}; head -c ${mib}M /dev/urandom | split -a 4 -d -b ${mib / files}M - f; sync -f .`,
   )
   await lab.swarmctl('volume ls')
 }
@@ -39,16 +40,16 @@ t.test('a move beside rsync', { ...LONG }, async (t) => {
   const folder = join(n3.paths.dir, 'ssh')
   mkdirSync(folder)
   const server = await startSshServer({ server: n2, client: n3, folder, environment: {} })
-  const [ours, theirs] = [[] as number[], [] as number[]]
+  const [ours, theirs, carried] = [[] as number[], [] as number[], [] as number[]]
   for (let run = 0; run < RUNS; run++) {
-    await fill(n2, 'big', 64)
+    await fill(n2, 'big', 64, MOVE_MIB)
     const source = `${n2.address}:${volumeDirectory(n2, 'big')}/`
     theirs.push(
       await timeMs(() =>
         shell(n3, `rsync -aHAXS -e 'ssh -p ${server.port}' ${source} ${folder}/copy; sync -f ${folder}`),
       ),
     )
-    ours.push(await timeMs(() => lab.swarmctl('volume move big n3')))
+    carried.push(await bytesInto(n1, async () => ours.push(await timeMs(() => lab.swarmctl('volume move big n3')))))
     t.equal(await shell(n3, `diff -r ${folder}/copy ${volumeDirectory(n3, 'big')}; rm -r ${folder}/copy`), '')
     await lab.volume(/^big\.moved/)
     await lab.swarmctl('volume rm big')
@@ -56,6 +57,7 @@ t.test('a move beside rsync', { ...LONG }, async (t) => {
   }
   await server.stop()
   t.comment(`move ${ours} ms, rsync ${theirs} ms: ${(median(ours) / median(theirs)).toFixed(2)}×`)
+  t.ok(Math.max(...carried) < 2 ** 20, `the leader has received ${carried} bytes`)
 })
 
 t.test('the pause of a copy', { ...LONG }, async (t) => {

@@ -22,6 +22,7 @@ import { createRootCa } from '../../src/lib/x509-node.ts'
 import { ingressNetwork } from '../../src/manager/allocator/ingress-network.ts'
 import type { ExternalSigner } from '../../src/manager/ca/external-ca.ts'
 import type { VolumeLoops } from '../../src/manager/control/volume-upkeep.ts'
+import { Links } from '../../src/manager/links/links.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import { ReleaseController } from '../../src/manager/releases/release-controller.ts'
 import { Store } from '../../src/manager/store/store.ts'
@@ -105,7 +106,8 @@ export class ApiCluster implements ClusterAccess {
     )
     const options = { ...this.current, orders, clock, random: this.random, log: silentLog }
     const surveyor = new Surveyor(options)
-    return { orders, surveyor, keeper: new VolumeKeeper({ ...options, surveyor }) }
+    const links = new Links(options)
+    return { orders, links, surveyor, keeper: new VolumeKeeper({ ...options, links, surveyor }) }
   }
 
   nodeVolumes(): never {

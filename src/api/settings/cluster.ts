@@ -66,6 +66,12 @@ export const CLUSTER = {
     format: oneOf('refuse', 'allow'),
     byDefault: 'refuse',
   }),
+  transferPort: row({
+    label: 'io.swarmctl.transfer-port',
+    help: 'the TCP port on which nodes send volumes and images to each other; with off, the leader passes them on',
+    format: formatOf('off, or a port from 1024 to 65535', ['off', '7946'], offOrPort),
+    byDefault: '7946',
+  }),
   cleanUp: row({
     label: 'io.swarmctl.clean-up',
     help: 'when nodes remove unused images, and stopped containers that are not the cluster’s',
@@ -194,6 +200,11 @@ function offOrMinutes(accepted: string, examples: readonly string[]): Format<num
     const givenMs = durationMs(text) ?? 0
     return text === 'off' ? text : givenMs >= MINUTE_MS ? givenMs : undefined
   })
+}
+
+function offOrPort(text: string): number | 'off' | undefined {
+  if (text === 'off') return text
+  return /^[1-9]\d{3,4}$/.test(text) && Number(text) >= 1024 && Number(text) <= 65_535 ? Number(text) : undefined
 }
 
 /** 0 for `off` */

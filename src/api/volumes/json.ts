@@ -40,6 +40,8 @@ export interface TransferJson {
   readonly Bytes: number
   readonly Percent: number
   readonly ElapsedMs: number
+  /** why the data passes through the leader; empty if it goes from node to node, and absent under an older leader */
+  readonly Detour?: string
 }
 
 export interface VolumeCheckJson {

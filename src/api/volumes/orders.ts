@@ -1,5 +1,6 @@
 // What the leader tells nodes to do with volumes. Each order has its own tunnel. The node answers with notes, of which `done` or `failed`
-// is the last; the leader then closes the tunnel. The tunnel's bytes are rsync's, which the leader passes between two nodes.
+// is the last; the leader then closes the tunnel. The bytes of `send` and `receive` travel on the `link` that these orders name
+// (api/links/orders.ts). Without one, the leader passes them between the two tunnels.
 
 import type { Labels } from '../spec.ts'
 import type { Lineage } from './lineage.ts'
@@ -31,9 +32,21 @@ export type VolumeOrder =
       readonly history?: string
     }
   /** Sends the note `changes`, then the files. `sinceMs` comes from the receiver's note `ready`. `isMove`: only tasks may write to the volume. */
-  | { readonly kind: 'send'; readonly volume: SourceVolume; readonly sinceMs: number; readonly isMove?: boolean }
+  | {
+      readonly kind: 'send'
+      readonly volume: SourceVolume
+      readonly sinceMs: number
+      readonly isMove?: boolean
+      readonly link?: string
+    }
   /** Updates the node's unfinished copy. Generations before `keep` may be reused for it, if a later one covers them. `isLive`: the volume is not held. */
-  | { readonly kind: 'receive'; readonly volume: SourceVolume; readonly keep: number; readonly isLive: boolean }
+  | {
+      readonly kind: 'receive'
+      readonly volume: SourceVolume
+      readonly keep: number
+      readonly isLive: boolean
+      readonly link?: string
+    }
   /** Turns the unfinished copy into a whole one. */
   | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
   /**

@@ -48,6 +48,10 @@ export async function checkVolumes(context: UpkeepContext): Promise<VolumeCheckJ
       const reference = volumeReference(view, volume)
       return `volume ${reference} may have writes that no other volume has: \`swarmctl volume use ${reference}\` goes on with it, \`swarmctl volume rm --force ${reference}\` deletes it`
     }),
+    ...context.links.detours().map(({ nodeIds, reason }) => {
+      const names = nodeIds.map((id) => nodeName(view, id)).sort()
+      return `the last transfer between ${names.join(' and ')} passed through the leader: ${reason}`
+    }),
   ]
   return { Nodes, Problems: [...ofNodes, ...ofVolumes], Pauses, Notes }
 }

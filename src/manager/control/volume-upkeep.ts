@@ -8,6 +8,7 @@ import { contains, covers, type Lineage } from '../../api/volumes/lineage.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } from '../../api/volumes/orders.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
+import type { Links } from '../links/links.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { removed, updated } from '../volumes/binding.ts'
@@ -34,6 +35,7 @@ import { findVolume, stateOf } from './volumes.ts'
 /** What a leader runs for volumes. */
 export interface VolumeLoops {
   readonly orders: NodeOrders
+  readonly links: Links
   readonly surveyor: Surveyor
   readonly keeper: VolumeKeeper
 }

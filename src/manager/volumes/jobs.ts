@@ -11,6 +11,7 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { proposeCurrent } from '../control/context.ts'
+import type { Links } from '../links/links.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
 import { unchanged, updated } from './binding.ts'
 import { historyOf } from './history.ts'
@@ -28,6 +29,7 @@ export interface JobContext {
   readonly view: StoreView
   readonly proposer: Proposer
   readonly orders: NodeOrders
+  readonly links: Links
   readonly surveyor: Pick<Surveyor, 'survey'>
   readonly onProgress: (transfer: TransferJson) => void
   readonly clock: Clock

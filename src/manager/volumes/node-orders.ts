@@ -1,40 +1,41 @@
-// The leader's side of orders about volumes (api/volumes/orders.ts).
+// The leader's side of orders (api/node-order.ts).
 
+import type { NodeOrder, OrderNote } from '../../api/node-order.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
-import { ALIVE_EVERY_MS, type Progress, type VolumeNote, type VolumeOrder } from '../../api/volumes/orders.ts'
+import { ALIVE_EVERY_MS, type Progress } from '../../api/volumes/orders.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 
 const SILENCE_MS = 6 * ALIVE_EVERY_MS
-const MAX_MESSAGE_LENGTH = 1_000
+export const MAX_MESSAGE_LENGTH = 1_000
 
 export interface OpenOrder {
   readonly tunnel: Tunnel
   /** Waits for the node's next note, which must be of this kind. @throws {CodedError} the node's error; STREAM_LOST */
-  expect<K extends VolumeNote['kind']>(
+  expect<K extends OrderNote['kind']>(
     kind: K,
     onProgress?: (progress: Progress) => void,
-  ): Promise<Extract<VolumeNote, { kind: K }>>
+  ): Promise<Extract<OrderNote, { kind: K }>>
 }
 
 export class NodeOrders {
-  readonly #dial: (nodeId: string, order: VolumeOrder) => Promise<Tunnel>
+  readonly #dial: (nodeId: string, order: NodeOrder) => Promise<Tunnel>
   readonly #clock: Clock
 
-  constructor(dial: (nodeId: string, order: VolumeOrder) => Promise<Tunnel>, clock: Clock) {
+  constructor(dial: (nodeId: string, order: NodeOrder) => Promise<Tunnel>, clock: Clock) {
     this.#dial = dial
     this.#clock = clock
   }
 
   /** Gives an order and returns its result, which the caller has to check. */
-  call(nodeId: string, order: VolumeOrder, signal: AbortSignal): Promise<unknown> {
+  call(nodeId: string, order: NodeOrder, signal: AbortSignal): Promise<unknown> {
     return this.during(nodeId, order, signal, async (open) => (await open.expect('done')).result)
   }
 
   /** Gives an order, which the node aborts as soon as `talk` has ended or `signal` aborts. */
   async during<T>(
     nodeId: string,
-    order: VolumeOrder,
+    order: NodeOrder,
     signal: AbortSignal,
     talk: (open: OpenOrder) => Promise<T>,
   ): Promise<T> {
@@ -63,17 +64,17 @@ export class NodeOrders {
     }
   }
 
-  async #expect<K extends VolumeNote['kind']>(
+  async #expect<K extends OrderNote['kind']>(
     tunnel: Tunnel,
     kind: K,
     onProgress?: (progress: Progress) => void,
-  ): Promise<Extract<VolumeNote, { kind: K }>> {
+  ): Promise<Extract<OrderNote, { kind: K }>> {
     for (;;) {
       const silence = this.#clock.setTimer(SILENCE_MS, () =>
         tunnel.destroy(new CodedError('STREAM_LOST', 'the node does not answer')),
       )
       const note = await tunnel.nextNote().finally(() => silence.cancel())
-      if (note.kind === kind) return note as Extract<VolumeNote, { kind: K }>
+      if (note.kind === kind) return note as Extract<OrderNote, { kind: K }>
       if (note.kind === 'failed')
         throw new CodedError(String(note.code), String(note.message).slice(0, MAX_MESSAGE_LENGTH))
       if (note.kind === 'progress') onProgress?.({ bytes: Number(note.bytes), percent: Number(note.percent) })

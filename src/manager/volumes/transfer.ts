@@ -1,12 +1,14 @@
-// Copies a group of volumes to another node. Nodes accept no connections, so the leader passes rsync's bytes between them.
+// Copies a group of volumes to another node. The bytes travel on a link between the two nodes, or else the leader passes them on.
 
 import type { Volume } from '../../api/objects.ts'
+import type { Tunnel } from '../../api/tunnel.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { type Lineage, MAX_HOLDERS, parseLineage } from '../../api/volumes/lineage.ts'
 import type { Progress, SourceVolume } from '../../api/volumes/orders.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
+import type { Links, Way } from '../links/links.ts'
 import type { NodeOrders, OpenOrder } from './node-orders.ts'
 import type { VolumeGroup } from './volume-users.ts'
 
@@ -19,6 +21,7 @@ export interface TransferOptions {
   readonly toNodeId: string
   readonly history: string
   readonly orders: NodeOrders
+  readonly links: Links
   readonly onProgress: (transfer: TransferJson) => void
   readonly clock: Clock
   readonly signal: AbortSignal
@@ -29,6 +32,7 @@ interface Receiving {
   readonly volume: Volume
   readonly order: OpenOrder
   readonly sinceMs: number
+  readonly way: Way
 }
 
 export class Transfer {
@@ -50,7 +54,7 @@ export class Transfer {
     for (let pass = 0; pass < MAX_LIVE_PASSES; pass++) {
       const startMs = clock.nowMs()
       for (const volume of group)
-        await this.#withReceivers([volume], true, ([receiving]) => this.#relay(receiving!, () => {}))
+        await this.#withReceivers([volume], true, ([receiving]) => this.#send(receiving!, () => {}))
       if (clock.nowMs() - startMs < LONG_PASS_MS) return
     }
   }
@@ -63,7 +67,7 @@ export class Transfer {
     const { group, toNodeId, history, orders, clock, signal } = this.#options
     const holders = [...new Set([toNodeId, ...group.flatMap(({ copies }) => copies.map(({ nodeId }) => nodeId))])]
     const takenAt = formatTime(clock.wallMs())
-    // Receivers prepare before the pause, and sync their disks after it.
+    // Receivers connect and prepare before the pause, and sync their disks after it.
     const pauseMs = await this.#withReceivers(group, false, (receivers) =>
       orders.during(
         group[0].nodeId,
@@ -77,7 +81,7 @@ export class Transfer {
           }
           const [{ result }] = await Promise.all([
             hold.expect('done'),
-            ...receivers.map((one) => this.#relay(one, onSent)),
+            ...receivers.map((one) => this.#send(one, onSent)),
           ])
           return Number(result) || 0
         },
@@ -93,38 +97,41 @@ export class Transfer {
     work: (receivers: readonly Receiving[]) => Promise<T>,
   ): Promise<T> {
     if (!volume) return work([])
-    const { toNodeId, orders, signal } = this.#options
+    const { toNodeId, orders, links, signal } = this.#options
     const keep =
       volume.copies.find((copy) => copy.nodeId === toNodeId && !copy.storedAs)?.generation ?? volume.meta.version
-    return orders.during(
-      toNodeId,
-      { kind: 'receive', volume: sourceOf(volume), keep, isLive },
-      signal,
-      async (order) => {
-        const sinceMs = Number((await order.expect('ready')).sinceMs)
-        return this.#withReceivers(rest, isLive, (others) => work([{ volume, order, sinceMs }, ...others]))
-      },
+    return links.during([volume.nodeId, toNodeId], signal, (way, linked) =>
+      orders.during(
+        toNodeId,
+        { kind: 'receive', volume: sourceOf(volume), keep, isLive, ...linkOf(way) },
+        linked,
+        async (order) => {
+          const sinceMs = Number((await order.expect('ready')).sinceMs)
+          return this.#withReceivers(rest, isLive, (others) => work([{ volume, order, sinceMs, way }, ...others]))
+        },
+      ),
     )
   }
 
-  #relay({ volume, order: receiver, sinceMs }: Receiving, onSent: () => void): Promise<void> {
+  #send({ volume, order: receiver, sinceMs, way }: Receiving, onSent: () => void): Promise<void> {
     const { orders, onProgress, clock, signal } = this.#options
     const startMs = clock.nowMs()
     const show = ({ bytes, percent }: Progress): void =>
-      onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: Math.round(clock.nowMs() - startMs) })
+      onProgress({
+        Bytes: bytes,
+        Percent: percent,
+        ElapsedMs: Math.round(clock.nowMs() - startMs),
+        Detour: way.detour ?? '',
+      })
     return orders.during(
       volume.nodeId,
-      { kind: 'send', volume: sourceOf(volume), sinceMs, isMove: volume.move !== undefined },
+      { kind: 'send', volume: sourceOf(volume), sinceMs, isMove: volume.move !== undefined, ...linkOf(way) },
       signal,
       async (sender) => {
         const changes = await sender.expect('changes')
         this.#lineages.set(volume.id, parseLineage(changes.lineage))
         receiver.tunnel.sendNote(changes)
-        sender.tunnel.pipe(receiver.tunnel).pipe(sender.tunnel, { end: false })
-        // The sender's connection may break after its last note. The receiver would then wait for the end of the bytes for ever.
-        sender.tunnel.once('close', () => {
-          if (!sender.tunnel.readableEnded) receiver.tunnel.destroy(sender.tunnel.errored ?? undefined)
-        })
+        if (way.link === undefined) relay(sender.tunnel, receiver.tunnel)
         const received = receiver.expect('done', show)
         const sent = sender.expect('done').then(onSent, async (error: unknown) => {
           // If one rsync fails, the other fails too, and the receiver's text has the cause.
@@ -135,6 +142,18 @@ export class Transfer {
       },
     )
   }
+}
+
+function relay(sender: Tunnel, receiver: Tunnel): void {
+  sender.pipe(receiver).pipe(sender, { end: false })
+  // The sender's connection may break after its last note. The receiver would then wait for the end of the bytes for ever.
+  sender.once('close', () => {
+    if (!sender.readableEnded) receiver.destroy(sender.errored ?? undefined)
+  })
+}
+
+function linkOf({ link }: Way): { readonly link?: string } {
+  return link === undefined ? {} : { link }
 }
 
 function sourceOf({ id, spec, stamp }: Volume): SourceVolume {

@@ -17,7 +17,7 @@ import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
 import type { VolumeLoopOptions } from './surveyor.ts'
 import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './volume-users.ts'
 
-/** All bytes pass through the leader. The limit holds for copies and for moves separately, and not for a move whose tasks have stopped. */
+/** All bytes may have to pass through the leader. The limit holds for copies and for moves separately, and not for a move whose tasks have stopped. */
 const TRANSFERS_AT_ONCE = 4
 const RETRY_MS = 1_000
 const MAX_INTERRUPTIONS = 5
@@ -40,7 +40,7 @@ const INTERRUPTIONS = new Set([
   'COPY_DROPPED',
 ])
 
-type KeeperOptions = VolumeLoopOptions & Pick<JobContext, 'surveyor'>
+type KeeperOptions = VolumeLoopOptions & Pick<JobContext, 'surveyor' | 'links'>
 
 interface Running {
   readonly job: VolumeJob

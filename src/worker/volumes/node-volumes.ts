@@ -2,22 +2,13 @@
 // the simulator has its own. api/volumes/orders.ts says what each order does.
 
 import type { Duplex } from 'node:stream'
+import type { OrderNote } from '../../api/node-order.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
-import {
-  ALIVE_EVERY_MS,
-  type Changes,
-  type Inventory,
-  type Order,
-  type Progress,
-  type VolumeNote,
-  type VolumeOrder,
-} from '../../api/volumes/orders.ts'
+import type { Changes, Inventory, Order, Progress, VolumeNote, VolumeOrder } from '../../api/volumes/orders.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
-import { type Clock, sleep } from '../../lib/clock.ts'
-import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import { Scope } from '../../lib/scope.ts'
+import { CodedError } from '../../lib/errors.ts'
 
 /** The sender, as the receiver sees it. */
 export interface Sender {
@@ -63,36 +54,19 @@ export function lineageAfter(order: Order<'install'>, copy: Lineage | undefined,
   return installed(name, copy, { branch: branchOf(name, stamp), stamp, replaces, history, stillAt })
 }
 
-/** Carries out one order, and resolves when the leader has closed the tunnel or `signal` has aborted. Never throws. */
-export async function serveOrder(
+export function unknownOrder(): CodedError {
+  return new CodedError('STREAM_UNKNOWN', 'this node does not know this order: upgrade its swarmd')
+}
+
+/** @param bytes leads to the other node of a transfer */
+export function carryOutVolumeOrder(
   volumes: NodeVolumes,
   order: VolumeOrder,
   tunnel: Tunnel,
-  clock: Clock,
+  bytes: Duplex,
   signal: AbortSignal,
-): Promise<void> {
-  const scope = new Scope(signal)
-  tunnel.once('close', () => void scope.close())
-  scope.spawn('order', async (running) => {
-    try {
-      tunnel.sendNote({ kind: 'done', result: await carryOut(volumes, order, tunnel, running) })
-    } catch (error) {
-      // After an abort, the closed tunnel tells the leader to try again.
-      if (!running.aborted)
-        tunnel.sendNote({ kind: 'failed', code: errorCode(error) ?? 'VOLUME_FAILED', message: errorMessage(error) })
-    }
-    tunnel.end()
-  })
-  while (!scope.signal.aborted) {
-    await sleep(clock, ALIVE_EVERY_MS, scope.signal)
-    tunnel.sendNote({ kind: 'alive' })
-  }
-  tunnel.destroy()
-  await scope.close()
-}
-
-function carryOut(volumes: NodeVolumes, order: VolumeOrder, tunnel: Tunnel, signal: AbortSignal): Promise<unknown> {
-  const ask = (note: VolumeNote): Promise<VolumeNote> => {
+): Promise<unknown> {
+  const ask = (note: VolumeNote): Promise<OrderNote> => {
     tunnel.sendNote(note)
     return tunnel.nextNote()
   }
@@ -106,12 +80,12 @@ function carryOut(volumes: NodeVolumes, order: VolumeOrder, tunnel: Tunnel, sign
     case 'send':
       return volumes.send(
         order,
-        { bytes: tunnel, onChanges: (changes) => tunnel.sendNote({ kind: 'changes', ...changes }) },
+        { bytes, onChanges: (changes) => tunnel.sendNote({ kind: 'changes', ...changes }) },
         signal,
       )
     case 'receive': {
       const sender: Sender = {
-        bytes: tunnel,
+        bytes,
         changesSince: async (sinceMs) => (await ask({ kind: 'ready', sinceMs })) as Changes,
         onProgress: (progress) => tunnel.sendNote({ kind: 'progress', ...progress }),
       }
@@ -130,6 +104,6 @@ function carryOut(volumes: NodeVolumes, order: VolumeOrder, tunnel: Tunnel, sign
     case 'drop':
       return volumes.drop(order)
     default:
-      throw new CodedError('STREAM_UNKNOWN', 'this node does not know this order: upgrade its swarmd')
+      throw unknownOrder()
   }
 }

@@ -79,6 +79,15 @@ export async function shell(host: LabHost, script: string): Promise<string> {
   return stdout
 }
 
+/** How many bytes the host receives from other hosts during `work`. */
+export async function bytesInto(host: LabHost, work: () => Promise<unknown>): Promise<number> {
+  const count = async (): Promise<number> =>
+    Number(/^\s*eth0:\s*(\d+)/m.exec(await shell(host, 'cat /proc/net/dev'))?.[1])
+  const before = await count()
+  await work()
+  return (await count()) - before
+}
+
 /** Boots the host with its engine's data on XFS, which has reflinks. The first call gives the engine a new, empty disk. */
 export async function useXfs(host: LabHost): Promise<void> {
   const { dir, engineData } = host.paths

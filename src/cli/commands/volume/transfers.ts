@@ -103,7 +103,13 @@ async function follow(
   return volume
 }
 
-export function transferText({ Bytes, Percent, ElapsedMs }: TransferJson): string {
+export function transferText(transfer: TransferJson): string {
+  const { Detour } = transfer
+  if (Detour === undefined) return progressText(transfer)
+  return `${progressText(transfer)}, ${Detour === '' ? 'direct' : `through the leader (${Detour})`}`
+}
+
+function progressText({ Bytes, Percent, ElapsedMs }: TransferJson): string {
   const rate = `${bytesSize(Math.round((1000 * Bytes) / Math.max(1, ElapsedMs)))}/s`
   if (Percent === 0 || Percent === 100) return `${bytesSize(Bytes)}, ${rate}`
   const left = humanDuration((ElapsedMs * (100 - Percent)) / Percent).toLowerCase()

@@ -9,7 +9,9 @@ import { blobPath, type ImageContents, type ImageVariant } from './image-content
 const OCI = 'application/vnd.oci.image'
 
 export interface ArchivePlan {
-  readonly isOmitted: (path: string) => boolean
+  /** the files that are left out; in a bare archive, the only ones that pass */
+  readonly paths: readonly string[]
+  readonly isBare: boolean
   /** texts by path, which replace files of the same path */
   readonly added: ReadonlyMap<string, string>
   /** the number of layers that are sent */
@@ -22,7 +24,8 @@ export function planArchive(contents: ImageContents, variant: ImageVariant, comm
   const needed = new Set(paths.slice(common))
   const all = contents.variants.flatMap(({ layerFiles }) => layerFiles.map(({ path }) => path))
   return {
-    isOmitted: (path) => all.includes(path) && !needed.has(path),
+    paths: all.filter((path) => !needed.has(path)),
+    isBare: false,
     added: new Map([manifestFile(variant), ...(contents.isIndexed ? [] : indexFiles(variant))]),
     layers: paths.length - common,
   }
@@ -31,12 +34,12 @@ export function planArchive(contents: ImageContents, variant: ImageVariant, comm
 /** As `planArchive`, but only configuration and layers pass. The other files of an archive can give names to any image. */
 export function planBareArchive(variant: ImageVariant, common: number): ArchivePlan {
   const paths = variant.layerFiles.map(({ path }) => path)
-  const needed = new Set([variant.configFile.path, ...paths.slice(common)])
   const digests = paths.map(
     (path, at) => /^blobs\/(sha256\/[0-9a-f]{64})$/.exec(path)?.[1]?.replace('/', ':') ?? variant.layers[at]!,
   )
   return {
-    isOmitted: (path) => !needed.has(path),
+    paths: [variant.configFile.path, ...paths.slice(common)],
+    isBare: true,
     added: new Map([manifestFile(variant), ...indexFiles(variant, digests)]),
     layers: paths.length - common,
   }
@@ -77,7 +80,8 @@ export function indexFiles(
 }
 
 /** If `archive` fails, the result fails with the same error. */
-export function rewriteArchive(archive: Readable, { isOmitted, added }: ArchivePlan): Readable {
+export function rewriteArchive(archive: Readable, { paths, isBare, added }: Omit<ArchivePlan, 'layers'>): Readable {
+  const isOmitted = (path: string): boolean => paths.includes(path) !== isBare
   const entries = extract()
   const rest = pack()
   const fail = (error: Error): void => void rest.destroy(error)

@@ -42,7 +42,31 @@ const MAX_DOCUMENTS_BYTES = 64 * 1024 * 1024
  * @throws {CodedError} if the archive has no complete image
  */
 export async function imageContents(archive: Readable, id: string): Promise<ImageContents> {
-  const listing = await listFiles(archive)
+  return contentsOf(await listFiles(archive), id)
+}
+
+/** What `listedContents` needs to know of an archive, so that the archive can stay on its node. */
+export async function listingText(archive: Readable): Promise<string> {
+  const { sizes, links, documents } = await listFiles(archive)
+  return JSON.stringify([[...sizes], [...links], [...documents]])
+}
+
+/** As `imageContents`. @param text another node's `listingText` */
+export function listedContents(text: string, id: string): ImageContents {
+  const [sizes, links, documents] = asList(parseJson(text))
+  const mapOf = <T>(entries: unknown, read: (value: unknown) => T): Map<string, T> =>
+    new Map(
+      asList(entries)
+        .map(asList)
+        .map(([path, value]) => [asText(path), read(value)]),
+    )
+  return contentsOf(
+    { sizes: mapOf(sizes, Number), links: mapOf(links, asText), documents: mapOf(documents, (one) => one) },
+    id,
+  )
+}
+
+function contentsOf(listing: Listing, id: string): ImageContents {
   const isIndexed = digestsIn(asObject(listing.documents.get('index.json')).manifests).includes(id)
   const { Config, Layers } = asObject(asList(listing.documents.get('manifest.json'))[0])
   const variants = isIndexed

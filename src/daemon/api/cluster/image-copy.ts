@@ -1,7 +1,6 @@
 // Copies an image from one engine to another, without the layers that the other has. The image gets its name there only when it is
 // complete, and the same as the original.
 
-import type { Readable } from 'node:stream'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { fingerprint, type ImageContent } from '../../../api/images/image-content.ts'
 import type { PushLine } from '../../../api/images/json.ts'
@@ -10,7 +9,7 @@ import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Engine } from '../engine/engine.ts'
 import { type EngineImage, engineImage, isSameImage } from '../engine/engine-image.ts'
 import { commonLayers, completeImages, loadImage, NOT_LOADED, saveImage, tagImage } from '../engine/image-store.ts'
-import { planArchive, planBareArchive, rewriteArchive } from './image-archive.ts'
+import { type ArchivePlan, planArchive, planBareArchive, rewriteArchive } from './image-archive.ts'
 import { type ImageContents, type ImageVariant, imageContents } from './image-contents.ts'
 import { isNative, variantFor } from './image-platform.ts'
 
@@ -18,20 +17,30 @@ export interface ImageSource {
   readonly image: EngineImage
   /** the name that the copy gets */
   readonly name: string
-  readonly save: () => Promise<Readable>
   /** reads the image at the first call */
   readonly contents: () => Promise<ImageContents>
+  /** Loads the planned archive into the engine. @returns as `loadImage` */
+  readonly send: (plan: ArchivePlan, to: Engine, onBytes: (count: number) => void) => Promise<readonly string[]>
 }
 
 export function imageSource(engine: Engine, image: EngineImage, name: string): ImageSource {
-  // By its id, because a build may move the tag between two exports. A digest can reach the node only in the archive.
-  const save = (): Promise<Readable> => saveImage(engine, name.includes('@') ? name : image.id)
+  const saved = savedName(image, name)
   let read: Promise<ImageContents> | undefined
   const contents = (): Promise<ImageContents> => {
-    read ??= save().then((archive) => imageContents(archive, image.id))
+    read ??= saveImage(engine, saved).then((archive) => imageContents(archive, image.id))
     return read
   }
-  return { image, name, save, contents }
+  const send: ImageSource['send'] = async (plan, to, onBytes) => {
+    const archive = rewriteArchive(await saveImage(engine, saved), plan)
+    archive.on('data', (chunk: Buffer) => onBytes(chunk.length))
+    return loadImage(to, archive)
+  }
+  return { image, name, contents, send }
+}
+
+/** The id, because a build may move the tag between two exports. A digest can reach the node only in the archive. */
+export function savedName(image: EngineImage, name: string): string {
+  return name.includes('@') ? name : image.id
 }
 
 /** @throws {CodedError} also if the name is that of a built image, and stands for another content */
@@ -78,11 +87,10 @@ export async function copyImage(
       ? planBareArchive(await variant(), common)
       : planArchive(await source.contents(), await variant(), common)
     say({ State: 'sending', Layers: plan.layers, Total })
-    const archive = rewriteArchive(await source.save(), plan)
-    archive.on('data', (chunk: Buffer) => {
-      Bytes += chunk.length
+    const names = await source.send(plan, engine, (count) => {
+      Bytes += count
     })
-    const loaded = await find([image.id, ...(await loadImage(engine, archive))])
+    const loaded = await find([image.id, ...names])
     if (loaded) return { loaded, Layers: plan.layers }
     throw new CodedError(NOT_LOADED, `the engine loaded the archive, but does not have image ${image.id}`)
   }

@@ -1,0 +1,16 @@
+// What the leader tells two nodes to do, so that an image passes between them on a link (api/links/orders.ts). Neither node gets access
+// to the other's engine.
+
+/** An ArchivePlan. The receiver applies it too, because it does not trust the sender. */
+export interface PlanJson {
+  readonly paths: readonly string[]
+  readonly isBare: boolean
+  readonly added: readonly (readonly [path: string, text: string])[]
+}
+
+export type ImageOrder =
+  /** Answers with the listing of the image's archive, as JSON. */
+  | { readonly kind: 'list-image'; readonly name: string }
+  | { readonly kind: 'send-image'; readonly name: string; readonly plan: PlanJson; readonly link: string }
+  /** Answers with the names and ids that the engine has loaded. */
+  | { readonly kind: 'load-image'; readonly plan: PlanJson; readonly link: string }

@@ -1,0 +1,166 @@
+// Chooses the way of a transfer's bytes: a link between its two nodes, or else a detour through the leader.
+
+import { LINK_BROKEN } from '../../api/links/orders.ts'
+import type { Node } from '../../api/objects.ts'
+import { CLUSTER } from '../../api/settings/cluster.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { Random } from '../../lib/random.ts'
+import { Scope } from '../../lib/scope.ts'
+import type { StoreView } from '../store/types.ts'
+import type { NodeOrders, OpenOrder } from '../volumes/node-orders.ts'
+import { connectEnds, type End, NO_CONNECTION } from './connect-ends.ts'
+import { LinkWatch } from './link-watch.ts'
+
+/** A failure that has cost time is not risked again for this long. */
+const AVOID_MS = 600_000
+const MAX_DETOURS = 1_000
+/** The way through the leader would fail too. */
+const NODE_FAILURES: ReadonlySet<string> = new Set(['NODE_UNREACHABLE', 'STREAM_TIMEOUT', 'STREAM_LOST'])
+
+/** `link` is for the orders that use the link. `detour` says why there is none. */
+export type Way =
+  | { readonly link: string; readonly detour?: undefined }
+  | { readonly link?: undefined; readonly detour: string }
+
+export interface LinksOptions {
+  readonly view: StoreView
+  readonly orders: NodeOrders
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
+type Pair = readonly [Node, Node]
+type Work<T> = (way: Way, signal: AbortSignal) => Promise<T>
+
+interface Detour {
+  readonly nodeIds: readonly string[]
+  readonly reason: string
+  /** see `#circumstances` */
+  readonly circumstances: string
+  avoidUntilMs: number
+}
+
+export class Links {
+  readonly #options: LinksOptions
+  /** by pair of nodes, if their last transfer had no link */
+  readonly #detours = new Map<string, Detour>()
+
+  constructor(options: LinksOptions) {
+    this.#options = options
+  }
+
+  /** The pairs of nodes whose last transfer passed through the leader, and why. */
+  detours(): readonly Pick<Detour, 'nodeIds' | 'reason'>[] {
+    return [...this.#detours.values()].filter((one) => one.circumstances === this.#circumstances(one.nodeIds))
+  }
+
+  /**
+   * Runs `work` once the way is known. A link ends with `work`.
+   * @throws {CodedError} STREAM_LOST if the link fails; `work` is aborted then, and the next attempt takes the detour
+   */
+  async during<T>(nodeIds: readonly [string, string], signal: AbortSignal, work: Work<T>): Promise<T> {
+    const { view, clock } = this.#options
+    const port = this.#port()
+    if (port === 'off') return work({ detour: `${CLUSTER.transferPort.label} is off` }, signal)
+    const [one, other] = nodeIds.map((id) => view.get('node', id))
+    if (!one || !other) throw new CodedError('NODE_UNREACHABLE', 'a node has left the cluster', { retryable: true })
+    let detour = this.#detours.get(keyOf(nodeIds))
+    if (detour?.circumstances !== this.#circumstances(nodeIds) || detour.avoidUntilMs <= clock.nowMs()) {
+      let isLinked = false
+      try {
+        return await this.#linked([one, other], port, signal, (way, linked) => {
+          isLinked = true
+          this.#detours.delete(keyOf(nodeIds))
+          return work(way, linked)
+        })
+      } catch (error) {
+        const code = errorCode(error) ?? ''
+        if (signal.aborted || (isLinked ? code !== LINK_BROKEN : NODE_FAILURES.has(code))) throw error
+        detour = this.#remember(nodeIds, error)
+        if (isLinked) throw new CodedError('STREAM_LOST', detour.reason, { cause: error })
+      }
+    }
+    const startMs = clock.nowMs()
+    try {
+      return await work({ detour: detour.reason }, signal)
+    } finally {
+      // Otherwise a long move would wait for the port again, just when its tasks have stopped.
+      detour.avoidUntilMs += clock.nowMs() - startMs
+    }
+  }
+
+  #linked<T>([one, other]: Pair, port: number, signal: AbortSignal, work: Work<T>): Promise<T> {
+    const { orders, random } = this.#options
+    const ticket = random.id()
+    const during = (node: Node, peer: Node, talk: (end: End) => Promise<T>): Promise<T> =>
+      orders.during(node.id, { kind: 'link', ticket, peerId: peer.id, port }, signal, (order) => talk({ node, order }))
+    return during(one, other, (first) =>
+      during(other, one, async (second) => {
+        await connectEnds([first, second], port)
+        return watched([first.order, second.order], signal, (linked) => work({ link: ticket }, linked))
+      }),
+    )
+  }
+
+  #remember(nodeIds: readonly string[], error: unknown): Detour {
+    const { clock, log } = this.#options
+    const [key, code] = [keyOf(nodeIds), errorCode(error)]
+    const reason = reasonOf(error)
+    const avoidUntilMs = code === NO_CONNECTION || code === LINK_BROKEN ? clock.nowMs() + AVOID_MS : 0
+    const detour: Detour = { nodeIds, reason, circumstances: this.#circumstances(nodeIds), avoidUntilMs }
+    if (this.#detours.get(key)?.reason !== reason) log.info({ nodeIds, reason }, 'transfers pass through the leader')
+    this.#detours.delete(key)
+    this.#detours.set(key, detour)
+    const [oldest] = this.#detours.keys()
+    if (this.#detours.size > MAX_DETOURS) this.#detours.delete(oldest!)
+    return detour
+  }
+
+  /** A failure says nothing about another port, or about a node that has restarted or moved. */
+  #circumstances(nodeIds: readonly string[]): string {
+    const nodes = nodeIds.toSorted().map((id) => this.#options.view.get('node', id))
+    return [this.#port(), ...nodes.flatMap((node) => [node?.status.address, node?.readySince])].join()
+  }
+
+  #port(): number | 'off' {
+    return settingValue(CLUSTER.transferPort, this.#options.view.cluster()?.spec.Labels)
+  }
+}
+
+/** Aborts `work` when the link fails, or the order of one of its nodes ends. */
+async function watched<T>(
+  ends: readonly [OpenOrder, OpenOrder],
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const scope = new Scope(signal)
+  const watch = new LinkWatch()
+  for (const at of [0, 1] as const) {
+    scope.spawn('link', async () => {
+      while (!watch.isStalledAfter(at, await ends[at].expect('flow')));
+      throw new CodedError(LINK_BROKEN, 'data has stopped arriving')
+    })
+  }
+  try {
+    return await work(scope.signal)
+  } catch (error) {
+    throw scope.failure ?? error
+  } finally {
+    const closed = scope.close()
+    for (const { tunnel } of ends) tunnel.destroy()
+    await closed
+  }
+}
+
+function reasonOf(error: unknown): string {
+  if (errorCode(error) === 'STREAM_UNKNOWN') return 'the swarmd of a node is too old for a direct connection'
+  return errorCode(error) === LINK_BROKEN ? `the direct connection broke: ${errorMessage(error)}` : errorMessage(error)
+}
+
+function keyOf(nodeIds: readonly string[]): string {
+  return nodeIds.toSorted().join()
+}

@@ -1,0 +1,39 @@
+// Lets one node send an image's archive to another node's engine.
+
+import type { PlanJson } from '../../api/images/orders.ts'
+import { LINK_BROKEN } from '../../api/links/orders.ts'
+import { errorCode } from '../../lib/errors.ts'
+import type { NodeOrders } from '../volumes/node-orders.ts'
+import type { Links } from './links.ts'
+
+export interface ImageRoute {
+  readonly nodeIds: readonly [from: string, to: string]
+  readonly orders: NodeOrders
+  readonly links: Links
+  readonly signal: AbortSignal
+}
+
+/**
+ * @param relay does the same through the leader, if there is no link or it breaks
+ * @returns the names and ids that the engine has loaded
+ */
+export async function passImage(
+  { nodeIds, orders, links, signal }: ImageRoute,
+  name: string,
+  plan: PlanJson,
+  relay: () => Promise<readonly string[]>,
+): Promise<readonly string[]> {
+  try {
+    return await links.during(nodeIds, signal, async ({ link }, linked) => {
+      if (link === undefined) return relay()
+      const [loaded] = await Promise.all([
+        orders.call(nodeIds[1], { kind: 'load-image', plan, link }, linked),
+        orders.call(nodeIds[0], { kind: 'send-image', name, plan, link }, linked),
+      ])
+      return Array.isArray(loaded) ? loaded.map(String) : []
+    })
+  } catch (error) {
+    if (error instanceof Error && errorCode(error.cause) === LINK_BROKEN) return relay()
+    throw error
+  }
+}

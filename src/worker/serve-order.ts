@@ -1,0 +1,70 @@
+// Carries out one order of the leader, and answers on its tunnel.
+
+import type { Duplex } from 'node:stream'
+import type { ImageOrder } from '../api/images/orders.ts'
+import type { NodeOrder } from '../api/node-order.ts'
+import type { Tunnel } from '../api/tunnel.ts'
+import { ALIVE_EVERY_MS } from '../api/volumes/orders.ts'
+import { type Clock, sleep } from '../lib/clock.ts'
+import { errorCode, errorMessage } from '../lib/errors.ts'
+import { Scope } from '../lib/scope.ts'
+import type { NodeLinks } from './links/node-links.ts'
+import { carryOutVolumeOrder, type NodeVolumes, unknownOrder } from './volumes/node-volumes.ts'
+
+export type NodeImages = (order: ImageOrder, bytes: Duplex, signal: AbortSignal) => Promise<unknown>
+
+/** A node does not know the orders for a part that it lacks. */
+export interface OrderParts {
+  readonly volumes?: NodeVolumes | undefined
+  readonly images?: NodeImages | undefined
+  readonly links?: NodeLinks | undefined
+  readonly clock: Clock
+}
+
+/** Resolves when the leader has closed the tunnel or `signal` has aborted. Never throws. */
+export async function serveOrder(
+  parts: OrderParts,
+  order: NodeOrder,
+  tunnel: Tunnel,
+  signal: AbortSignal,
+): Promise<void> {
+  const scope = new Scope(signal)
+  tunnel.once('close', () => void scope.close())
+  scope.spawn('order', async (running) => {
+    let link: Duplex | undefined
+    try {
+      link = 'link' in order && order.link !== undefined ? known(parts.links).take(order.link) : undefined
+      tunnel.sendNote({ kind: 'done', result: await carryOut(parts, order, tunnel, link ?? tunnel, running) })
+    } catch (error) {
+      // After an abort, the closed tunnel tells the leader to try again. The other node must not take part of the bytes for all.
+      if (running.aborted) return
+      tunnel.sendNote({ kind: 'failed', code: errorCode(error) ?? 'VOLUME_FAILED', message: errorMessage(error) })
+    }
+    link?.end()
+    tunnel.end()
+  })
+  while (!scope.signal.aborted) {
+    await sleep(parts.clock, ALIVE_EVERY_MS, scope.signal)
+    tunnel.sendNote({ kind: 'alive' })
+  }
+  tunnel.destroy()
+  await scope.close()
+}
+
+function carryOut(
+  { volumes, images, links }: OrderParts,
+  order: NodeOrder,
+  tunnel: Tunnel,
+  bytes: Duplex,
+  signal: AbortSignal,
+): Promise<unknown> {
+  if (order.kind === 'link') return known(links).keep(order, tunnel, signal)
+  if (order.kind === 'list-image' || order.kind === 'send-image' || order.kind === 'load-image')
+    return known(images)(order, bytes, signal)
+  return carryOutVolumeOrder(known(volumes), order, tunnel, bytes, signal)
+}
+
+function known<T>(part: T | undefined): T {
+  if (part === undefined) throw unknownOrder()
+  return part
+}
