@@ -8,6 +8,7 @@ import { type Clock, sleep } from '../../src/lib/clock.ts'
 import type { Connection, Dialer, DialOptions } from '../../src/lib/connection.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import type { Log } from '../../src/lib/log.ts'
+import type { PeerSockets } from '../../src/lib/peer-sockets.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { Scope } from '../../src/lib/scope.ts'
 import type { ManagerDisk } from '../../src/manager/disk-guard.ts'
@@ -46,6 +47,8 @@ export interface DaemonOptions {
   readonly dataPlane: SimulatedDataPlane
   readonly witness: WitnessHost
   readonly volumes: NodeVolumes
+  /** undefined for a swarmd that is too old for links */
+  readonly peerSockets: PeerSockets | undefined
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
   /** the managers to contact first */
@@ -85,6 +88,7 @@ export class Daemon {
       dataPlane,
       witness: options.witness,
       volumes: options.volumes,
+      peerSockets: options.peerSockets,
       storage: new SimulatedWorkerStorage(workerDisk.attach()),
       clock,
       random,

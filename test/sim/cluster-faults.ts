@@ -9,6 +9,7 @@ import { CALM, type SimulatedNetwork } from './network.ts'
 
 const DISK_FULL_MS = 12_000
 const STALL_MS = 15_000
+const LINK_FAULT_RATE = 0.1
 
 interface FaultsOptions {
   readonly clock: Clock
@@ -37,6 +38,7 @@ export class ClusterFaults {
     network.faults = { ...CALM, latencyMs: [0.2, latencyMs], breakRate, dialTimeoutRate }
     for (const machine of machines)
       machine.setDiskFaults({ syncMs: [0.2, syncMs], writeMs: [0.01, 0.1], stallRate, stallMs })
+    for (const { sockets } of machines) sockets.faultRate = LINK_FAULT_RATE
     this.#every(profile.crashEveryMs, () => this.#kill())
     this.#every(profile.powerEveryMs, () => this.#powerOff())
     this.#every(profile.restartEveryMs, () => this.#restart())
@@ -75,6 +77,7 @@ export class ClusterFaults {
     const { network, machines } = this.#options
     network.faults = CALM
     for (const machine of machines) machine.setDiskFaults(CALM_DISK)
+    for (const { sockets } of machines) sockets.faultRate = 0
   }
 
   /** Acts at random times while faults last, on average every `meanMs`. */

@@ -18,6 +18,7 @@ import type { SimulatedNetwork } from './network.ts'
 import { SimulatedDataPlane } from './simulated-data-plane.ts'
 import { SimulatedEngine } from './simulated-engine.ts'
 import { SimulatedGuests } from './simulated-guests.ts'
+import { SimulatedSockets, type SocketsOptions } from './simulated-sockets.ts'
 import { SimulatedVolumes } from './simulated-volumes.ts'
 import { SimulatedWitness } from './simulated-witness.ts'
 import { StallingClock } from './stalling-clock.ts'
@@ -25,7 +26,7 @@ import { StallingClock } from './stalling-clock.ts'
 /** the feature level of a machine that has not been upgraded */
 const OLD_FEATURE_LEVEL = 5
 
-export interface MachineOptions {
+export interface MachineOptions extends Pick<SocketsOptions, 'mark' | 'fail'> {
   readonly host: string
   readonly clock: Clock
   readonly random: SeededRandom
@@ -52,6 +53,7 @@ export class SimMachine {
   readonly engine: SimulatedEngine
   readonly dataPlane: SimulatedDataPlane
   readonly volumes: SimulatedVolumes
+  readonly sockets: SimulatedSockets
   readonly guests = new SimulatedGuests()
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
@@ -97,7 +99,9 @@ export class SimMachine {
     this.#witness = new SimulatedWitness(this.engine, { dial: (dial) => this.#dialAsNode(dial) }, clock)
     const connections = random.fork()
     this.dataPlane.busyMs = () => (connections.float() < 0.4 ? connections.float() * 3_000 : 0)
-    this.volumes = new SimulatedVolumes(this.engine, clock, random.fork())
+    const transfers = random.fork()
+    this.volumes = new SimulatedVolumes(this.engine, clock, transfers)
+    this.sockets = new SimulatedSockets({ ...options, clock, random: transfers })
   }
 
   get ip(): string {
@@ -315,6 +319,7 @@ export class SimMachine {
       dataPlane: this.dataPlane,
       witness: this.#witness,
       volumes: this.volumes,
+      peerSockets: this.volumes.isOld ? undefined : this.sockets.of(this.ip, { ...this.files! }),
       raftDisk: this.raftDisk,
       workerDisk: this.workerDisk,
       managers: this.#managers,

@@ -51,7 +51,7 @@ t.test('the five rules of data hold under an operator who restores, scales, rena
     t.equal(report(result), 'converged', `data:${seed}`)
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  for (const mark of ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done'])
+  for (const mark of ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done', 'links: data passes'])
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 

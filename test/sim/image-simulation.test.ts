@@ -11,9 +11,10 @@ t.test(
   async (t) => {
     const digests: string[] = []
     for (const seed of SEEDS) {
-      const { failure, digest, copies } = await simulateImages({ seed })
+      const { failure, digest, copies, marks } = await simulateImages({ seed })
       t.equal(failure?.message, undefined, `node build/test/sim/main.js images:${seed}`)
       t.ok(copies > 0)
+      t.ok(marks['links: direct'])
       digests.push(digest)
     }
     t.equal(new Set(digests).size, new Set(SEEDS).size)

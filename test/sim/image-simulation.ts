@@ -1,5 +1,5 @@
 // Images from peers: the leader's production dispatcher and store, and the workers' production requests, while tasks come and go, nodes
-// lose images, sessions and power, transfers fail and leaders change.
+// lose images, sessions and power, transfers fail and leaders change. Archives take the ways of image-paths.ts.
 
 import { createHash } from 'node:crypto'
 import type { Node } from '../../src/api/objects.ts'
@@ -10,7 +10,9 @@ import { ImageRequests } from '../../src/worker/image-requests.ts'
 import { Dispatched, type FakeWorker, node } from '../manager/support/dispatched.ts'
 import { aService, aTask, statusOf } from '../support/objects.ts'
 import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
+import { ImagePaths } from './image-paths.ts'
 import type { RouteSimulationResult } from './route-simulation.ts'
+import type { Marks } from './simulated-cluster.ts'
 
 const NODES: readonly string[] = ['m1', 'm2', 'w1', 'w2']
 const BUILT: readonly string[] = ['a', 'b'].map((letter) => `swarmctl.invalid/shop/web:${letter.repeat(25)}`)
@@ -31,7 +33,7 @@ interface Machine {
 export async function simulateImages(options: {
   readonly seed: number
   readonly onTrace?: (line: string) => void
-}): Promise<RouteSimulationResult & { readonly copies: number }> {
+}): Promise<RouteSimulationResult & { readonly copies: number; readonly marks: Marks }> {
   const random = new SeededRandom(options.seed)
   const world = await Dispatched.start(...NODES.map((id) => node(id, { role: id[0] === 'm' ? 'manager' : 'worker' })))
   const { clock } = world
@@ -45,6 +47,7 @@ export async function simulateImages(options: {
   const unanswered = new Set<string>()
   const receiving = new Set<string>()
   let failure: Error | undefined
+  let isCalm = false
   let [tasks, copies, failureRate] = [0, 0, 0.2]
   const pick = <T>(all: readonly T[]): T => all[random.below(all.length)]!
   const trace = (line: string): void => {
@@ -54,6 +57,19 @@ export async function simulateImages(options: {
   const hold = (isTrue: boolean, invariant: ClusterProperty, detail: string): void => {
     if (!isTrue) failure ??= new ClusterViolation(invariant, detail)
   }
+  const marks: Record<string, number> = {}
+  const paths = new ImagePaths({
+    world,
+    nodeIds: NODES,
+    random: random.fork(),
+    mark: (branch) => {
+      marks[branch] = (marks[branch] ?? 0) + 1
+    },
+    fail: (violation) => {
+      failure ??= violation
+    },
+  })
+  paths.setFaultRate(failureRate)
 
   world.copyImage = async (image: string, from: Node, to: Node, signal: AbortSignal) => {
     const what = `${image} from ${from.id} to ${to.id}`
@@ -63,7 +79,11 @@ export async function simulateImages(options: {
     hold(!receiving.has(to.id), 'a node gets one image at a time', what)
     receiving.add(to.id)
     await sleep(clock, random.below(800), signal)
-    receiving.delete(to.id)
+    const isSent = source.images.has(image) && from.id !== to.id
+    const isRelayed = await (isSent ? paths.pass(image, [from.id, to.id], signal) : Promise.resolve(false)).finally(
+      () => receiving.delete(to.id),
+    )
+    hold(!(isRelayed && isCalm), 'without faults, the leader carries no data', what)
     if (signal.aborted || !source.worker || !target.worker || random.float() < failureRate) throw new Error('lost')
     if (!source.images.has(image)) return false
     trace(`copied ${what}`)
@@ -75,12 +95,13 @@ export async function simulateImages(options: {
     const machine = machines.get(id)!
     machine.worker?.hangUp()
     machine.worker = undefined
+    paths.endSession(id)
     machine.requests.sessionEnded()
   }
   const connect = async (id: string): Promise<void> => {
     trace(`${id} connects`)
     cut(id)
-    const [machine, worker] = [machines.get(id)!, await world.session(id, LEVEL)]
+    const [machine, worker] = [machines.get(id)!, await world.session(id, LEVEL, { address: id })]
     machine.worker = worker
     worker.onMessage = (message) => {
       if (message.kind === 'image') machine.requests.answered(message.taskId, message.problem)
@@ -90,6 +111,7 @@ export async function simulateImages(options: {
   const elect = async (): Promise<void> => {
     trace('a new leader')
     await world.stopLeading()
+    paths.newLeader()
     world.lead()
     await clock.advance(10)
     for (const id of NODES) await connect(id)
@@ -126,9 +148,13 @@ export async function simulateImages(options: {
     await clock.advance(pick([0, 100, 1_000, 6_000]))
   }
   failureRate = 0
+  paths.setFaultRate(0)
   for (const id of NODES) if (!machines.get(id)!.worker) await connect(id)
   await clock.advance(CALM_MS)
   hold(unanswered.size === 0, 'convergence', `no answer for ${[...unanswered].join()}`)
+  hold(paths.openSockets === 0, 'a link ends with its transfer', `${paths.openSockets} sockets are open`)
+  paths.newLeader()
+  isCalm = true
   for (const image of IMAGES) {
     const id = pick(NODES)
     machines.get(id)!.images.delete(image)
@@ -142,5 +168,5 @@ export async function simulateImages(options: {
   }
   await world.stopLeading()
   const digest = createHash('sha256').update(events.join()).digest('hex').slice(0, 16)
-  return { digest, failure, lastEvents: failure ? events : [], virtualMs: Math.round(clock.nowMs()), copies }
+  return { digest, failure, lastEvents: failure ? events : [], virtualMs: Math.round(clock.nowMs()), copies, marks }
 }

@@ -129,6 +129,8 @@ export class SimulatedCluster {
       log: (isAlive) => transcriptLog(this.transcript, host, isAlive, unseen),
       onManager: ({ files }, manager) => this.#follow(host, files?.raftId ?? '', manager),
       onStopSignal: (_machine, taskId) => this.guard(() => this.onStopSignal(taskId)),
+      mark: (branch) => this.mark(branch),
+      fail: (violation) => this.fail(violation),
       onFailure: (_machine, error) => unseen(`swarmd on ${host} ended: ${stackOf(error)}`),
     })
     machine.volumes.isOld = startsOld

@@ -183,7 +183,11 @@ export class Dispatched implements Proposer {
   }
 
   /** A worker that has sent hello and sends heartbeats. */
-  async session(nodeId: string, featureLevel = 1, over: { awaitsWithdrawals?: boolean } = {}): Promise<FakeWorker> {
+  async session(
+    nodeId: string,
+    featureLevel = 1,
+    over: { awaitsWithdrawals?: boolean; address?: string } = {},
+  ): Promise<FakeWorker> {
     const worker = await this.dial(nodeId)
     worker.say({
       kind: 'hello',

@@ -1,0 +1,126 @@
+// The ways of an image between two nodes in `images` runs: production's links and orders, on simulated sockets. An archive is a text.
+
+import { text } from 'node:stream/consumers'
+import type { StreamFrame } from '../../src/api/dispatcher.ts'
+import type { NodeOrder } from '../../src/api/node-order.ts'
+import { Tunnel } from '../../src/api/tunnel.ts'
+import { sleep } from '../../src/lib/clock.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import type { SeededRandom } from '../../src/lib/random.ts'
+import { unlessAborted } from '../../src/lib/scope.ts'
+import { Links } from '../../src/manager/links/links.ts'
+import { passImage } from '../../src/manager/links/pass-image.ts'
+import { NodeOrders } from '../../src/manager/volumes/node-orders.ts'
+import { LinkGate } from '../../src/worker/links/link-gate.ts'
+import { NodeLinks } from '../../src/worker/links/node-links.ts'
+import { type NodeImages, type OrderParts, serveOrder } from '../../src/worker/serve-order.ts'
+import type { Dispatched } from '../manager/support/dispatched.ts'
+import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
+import { SimulatedSockets } from './simulated-sockets.ts'
+
+const PLAN = { paths: [], isBare: false, added: [] }
+const INTRUDER = 'intruder'
+
+export interface ImagePathsOptions {
+  readonly world: Dispatched
+  readonly nodeIds: readonly string[]
+  readonly random: SeededRandom
+  readonly mark: (branch: string) => void
+  readonly fail: (violation: ClusterViolation) => void
+}
+
+export class ImagePaths {
+  readonly #options: ImagePathsOptions
+  readonly #nodes = new Map<string, { readonly sockets: SimulatedSockets; readonly parts: OrderParts }>()
+  readonly #sessions = new Map<string, AbortController>()
+  readonly #orders: NodeOrders
+  /** a node of the cluster that learns each ticket */
+  readonly #intruder: LinkGate
+  #links: Links
+
+  constructor(options: ImagePathsOptions) {
+    const { world, nodeIds, random } = options
+    const { clock, network } = world
+    const socketsOf = (host: string) => new SimulatedSockets({ ...options, host, network, clock })
+    const identityOf = (nodeId: string) => ({ nodeId, clusterId: '', role: 'worker' }) as const
+    const images: NodeImages = async (order, bytes, signal) => {
+      if (order.kind !== 'send-image')
+        return [await unlessAborted(text(bytes.iterator({ destroyOnReturn: false })), signal)]
+      bytes.write(order.name.slice(0, 4))
+      await sleep(clock, random.below(800), signal)
+      signal.throwIfAborted()
+      return void bytes.write(order.name.slice(4))
+    }
+    this.#options = options
+    for (const id of nodeIds) {
+      const sockets = socketsOf(id)
+      this.#nodes.set(id, {
+        sockets,
+        parts: { images, links: new NodeLinks(sockets.of(id, identityOf(id)), clock), clock },
+      })
+    }
+    this.#intruder = new LinkGate(socketsOf(INTRUDER).of(INTRUDER, identityOf(INTRUDER)), clock)
+    this.#orders = new NodeOrders(async (nodeId, order) => this.#give(nodeId, order), clock)
+    this.#links = this.#newLinks()
+  }
+
+  get openSockets(): number {
+    return [...this.#nodes.values()].reduce((sum, { sockets }) => sum + sockets.open, 0)
+  }
+
+  setFaultRate(rate: number): void {
+    for (const { sockets } of this.#nodes.values()) sockets.faultRate = rate
+  }
+
+  newLeader(): void {
+    this.#links = this.#newLinks()
+  }
+
+  endSession(nodeId: string): void {
+    this.#sessions.get(nodeId)?.abort()
+    this.#sessions.delete(nodeId)
+  }
+
+  /** @returns whether the image has passed through the leader */
+  async pass(image: string, nodeIds: readonly [string, string], signal: AbortSignal): Promise<boolean> {
+    let isRelayed = false
+    const relay = async (): Promise<readonly string[]> => {
+      isRelayed = true
+      return [image]
+    }
+    const [loaded] = await passImage({ nodeIds, orders: this.#orders, links: this.#links, signal }, image, PLAN, relay)
+    if (loaded !== image) this.#fail('an image arrives whole or not at all', `${loaded} in place of ${image}`)
+    this.#options.mark(isRelayed ? 'links: a detour' : 'links: direct')
+    return isRelayed
+  }
+
+  #newLinks(): Links {
+    const { world, random } = this.#options
+    return new Links({ view: world.store, orders: this.#orders, clock: world.clock, random, log: silentLog })
+  }
+
+  #give(nodeId: string, order: NodeOrder): Tunnel {
+    const { clock, network } = this.#options.world
+    const session = this.#sessions.get(nodeId) ?? new AbortController()
+    this.#sessions.set(nodeId, session)
+    const latencyMs = network.latencyMs()
+    const towards = (other: () => Tunnel) => ({
+      send: (frame: StreamFrame) => void clock.setTimer(latencyMs, () => other().receive(frame)),
+      close: () => void clock.setTimer(latencyMs, () => other().lost()),
+    })
+    const near: Tunnel = new Tunnel(towards(() => far))
+    const far: Tunnel = new Tunnel(towards(() => near))
+    void serveOrder(this.#nodes.get(nodeId)!.parts, order, far, session.signal)
+    if (order.kind === 'link') {
+      this.#intruder.dial({ ...order, peerId: nodeId }, `${nodeId}:${order.port}`, new AbortController().signal).then(
+        () => this.#fail('a link joins the nodes that the leader has named', `${nodeId} has let another one in`),
+        () => {},
+      )
+    }
+    return near
+  }
+
+  #fail(property: ClusterProperty, detail: string): void {
+    this.#options.fail(new ClusterViolation(property, detail))
+  }
+}
