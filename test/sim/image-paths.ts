@@ -1,5 +1,6 @@
 // The ways of an image between two nodes in `images` runs: production's links and orders, on simulated sockets. An archive is a text.
 
+import { setMaxListeners } from 'node:events'
 import { text } from 'node:stream/consumers'
 import type { StreamFrame } from '../../src/api/dispatcher.ts'
 import type { NodeOrder } from '../../src/api/node-order.ts'
@@ -103,6 +104,7 @@ export class ImagePaths {
     const { clock, network } = this.#options.world
     const session = this.#sessions.get(nodeId) ?? new AbortController()
     this.#sessions.set(nodeId, session)
+    setMaxListeners(0, session.signal)
     const latencyMs = network.latencyMs()
     const towards = (other: () => Tunnel) => ({
       send: (frame: StreamFrame) => void clock.setTimer(latencyMs, () => other().receive(frame)),
