@@ -1,7 +1,9 @@
 // What the tracker makes of an engine's events. The engine is scripted, because a real one behaves so only now and then, under load.
 
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { SystemClock } from '../../src/lib/clock.ts'
@@ -21,7 +23,9 @@ const KILLED = {
 }
 
 t.test('a kill for memory that the engine tells only in an event is the cause', async (t) => {
-  const socket = join(t.testdir(), 'engine.sock')
+  const directory = mkdtempSync(join(tmpdir(), 'swc-tracker-'))
+  t.teardown(() => rmSync(directory, { recursive: true }))
+  const socket = join(directory, 'engine.sock')
   const events = ['oom', 'die'].map((Action) => ({ Action, Actor: { ID: KILLED.Id, Attributes: Labels } }))
   const server = createServer(({ url = '' }, response) => {
     response.setHeader('Api-Version', '1.41')
