@@ -10,9 +10,9 @@ import { SystemRandom } from '../src/lib/random.ts'
 import { WsDialer } from '../src/lib/ws-connection.ts'
 import { OWN_FEATURE_LEVEL } from '../src/manager/membership/feature-level.ts'
 import { Agent } from '../src/worker/agent.ts'
+import { fromRecords, type WorkerStorage } from '../src/worker/worker-storage.ts'
 import { SimulatedEngine } from '../test/sim/simulated-engine.ts'
 import { SimulatedExecutor } from '../test/sim/simulated-executor.ts'
-import { MemoryWorkerStorage } from '../test/worker/memory-worker-storage.ts'
 import { sum } from './usage.ts'
 
 export interface CrowdPlan {
@@ -33,6 +33,8 @@ export interface CrowdReport {
 
 const JOINS_AT_ONCE = 8
 const JOIN_TIMEOUT_MS = 120_000
+/** These workers never restart. */
+const NO_DISK: WorkerStorage = { open: async () => fromRecords([]), write: async () => {}, close: async () => {} }
 
 const plan = JSON.parse(process.argv[2] ?? '') as CrowdPlan
 const clock = new SystemClock()
@@ -56,7 +58,7 @@ async function join(number: number): Promise<void> {
     ...{ nodeId: identity.nodeId, managers, address, dataPathAddress: address, clock, random, log: silentLog },
     dialer: new WsDialer({ credentials: () => identity, clock }),
     executor: new SimulatedExecutor({ engine, clock }),
-    storage: new MemoryWorkerStorage(),
+    storage: NO_DISK,
     featureLevel: OWN_FEATURE_LEVEL,
     describe: (described) => described,
     onClusterChange: () => {},

@@ -11,6 +11,9 @@ const WORKERS_PER_PROCESS = 1_250
 /** The garbage of a thousand workers would otherwise outlive V8's young generation. */
 const FLAGS = ['--max-old-space-size=4096', '--max-semi-space-size=64']
 
+/** The programs leave out msgpackr's addon, whose texts keep their whole message in memory. */
+const AS_BUNDLED = { MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' }
+
 export class Crowd {
   readonly #children: ChildProcess[] = []
   readonly #ends: readonly Promise<unknown>[]
@@ -21,7 +24,10 @@ export class Crowd {
       const [command = '', ...args] = lab.clientArgv([process.execPath, ...FLAGS, program, JSON.stringify(part)])
       // They stay in the bench's session: the kernel may share processor time by session, and each manager has its own.
       this.#children.push(
-        spawn(command, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }),
+        spawn(command, args, {
+          env: { ...process.env, ...AS_BUNDLED, ...env },
+          stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+        }),
       )
     }
     this.#ends = this.#children.map((child) => once(child, 'exit'))
