@@ -202,8 +202,8 @@ t.test('a copy that meets a starting or stopping task begins again five times be
     const c = await start(spec([COPIED]))
     await report(c, 'n1', {})
     let attempts = 0
-    const orders = new NodeOrders(async () => {
-      attempts++
+    const orders = new NodeOrders(async (_nodeId, { kind }) => {
+      if (kind !== 'link') attempts++
       throw new CodedError(code, 'refused')
     }, c.clock)
     const subscribe: Subscribe = (listener) => c.store.subscribe(listener)
