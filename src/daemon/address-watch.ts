@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { ADDRESS_GONE, type DataPlaneProblem } from '../api/data-plane.ts'
-import { type Clock, sleep } from '../lib/clock.ts'
+import { type Clock, sleep, untilMultipleMs } from '../lib/clock.ts'
 import { writeFileDurably } from '../lib/durable-file.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -33,7 +33,7 @@ export interface AddressWatchOptions {
 type Places = Readonly<Record<string, AddressPlace>>
 
 const FORMAT = 1
-const LOOK_MS = 2000
+const LOOK_MS = 4_000
 
 export class AddressWatch {
   readonly #options: AddressWatchOptions
@@ -46,6 +46,7 @@ export class AddressWatch {
 
   /** Calls `listener` at the start and after each change of the machine's addresses, until `signal` aborts. */
   async run(listener: (news: AddressNews) => void, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options
     let seen: string | undefined
     while (!signal.aborted) {
       // This list costs no process, but it lacks the links without a carrier. So it only shows when to look.
@@ -55,7 +56,7 @@ export class AddressWatch {
       const news = now === seen ? undefined : await this.look()
       if (news && !signal.aborted) listener(news)
       seen = now
-      await sleep(this.#options.clock, LOOK_MS, signal)
+      await sleep(clock, untilMultipleMs(clock.nowMs(), LOOK_MS), signal)
     }
   }
 

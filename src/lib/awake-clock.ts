@@ -1,7 +1,7 @@
 // A clock that stands still while its process does: under SIGSTOP, in swap, or in a paused virtual machine. A process that did not run
 // could hear nobody, so that time must not count towards a deadline for others. The clock notices a stall because its own timer is late.
 
-import type { Clock, Timer } from './clock.ts'
+import { type Clock, type Timer, untilMultipleMs } from './clock.ts'
 
 export interface Stall {
   /** wall time at which the process ran again */
@@ -13,10 +13,10 @@ export interface Stall {
  * The time between two looks, which is also how much of a stall may go unnoticed. Managers decide whether others are dead, so they look
  * closely. For all other processes, looks would be most of what they do at rest.
  */
-export const LOOKS = { close: 250, relaxed: 1_000 } as const
+export const LOOKS = { close: 500, relaxed: 2_000 } as const
 /** A look may be this late and its gap still counts whole, so that time passes for a process that is always late. */
 const COUNTED_DELAY_MS = 250
-const LISTED_DELAY_MS = 750
+const LISTED_DELAY_MS = 500
 const MAX_LISTED_STALLS = 100
 
 /** `nowMs` and timers leave out stalls; `wallMs` is the machine's. Stalls are noticed only while a timer is pending. */
@@ -96,8 +96,7 @@ export class AwakeClock implements Clock {
     this.#lookedMs = this.real.nowMs()
     this.#lookedWallMs = this.real.wallMs()
     const again = (): void => {
-      this.nowMs()
-      this.#nextLook = this.real.setTimer(this.#lookMs, again)
+      this.#nextLook = this.real.setTimer(untilMultipleMs(this.nowMs(), this.#lookMs), again)
     }
     again()
   }
@@ -114,7 +113,10 @@ export class AwakeClock implements Clock {
   }
 }
 
-/** The clock for limits that protect others from this process, such as a lease: there its stalls count. */
+/**
+ * The clock for limits that protect others from this process, such as a lease: there its stalls count. Its timers need no looks, so it
+ * also serves chores that may well come early.
+ */
 export function realClock(clock: Clock): Clock {
   return clock instanceof AwakeClock ? clock.real : clock
 }

@@ -71,6 +71,17 @@ export function sleep(clock: Clock, delayMs: number, ...signals: readonly (Abort
   })
 }
 
+/** A timer of Node.js may fire a little before its time. */
+const EARLY_MS = 3
+
+/**
+ * The time until the clock shows the next multiple of `periodMs`. Loops that wait like this share their wake-ups, which are most of what a
+ * process costs at rest.
+ */
+export function untilMultipleMs(nowMs: number, periodMs: number): number {
+  return Math.ceil(periodMs - ((nowMs + EARLY_MS) % periodMs) + EARLY_MS)
+}
+
 /** All objects of a log entry have the same time, so most times that are formatted or parsed equal the last one. */
 let last = { wallMs: Number.NaN, text: '' }
 

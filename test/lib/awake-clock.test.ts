@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { AwakeClock, LOOKS, realClock } from '../../src/lib/awake-clock.ts'
+import { untilMultipleMs } from '../../src/lib/clock.ts'
 import { StallingClock } from '../sim/stalling-clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
@@ -25,28 +26,28 @@ t.test('a stall counts towards no timer and no duration, but on the real clock i
   await time.advance(1_000)
   await stall(60_000)
   t.same(fired, ['real'])
-  t.equal(clock.nowMs(), 1_500)
+  t.equal(clock.nowMs(), 1_750)
   t.same(clock.stalls, [{ endMs: time.wallMs(), durationMs: 60_000 }])
-  await time.advance(3_499)
+  await time.advance(3_249)
   t.same(fired, ['real'])
   await time.advance(1)
   t.same(fired, ['real', 'awake'])
   t.equal(time.nextMs(), undefined, 'a clock without timers does not wake its process')
 })
 
-t.test('a worker looks once a second, and more closely once it is a manager', async (t) => {
+t.test('a worker looks every two seconds, and more closely once it is a manager', async (t) => {
   const { time, clock, stall } = world(LOOKS.relaxed)
   clock.setTimer(60_000, () => {})
-  t.equal(time.nextMs(), 1_000)
+  t.equal(time.nextMs(), 2_000)
   await time.advance(3_900)
   t.same([clock.nowMs(), clock.stalls], [3_900, []], 'its long gaps are no stalls')
   await stall(10_000)
-  t.equal(clock.nowMs(), 5_150)
+  t.equal(clock.nowMs(), 6_150)
   await time.advance(900)
   t.equal(AwakeClock.of(clock), clock)
   AwakeClock.of(clock, LOOKS.relaxed)
   await stall(10_000)
-  t.equal(clock.nowMs(), 6_550)
+  t.equal(clock.nowMs(), 7_800)
 })
 
 t.test('a timer that a stall has put off can be cancelled', async (t) => {
@@ -77,4 +78,9 @@ t.test('a jump of the wall clock alone is listed as a stall and moves no timer',
   await time.advance(1_000)
   t.equal(clock.stalls.length, 1)
   t.equal(clock.nowMs(), 1_000)
+})
+
+t.test('loops with different periods and beginnings wake up together, and only once for an early timer', async (t) => {
+  t.equal(1_234 + untilMultipleMs(1_234, 2_000), 1_777 + untilMultipleMs(1_777, 500))
+  t.equal(untilMultipleMs(1_999.2, 500), 501)
 })
