@@ -239,6 +239,7 @@ export class ConnectionRaftTransport implements RaftTransport {
     // An install-snapshot message is valid only on a snapshot connection, which also carries the snapshot's content.
     if (frame.messages.some((message) => message.kind === 'install-snapshot'))
       throw malformed('a snapshot frame on the wrong connection')
+    this.#links.get(from)?.heard()
     this.#handlers?.onMessages(from, frame.messages)
   }
 

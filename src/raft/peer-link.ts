@@ -1,7 +1,7 @@
 // The outgoing connection to one peer. It is dialed when there is something to send, kept open, and dialed again after
 // a loss. Messages that cannot be sent yet wait in a queue of limited size.
 
-import type { Clock, Timer } from '../lib/clock.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../lib/clock.ts'
 import type { CloseInfo, Connection, Dialer } from '../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -61,6 +61,8 @@ const STABLE_MS = 1_000
  * Pings are counted, because a time limit would also expire while this process itself is suspended.
  */
 const MAX_UNANSWERED = 3
+/** While the peer's own messages arrive, only this one connection could be broken. That is rare, so most pings are left out. */
+const MAX_SKIPPED_PINGS = 9
 const PING = encodeFrame({ kind: 'ping' })
 
 type State =
@@ -81,6 +83,8 @@ export class PeerLink {
   /** True if the last connection has closed and it is not known yet whether the peer's process still runs. */
   #lost = false
   #unanswered = 0
+  #skippedPings = 0
+  #hasHeard = false
   /** identifies the peer's process, so that a restart is noticed; undefined before the first answer */
   #session: number | undefined
   #pinging: Timer | undefined
@@ -91,6 +95,11 @@ export class PeerLink {
 
   get address(): string {
     return this.#options.address
+  }
+
+  /** Call this when a message of the peer has arrived on the peer's own connection. */
+  heard(): void {
+    this.#hasHeard = true
   }
 
   send(messages: readonly Message[]): void {
@@ -233,21 +242,29 @@ export class PeerLink {
   }
 
   #pingLater(connection: Connection): void {
-    this.#pinging = this.#options.clock.setTimer(this.#options.limits.pingMs, () => {
+    const { clock, limits, log, peer } = this.#options
+    this.#hasHeard = false
+    this.#pinging = clock.setTimer(untilMultipleMs(clock.nowMs(), limits.pingMs), () => {
       if (this.#unanswered >= MAX_UNANSWERED) {
-        this.#options.log.info({ peer: this.#options.peer }, 'a Raft peer does not answer')
+        log.info({ peer }, 'a Raft peer does not answer')
         connection.destroy()
         return
       }
-      this.#unanswered++
-      try {
-        connection.send(PING)
-      } catch {
-        // If the send buffer is full, the ping counts as unanswered. If the connection has closed, `onClose` is called
-        // next.
-      }
+      if (this.#hasHeard && this.#unanswered === 0 && this.#skippedPings < MAX_SKIPPED_PINGS) this.#skippedPings++
+      else this.#ping(connection)
       this.#pingLater(connection)
     })
+  }
+
+  #ping(connection: Connection): void {
+    this.#skippedPings = 0
+    this.#unanswered++
+    try {
+      connection.send(PING)
+    } catch {
+      // If the send buffer is full, the ping counts as unanswered. If the connection has closed, `onClose` is called
+      // next.
+    }
   }
 
   #onClose(connection: Connection, info: CloseInfo): void {

@@ -1,14 +1,14 @@
 // A member of a Raft cluster: connects the deterministic core with a clock, a disk and a network, and applies committed
 // entries. Other folders use only this class, with its storage and transport.
 
-import { sleep, type Timer } from '../lib/clock.ts'
+import { sleep } from '../lib/clock.ts'
 import { assert, CodedError } from '../lib/errors.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import { ApplyQueue } from './apply-queue.ts'
 import { isJoint } from './conf-change.ts'
 import { bootstrapState, RaftCore } from './core.ts'
 import { CoreDriver } from './core-driver.ts'
-import type { ProposalResult, Ready, SoftState } from './core-types.ts'
+import { DEFAULT_LIMITS, type ProposalResult, type Ready, type SoftState } from './core-types.ts'
 import { LeaderWatch } from './leader-watch.ts'
 import { MembershipWaiters } from './membership-waiters.ts'
 import { NodeEvents } from './node-events.ts'
@@ -28,6 +28,7 @@ import type { SnapshotReader, StoredSnapshot } from './raft-storage.ts'
 import { ReadTracker } from './read-tracker.ts'
 import { SnapshotKeeper } from './snapshot-keeper.ts'
 import { beginningAt } from './stored-state.ts'
+import { Ticker } from './ticker.ts'
 import type { ConfChange, ConfState, Entry, Member, RaftId, StoredState } from './types.ts'
 
 /** `beginAnew` applies this many entries, which takes some milliseconds, and then lets other work run. */
@@ -66,7 +67,7 @@ export class RaftNode<Result> {
   #appliedTerm = 0
   #recoveredTo = 0
   #nextRequestId = 1
-  #tick: Timer | undefined
+  readonly #ticker: Ticker
   #isReluctant = false
 
   constructor(options: RaftNodeOptions<Result>) {
@@ -74,6 +75,13 @@ export class RaftNode<Result> {
     this.#options = options
     this.#events = new NodeEvents(options.id)
     this.#config = { ...DEFAULT_RAFT_CONFIG, ...options.config }
+    this.#ticker = new Ticker({
+      clock: options.clock,
+      tickMs: this.#config.tickMs,
+      electionTicks: this.#config.limits.electionTicks ?? DEFAULT_LIMITS.electionTicks,
+      isLeader: () => this.#soft.role === 'leader',
+      onTicks: (count) => this.#onTicks(count),
+    })
     const { random } = options
     this.#session = random.below(2 ** 24) * 2 ** 24 + random.below(2 ** 24)
     assert(this.#session < MAX_SESSION, 'a session has 48 bits')
@@ -160,7 +168,7 @@ export class RaftNode<Result> {
       throw error
     } finally {
       signal.removeEventListener('abort', stop)
-      this.#tick?.cancel()
+      this.#ticker.stop()
       this.#driver?.stop()
       this.#apply?.stop()
       this.#core = undefined
@@ -239,6 +247,7 @@ export class RaftNode<Result> {
     if (status.role !== 'leader') throw notLeader(this.#leader())
     const target = transferTarget(status, to)
     const code = core.transferLeadership(target)
+    this.#ticker.works()
     this.#driver?.schedule()
     if (code) throw refusal(code, this.#leader())
     await this.#leaderWatch?.transferred()
@@ -393,7 +402,7 @@ export class RaftNode<Result> {
     const { conf } = core.status()
     if (conf.voters.length === 1 && conf.voters[0] === id && !isJoint(conf)) core.campaignNow()
     this.#becomeReadyIfRecovered()
-    this.#scheduleTick()
+    this.#ticker.start()
     driver.schedule()
   }
 
@@ -418,6 +427,7 @@ export class RaftNode<Result> {
     for (const result of ready.proposals) this.#onProposal(result)
     if (ready.softState) this.#onSoftState(ready.softState)
     for (const result of ready.reads) this.#reads.report(result, this.#applied)
+    if (ready.softState || ready.entries.length + ready.reads.length > 0) this.#ticker.works()
   }
 
   #onProposal(result: ProposalResult): void {
@@ -485,17 +495,15 @@ export class RaftNode<Result> {
     this.#becomeReady = undefined
   }
 
-  #scheduleTick(): void {
-    const { clock } = this.#options
-    this.#tick = clock.setTimer(this.#config.tickMs, () => {
-      this.#scheduleTick()
-      const nowMs = clock.nowMs()
-      this.#driver?.input((core) => core.tick())
-      this.#leaderWatch?.tick()
-      this.#proposals.expire(nowMs)
-      this.#reads.expire(nowMs)
-      this.#memberships.expire(nowMs)
+  #onTicks(count: number): void {
+    const nowMs = this.#options.clock.nowMs()
+    this.#driver?.input((core) => {
+      for (let tick = 0; tick < count; tick++) core.tick()
     })
+    this.#leaderWatch?.tick()
+    this.#proposals.expire(nowMs)
+    this.#reads.expire(nowMs)
+    this.#memberships.expire(nowMs)
   }
 
   #deadlineMs(): number {

@@ -52,6 +52,37 @@ t.test('a sequential client costs four messages for each write, and the others l
   t.ok(cluster.clock.nowMs() - sinceMs < 50, 'before the next heartbeat')
 })
 
+t.test('a leader without work sends two heartbeats a second and stays the leader; a read ends its rest', async (t) => {
+  const cluster = new SimulatedCluster(6)
+  await cluster.grow(3)
+  const { node } = await cluster.leader()
+  const { term } = node.status()
+  const sentIn = async (durationMs: number): Promise<number> => {
+    const before = node.metrics.messagesSent
+    await cluster.clock.advance(durationMs)
+    return node.metrics.messagesSent - before
+  }
+  await cluster.clock.advance(7_000)
+  t.equal(await sentIn(30_000), 2 * 60)
+  t.match(node.status(), { role: 'leader', term })
+  await cluster.wait(node.readIndex())
+  await cluster.clock.advance(250)
+  t.equal(await sentIn(2_000), 2 * 10)
+})
+
+t.test('a resting leader that is cut off steps down and is replaced as fast as a busy one', async (t) => {
+  const cluster = new SimulatedCluster(7)
+  const nodes = await cluster.grow(3)
+  const { node: old } = await cluster.leader()
+  await cluster.clock.advance(10_000)
+  const others = nodes.map(({ node }) => node).filter((node) => node !== old)
+  for (const { id } of others) cluster.network.cut(old.id, id)
+  for (const { id } of others) cluster.network.cut(id, old.id)
+  await cluster.clock.advance(2_100)
+  t.not(old.status().role, 'leader')
+  t.ok(others.some((node) => node.status().role === 'leader'))
+})
+
 t.test('proposals of one turn share a sync on each member', async (t) => {
   const cluster = new SimulatedCluster(3)
   const nodes = await cluster.grow(3)

@@ -58,10 +58,14 @@ class World {
   readonly network = new SimulatedNetwork({ clock: this.clock, random: this.random.fork() })
   readonly heard = new Map<string, string[]>()
 
-  transport(id: string, limits: ConstructorParameters<typeof ConnectionRaftTransport>[0]['limits'] = {}) {
+  transport(
+    id: string,
+    limits: ConstructorParameters<typeof ConnectionRaftTransport>[0]['limits'] = {},
+    address = `${id}:1`,
+  ) {
     const transport = new ConnectionRaftTransport({
       id,
-      address: `${id}:1`,
+      address,
       dialer: this.network.dialer(id),
       clock: this.clock,
       random: this.random.fork(),
@@ -316,6 +320,31 @@ t.test(
     t.equal(world.heard.get('b')?.at(-1), 'a:heartbeat:2')
   },
 )
+
+t.test('a peer whose messages arrive gets few pings, but enough to find a connection that hangs', async (t) => {
+  const world = new World()
+  const [a, b] = [world.transport('a'), world.transport('b', {}, 'deaf:1')]
+  const pings: number[] = []
+  const closes: number[] = []
+  world.network.listen('deaf:1', (connection) => {
+    const onMessage = (bytes: Uint8Array): void => {
+      if (decodeFrame(bytes, 'a', 'b').kind === 'ping') pings.push(world.clock.nowMs())
+    }
+    connection.listen({ onMessage, onClose: () => void closes.push(world.clock.nowMs()) })
+  })
+  a.setMembers([...members('a'), { id: 'b', address: 'deaf:1' }])
+  b.setMembers(members('a', 'b'))
+  a.send('b', [heartbeat(1)])
+  for (let beat = 0; beat < 28; beat++) {
+    b.send('a', [heartbeat(1)])
+    await world.clock.advance(500)
+  }
+  t.same(
+    pings.map((atMs) => Math.floor(atMs / 1000)),
+    [10, 11, 12],
+  )
+  t.equal(Math.floor(closes[0]! / 1000), 13)
+})
 
 t.test('the queue for a peer has a limit', async (t) => {
   const world = new World()
