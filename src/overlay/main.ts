@@ -15,7 +15,7 @@ import { VERSION } from '../lib/version.ts'
 import { CONTROL_FILE } from './control/control-protocol.ts'
 import type { ProbeTarget } from './probe/probe-plan.ts'
 import { probe } from './probe/prober.ts'
-import { Holder, parentChannel } from './process/holder.ts'
+import { Holder, PING_EVERY_MS, parentChannel } from './process/holder.ts'
 import { CONTROL_SOCKET, LOCK_SOCKET, PLUGIN_SOCKET, STATE_LOCK_SOCKET } from './process/holder-protocol.ts'
 import { candidates, driverName, lockPath, noFreeInstance, noteInstance, stateLockPath } from './process/instance.ts'
 import { NET_HELP, type NetOptions, optionArguments, parseNetCommand } from './process/net-options.ts'
@@ -68,7 +68,7 @@ function newHolder(options: NetOptions, instance: number, log: Log): Holder {
   const holder = new Holder({
     program,
     serverArguments: optionArguments(options, instance),
-    clock: AwakeClock.of(new SystemClock(), LOOKS.relaxed),
+    clock: AwakeClock.of(new SystemClock(), PING_EVERY_MS),
     log: log.child({ program: 'swarmd-net', process: 'holder' }),
   })
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => holder.stop())

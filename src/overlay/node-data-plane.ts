@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { AddressedPort, DataPlaneKey, DataPlaneProblem, PublishedPort } from '../api/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES, halvesOf } from '../api/node-ranges.ts'
+import { realClock } from '../lib/awake-clock.ts'
 import { type Clock, sleep, type Timer } from '../lib/clock.ts'
 import { compareText } from '../lib/compare-text.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
@@ -265,7 +266,7 @@ export class NodeDataPlane {
 
   after(delayMs: number): AbortSignal {
     const timeout = new AbortController()
-    this.#options.clock.setTimer(delayMs, () => timeout.abort())
+    realClock(this.#options.clock).setTimer(delayMs, () => timeout.abort())
     return timeout.signal
   }
 
@@ -433,7 +434,7 @@ export class NodeDataPlane {
   }
 
   #auditSoon(): void {
-    this.#auditTimer = this.#options.clock.setTimer(AUDIT_EVERY_MS, () => void this.#audit())
+    this.#auditTimer = realClock(this.#options.clock).setTimer(AUDIT_EVERY_MS, () => void this.#audit())
   }
 
   async #audit(): Promise<void> {

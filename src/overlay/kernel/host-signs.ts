@@ -6,6 +6,8 @@ import { networkInterfaces } from 'node:os'
 
 /** Only this much of a file is read, since a router may have a million routes. Audits find changes in the rest. */
 const buffer = Buffer.alloc(256 * 1024)
+/** For a file in /proc/sys, the kernel allocates and clears as much memory as the read asks for. */
+const READ_BYTES = 2048
 
 /** Links of single containers, which are ignored because they come and go all the time. */
 const CONTAINER_LINK = /^(veth|fc)/
@@ -55,7 +57,7 @@ function textOf(path: string): string {
     let filled = 0
     // the kernel returns the file in pieces, one for each read
     for (let read = -1; read !== 0 && filled < buffer.length; filled += read) {
-      read = readSync(file, buffer, filled, buffer.length - filled, null)
+      read = readSync(file, buffer, filled, Math.min(READ_BYTES, buffer.length - filled), null)
     }
     return buffer.toString('utf8', 0, filled)
   } catch {

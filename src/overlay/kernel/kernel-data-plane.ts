@@ -17,6 +17,7 @@ import {
 } from '../records/data-plane-config.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../records/desired-state.ts'
 import type { ServedPorts } from '../rules/published-ports.ts'
+import { isAuditDue } from './audit-due.ts'
 import { Commands, succeed } from './commands.ts'
 import { renumberContainerLink } from './container-link.ts'
 import { bridgeOfLocal, localMtu, placementOf } from './derive.ts'
@@ -59,13 +60,6 @@ interface Repair {
 
 const DEFAULT_CONTROL_PORTS = [2377]
 /**
- * Longest time between two audits. An audit compares the kernel with the desired state. It finds changes that neither
- * the Watcher nor `hostSigns` reports.
- */
-const AUDIT_EVERY_MS = 60_000
-/** Replaces AUDIT_EVERY_MS while changes may stay unnoticed, or while something that failed must be tried again. */
-const BLIND_AUDIT_EVERY_MS = 15_000
-/**
  * Shortest time between two audits that compare all entries, if nothing suggests damage. Audits in between check only
  * rules, settings and the link to the host.
  */
@@ -97,6 +91,8 @@ export class KernelDataPlane {
   #suspicious = true
   #watching = false
   #repairs = 0
+  /** audits since the last change or repair */
+  #calmAudits = 0
   #closed = false
 
   constructor(settings: KernelDataPlaneOptions) {
@@ -195,6 +191,7 @@ export class KernelDataPlane {
    */
   apply(state: DesiredState, changed: readonly DataPlaneKey[] | undefined): Promise<void> {
     return this.#turns.take(async () => {
+      this.#calmAudits = 0
       const startedMs = this.#clock.nowMs()
       const before = this.#state.self
       const mtuBefore = this.#desired.surroundings.underlayMtu
@@ -217,6 +214,7 @@ export class KernelDataPlane {
    */
   attach(local: LocalAttachment): Promise<{ readonly device: string; readonly mtu: number }> {
     return this.#turns.take(async () => {
+      this.#calmAudits = 0
       const around = this.#desired.surroundings
       if (bridgeOfLocal(local, around) === undefined) {
         throw new CodedError('NETWORK_UNKNOWN', `this node does not know network ${local.networkId}`, {
@@ -297,6 +295,7 @@ export class KernelDataPlane {
    * ends the count if there was no call since the previous audit.
    */
   async traffic(taskId: string): Promise<Traffic> {
+    this.#calmAudits = 0
     const counted = await this.#turns.take(() => this.#rules.count(this.#state, taskId, this.#locals))
     // not in `#turns`, so that changes do not have to wait while many tasks stop
     return this.#rules.traffic(counted)
@@ -304,18 +303,22 @@ export class KernelDataPlane {
 
   /** Whether an audit may find something. This check costs almost nothing, while an audit starts about 20 programs. */
   get isAuditDue(): boolean {
-    const elapsedMs = this.#clock.nowMs() - this.#auditedAtMs
-    if (elapsedMs >= AUDIT_EVERY_MS) return true
     const signs = this.#readHostSigns()
     const isBlind = signs === undefined || !this.#watcher.isComplete
     const hasFailed = this.#suspicious || this.#entries.hasRefused || this.#hostLink.firewallProblem !== ''
-    return isBlind || hasFailed ? elapsedMs >= BLIND_AUDIT_EVERY_MS : signs !== this.#hostSigns
+    return isAuditDue({
+      elapsedMs: this.#clock.nowMs() - this.#auditedAtMs,
+      calmAudits: this.#calmAudits,
+      isInDoubt: isBlind || hasFailed,
+      hasHostChanged: signs !== this.#hostSigns,
+    })
   }
 
   /**
    * Compares the kernel with the desired state, repairs the differences and returns them. The Watcher notices most damage earlier.
    */
   async audit(): Promise<readonly Drift[]> {
+    this.#calmAudits++
     await this.#turns.take(() => this.#rules.forgetDrained(this.#state, this.#locals))
     const repair = this.#repairParts(false)
     // each part waits for its own turn, so that changes and starting containers can run between the parts
@@ -356,6 +359,7 @@ export class KernelDataPlane {
   readonly #locals = (): Iterable<LocalAttachment> => this.#desired.locals.values()
 
   #afterLoss(): Promise<void> {
+    this.#calmAudits = 0
     this.#suspicious = true
     return this.#checkAgain(() => this.#suspicious)
   }
@@ -453,6 +457,7 @@ export class KernelDataPlane {
 
   #logRepairs(drift: readonly Drift[]): void {
     if (drift.length === 0) return
+    this.#calmAudits = 0
     this.#repairs += drift.length
     const what = drift.slice(0, 10).map((one) => `${one.kind}: ${one.what}`)
     const fields = { what, count: drift.length, repairs: this.#repairs }

@@ -2,7 +2,7 @@
 // dies, the other starts it again, so that clients can always connect to the sockets.
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { nodeProgram } from '../../lib/node-program.ts'
@@ -27,7 +27,7 @@ export interface Channel {
 }
 
 const OPEN_TIMEOUT_MS = 10_000
-const PING_EVERY_MS = 5000
+export const PING_EVERY_MS = 5000
 /**
  * A server process that sends nothing for this time is killed: it hangs, and so would all calls of the engine to it.
  */
@@ -229,9 +229,9 @@ export class Holder {
           kill(this.#serverPid)
         } else this.#send(channel, { kind: 'ping' })
       }
-      this.#watchTimer = clock.setTimer(PING_EVERY_MS, look)
+      this.#watchTimer = clock.setTimer(untilMultipleMs(clock.nowMs(), PING_EVERY_MS), look)
     }
-    this.#watchTimer = clock.setTimer(PING_EVERY_MS, look)
+    this.#watchTimer = clock.setTimer(untilMultipleMs(clock.nowMs(), PING_EVERY_MS), look)
     void this.ended.then(() => this.#watchTimer?.cancel())
   }
 
