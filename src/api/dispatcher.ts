@@ -168,7 +168,12 @@ export type ManagerMessage =
     }
   /** only for workers with at least LEVELS.http that run the HTTP proxy */
   | SitesMessage
-  | { readonly kind: 'heartbeat-ack'; readonly sequence: number }
+  | {
+      readonly kind: 'heartbeat-ack'
+      readonly sequence: number
+      /** when the worker should send its next heartbeat, from now; without it, and in older workers, it keeps its own pace */
+      readonly nextMs?: number
+    }
   | { readonly kind: 'status-ack'; readonly sequence: number }
   | {
       readonly kind: 'assignments'

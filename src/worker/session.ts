@@ -48,7 +48,7 @@ export interface SessionOptions {
 const WELCOME_TIMEOUT_MS = 3_000
 /**
  * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and more if the pause
- * between them would exceed HEARTBEAT_MS_MAX.
+ * between them would exceed HEARTBEAT_MS_MAX. An answer may ask for another pause, up to half of that time.
  */
 const HEARTBEATS_PER_PERIOD = 5
 const HEARTBEAT_MS_MAX = 1_000
@@ -141,7 +141,7 @@ export class Session {
         return
       case 'heartbeat-ack':
         this.#heard()
-        this.#acknowledged(message.sequence)
+        this.#acknowledged(message)
         return
       case 'status-ack':
       case 'assignments':
@@ -158,11 +158,15 @@ export class Session {
     }
   }
 
-  #acknowledged(sequence: number): void {
+  #acknowledged({ sequence, nextMs }: Extract<ManagerMessage, { kind: 'heartbeat-ack' }>): void {
+    const nowMs = this.#options.clock.nowMs()
     const known = this.#unanswered.filter((one) => one.sequence <= sequence)
     this.#unanswered = this.#unanswered.slice(known.length)
-    if (known[0]) this.#options.onHeartbeat?.(this.#options.clock.nowMs() - known[0].sentMs)
-    known.at(-1)?.answered()
+    if (known[0]) this.#options.onHeartbeat?.(nowMs - known[0].sentMs)
+    const last = known.at(-1)
+    last?.answered()
+    if (last?.sequence === this.#sequence && typeof nextMs === 'number' && nextMs > 0)
+      this.#beat(Math.max(0, Math.min(nextMs, last.sentMs + this.#periodMs / 2 - nowMs)))
   }
 
   #heard(): void {
@@ -174,10 +178,12 @@ export class Session {
     this.#silence = this.#options.clock.setTimer(silenceMs, () => this.#drop(`silent for ${silenceMs} ms`))
   }
 
-  #beat(): void {
+  get #periodMs(): number {
+    return this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * HEARTBEAT_MS_MAX
+  }
+
+  #beat(pauseMs: number = Math.min(HEARTBEAT_MS_MAX, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
     this.#heartbeat?.cancel()
-    const periodMs = this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * HEARTBEAT_MS_MAX
-    const pauseMs = Math.min(HEARTBEAT_MS_MAX, periodMs / HEARTBEATS_PER_PERIOD)
     this.#heartbeat = this.#options.clock.setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
       const sent = { sequence, sentMs: this.#options.clock.nowMs(), answered: this.#options.contact.sent() }

@@ -21,7 +21,7 @@ import { rebootWorker } from './cluster-reboot.ts'
 import { Pipelines } from './cluster-releases.ts'
 import { Requests } from './cluster-requests.ts'
 import { Rewinds } from './cluster-rewinds.ts'
-import { stallLeader } from './cluster-stall.ts'
+import { stallLeader, stallWorker } from './cluster-stall.ts'
 import { ClusterViolation, stackOf } from './cluster-violation.ts'
 import { DataAdvice } from './data-advice.ts'
 import { DataCommands } from './data-commands.ts'
@@ -176,7 +176,10 @@ class ClusterSimulation {
     await cluster.advance(calmMs)
     this.#phase = 'stall'
     this.#availability.forget()
-    if (stallsLeader) await stallLeader(cluster, this.#random)
+    if (stallsLeader) {
+      await stallLeader(cluster, this.#random)
+      await stallWorker(cluster, this.#random)
+    }
     if (rebootsWorker) await rebootWorker(cluster, this.#random)
     if (!isOnlyData && this.#machineRandom.float() < 0.5) await renumberMachine(cluster, this.#machineRandom)
   }

@@ -1,10 +1,12 @@
-// Lets the leader of a cluster without faults stand still. No node was away, so none may count as down and lose its tasks.
+// Lets the leader or a worker of a cluster without faults stand still. No node was away for long, so none may count as down and lose its tasks.
 
 import type { SeededRandom } from '../../src/lib/random.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 import type { Observer, SimulatedCluster } from './simulated-cluster.ts'
 
 const AFTERMATH_MS = 12_000
+/** Together with the pause between two heartbeats, this is just under the heartbeat period. */
+const WORKER_STALL_MS = 2_700
 
 export async function stallLeader(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
   const leader = cluster.leader()
@@ -25,5 +27,23 @@ export async function stallLeader(cluster: SimulatedCluster, random: SeededRando
   await cluster.advance(stallMs)
   leader.resume()
   await cluster.advance(AFTERMATH_MS)
+  cluster.observers.delete(observer)
+}
+
+export async function stallWorker(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
+  const worker = cluster.machines.find(({ up, manager, files }) => up && files && !manager)
+  if (!worker) return
+  const observer: Observer = ({ old, new: next }) => {
+    if (old?.kind !== 'node' || next?.kind !== 'node' || next.id !== worker.files?.nodeId) return
+    if (old.status.state !== 'ready' || next.status.state !== 'down') return
+    throw new ClusterViolation('a late heartbeat is in time', `${worker.host} is down after ${WORKER_STALL_MS} ms`)
+  }
+  await cluster.advance(random.below(2_000))
+  cluster.trace(worker.host, `stands still for ${WORKER_STALL_MS} ms`)
+  cluster.observers.add(observer)
+  worker.stall()
+  await cluster.advance(WORKER_STALL_MS)
+  worker.resume()
+  await cluster.advance(WORKER_STALL_MS)
   cluster.observers.delete(observer)
 }

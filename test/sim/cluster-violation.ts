@@ -27,6 +27,7 @@ export type ClusterProperty =
   | 'the last data is never deleted'
   | 'a recovery keeps its promises'
   | 'a stall counts against nobody'
+  | 'a late heartbeat is in time'
   | 'a planned stop costs no task'
   | 'a shutdown is noticed at once'
   | 'a node follows its address'

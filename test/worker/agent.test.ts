@@ -115,6 +115,28 @@ t.test('a heartbeat that is answered after the next one was sent counts with its
   await stop()
 })
 
+t.test('a worker beats when the leader asks, but within half a period, and each second without answers', async (t) => {
+  const { manager, startAgent, until, clock } = world()
+  const m1 = manager('m1')
+  m1.answersHeartbeats = false
+  const { stop } = startAgent([m1])
+  const beats = (): number => m1.heardOf('heartbeat').length
+  const tenthsToNextBeat = async (answer?: { readonly nextMs: unknown; readonly sequence?: number }) => {
+    const [before, sinceMs] = [beats(), clock.nowMs()]
+    if (answer) m1.send({ kind: 'heartbeat-ack', sequence: before, ...answer, nextMs: answer.nextMs as number })
+    while (beats() === before) await clock.advance(10)
+    return Math.round((clock.nowMs() - sinceMs) / 100)
+  }
+  await until(() => m1.heardOf('hello').length === 1, 'the session')
+  await tenthsToNextBeat()
+  t.equal(await tenthsToNextBeat({ nextMs: 1_800 }), 18)
+  t.equal(await tenthsToNextBeat(), 10)
+  t.equal(await tenthsToNextBeat({ nextMs: 60_000 }), 25)
+  t.equal(await tenthsToNextBeat({ nextMs: 2_000, sequence: 1 }), 10, 'the answer to an earlier one is outdated')
+  for (const nextMs of [-1, Number.NaN, '2000']) t.equal(await tenthsToNextBeat({ nextMs }), 10)
+  await stop()
+})
+
 t.test('a hundred tasks start with only a few batches of statuses', async (t) => {
   const { manager, startAgent, until } = world()
   const m1 = manager('m1')

@@ -16,7 +16,7 @@ import type { Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
 import { AwakeClock, type Stall } from '../../lib/awake-clock.ts'
-import { type Clock, formatTime, parseTime, type Timer } from '../../lib/clock.ts'
+import { type Clock, formatTime, parseTime, type Timer, untilMultipleMs } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -32,6 +32,7 @@ import { Attachments } from './attachments.ts'
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
 import { DriverSecrets } from './driver-secrets.ts'
+import { nextHeartbeatMs } from './heartbeat-pace.ts'
 import { explainedForOldWorker } from './image-sources.ts'
 import { type ImageCopier, ImageSupply } from './image-supply.ts'
 import { KeptImages } from './kept-images.ts'
@@ -43,7 +44,8 @@ import { StreamBroker } from './stream-broker.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
 const DEFAULT_HEARTBEAT_MS = 5000
-const SWEEP_INTERVAL_MS = 250
+/** The time between two looks for what has expired. It is shorter than the most only if a node's deadline is near. */
+const SWEEP_MS = { least: 100, most: 500 } as const
 const HELLO_TIMEOUT_MS = 5000
 const CHANGES_PER_TRANSACTION = 100
 
@@ -139,7 +141,9 @@ export class Dispatcher {
     const unsubscribe = this.#options.subscribe((events) => this.#changed(scope, events))
     let sweep: Timer | undefined
     const schedule = (): void => {
-      sweep = this.#clock.setTimer(SWEEP_INTERVAL_MS, () => {
+      const nowMs = this.#clock.nowMs()
+      const dueInMs = Math.max(SWEEP_MS.least, Math.ceil(this.#liveness.firstDeadlineMs - nowMs))
+      sweep = this.#clock.setTimer(Math.min(dueInMs, untilMultipleMs(nowMs, SWEEP_MS.most)), () => {
         this.#makeUpForStall(scope)
         this.#sweep(scope)
         this.#dataPlane.expire()
@@ -329,12 +333,15 @@ export class Dispatcher {
     message: Exclude<WorkerMessage, { kind: 'hello' | 'goodbye' | 'witness' }>,
   ): void {
     const { nodeId } = session
-    this.#liveness.heard(nodeId, this.#clock.nowMs())
+    const nowMs = this.#clock.nowMs()
+    this.#liveness.heard(nodeId, nowMs)
     switch (message.kind) {
-      case 'heartbeat':
-        session.send({ kind: 'heartbeat-ack', sequence: message.sequence })
+      case 'heartbeat': {
+        const nextMs = nextHeartbeatMs(nowMs, this.heartbeatMs, this.#sessions.size)
+        session.send({ kind: 'heartbeat-ack', sequence: message.sequence, ...(nextMs && { nextMs }) })
         this.#departures.beats(session)
         break
+      }
       case 'leaving':
         scope.spawn('departure', () => this.#departures.leaves(session))
         break

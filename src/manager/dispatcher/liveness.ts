@@ -86,6 +86,13 @@ export class Liveness {
     this.#expected.delete(nodeId)
   }
 
+  /** No node expires earlier; Infinity if there is none. */
+  get firstDeadlineMs(): number {
+    let firstMs = Infinity
+    for (const deadline of this.#deadlines.values()) firstMs = Math.min(firstMs, deadline)
+    return firstMs
+  }
+
   /** Nodes whose deadline has passed, sorted. Each is returned once. */
   expire(nowMs: number): readonly string[] {
     const arrivalGraceMs = Math.min(RETURN_GRACE_MS, this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
