@@ -64,7 +64,7 @@ class Pair {
         sent = this.finder.during(
           { directory, sinceMs, untilMs, reads: isLive ? 'live' : 'still' },
           signal,
-          async (paths) => {
+          async ({ paths }) => {
             this.listed = paths && Buffer.from(paths).toString().split('\0').slice(0, -1).sort()
             meanwhile()
             // No file changes in the test with an old sender, so its list is empty.

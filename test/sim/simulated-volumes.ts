@@ -29,6 +29,7 @@ import {
   type Sender,
   volumeGone,
 } from '../../src/worker/volumes/node-volumes.ts'
+import { PauseReaders } from '../../src/worker/volumes/pause-readers.ts'
 import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
 
 export interface Write {
@@ -80,6 +81,8 @@ export class SimulatedVolumes implements NodeVolumes {
   /** by name of a held volume: the lineage of its copy */
   readonly #captured = new Map<string, Lineage | undefined>()
   readonly #holds = new Set<readonly string[]>()
+  /** by name of a held volume, if its containers go on before all is sent */
+  readonly #readers = new Map<string, PauseReaders>()
   readonly #engine: SimulatedEngine
   readonly #clock: Clock
   readonly #random: Random
@@ -179,20 +182,37 @@ export class SimulatedVolumes implements NodeVolumes {
     const lengths = (): string => names.map((name) => this.volumes.get(name)?.writes.length).join()
     const before = lengths()
     this.#holds.add(names)
-    await whileHeld().finally(() => this.#holds.delete(names))
-    if (lengths() !== before) throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
+    const readers = maxPauseMs > 0 && !this.isOld ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
+    for (const name of names) if (readers) this.#readers.set(name, readers)
+    try {
+      const released = whileHeld()
+      await Promise.race([released, ...(readers ? [readers.finished] : [])]).finally(() => this.#holds.delete(names))
+      if (lengths() !== before)
+        throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
+      if (readers) this.work()
+      await released
+    } finally {
+      for (const name of names) if (this.#readers.get(name) === readers) this.#readers.delete(name)
+    }
     return 1
   }
 
   async send({ volume }: Order<'send'>, { bytes, onChanges }: Receiver, signal: AbortSignal): Promise<void> {
     const lineage = [...this.#holds].flat().includes(volume.name) ? this.#captured.get(volume.name) : undefined
+    const onRead = this.#readers.get(volume.name)?.begin(volume.id)
     onChanges({ paths: undefined, untilMs: this.#clock.wallMs(), lineage })
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS, signal)
     if (!(await this.has(volume))) throw volumeGone(volume.name)
     signal.throwIfAborted()
-    bytes.write(JSON.stringify(this.volumes.get(volume.name)?.writes))
+    const read = JSON.stringify(this.volumes.get(volume.name)?.writes)
     if (![...this.#holds].flat().includes(volume.name))
       for (const task of this.writersOf(volume.name)) this.#write(task)
+    if (onRead) {
+      onRead()
+      await sleep(this.#clock, (this.#random.float() * TRANSFER_MS) / 2, signal)
+      signal.throwIfAborted()
+    }
+    bytes.write(read)
   }
 
   async receive({ volume, keep }: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {

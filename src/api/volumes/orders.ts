@@ -22,7 +22,8 @@ export type VolumeOrder =
   | { readonly kind: 'hook'; readonly name: string; readonly command: string }
   /**
    * Keeps the volumes unchanged from the node's note `held` to the leader's note `release`, and answers with the length of the pause in
-   * milliseconds. With a `maxPauseMs` of 0, no container may write to the volumes. `holders` and `history` go into the lineages.
+   * milliseconds. With a `maxPauseMs` of 0, no container may write to the volumes; with more, the pause ends as soon as `send` has read them all.
+   * `holders` and `history` go into the lineages.
    */
   | {
       readonly kind: 'hold'
@@ -39,13 +40,17 @@ export type VolumeOrder =
       readonly isMove?: boolean
       readonly link?: string
     }
-  /** Updates the node's unfinished copy. Generations before `keep` may be reused for it, if a later one covers them. `isLive`: the volume is not held. */
+  /**
+   * Updates the node's unfinished copy. Generations before `keep` may be reused for it, if a later one covers them. `isLive`: the volume is
+   * not held. `pauses`: containers will wait for this pass, so the node does what it can before its note `ready`.
+   */
   | {
       readonly kind: 'receive'
       readonly volume: SourceVolume
       readonly keep: number
       readonly isLive: boolean
       readonly link?: string
+      readonly pauses?: boolean
     }
   /** Turns the unfinished copy into a whole one. */
   | { readonly kind: 'seal'; readonly id: string; readonly generation: number }
@@ -97,6 +102,8 @@ export interface Changes {
   readonly paths: Uint8Array | undefined
   /** absent from an older sender, whose `paths` lack the files below renamed folders */
   readonly seesRenames?: boolean
+  /** The sender offers to compare large files block by block (worker/volumes/blocks/frames.ts). An older receiver ignores that. */
+  readonly blocksFormat?: number
   /** the `sinceMs` of the next transfer */
   readonly untilMs: number
   /** of the copy; only while the volume is held */

@@ -6,7 +6,8 @@ import type { Stats } from 'node:fs'
 import { lstat, lutimes } from 'node:fs/promises'
 import type { Clock } from '../../lib/clock.ts'
 import { orIfAbsent, syncDisk } from './directories.ts'
-import { type KnownFolder, MAX_FOLDERS, scanTree } from './scan-tree.ts'
+import { runProgram } from './program.ts'
+import { type KnownFolder, MAX_FOLDERS, type Scan, scanTree } from './scan-tree.ts'
 
 const MAX_VOLUMES = 1_024
 /** The kernel's file times lag behind the clock by up to one tick. */
@@ -45,20 +46,20 @@ export class ChangedFiles {
   /** by the volume's directory, the least recently used first */
   readonly #memories = new Map<string, Memory>()
 
-  /** Calls `send` with the files that the receiver has to compare: see `Changes.paths`. */
-  async during(pass: Pass, signal: AbortSignal, send: (paths: Uint8Array | undefined) => Promise<void>): Promise<void> {
+  /** Calls `send` with the files that the receiver has to compare. */
+  async during(pass: Pass, signal: AbortSignal, send: (scan: Scan) => Promise<void>): Promise<void> {
     const { directory, untilMs, reads } = pass
     // After the clock was set back, the times of inodes say nothing.
     const sinceMs = pass.sinceMs > 0 && pass.sinceMs <= untilMs ? pass.sinceMs : 0
     const memory = this.#memoryOf(directory)
     const earlierMs = memory.latestMs
     memory.latestMs = Math.max(earlierMs, untilMs)
-    const look = async (isReadNext: boolean): Promise<Uint8Array | undefined> => {
+    const look = async (isReadNext: boolean): Promise<Scan> => {
       const scan = await scanTree(directory, isReadNext || reads === 'clone' ? sinceMs : 0, memory.folders, signal)
       // Another pass may have sent what was at a folder's path before, and so has this one unless rsync reads after the scan.
       const isFirst = isReadNext && earlierMs < untilMs && memory.latestMs === untilMs
       memory.folders = remembered(scan.inodes, memory.folders, isFirst ? untilMs : memory.latestMs + 1)
-      return scan.paths
+      return scan
     }
     try {
       await send(await look(reads !== 'clone'))
@@ -95,6 +96,11 @@ function remembered(
     folders.set(path, known?.inode === inode ? known : { inode, fromMs })
   }
   return folders
+}
+
+export async function markAllOutdated(directory: string, signal: AbortSignal): Promise<void> {
+  const touch = ['touch', '--no-dereference', `--date=@${OUTDATED_SECONDS}`, '{}', '+']
+  await runProgram('find', [`${directory}/`, '-type', 'f', '-exec', ...touch], { signal })
 }
 
 export async function markOutdated(directory: string, paths: Uint8Array): Promise<void> {

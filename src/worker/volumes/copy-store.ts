@@ -10,6 +10,9 @@ import type { FoundCopies, Order } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import { BlockReceiver } from './blocks/block-receiver.ts'
+import { CopyDigests } from './blocks/copy-digests.ts'
+import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { markOutdated } from './changed-files.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk, textIn } from './directories.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
@@ -47,7 +50,8 @@ export class CopyStore {
     return join(this.#directory(id), String(generation), 'data')
   }
 
-  async receive({ volume, keep, isLive }: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+  async receive(order: Order<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+    const { volume, keep, isLive, pauses } = order
     const incoming = await this.#prepare(volume.id, keep)
     const files = this.filesOf(volume.id, 'incoming')
     const sinceFile = join(incoming, 'since')
@@ -59,11 +63,16 @@ export class CopyStore {
     // After a power cut, a file may have its final size and time but not its content. So nothing is known until the disk is synced again.
     await writeFileDurably(sinceFile, '', 0o600)
     try {
-      const { paths, seesRenames, untilMs, lineage } = await sender.changesSince(sinceMs)
+      const digests = new CopyDigests()
+      if (pauses && sinceMs > 0) await digests.anticipate(files, sinceMs, signal)
+      const { paths, seesRenames, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs)
       if (paths) await markOutdated(files, paths)
       const options = { comparesAll: !paths, isLive, onProgress: sender.onProgress }
+      const ofBlocks = { directory: files, digests, attributesFile: join(incoming, 'attributes') }
       await sparingDisk(this.#root, this.#clock, signal, (sparing) =>
-        receiveTree(files, sender.bytes, { ...options, signal: sparing }),
+        blocksFormat === BLOCKS_FORMAT
+          ? new BlockReceiver(sender.bytes, { ...options, ...ofBlocks, signal: sparing }).run()
+          : receiveTree(files, sender.bytes, { ...options, signal: sparing }),
       )
       isExact = seesRenames === true && (isExact || !paths)
       sinceMs = untilMs
@@ -71,7 +80,10 @@ export class CopyStore {
       if (own && !(await writeLineage(join(incoming, 'lineage'), own)))
         throw new CodedError('VOLUME_DISK_FULL', `not enough disk space in ${this.#root}`)
     } catch (error) {
-      if (errorCode(error) === 'VOLUME_DISK_FULL') await removeTree(files)
+      if (errorCode(error) === 'VOLUME_DISK_FULL') {
+        sinceMs = 0
+        await removeTree(files)
+      }
       throw error
     } finally {
       await syncDisk(incoming)

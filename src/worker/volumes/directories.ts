@@ -1,6 +1,6 @@
 // Operations on whole directory trees.
 
-import { existsSync } from 'node:fs'
+import { existsSync, type StatsFs } from 'node:fs'
 import { opendir, readdir, readFile, rename, statfs } from 'node:fs/promises'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
@@ -58,6 +58,10 @@ export async function isEmpty(path: string): Promise<boolean> {
   return true
 }
 
+export function reserveBytes({ blocks, bsize }: StatsFs): number {
+  return Math.min(blocks * bsize * RESERVE.share, RESERVE.maxBytes)
+}
+
 /** Runs `write`, and aborts it when the disk of `path` is nearly full. @throws {CodedError} VOLUME_DISK_FULL */
 export async function sparingDisk(
   path: string,
@@ -66,14 +70,15 @@ export async function sparingDisk(
   write: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   const stop = new AbortController()
-  const { blocks, bsize, bavail: before } = await statfs(path)
+  const space = await statfs(path)
+  const { bsize, bavail: before } = space
   const full = new CodedError(
     'VOLUME_DISK_FULL',
     `not enough disk space in ${path}: ${bytesSize(before * bsize)} were free`,
   )
   const watch = async (): Promise<void> => {
     while (!stop.signal.aborted) {
-      if ((await statfs(path)).bavail * bsize < Math.min(blocks * bsize * RESERVE.share, RESERVE.maxBytes)) throw full
+      if ((await statfs(path)).bavail * bsize < reserveBytes(space)) throw full
       await sleep(clock, SPACE_CHECK_MS, stop.signal)
     }
   }
@@ -81,7 +86,7 @@ export async function sparingDisk(
   try {
     await write(AbortSignal.any([signal, stop.signal]))
   } catch (error) {
-    throw /No space left|Disk quota/.test(String(error)) ? full : error
+    throw /No space left|Disk quota|EDQUOT/i.test(String(error)) ? full : error
   } finally {
     stop.abort()
   }

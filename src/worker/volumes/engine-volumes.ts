@@ -19,12 +19,15 @@ import type { Random } from '../../lib/random.ts'
 import { Scope, untilAborted } from '../../lib/scope.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { readArchive, writeArchive } from './archive.ts'
+import { BLOCKS_FORMAT } from './blocks/frames.ts'
+import { sendFiles } from './blocks/send-files.ts'
 import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore } from './copy-store.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
 import { lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
+import { PauseReaders } from './pause-readers.ts'
 import { runProgram } from './program.ts'
-import { rsyncVersion, sendTree } from './rsync.ts'
+import { rsyncVersion } from './rsync.ts'
 import { TurnsByKey } from './turns-by-key.ts'
 import { VolumeCatalog } from './volume-catalog.ts'
 import { VolumeContainers } from './volume-containers.ts'
@@ -45,13 +48,15 @@ interface Held {
   readonly files: string
   readonly untilMs: number
   readonly lineage?: Lineage | undefined
+  /** only if containers wait while the files are read */
+  readonly readers?: PauseReaders | undefined
 }
 
 interface Disk {
   /** the engine's directory of volumes */
   readonly volumes: string
   readonly copies: CopyStore
-  /** for snapshots and unpacked archives; emptied when swarmd starts */
+  /** for snapshots, spools and unpacked archives; emptied when swarmd starts */
   readonly scratch: string
   readonly hasReflinks: boolean
 }
@@ -157,14 +162,20 @@ export class EngineVolumes implements NodeVolumes {
             await runProgram('cp', ['-a', '--reflink=always', '--', directory, files[at]!], { signal: paused })
           }
         }
+        const readers = maxPauseMs > 0 && !clones ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
         signal.throwIfAborted()
         try {
           for (const [at, { id, name }] of volumes.entries()) {
             const lineage = isCopy ? await this.#capture(name, { holders, history }, untilMs) : undefined
-            this.#held.set(id, { files: files[at]!, untilMs, lineage })
+            this.#held.set(id, { files: files[at]!, untilMs, lineage, readers })
           }
-          const pauseMs = await this.#whileStill(volumes, maxPauseMs, clones ? clone : whileHeld)
-          if (clones) await whileHeld()
+          let released: Promise<unknown> | undefined
+          const read = (): Promise<unknown> => {
+            released = whileHeld()
+            return readers ? Promise.race([released, readers.finished]) : released
+          }
+          const pauseMs = await this.#whileStill(volumes, maxPauseMs, clones ? clone : read)
+          await (released ?? whileHeld())
           // A volume that was removed meanwhile would have been copied in part.
           for (const volume of volumes) await this.#catalog.directoryOf(volume)
           return pauseMs
@@ -176,18 +187,23 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   async send({ volume, sinceMs, isMove }: Order<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#options
+    const { clock, random } = this.#options
     // Otherwise the move would stop the tasks first, and fail then.
     if (isMove) await this.#containers.requireUnwritten([volume.name], 'except by tasks')
     const directory = await this.#catalog.directoryOf(volume)
-    const { files, untilMs, lineage }: Held = this.#held.get(volume.id) ?? {
+    const held = this.#held.get(volume.id)
+    const { files, untilMs, lineage, readers }: Held = held ?? {
       files: directory,
       untilMs: await markTime(directory, clock),
     }
-    const reads = files !== directory ? 'clone' : this.#held.has(volume.id) ? 'still' : 'live'
-    await this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, async (paths) => {
-      receiver.onChanges({ paths, seesRenames: true, untilMs, lineage })
-      await sendTree(files, await this.#runFile('rsync-'), receiver.bytes, signal)
+    const reads = files !== directory ? 'clone' : held ? 'still' : 'live'
+    const onRead = readers?.begin(volume.id) ?? (() => {})
+    const spoolFile = readers && join((await this.#disk()).scratch, random.id())
+    await this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, async ({ paths, largeFiles }) => {
+      const offer = largeFiles.length > 0 && { blocksFormat: BLOCKS_FORMAT }
+      receiver.onChanges({ paths, seesRenames: true, ...offer, untilMs, lineage })
+      const configFile = await this.#runFile('rsync-')
+      await sendFiles({ directory: files, largeFiles, configFile, spoolFile, onRead }, receiver.bytes, signal)
     })
   }
 

@@ -2,9 +2,12 @@
 // file names, and do not block swarmd.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import type { FileHandle } from 'node:fs/promises'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 
 const MAX_ERROR_LENGTH = 600
+/** How a program finds `ProgramOptions.file`. */
+export const FILE_ARGUMENT = '/proc/self/fd/3'
 
 export interface ProgramOptions {
   readonly signal?: AbortSignal | undefined
@@ -12,6 +15,8 @@ export interface ProgramOptions {
   readonly tolerated?: readonly number[]
   /** gives the program a socket as descriptor 3 */
   readonly hasSocket?: boolean
+  /** or this open file, whatever has become of its path */
+  readonly file?: FileHandle
 }
 
 export interface Program {
@@ -21,12 +26,12 @@ export interface Program {
 }
 
 export function startProgram(name: string, args: readonly string[], options: ProgramOptions = {}): Program {
-  const { signal, tolerated = [], hasSocket } = options
+  const { signal, tolerated = [], hasSocket, file } = options
   signal?.throwIfAborted()
   const child = spawn(name, args, {
-    stdio: hasSocket ? ['pipe', 'pipe', 'pipe', 'pipe'] : 'pipe',
+    stdio: ['pipe', 'pipe', 'pipe', hasSocket ? 'pipe' : (file?.fd ?? 'ignore')],
     env: { PATH: process.env.PATH, LC_ALL: 'C' },
-  })
+  }) as ChildProcessWithoutNullStreams
   let complaint = ''
   child.stderr.on('data', (chunk: Buffer) => {
     complaint = (complaint + chunk.toString()).slice(0, MAX_ERROR_LENGTH)
@@ -57,7 +62,7 @@ export function startProgram(name: string, args: readonly string[], options: Pro
 export async function runProgram(
   name: string,
   args: readonly string[],
-  options: ProgramOptions & { readonly input?: string } = {},
+  options: ProgramOptions & { readonly input?: string | Buffer } = {},
 ): Promise<string> {
   const { child, ended } = startProgram(name, args, options)
   const chunks: Buffer[] = []

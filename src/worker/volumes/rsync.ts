@@ -65,6 +65,8 @@ export interface ReceiveOptions {
   readonly comparesAll: boolean
   /** The source may change during the transfer, so files that could not be read are no error. */
   readonly isLive: boolean
+  /** relative paths in latin1, which stay as they are unless their folder is deleted */
+  readonly skipped?: readonly string[]
   readonly onProgress: (progress: Progress) => void
   readonly signal: AbortSignal
 }
@@ -73,17 +75,19 @@ export interface ReceiveOptions {
 export async function receiveTree(
   directory: string,
   bytes: Duplex,
-  { comparesAll, isLive, onProgress, signal }: ReceiveOptions,
+  { comparesAll, isLive, skipped = [], onProgress, signal }: ReceiveOptions,
 ): Promise<void> {
   const args = [
     ...FLAGS,
     ...(comparesAll ? ['--ignore-times'] : []),
+    ...(skipped.length > 0 ? ['--from0', '--filter=merge -'] : []),
     `--rsh=${SHELL}`,
     'sender::volume/',
     `${directory}/`,
   ]
   const tolerated = isLive ? [FILES_VANISHED, PARTIAL_TRANSFER] : []
   const { child, ended } = startProgram('rsync', args, { signal, tolerated, hasSocket: true })
+  child.stdin.end(skipped.map(skipRule).join(''), 'latin1')
   const socket = child.stdio[3] as Duplex
   bytes.pipe(socket).pipe(bytes, { end: false })
   child.once('exit', () => socket.destroy())
@@ -96,4 +100,9 @@ export async function receiveTree(
     onProgress({ bytes: Number(last[1]), percent })
   })
   await ended
+}
+
+/** A backslash escapes only in a pattern that has a wildcard. */
+function skipRule(path: string): string {
+  return `-p /${/[*?[]/.test(path) ? path.replace(/[*?[\\]/g, '\\$&') : path}\0`
 }

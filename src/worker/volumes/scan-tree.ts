@@ -2,6 +2,8 @@
 // all files below a folder that may have been renamed. A rename changes the inodes of the folder and of its new parent, but not those of the
 // files. New files change their folder's inode too, so a folder that is known to have stayed at its path does not count.
 
+import { hasHoles } from './blocks/data-ranges.ts'
+import { LARGE_FILE_TESTS, MAX_LARGE_FILES, MAX_PATH_BYTES } from './blocks/patch.ts'
 import { startProgram } from './program.ts'
 
 /** With a longer list, all files are compared. */
@@ -18,11 +20,13 @@ export interface KnownFolder {
 export interface Scan {
   /** see `Changes.paths` */
   readonly paths: Uint8Array | undefined
+  /** Those of `paths` that are compared block by block. A first pass has nothing to compare, and names only files with holes. */
+  readonly largeFiles: readonly string[]
   /** of the folders, by path */
   readonly inodes: ReadonlyMap<string, string>
 }
 
-/** @param sinceMs 0: only the folders are of interest */
+/** @param sinceMs 0: all files count as changed */
 export async function scanTree(
   directory: string,
   sinceMs: number,
@@ -32,8 +36,6 @@ export async function scanTree(
   const newer = ['-newerct', `@${(sinceMs / 1000).toFixed(3)}`]
   // A record begins with its type, in upper case if the inode has changed.
   const print = (type: string, fields: string): readonly string[] => [
-    '-type',
-    type,
     '(',
     ...newer,
     '-printf',
@@ -43,7 +45,11 @@ export async function scanTree(
     `${type}${fields}\\0`,
     ')',
   ]
-  const tests = [...print('d', '%d %i %C@ %T@ %P'), ...(sinceMs > 0 ? ['-o', ...print('f', '%P')] : [])]
+  const tests = [
+    ...['-type', 'd', ...print('d', '%d %i %C@ %T@ %P')],
+    ...(sinceMs > 0 ? [',', '-type', 'f', ...print('f', '%P')] : []),
+    ...[',', ...LARGE_FILE_TESTS, ...print('l', '%s %b %P')],
+  ]
   // find ends with 1 if a directory disappears while it is read.
   const { child, ended } = startProgram('find', [`${directory}/`, '-ignore_readdir_race', ...tests], {
     signal,
@@ -71,6 +77,7 @@ class Walk {
   /** undefined: all files */
   #paths: string[] | undefined
   #sizeBytes = 0
+  readonly #large = { changed: [] as string[], unchanged: [] as string[] }
   /** what the paths below the last renamed folder begin with */
   #renamed: string | undefined
 
@@ -83,6 +90,7 @@ class Walk {
   take(record: string): void {
     const type = record[0]
     if (type === 'd' || type === 'D') this.#takeFolder(record.slice(1), type === 'D')
+    else if (type === 'l' || type === 'L') this.#takeLarge(record.slice(1), type === 'L')
     else if (type === 'F' || this.#isInRenamed(record.slice(1))) {
       this.#sizeBytes += record.length
       if (this.#sizeBytes > MAX_LIST_BYTES) this.#paths = undefined
@@ -91,7 +99,17 @@ class Walk {
   }
 
   result(): Scan {
-    return { paths: this.#paths && Buffer.from(this.#paths.join(''), 'latin1'), inodes: this.#inodes }
+    const { changed, unchanged } = this.#large
+    const largeFiles = this.#paths ? changed : [...changed, ...unchanged].slice(0, MAX_LARGE_FILES)
+    return { paths: this.#paths && Buffer.from(this.#paths.join(''), 'latin1'), largeFiles, inodes: this.#inodes }
+  }
+
+  #takeLarge(fields: string, hasChanged: boolean): void {
+    const [size, blocks, ...words] = fields.split(' ')
+    const path = words.join(' ')
+    if (path.length > MAX_PATH_BYTES || (this.#sinceMs === 0 && !hasHoles(Number(size), Number(blocks)))) return
+    const list = hasChanged || this.#isInRenamed(path) ? this.#large.changed : this.#large.unchanged
+    if (list.length < MAX_LARGE_FILES) list.push(copyOf(path))
   }
 
   #takeFolder(fields: string, hasChanged: boolean): void {

@@ -1,0 +1,165 @@
+// The receiver's side of a transfer with large files: see frames.ts. Only this process changes the unfinished copy, and one step at a time.
+
+import { type FileHandle, lstat, mkdir, open, rm } from 'node:fs/promises'
+import type { Duplex } from 'node:stream'
+import { CodedError } from '../../../lib/errors.ts'
+import { markAllOutdated, markOutdated } from '../changed-files.ts'
+import { orIfAbsent } from '../directories.ts'
+import { runProgram } from '../program.ts'
+import { type ReceiveOptions, receiveTree } from '../rsync.ts'
+import type { CopyDigests } from './copy-digests.ts'
+import { BLOCK_BYTES, type Block, readBlocks } from './digests.ts'
+import { type FrameKind, Frames, frameOf, malformed } from './frames.ts'
+import { pathBelow } from './open-inside.ts'
+import { Checksum, type LargeFile, MAX_LARGE_FILES, parseFile, parseRun } from './patch.ts'
+import { PatchedFile } from './patched-file.ts'
+
+const PROGRESS_STEP_BYTES = 32 * 1024 * 1024
+/** Each takes about a third of a file's time. */
+const STAGES = ['digests', 'patch', 'check'] as const
+const XARGS_COMMAND_FAILED = 123
+
+export interface BlockReceiverOptions extends ReceiveOptions {
+  readonly directory: string
+  readonly digests: CopyDigests
+  /** a path outside of `directory`, on its file system */
+  readonly attributesFile: string
+}
+
+export class BlockReceiver {
+  readonly #options: BlockReceiverOptions
+  readonly #frames: Frames
+  readonly #files: LargeFile[] = []
+  /** how many of the files are patched and verified */
+  #finished = 0
+  #current: PatchedFile | undefined
+  /** the sizes of all files so far, and of the finished ones */
+  readonly #bytes = { all: 0, finished: 0, shown: 0 }
+
+  constructor(bytes: Duplex, options: BlockReceiverOptions) {
+    this.#options = options
+    this.#frames = new Frames(bytes, options.signal)
+  }
+
+  /** Makes the directory equal to the sender's. @throws {CodedError} COPY_DIFFERS */
+  async run(): Promise<void> {
+    const { directory, digests, comparesAll, isLive, attributesFile } = this.#options
+    // rsync's flag for this would also apply to the large files.
+    if (comparesAll) await markAllOutdated(directory, this.#options.signal)
+    try {
+      await this.#frames.write(frameOf('key', [digests.key.export()]))
+      await this.#takeUntil('rsync', undefined)
+      await this.#setTimes()
+      // A file that has changed again would not be skipped. The last pass gives it its attributes.
+      const skipped = isLive ? this.#files.map(({ path }) => path) : []
+      await this.#frames.carry((bytes, signal) =>
+        receiveTree(directory, bytes, { ...this.#options, comparesAll: false, skipped, signal }),
+      )
+      await this.#takeUntil('end', attributesFile)
+      if (this.#finished < this.#files.length) throw malformed('no patch for a file')
+    } catch (error) {
+      // These have their final size and time, but not their content.
+      const paths = this.#files.slice(this.#finished).map(({ path }) => `${path}\0`)
+      await markOutdated(directory, Buffer.from(paths.join(''), 'latin1'))
+      throw error
+    } finally {
+      await this.#current?.file.close()
+    }
+  }
+
+  async #takeUntil(last: 'rsync' | 'end', attributesFile: string | undefined): Promise<void> {
+    const { directory, signal } = this.#options
+    // rsync may have made links, so no path is prepared after it.
+    const expected: readonly FrameKind[] = last === 'rsync' ? ['file', 'pages', 'checksum'] : ['pages', 'checksum']
+    for (;;) {
+      const { kind, body } = await this.#frames.next([...expected, last])
+      if (kind === last) return
+      if (kind === 'file') {
+        await this.#begin(parseFile(body))
+        continue
+      }
+      const large = this.#files[this.#finished]
+      if (!large) throw malformed('a patch without a file')
+      this.#current ??= await PatchedFile.open(directory, large, attributesFile, signal)
+      if (kind === 'checksum') await this.#finish(this.#current, large, body)
+      else {
+        const run = parseRun(body, large.sizeBytes)
+        await this.#current.write(run)
+        this.#show('patch', large, run.position)
+      }
+    }
+  }
+
+  async #begin(large: LargeFile): Promise<void> {
+    const { directory, digests, signal } = this.#options
+    if (this.#files.push(large) > MAX_LARGE_FILES) throw malformed('too many large files')
+    this.#bytes.all += large.sizeBytes
+    const file = await makeFile(directory, large.path)
+    const show = (blocks: readonly Block[]): void => this.#show('digests', large, positionOf(blocks))
+    try {
+      await this.#frames.write(frameOf('digests', [await digests.of(large.path, file, show, signal)]))
+      if ((await file.stat()).size !== large.sizeBytes) await file.truncate(large.sizeBytes)
+    } finally {
+      await file.close()
+    }
+  }
+
+  /** Reads the whole file again, so the check depends neither on the comparison nor on the patch. */
+  async #finish(patched: PatchedFile, large: LargeFile, expected: Buffer): Promise<void> {
+    const { path, sizeBytes } = large
+    const { digests, signal } = this.#options
+    await patched.finish()
+    const checksum = new Checksum()
+    for await (const blocks of readBlocks(patched.file, sizeBytes, digests.key, signal)) {
+      checksum.add(blocks)
+      this.#show('check', large, positionOf(blocks))
+    }
+    if ((await patched.file.stat()).size !== sizeBytes || !checksum.result().equals(expected)) {
+      const name = JSON.stringify(Buffer.from(path, 'latin1').toString())
+      throw new CodedError('COPY_DIFFERS', `the copy of the file ${name} differs from what the sender has read`)
+    }
+    this.#current = undefined
+    this.#finished++
+    this.#bytes.finished += sizeBytes
+    await patched.file.close()
+  }
+
+  /** Node.js cannot set nanoseconds. If a time cannot be set, rsync compares that file too. */
+  async #setTimes(): Promise<void> {
+    const { directory, signal } = this.#options
+    const words = this.#files.flatMap(({ path, modified }) => [
+      Buffer.from(`--date=@${modified}\0`),
+      pathBelow(directory, `${path}\0`),
+    ])
+    const args = ['--null', '--no-run-if-empty', '--max-args=2', 'touch', '--no-create', '--no-dereference', '-m']
+    await runProgram('xargs', args, { input: Buffer.concat(words), tolerated: [XARGS_COMMAND_FAILED], signal })
+  }
+
+  /** Commands that wait for a move give up if it shows no progress. */
+  #show(stage: (typeof STAGES)[number], { sizeBytes }: LargeFile, position: number): void {
+    const { all, finished, shown } = this.#bytes
+    const bytes =
+      finished + Math.floor((STAGES.indexOf(stage) * sizeBytes + Math.min(position, sizeBytes)) / STAGES.length)
+    if (Math.abs(bytes - shown) < PROGRESS_STEP_BYTES) return
+    this.#bytes.shown = bytes
+    this.#options.onProgress({ bytes, percent: Math.floor((100 * bytes) / all) })
+  }
+}
+
+function positionOf(blocks: readonly Block[]): number {
+  return blocks[0]!.index * BLOCK_BYTES
+}
+
+/** Opens the copy's file, and first removes what is in its way. A file with several names is in the way: a patch would change them all. */
+async function makeFile(directory: string, path: string): Promise<FileHandle> {
+  const names = path.split('/')
+  let exists = false
+  for (let depth = 1; depth <= names.length; depth++) {
+    const [at, isLast] = [pathBelow(directory, names.slice(0, depth).join('/')), depth === names.length]
+    const found = await orIfAbsent(lstat(at), undefined)
+    exists = found !== undefined && (isLast ? found.isFile() && found.nlink === 1 : found.isDirectory())
+    if (found && !exists) await rm(at, { recursive: true })
+    if (!exists && !isLast) await mkdir(at, { mode: 0o700 })
+  }
+  return open(pathBelow(directory, path), exists ? 'r+' : 'wx+', 0o600)
+}

@@ -1,0 +1,51 @@
+// Finds the holes of a file without reading them. Node.js has no SEEK_HOLE, but GNU tar has, and writes what it has found into the first
+// header of an archive ("PAX 0.1" in its manual).
+
+import type { FileHandle } from 'node:fs/promises'
+import { FILE_ARGUMENT, startProgram } from '../program.ts'
+
+/** Smaller holes are read faster than tar starts. */
+const MIN_HOLES_BYTES = 1024 * 1024
+const MAX_MAP_BYTES = 4 * 1024 * 1024
+const HEADER_BYTES = 512
+const FLAGS = ['--create', '--file=-', '--format=posix', '--sparse', '--sparse-version=0.1', '--dereference']
+
+export interface Range {
+  readonly start: number
+  /** the first byte after the range */
+  readonly end: number
+}
+
+/** @param blocks as `stat` counts them */
+export function hasHoles(sizeBytes: number, blocks: number): boolean {
+  return sizeBytes - blocks * 512 >= MIN_HOLES_BYTES
+}
+
+/** The parts of the file outside of which it has only zeros, in order. If tar cannot tell, that is the whole file. */
+export async function dataRanges(file: FileHandle, sizeBytes: number, signal: AbortSignal): Promise<readonly Range[]> {
+  const header = hasHoles(sizeBytes, (await file.stat()).blocks) ? await firstHeader(file, signal) : ''
+  const numbers = /\d GNU\.sparse\.map=([\d,]+)\n/.exec(header)?.[1]?.split(',').map(Number)
+  if (!numbers) return [{ start: 0, end: sizeBytes }]
+  const ranges: Range[] = []
+  for (let at = 0; at + 1 < numbers.length; at += 2)
+    if (numbers[at + 1]! > 0) ranges.push({ start: numbers[at]!, end: numbers[at]! + numbers[at + 1]! })
+  return ranges
+}
+
+async function firstHeader(file: FileHandle, signal: AbortSignal): Promise<string> {
+  const { child, ended } = startProgram('tar', [...FLAGS, FILE_ARGUMENT], { signal, file })
+  let text = ''
+  let length = MAX_MAP_BYTES
+  try {
+    for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
+      if (text === '' && chunk.length >= HEADER_BYTES)
+        length = Math.min(length, HEADER_BYTES + Number.parseInt(chunk.toString('latin1', 124, 136), 8))
+      text += chunk.toString('latin1')
+      if (text.length >= length) break
+    }
+  } finally {
+    child.kill()
+    await ended.catch(() => signal.throwIfAborted())
+  }
+  return text.slice(0, length)
+}

@@ -1,0 +1,93 @@
+// Reads a file in blocks, and gives each a digest: AES-GCM's tag of the block (GMAC), which is three times as fast as SHA-256. A container
+// that knew the key could write two blocks with one digest. So each transfer has a new key, and no digest leaves the two nodes.
+
+import { createCipheriv, type KeyObject } from 'node:crypto'
+import type { FileHandle } from 'node:fs/promises'
+import { dataRanges, type Range } from './data-ranges.ts'
+
+/** Each digest has a fixed cost. With smaller blocks, less is sent after the pause, but the pause is longer. */
+export const BLOCK_BYTES = 64 * 1024
+export const KEY_BYTES = 16
+/** A block's index in four bytes, then its tag. */
+export const DIGEST_BYTES = 20
+/** The digests of 256 GiB. */
+export const MAX_DIGESTS_BYTES = DIGEST_BYTES * 4 * 1024 * 1024
+/** The digests of one read keep the thread busy for about a millisecond. */
+const BLOCKS_PER_READ = 64
+const NONCE = Buffer.alloc(12)
+const ZEROS = Buffer.alloc(BLOCK_BYTES)
+
+export interface Block {
+  readonly index: number
+  /** filled up with zeros at the end of the file */
+  readonly data: Buffer
+  readonly digest: Buffer
+}
+
+/** @param data at most one block */
+export function isZero(data: Buffer): boolean {
+  return ZEROS.compare(data, 0, data.length, 0, data.length) === 0
+}
+
+/** Yields the blocks that are not all zeros, in order and some at a time, and reads no holes. Their `data` is valid until the caller asks for more. */
+export async function* readBlocks(
+  file: FileHandle,
+  sizeBytes: number,
+  key: KeyObject,
+  signal: AbortSignal,
+): AsyncGenerator<readonly Block[]> {
+  const reads = readsOf(await dataRanges(file, sizeBytes, signal), sizeBytes)
+  const buffers = [0, 1].map(() => Buffer.allocUnsafeSlow(BLOCKS_PER_READ * BLOCK_BYTES))
+  const readNext = async (): Promise<{ readonly first: number; readonly data: Buffer } | undefined> => {
+    const { value: range } = reads.next()
+    if (!range) return undefined
+    const [first, length] = [range.start / BLOCK_BYTES, range.end - range.start]
+    const data = buffers.reverse()[0]!.subarray(0, Math.ceil(length / BLOCK_BYTES) * BLOCK_BYTES)
+    await readFully(file, data.subarray(0, length), range.start)
+    return { first, data: data.fill(0, length) }
+  }
+  // Another thread reads the next part while this one computes digests.
+  for (let read = await readNext(); read; ) {
+    signal.throwIfAborted()
+    const next = readNext()
+    next.catch(() => {}) // the caller may stop before it needs that part
+    const blocks: Block[] = []
+    for (let at = 0; at * BLOCK_BYTES < read.data.length; at++) {
+      const [index, data] = [read.first + at, read.data.subarray(at * BLOCK_BYTES, (at + 1) * BLOCK_BYTES)]
+      if (!isZero(data)) blocks.push({ index, data, digest: digestOf(index, data, key) })
+    }
+    if (blocks.length > 0) yield blocks
+    read = await next
+  }
+}
+
+/** What lies beyond the end of the file is read as zeros. */
+export async function readFully(file: FileHandle, into: Buffer, position: number): Promise<void> {
+  for (let at = 0; at < into.length; ) {
+    const { bytesRead } = await file.read(into, at, into.length - at, position + at)
+    if (bytesRead === 0) return void into.fill(0, at)
+    at += bytesRead
+  }
+}
+
+/** Each read begins at a block, and no two have the same block. */
+function* readsOf(ranges: readonly Range[], sizeBytes: number): Generator<Range, undefined> {
+  let start = 0
+  for (const range of ranges) {
+    start = Math.max(start, Math.floor(range.start / BLOCK_BYTES) * BLOCK_BYTES)
+    const last = Math.min(sizeBytes, Math.ceil(range.end / BLOCK_BYTES) * BLOCK_BYTES)
+    while (start < last) {
+      const end = Math.min(last, start + BLOCKS_PER_READ * BLOCK_BYTES)
+      yield { start, end }
+      start = end
+    }
+  }
+}
+
+function digestOf(index: number, data: Buffer, key: KeyObject): Buffer {
+  const cipher = createCipheriv('aes-128-gcm', key, NONCE).setAAD(data)
+  cipher.final()
+  const digest = Buffer.allocUnsafe(DIGEST_BYTES)
+  cipher.getAuthTag().copy(digest, digest.writeUInt32BE(index))
+  return digest
+}

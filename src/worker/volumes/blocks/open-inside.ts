@@ -1,0 +1,29 @@
+// Opens a file of a tree that a container may change at any moment. Each step starts from an open folder and follows no link, so no rename
+// can lead it out of the tree.
+
+import { constants } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
+
+/** Linux: names a file without opening it, which for a device or a pipe would have effects. */
+const O_PATH = 0o10000000
+
+/** @param path relative, with one character for each byte (latin1), as all paths in this folder */
+export function pathBelow(directory: string, path: string): Buffer {
+  return Buffer.concat([Buffer.from(directory), Buffer.from(`/${path}`, 'latin1')])
+}
+
+/** @param path has no `..` @returns undefined if it leads to anything but a regular file @throws the errors of `open` */
+export async function openInside(directory: string, path: string, flags: number): Promise<FileHandle | undefined> {
+  let at = await open(directory, O_PATH)
+  try {
+    for (const name of path.split('/')) {
+      const above = at
+      at = await open(pathBelow(`/proc/self/fd/${above.fd}`, name), O_PATH | constants.O_NOFOLLOW)
+      await above.close()
+    }
+    // A paused container may have a lease on the file, for which the call would otherwise wait.
+    return (await at.stat()).isFile() ? await open(`/proc/self/fd/${at.fd}`, flags | constants.O_NONBLOCK) : undefined
+  } finally {
+    await at.close()
+  }
+}

@@ -1,0 +1,145 @@
+// The bodies of the frames that describe a large file and its changes, and the comparison that makes them.
+
+import { createHash } from 'node:crypto'
+import { BLOCK_BYTES, type Block, DIGEST_BYTES, isZero } from './digests.ts'
+import { frameOf, malformed } from './frames.ts'
+
+/** The unit of holes. */
+export const PAGE_BYTES = 4096
+/** For `find`. rsync is as fast for smaller files, and it alone knows which names belong to one file. */
+export const LARGE_FILE_TESTS = ['-type', 'f', '-size', '+4095k', '-links', '1']
+/** rsync takes further large files, and those with longer paths. */
+export const MAX_LARGE_FILES = 10_000
+export const MAX_PATH_BYTES = 1024
+export const MAX_FILE_BYTES = 2 ** 32 * BLOCK_BYTES
+const PAGES_PER_BLOCK = BLOCK_BYTES / PAGE_BYTES
+const MAX_RUN_BLOCKS = 16
+const RUN_HEAD_BYTES = 5
+const ZERO_BLOCK = Buffer.alloc(BLOCK_BYTES)
+
+export interface LargeFile {
+  readonly path: string
+  readonly sizeBytes: number
+  /** seconds since 1970, with nine decimals */
+  readonly modified: string
+}
+
+/** Blocks that follow each other. */
+export interface Run {
+  readonly position: number
+  /** undefined: a page of zeros */
+  readonly pages: readonly (Buffer | undefined)[]
+}
+
+export function fileFrame(path: string, sizeBytes: number, modifiedNs: bigint): readonly Buffer[] {
+  const digits = String(modifiedNs < 0n ? -modifiedNs : modifiedNs).padStart(10, '0')
+  const modified = `${modifiedNs < 0n ? '-' : ''}${digits.slice(0, -9)}.${digits.slice(-9)}`
+  return frameOf('file', [Buffer.from(`${sizeBytes} ${modified} ${path}`, 'latin1')])
+}
+
+/** @throws {CodedError} MALFORMED, also for a path that would lead out of the copy */
+export function parseFile(body: Buffer): LargeFile {
+  const [, size, modified = '', path = ''] = /^(\d+) (-?\d{1,19}\.\d{9}) (.+)$/s.exec(body.toString('latin1')) ?? []
+  const isName = (name: string): boolean => !['', '.', '..'].includes(name) && !name.includes('\0')
+  if (!(Number(size) <= MAX_FILE_BYTES) || path.length > MAX_PATH_BYTES || !path.split('/').every(isName))
+    throw malformed('an invalid file')
+  return { path, sizeBytes: Number(size), modified }
+}
+
+/** A run has the index of its first block, the number of blocks, a byte for each page that says if it has data, and that data. */
+export function parseRun(body: Buffer, sizeBytes: number): Run {
+  if (body.length < RUN_HEAD_BYTES) throw malformed('invalid pages')
+  const [position, blocks] = [body.readUInt32BE(0) * BLOCK_BYTES, body[4]!]
+  let end = RUN_HEAD_BYTES + blocks * PAGES_PER_BLOCK
+  const pages = [...body.subarray(RUN_HEAD_BYTES, end)].map((hasData) => {
+    if (hasData) end += PAGE_BYTES
+    return hasData ? body.subarray(end - PAGE_BYTES, end) : undefined
+  })
+  if (end !== body.length || blocks === 0 || position + (blocks - 1) * BLOCK_BYTES >= sizeBytes)
+    throw malformed('invalid pages')
+  return { position, pages }
+}
+
+/** Covers the whole content of a file of a known size. */
+export class Checksum {
+  readonly #hash = createHash('sha256')
+
+  add(blocks: readonly Block[]): void {
+    this.#hash.update(Buffer.concat(blocks.map(({ digest }) => digest)))
+  }
+
+  result(): Buffer {
+    return this.#hash.digest()
+  }
+}
+
+type Changed = Pick<Block, 'index' | 'data'>
+
+/** Compares the sender's blocks of one file with the receiver's digests. A block that one side does not name has only zeros there. */
+export class Comparison {
+  readonly #theirs: Buffer
+  readonly #checksum = new Checksum()
+  /** in `#theirs` */
+  #at = 0
+
+  constructor(theirs: Buffer) {
+    if (theirs.length % DIGEST_BYTES !== 0) throw malformed('invalid digests')
+    this.#theirs = theirs
+  }
+
+  /** Yields the frames for the next blocks. They refer to the blocks' data. */
+  *take(blocks: readonly Block[]): Generator<readonly Buffer[]> {
+    this.#checksum.add(blocks)
+    const changed: Changed[] = []
+    for (const block of blocks) {
+      yield* this.#emptiedBefore(block.index)
+      const isKnown = this.#nextIndex() === block.index
+      if (!isKnown || block.digest.compare(this.#theirs, this.#at, this.#at + DIGEST_BYTES) !== 0) changed.push(block)
+      if (isKnown) this.#at += DIGEST_BYTES
+    }
+    if (changed.length > 0) yield runFrames(changed)
+  }
+
+  *finish(sizeBytes: number): Generator<readonly Buffer[]> {
+    yield* this.#emptiedBefore(Math.ceil(sizeBytes / BLOCK_BYTES))
+    yield frameOf('checksum', [this.#checksum.result()])
+  }
+
+  *#emptiedBefore(end: number): Generator<readonly Buffer[]> {
+    while (this.#nextIndex() < end) {
+      const emptied: Changed[] = []
+      for (; this.#nextIndex() < end && emptied.length < MAX_RUN_BLOCKS; this.#at += DIGEST_BYTES)
+        emptied.push({ index: this.#nextIndex(), data: ZERO_BLOCK })
+      yield runFrames(emptied)
+    }
+  }
+
+  #nextIndex(): number {
+    return this.#at < this.#theirs.length ? this.#theirs.readUInt32BE(this.#at) : Number.POSITIVE_INFINITY
+  }
+}
+
+function runFrames(blocks: readonly Changed[]): readonly Buffer[] {
+  const runs: Changed[][] = []
+  for (const block of blocks) {
+    const run = runs.at(-1)
+    if (run && run.length < MAX_RUN_BLOCKS && run.at(-1)!.index + 1 === block.index) run.push(block)
+    else runs.push([block])
+  }
+  return runs.flatMap(runFrame)
+}
+
+function runFrame(run: readonly Changed[]): readonly Buffer[] {
+  const head = Buffer.alloc(RUN_HEAD_BYTES + run.length * PAGES_PER_BLOCK)
+  let at = head.writeUInt8(run.length, head.writeUInt32BE(run[0]!.index))
+  const body: Buffer[] = [head]
+  for (const { data } of run) {
+    for (let start = 0; start < BLOCK_BYTES; start += PAGE_BYTES, at++) {
+      const page = data.subarray(start, start + PAGE_BYTES)
+      if (isZero(page)) continue
+      head[at] = 1
+      body.push(page)
+    }
+  }
+  return frameOf('pages', body)
+}

@@ -1,0 +1,36 @@
+// Tells when a pause can end: as soon as each of its volumes has been read, even if not everything has been sent.
+
+import { CodedError } from '../../lib/errors.ts'
+
+export class PauseReaders {
+  readonly finished: Promise<void>
+  /** ids of volumes */
+  readonly #unread: Set<string>
+  #finish: () => void = () => {}
+  #reading = 0
+
+  constructor(volumeIds: readonly string[]) {
+    this.#unread = new Set(volumeIds)
+    this.finished = new Promise((resolve) => {
+      this.#finish = resolve
+    })
+  }
+
+  /**
+   * Returns the function to call, once, when the volume has been read. After a reader has failed, only the leader ends the pause.
+   * @throws {CodedError} WRITERS_CHANGED if the pause is over, because a late order of a former leader has read the volume
+   */
+  begin(volumeId: string): () => void {
+    if (this.#isOver()) throw new CodedError('WRITERS_CHANGED', 'the pause has ended before the copy began')
+    this.#reading++
+    return () => {
+      this.#reading--
+      this.#unread.delete(volumeId)
+      if (this.#isOver()) this.#finish()
+    }
+  }
+
+  #isOver(): boolean {
+    return this.#unread.size === 0 && this.#reading === 0
+  }
+}
