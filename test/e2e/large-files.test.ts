@@ -7,9 +7,10 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { CopyPair, describeTree } from './support/copy-pair.ts'
 
-const { SEED = '1', ROUNDS = '10', DIRECTORY = '/dev/shm' } = process.env
+const { SEED = '1', ROUNDS = quickOrFull('3', '100'), DIRECTORY = '/dev/shm' } = process.env
 const [KIB, MIB, GIB] = [1024, 1024 ** 2, 1024 ** 3]
 /** what rsync and the frames need for a few files */
 const TALK_BYTES = 2 * KIB
@@ -56,7 +57,7 @@ t.test('the changed blocks are sent after the pause, as they were in the pause',
 t.test('a pass while the file changes sends only its changed blocks, whatever its name is', async (t) => {
   const pair = new CopyPair(t, DIRECTORY)
   const names = ['a\\b', '[a]\\*\n\xff ']
-  for (const name of names) pair.write(name, 64 * MIB, noise(1))
+  for (const name of names) pair.write(name, 8 * MIB, noise(1))
   const write = (): void => {
     for (const name of names) pair.write(name, 0, noise(1))
   }

@@ -23,7 +23,8 @@ t.test('a pause ends at its limit and after a crash of swarmd, and the last whol
     `service create --quiet ${flags} busybox sh -c`,
     'while :; do echo >>/data/big; usleep 100000; done',
   )
-  await shell(n2, `head -c 500M /dev/urandom >>${volumeDirectory(n2, 'busy')}/big`)
+  // rsync compares a file that has two names, so the pause is long.
+  await shell(n2, `cd ${volumeDirectory(n2, 'busy')}; head -c 500M /dev/urandom >>big; ln big second`)
   const task = await lab.runningOn('busy', n2)
   await lab.swarmctl('volume copy --detach busy n3')
   await lab.until('the container is paused', isPaused)
@@ -42,6 +43,37 @@ t.test('a pause ends at its limit and after a crash of swarmd, and the last whol
   t.same((await lab.volume('busy')).Copies, Copies)
   t.equal(await shell(n3, checksum), before)
   await cluster.reset('busy')
+})
+
+t.test('copies and backups have the large and small files of two volumes from one moment', async (t) => {
+  t.setTimeout(1_200_000)
+  const places = ['/one/large seek=0', '/two/large seek=4000000', '/one/small seek=0', '/one/large seek=4000000']
+  const writes = places.map((place) => `printf %8d $i | dd bs=8 conv=notrunc of=${place} 2>/dev/null`).join('; ')
+  const mounts = '--mount src=one,dst=/one --mount src=two,dst=/two'
+  await lab.swarmctl(
+    `service create --quiet --name counter --no-resolve-image --init --constraint node.hostname==n2 ${mounts} busybox sh -c`,
+    `head -c 32000000 /dev/urandom >/one/large; i=0; while i=$((i + 1)); do ${writes}; done`,
+  )
+  await lab.until('it counts', async () => (await shell(n2, `ls ${volumeDirectory(n2, 'one')}`)).includes('small'))
+  const inOrder = async (host: LabHost, ...reads: string[]): Promise<void> => {
+    const counts = (await shell(host, reads.join('; echo; '))).split('\n').map(Number)
+    const isOneMoment = counts.every((count, at) => count <= (counts[at - 1] ?? count) && count >= counts[0]! - 1)
+    t.ok(isOneMoment && counts[0]! > 0, `${counts}`)
+  }
+  for (let copy = 0; copy < 3; copy++) {
+    await lab.swarmctl('volume copy one n3')
+    const filesOf = async (name: string): Promise<string> => {
+      const copies = `${n3.paths.engineData}/swarmd-volumes/1/copies/${(await lab.volume(name)).ID}`
+      return (await shell(n3, `ls -dv ${copies}/[0-9]*/data | tail -1`)).trim()
+    }
+    const [one, two] = [await filesOf('one'), await filesOf('two')]
+    await inOrder(n3, `head -c 8 ${one}/large`, `tail -c 8 ${two}/large`, `cat ${one}/small`, `tail -c 8 ${one}/large`)
+  }
+  const archive = join(n1.paths.dir, 'one.tar')
+  await lab.swarmctl(`volume backup -o ${archive} one`)
+  const [large, small] = [`tar -xOf ${archive} ./large`, `tar -xOf ${archive} ./small`]
+  await inOrder(n1, `${large} | head -c 8`, small, `${large} | tail -c 8`)
+  await cluster.reset('counter')
 })
 
 t.test('a pause that meets the start of a health check ends all the same', async (t) => {

@@ -1,5 +1,5 @@
 // Measures volumes, and checks that what was measured is right: a move of 1 GiB beside rsync over ssh between the same workers, the pause
-// of a copy while 1 % of the data keeps changing, and the cost of 10,000 records.
+// of a copy while 1 % of the data keeps changing, a sparse file beside an empty one, and the cost of 10,000 records.
 
 import { mkdirSync, readFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -60,11 +60,40 @@ t.test('a move beside rsync', { ...LONG }, async (t) => {
   t.ok(Math.max(...carried) < 2 ** 20, `the leader has received ${carried} bytes`)
 })
 
+t.test('a sparse file beside an empty one', { ...LONG }, async (t) => {
+  const measure = async (command: string, size: string): Promise<{ ms: number; bytes: number }> => {
+    const [times, bytes] = [[] as number[], [] as number[]]
+    for (let run = 0; run < RUNS; run++) {
+      await n2.docker(['volume', 'create', 'holes'])
+      await shell(n2, `truncate -s ${size} ${volumeDirectory(n2, 'holes')}/file`)
+      await lab.swarmctl('volume ls')
+      bytes.push(
+        await bytesInto(n3, async () => times.push(await timeMs(() => lab.swarmctl(`volume ${command} holes n3`)))),
+      )
+      const found = `find ${n3.paths.engineData}/{volumes,swarmd-volumes} -name file -printf '%s bytes in %b blocks'`
+      t.equal(await shell(n3, found), `${size} bytes in 0 blocks`)
+      if (command === 'move') await lab.volume(/^holes\.moved/)
+      await lab.swarmctl('volume rm holes')
+      await lab.swarmctl('volume prune --force')
+    }
+    return { ms: median(times), bytes: median(bytes) }
+  }
+  for (const command of ['copy', 'move']) {
+    const [empty, sparse] = [await measure(command, '0'), await measure(command, String(2 ** 30))]
+    const figures = `${sparse.ms} ms and ${sparse.bytes} bytes beside ${empty.ms} ms and ${empty.bytes} bytes`
+    t.ok(sparse.bytes < 2 ** 20, `${command} of 1 GiB of holes: ${figures}`)
+  }
+})
+
 t.test('the pause of a copy', { ...LONG }, async (t) => {
   const measure = async (what: string, files: number): Promise<void> => {
     await fill(n2, 'busy', files)
-    const target = files === 1 ? 'of=f0000 seek=$((i * 100))' : 'of=f000$i'
-    const script = `while sleep 0.5; do for i in $(seq 0 9); do dd if=/dev/urandom ${target} bs=1M count=1 conv=notrunc 2>/dev/null; done; done`
+    const dd = 'dd if=/dev/urandom count=1 conv=notrunc 2>/dev/null'
+    // One file changes as a database's does: one of every 100 pages of 8 KiB.
+    const script =
+      files === 1
+        ? `while :; do for i in $(seq 0 1309); do ${dd} bs=8k of=f0000 seek=$((i * 100 + i * 37 % 97)); done; done`
+        : `while sleep 0.5; do for i in $(seq 0 9); do ${dd} bs=1M of=f000$i; done; done`
     const mount = 'src=busy,dst=/data,volume-label=io.swarmctl.copy-max-pause=5m'
     await lab.swarmctl(
       `service create --quiet --name busy --no-resolve-image --init -w /data --mount ${mount} busybox sh -c`,

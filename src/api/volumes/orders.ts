@@ -125,6 +125,8 @@ export interface Inventory {
   /** rsync's version */
   readonly rsync: string
   readonly hasReflinks: boolean
+  /** see `Changes.blocksFormat`; absent from an older node */
+  readonly comparesBlocks?: boolean
   readonly freeBytes: number
 }
 

@@ -9,8 +9,8 @@ import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
 import { isRedundant, surveyAll, type UpkeepContext } from './volume-upkeep.ts'
 
-/** rsync reads a changed file on both nodes and writes it again: docs/performance.md has the measurement. */
-const PAUSE_BYTES_PER_MS = 125_000
+/** rsync reads a changed file on both nodes and writes it again; for blocks, the sender only reads it. See docs/performance.md. */
+const PAUSE_BYTES_PER_MS = { rsync: 125_000, blocks: 1_000_000 }
 
 export async function checkVolumes(context: UpkeepContext): Promise<VolumeCheckJson> {
   const { view, clock } = context
@@ -31,9 +31,12 @@ export async function checkVolumes(context: UpkeepContext): Promise<VolumeCheckJ
   const ofVolumes = volumes.flatMap((volume) =>
     volumeProblems(view, volume, clock.wallMs()).map((text) => `volume ${volumeReference(view, volume)}: ${text}`),
   )
+  // Any node may get the next copy.
+  const hasOldNode = [...answers.values()].some((answer) => typeof answer === 'object' && !answer.comparesBlocks)
+  const bytesPerMs = PAUSE_BYTES_PER_MS[hasOldNode ? 'rsync' : 'blocks']
   const Pauses = volumes.flatMap((volume) => {
     const group = usersOf(view, volume).length > 0 ? groupOf(view, volume) : undefined
-    const ExpectedMs = group && expectedPauseMs(group, answers.get(volume.nodeId))
+    const ExpectedMs = group && expectedPauseMs(group, answers.get(volume.nodeId), bytesPerMs)
     return group && ExpectedMs !== undefined
       ? [{ Volume: volumeReference(view, volume), ExpectedMs, MaxMs: settingsOf(view, group).maxPauseMs }]
       : []
@@ -57,13 +60,14 @@ export async function checkVolumes(context: UpkeepContext): Promise<VolumeCheckJ
 }
 
 /** undefined if the volumes are not in use, or their node has not measured them. */
-function expectedPauseMs(group: VolumeGroup, answer: Inventory | string | undefined): number | undefined {
+function expectedPauseMs(
+  group: VolumeGroup,
+  answer: Inventory | string | undefined,
+  bytesPerMs: number,
+): number | undefined {
   if (typeof answer !== 'object') return undefined
   const busy = group.flatMap(({ spec }) => answer.volumes.find(({ name }) => name === spec.Name)?.busyBytes ?? [])
   if (busy.length === 0) return undefined
   const lastMs = group[0].copies[0]?.pauseMs ?? 0
-  return Math.max(
-    lastMs,
-    answer.hasReflinks ? 0 : Math.ceil(busy.reduce((sum, bytes) => sum + bytes) / PAUSE_BYTES_PER_MS),
-  )
+  return Math.max(lastMs, answer.hasReflinks ? 0 : Math.ceil(busy.reduce((sum, bytes) => sum + bytes) / bytesPerMs))
 }

@@ -11,7 +11,7 @@ const MAX_GENERATIONS = 64
 
 /** @throws {CodedError} MALFORMED */
 export function parseInventory(result: unknown): Inventory {
-  const { volumes, copies, problem, rsync, hasReflinks, freeBytes } = (result ?? {}) as Inventory
+  const { volumes, copies, problem, rsync, hasReflinks, comparesBlocks, freeBytes } = (result ?? {}) as Inventory
   if (![volumes, copies].every((list) => Array.isArray(list) && list.length <= MAX_VOLUMES_PER_NODE)) {
     throw new CodedError('MALFORMED', `the node's list of volumes is malformed, or longer than ${MAX_VOLUMES_PER_NODE}`)
   }
@@ -21,6 +21,7 @@ export function parseInventory(result: unknown): Inventory {
     problem: String(problem),
     rsync: String(rsync),
     hasReflinks: hasReflinks === true,
+    comparesBlocks: comparesBlocks === true,
     freeBytes: Number(freeBytes),
   }
 }

@@ -100,10 +100,11 @@ export class Transfer {
     const { toNodeId, orders, links, signal } = this.#options
     const keep =
       volume.copies.find((copy) => copy.nodeId === toNodeId && !copy.storedAs)?.generation ?? volume.meta.version
+    const pauses = !isLive && volume.move === undefined
     return links.during([volume.nodeId, toNodeId], signal, (way, linked) =>
       orders.during(
         toNodeId,
-        { kind: 'receive', volume: sourceOf(volume), keep, isLive, ...linkOf(way) },
+        { kind: 'receive', volume: sourceOf(volume), keep, isLive, pauses, ...linkOf(way) },
         linked,
         async (order) => {
           const sinceMs = Number((await order.expect('ready')).sinceMs)

@@ -135,6 +135,7 @@ export class EngineVolumes implements NodeVolumes {
       problem,
       rsync: this.#rsync,
       hasReflinks: disk?.hasReflinks ?? false,
+      comparesBlocks: true,
       freeBytes: space ? space.bavail * space.bsize : 0,
     }
   }
