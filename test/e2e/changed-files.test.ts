@@ -7,7 +7,7 @@ import t from 'tap'
 import type { Changes } from '../../src/api/volumes/orders.ts'
 import { SystemClock, sleep } from '../../src/lib/clock.ts'
 import { duplexPair } from '../../src/lib/duplex-pair.ts'
-import { SeededRandom } from '../../src/lib/random.ts'
+import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
 import { ChangedFiles, markTime } from '../../src/worker/volumes/changed-files.ts'
 import { CopyStore } from '../../src/worker/volumes/copy-store.ts'
 import { sendTree } from '../../src/worker/volumes/rsync.ts'
@@ -27,7 +27,7 @@ class Pair {
   /** the files that the last pass has named; undefined: all */
   listed: readonly string[] | undefined
   readonly #root = fs.mkdtempSync(join(DIRECTORY, 'swarmctl-e2e-changed-'))
-  readonly #copies = new CopyStore(join(this.#root, 'copies'), clock)
+  readonly #copies = new CopyStore(join(this.#root, 'copies'), clock, new SystemRandom())
   #generation = 0
   #writes = 0
 

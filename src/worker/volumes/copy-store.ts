@@ -10,6 +10,7 @@ import type { FoundCopies, Order } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import type { Random } from '../../lib/random.ts'
 import { BlockReceiver } from './blocks/block-receiver.ts'
 import { CopyDigests } from './blocks/copy-digests.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
@@ -22,10 +23,12 @@ import { receiveTree } from './rsync.ts'
 export class CopyStore {
   readonly #root: string
   readonly #clock: Clock
+  readonly #random: Random
 
-  constructor(root: string, clock: Clock) {
+  constructor(root: string, clock: Clock, random: Random) {
     this.#root = root
     this.#clock = clock
+    this.#random = random
   }
 
   async list(): Promise<readonly FoundCopies[]> {
@@ -63,7 +66,7 @@ export class CopyStore {
     // After a power cut, a file may have its final size and time but not its content. So nothing is known until the disk is synced again.
     await writeFileDurably(sinceFile, '', 0o600)
     try {
-      const digests = new CopyDigests()
+      const digests = new CopyDigests(this.#random)
       if (pauses && sinceMs > 0) await digests.anticipate(files, sinceMs, signal)
       const { paths, seesRenames, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs)
       if (paths) await markOutdated(files, paths)

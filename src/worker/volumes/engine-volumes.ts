@@ -261,7 +261,7 @@ export class EngineVolumes implements NodeVolumes {
       return
     }
     await this.#withScratch(async (scratch) => {
-      const copies = new CopyStore(scratch, this.#options.clock)
+      const copies = new CopyStore(scratch, this.#options.clock, this.#options.random)
       const scope = new Scope(signal)
       try {
         await this.#copyHere(volume, copies, true, scope)
@@ -397,7 +397,7 @@ export class EngineVolumes implements NodeVolumes {
   }
 }
 
-async function openDisk({ engine, clock }: EngineVolumesOptions): Promise<Disk> {
+async function openDisk({ engine, clock, random }: EngineVolumesOptions): Promise<Disk> {
   const { DockerRootDir: root } = await engine.json<{ DockerRootDir: string }>({ method: 'GET', path: '/info' })
   const volumes = join(root, 'volumes')
   if (!existsSync(volumes)) throw new CodedError('CONFLICT', `swarmd cannot read the engine's directory ${volumes}`)
@@ -405,7 +405,7 @@ async function openDisk({ engine, clock }: EngineVolumesOptions): Promise<Disk> 
   await removeTree(scratch)
   await mkdir(scratch, { recursive: true, mode: 0o700 })
   const hasReflinks = (await stat(volumes)).dev === (await stat(scratch)).dev && (await canClone(scratch))
-  return { volumes, copies: new CopyStore(join(root, DIRECTORY, 'copies'), clock), scratch, hasReflinks }
+  return { volumes, copies: new CopyStore(join(root, DIRECTORY, 'copies'), clock, random), scratch, hasReflinks }
 }
 
 async function canClone(directory: string): Promise<boolean> {

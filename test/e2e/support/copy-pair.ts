@@ -8,6 +8,7 @@ import { Transform } from 'node:stream'
 import type { Changes } from '../../../src/api/volumes/orders.ts'
 import { SystemClock, sleep } from '../../../src/lib/clock.ts'
 import { duplexPair } from '../../../src/lib/duplex-pair.ts'
+import { SystemRandom } from '../../../src/lib/random.ts'
 import { Scope } from '../../../src/lib/scope.ts'
 import { BLOCKS_FORMAT, frameOf } from '../../../src/worker/volumes/blocks/frames.ts'
 import { sendFiles } from '../../../src/worker/volumes/blocks/send-files.ts'
@@ -49,7 +50,7 @@ export class CopyPair {
   constructor(test: { teardown(undo: () => void): void }, parent: string, copies?: string) {
     this.root = fs.mkdtempSync(join(parent, 'swarmctl-e2e-copy-'))
     this.volume = join(this.root, 'volume')
-    this.copies = new CopyStore(copies ?? join(this.root, 'copies'), clock)
+    this.copies = new CopyStore(copies ?? join(this.root, 'copies'), clock, new SystemRandom())
     fs.mkdirSync(this.volume)
     test.teardown(() => fs.rmSync(this.root, { recursive: true }))
   }

@@ -1,8 +1,9 @@
 // The digests of the large files in an unfinished copy. They are read from the disk for each transfer, so nothing stored can be wrong.
 
-import { createSecretKey, type KeyObject, randomBytes } from 'node:crypto'
+import { createSecretKey, type KeyObject } from 'node:crypto'
 import { constants } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
+import type { Random } from '../../../lib/random.ts'
 import { startProgram } from '../program.ts'
 import { BLOCK_BYTES, type Block, DIGEST_BYTES, KEY_BYTES, MAX_DIGESTS_BYTES, readBlocks } from './digests.ts'
 import { openInside } from './open-inside.ts'
@@ -14,9 +15,13 @@ const BUSY_MS = 300_000
 type OnBlocks = (blocks: readonly Block[]) => void
 
 export class CopyDigests {
-  readonly key: KeyObject = createSecretKey(randomBytes(KEY_BYTES))
+  readonly key: KeyObject
   /** by path */
   readonly #ready = new Map<string, Buffer>()
+
+  constructor(random: Random) {
+    this.key = createSecretKey(random.bytes(KEY_BYTES))
+  }
 
   /** Reads the busy files before the pause, which would otherwise wait for that. @param sinceMs on the sender's clock, as the files' times */
   async anticipate(directory: string, sinceMs: number, signal: AbortSignal): Promise<void> {
