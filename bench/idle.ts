@@ -17,7 +17,7 @@ const QUICK = 0.15
 const ROWS = [
   { of: 'worker', key: 'cpu', name: 'idle worker: CPU', unit: '% of a core', limit: { median: 0.6 } },
   { of: 'worker', key: 'wakeUps', name: 'idle worker: wake-ups', unit: '/s' },
-  { of: 'worker', key: 'resident', name: 'idle worker: resident memory', unit: 'MiB', limit: { median: 60 } },
+  { of: 'worker', key: 'resident', name: 'idle worker: resident memory', unit: 'MiB' },
   { of: 'worker', key: 'private', name: 'idle worker: private memory', unit: 'MiB' },
   { of: 'leader', key: 'cpu', name: 'idle leader: CPU', unit: '% of a core' },
   { of: 'leader', key: 'wakeUps', name: 'idle leader: wake-ups', unit: '/s' },

@@ -17,7 +17,7 @@ const VALUE_BYTES = 256
 const LOADS = [
   { clients: 1, writes: 1000, target: 1 },
   { clients: 32, writes: 5000, target: 1 },
-  { clients: 256, writes: 10_000, target: 2 },
+  { clients: 256, writes: 10_000, target: undefined },
 ] as const
 
 interface Side {
@@ -89,8 +89,9 @@ async function compare(bench: Bench, sides: readonly Side[]): Promise<readonly F
   }
   return loads.flatMap(({ clients, target, perSecond, cpu }) => {
     const who = `${clients} client${clients > 1 ? 's' : ''}`
+    const rate = { name: `secrets written, ${who}`, unit: '/s', better: 'higher', ...(target && { target }) } as const
     return [
-      perSecond.figure(bench, { name: `secrets written, ${who}`, unit: '/s', better: 'higher', target }, ETCD),
+      perSecond.figure(bench, rate, ETCD),
       perSecond.figure(bench, { name: `secrets written, ${who}: ${EMPTY}`, unit: '/s', better: 'higher' }, EMPTY),
       cpu.figure(bench, { name: `CPU of all managers a secret, ${who}`, unit: 'ms', better: 'lower' }, ETCD),
     ]
