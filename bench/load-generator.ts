@@ -9,7 +9,8 @@ import { text } from 'node:stream/consumers'
 import { GrpcWire, grpcMessage } from './grpc-wire.ts'
 
 export interface LoadPlan {
-  readonly socketPath: string
+  /** or an address, for a server without a unix socket */
+  readonly socketPath: string | { readonly host: string; readonly port: number }
   /** number of connections, each with one open request */
   readonly clients: number
   readonly requests: readonly PlannedRequest[]
@@ -25,6 +26,8 @@ export interface PlannedRequest {
 }
 
 export interface LoadResult {
+  /** wall time */
+  readonly startedAtMs: number
   readonly elapsedMs: number
   readonly p50Ms: number
   readonly p99Ms: number
@@ -110,7 +113,7 @@ function client(
   onAnswer: (answer: Answer, tookMs: number) => void,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
-    const socket = connect(socketPath)
+    const socket = connect(typeof socketPath === 'string' ? { path: socketPath } : { ...socketPath, noDelay: true })
     const wire: Wire = grpc ? new GrpcWire(socket, requests[0]?.path ?? '') : new HttpWire(socket)
     let sentMs = 0
     const send = () => {
@@ -125,7 +128,7 @@ function client(
     }
     socket.on('connect', send)
     socket.on('error', reject)
-    socket.on('close', () => reject(new Error(`the server closed the connection to ${socketPath}`)))
+    socket.on('close', () => reject(new Error(`the server closed the connection to ${JSON.stringify(socketPath)}`)))
     socket.on('data', (chunk) => {
       const answer = wire.push(chunk)
       if (!answer) return
@@ -164,6 +167,7 @@ async function main(): Promise<void> {
   latenciesMs.sort((a, b) => a - b)
   const quantile = (q: number) => latenciesMs[Math.floor(latenciesMs.length * q)] ?? 0
   const result: LoadResult = {
+    startedAtMs: performance.timeOrigin + startedMs,
     elapsedMs,
     p50Ms: quantile(0.5),
     p99Ms: quantile(0.99),

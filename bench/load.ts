@@ -7,12 +7,18 @@ import type { LoadPlan, LoadResult } from './load-generator.ts'
 const program = join(fileURLToPath(new URL('.', import.meta.url)), 'load-generator.js')
 const TIMEOUT_MS = 600_000
 
-/** @throws if the server has refused a request, because refusals are faster than the work that is measured */
-export async function load(plan: LoadPlan): Promise<LoadResult> {
-  const output = await must([process.execPath, program], { input: JSON.stringify(plan), timeoutMs: TIMEOUT_MS })
+/**
+ * @param prefix the words before the generator's command, such as those of `inNetns`
+ * @throws if the server has refused a request, because refusals are faster than the work that is measured
+ */
+export async function load(plan: LoadPlan, prefix: readonly string[] = []): Promise<LoadResult> {
+  const output = await must([...prefix, process.execPath, program], {
+    input: JSON.stringify(plan),
+    timeoutMs: TIMEOUT_MS,
+  })
   const result = JSON.parse(output) as LoadResult
   if (result.firstError !== undefined) {
-    throw new Error(`${plan.socketPath}: ${JSON.stringify(result.statuses)}: ${result.firstError}`)
+    throw new Error(`${JSON.stringify(plan.socketPath)}: ${JSON.stringify(result.statuses)}: ${result.firstError}`)
   }
   return result
 }

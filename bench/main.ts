@@ -1,8 +1,9 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, idle, command, writes, secrets, deploy, update, failover, loss, overlay, start, spread, tables, dns or
- *                 scale; may be repeated; endurance (ten minutes of full load), routes and stack run only if they are named
+ *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, failover, loss, overlay, start,
+ *                 spread, tables, dns, placement or scale; may be repeated;
+ *                 endurance (ten minutes of full load), routes and stack run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
@@ -17,6 +18,7 @@ import { parseArgs } from 'node:util'
 import { contained } from '../lab/contained.ts'
 import { Lab } from '../lab/lab.ts'
 import { BenchCluster } from './bench-cluster.ts'
+import { coldWrites } from './cold-writes.ts'
 import { command } from './command.ts'
 import { deploy } from './deploy.ts'
 import { dns } from './dns.ts'
@@ -25,8 +27,10 @@ import { failover } from './failover.ts'
 import { idle } from './idle.ts'
 import { loss } from './loss.ts'
 import { describeMachine, gitRevision, loadNow } from './machine.ts'
-import type { Bench, Figure, Measure } from './measure.ts'
+import type { Bench, Figure, Measure, Product } from './measure.ts'
+import { newLabOf } from './new-lab.ts'
 import { overlay } from './overlay.ts'
+import { placement } from './placement.ts'
 import { Profiler } from './profiler.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
 import { routes } from './routes.ts'
@@ -45,8 +49,8 @@ import { writes } from './writes.ts'
  * daemons have done anything.
  */
 const MEASURES: readonly Measure[] = [
-  ...[standing, idle, command, writes, secrets, deploy, update, failover, loss],
-  ...[overlay, start, spreading, tables, dns, scale],
+  ...[standing, idle, command, coldWrites, writes, secrets, deploy, update, failover, loss],
+  ...[overlay, start, spreading, tables, dns, placement, scale],
   ...[endurance, routes, stack],
 ]
 
@@ -96,7 +100,9 @@ function readOptions(): Options {
   if (wrong !== undefined) throw new Error(`--workers ${wrong}: expected a multiple of 100`)
   const complete = !values.only && !values.quick && !values['no-docker'] && !values.against && !values.profile
   return {
-    measures: MEASURES.filter(({ name, onlyIfNamed }) => values.only?.includes(name) ?? !onlyIfNamed),
+    measures: MEASURES.filter(
+      ({ name, partOf, onlyIfNamed }) => values.only?.some((only) => only === name || only === partOf) ?? !onlyIfNamed,
+    ),
     runs,
     quick: values.quick,
     docker: !values['no-docker'],
@@ -113,6 +119,11 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`)
 }
 
+function peerOf({ against, docker }: Options): Product | undefined {
+  if (against) return { title: 'other build', swarmd: { program: against } }
+  return docker ? { title: 'Docker Swarm', swarmd: false } : undefined
+}
+
 async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
   const { labName, workers, runs, quick } = options
   // One host is still needed to describe the machine.
@@ -120,18 +131,15 @@ async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
   const hosts = isUnused ? { managers: 1, workers: 0, images: false as const } : { managers: 3, workers: 2 }
   const lab = (name: string, swarmd: { program?: string } | false) =>
     Lab.up({ name, ...hosts, swarmd, log: (line) => say(`  ${name}: ${line}`) })
-  const formTheirs = async (): Promise<BenchCluster | undefined> => {
-    const name = theirLabOf(labName)
-    if (options.against)
-      return BenchCluster.form(await lab(name, { program: options.against }), 'swarmd', 'other build')
-    return options.docker ? BenchCluster.form(await lab(name, false), 'engine') : undefined
-  }
+  const formTheirs = async ({ title, swarmd }: Product): Promise<BenchCluster> =>
+    BenchCluster.form(await lab(theirLabOf(labName), swarmd), swarmd ? 'swarmd' : 'engine', title)
+  const peer = peerOf(options)
   if (!isUnused) say('two labs of 3 managers and 2 workers')
   const swarmd = options.swarmd ? { program: options.swarmd } : {}
   const ours = await BenchCluster.form(await lab(labName, swarmd), 'swarmd')
-  const theirs = isUnused ? undefined : await formTheirs()
+  const theirs = isUnused || !peer ? undefined : await formTheirs(peer)
   const profiler = options.profile === undefined ? undefined : new Profiler(options.profile)
-  return { ours, theirs, swarmd, labName, workers, profiler, runs, quick, say: (line) => say(`  ${line}`) }
+  return { ours, theirs, peer, swarmd, labName, workers, profiler, runs, quick, say: (line) => say(`  ${line}`) }
 }
 
 /** How many milliseconds a measure gets for each minute that it asks for. The chosen measures share the whole time limit. */
@@ -216,7 +224,7 @@ const code = await contained(
   () => main(chosen),
   async () => {
     const { labName } = chosen
-    for (const name of [labName, theirLabOf(labName), scaleLabOf(labName)]) await Lab.down({ name })
+    for (const name of [labName, theirLabOf(labName), scaleLabOf(labName), newLabOf(labName)]) await Lab.down({ name })
   },
 )
 // The labs' processes end only after this one, so it must not wait for its pipes and connections to them.

@@ -30,10 +30,19 @@ export interface Figure {
   readonly limit?: { readonly median?: number; readonly worst?: number }
 }
 
+/** What runs a cluster. */
+export interface Product {
+  readonly title: string
+  /** false: the engines' own Swarm mode */
+  readonly swarmd: SwarmdOptions | false
+}
+
 export interface Bench {
   readonly ours: BenchCluster
   /** Docker's own Swarm mode, or the build of --against; undefined with --no-docker */
   readonly theirs: BenchCluster | undefined
+  /** what runs `theirs`, for measures with a lab of their own */
+  readonly peer: Product | undefined
   /** how to start swarmd, for measures with a lab of their own */
   readonly swarmd: SwarmdOptions
   /** the beginning of the name of each lab */
@@ -51,6 +60,8 @@ export interface Bench {
 
 export interface Measure {
   readonly name: string
+  /** another name by which the option `--only` chooses it */
+  readonly partOf?: string
   /** how long the measure may take in a full run; no new round begins after this time */
   readonly minutes: number
   /** true: the measure runs only if the option `--only` names it */

@@ -1,5 +1,5 @@
 /**
- * Measures how many services a second the API creates, and how much processor time that takes. The services have no
+ * Measures how many services a second the API creates after a warm-up, and how much processor time that takes. The services have no
  * replicas, so that only the writes count.
  *
  * The clusters take short turns, so that both meet the same changes of the machine's speed. A figure is the total of all turns: a median
@@ -123,4 +123,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   return [...figures, elections]
 }
 
-export const writes: Measure = { name: 'writes', minutes: 3, run }
+export const writes: Measure = { name: 'writes', minutes: 2, run }

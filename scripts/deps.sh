@@ -124,6 +124,7 @@ lab_programs() {
   if [ "${1-}" = --bench ]; then
     need dnsperf dnsperf
     have etcd || need_unpacked etcd etcd-server
+    have nomad || from_conda nomad 1.11.3 "the bench leaves out the comparison with Nomad"
   fi
   if [ "${1-}" = --tests ]; then
     need getfacl acl

@@ -1,0 +1,110 @@
+/**
+ * Measures the first services that a cluster creates: no real cluster is warmed up by thousands of writes. Each turn has a new cluster of
+ * three managers, whose daemons have only joined each other. The services have no replicas; Nomad gets jobs with a count of 0.
+ */
+import type { Lab } from '../lab/lab.ts'
+import type { SwarmdOptions } from '../lab/state.ts'
+import { BenchCluster, pause } from './bench-cluster.ts'
+import { load } from './load.ts'
+import type { LoadResult } from './load-generator.ts'
+import { type Bench, type Figure, type Measure, type Product, rounds, Values } from './measure.ts'
+import { inNewLab } from './new-lab.ts'
+import { findNomad, NO_NOMAD, NOMAD, Nomad } from './nomad.ts'
+import { serviceSpec } from './services.ts'
+import { cpuMs } from './usage.ts'
+
+const LOADS = [
+  { clients: 1, targetAgainstSwarm: 1.5 },
+  { clients: 8, targetAgainstSwarm: 4 },
+  { clients: 32, targetAgainstSwarm: 8 },
+] as const
+const NAMES = Array.from({ length: 500 }, (_, at) => `w${String(at).padStart(6, '0')}`)
+/** The work of the start and of the joins ends in this time. */
+const SETTLE_MS = 1000
+
+interface Started {
+  readonly pids: readonly number[]
+  readonly create: (clients: number) => Promise<LoadResult>
+}
+
+interface Side {
+  readonly title: string
+  readonly swarmd: SwarmdOptions | false
+  readonly start: (lab: Lab) => Promise<Started>
+}
+
+function swarmSide({ title, swarmd }: Product): Side {
+  const start = async (lab: Lab): Promise<Started> => {
+    const cluster = await BenchCluster.form(lab, swarmd ? 'swarmd' : 'engine')
+    const socketPath = cluster.socket(await cluster.leader())
+    const bodies = NAMES.map((name) => serviceSpec(name, { replicas: 0 }))
+    const requests = bodies.map((body) => ({ method: 'POST', path: '/services/create', body }))
+    return {
+      pids: lab.hosts.map((host) => cluster.pid(host)),
+      create: (clients) => load({ socketPath, clients, requests }),
+    }
+  }
+  return { title, swarmd, start }
+}
+
+function nomadSide(program: string): Side {
+  const start = async (lab: Lab): Promise<Started> => {
+    const nomad = await Nomad.start(program, lab.hosts)
+    return { pids: nomad.pids, create: (clients) => nomad.register(NAMES, 0, clients) }
+  }
+  return { title: NOMAD, swarmd: false, start }
+}
+
+function turn({ labName }: Bench, side: Side, clients: number): Promise<{ perSecond: number; cpuMs: number }> {
+  return inNewLab(labName, side.swarmd, async (lab) => {
+    const { pids, create } = await side.start(lab)
+    await pause(SETTLE_MS)
+    const beforeMs = cpuMs(pids)
+    const { elapsedMs } = await create(clients)
+    return { perSecond: (1000 * NAMES.length) / elapsedMs, cpuMs: (cpuMs(pids) - beforeMs) / NAMES.length }
+  })
+}
+
+function sidesOf({ ours, swarmd, peer, say }: Bench): readonly Side[] {
+  const sides = [{ title: ours.title, swarmd }, ...(peer ? [peer] : [])].map(swarmSide)
+  if (peer?.swarmd !== false) return sides
+  const nomad = findNomad()
+  if (nomad === undefined) say(NO_NOMAD)
+  return nomad === undefined ? sides : [...sides, nomadSide(nomad)]
+}
+
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  const sides = sidesOf(bench)
+  const loads = LOADS.map((each) => ({ ...each, perSecond: new Values(), cpu: new Values() }))
+  for (const round of rounds(bench)) {
+    for (const { clients, perSecond, cpu } of loads) {
+      for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
+        const taken = await turn(bench, side, clients)
+        perSecond.add(side.title, taken.perSecond)
+        cpu.add(side.title, taken.cpuMs)
+        bench.say(
+          `${side.title}, ${clients} clients: ${taken.perSecond.toFixed(0)} services/s, ${taken.cpuMs.toFixed(2)} CPU-ms each`,
+        )
+      }
+    }
+  }
+  const beside = (reference: string | undefined, suffix: string, hasTarget: boolean): readonly Figure[] =>
+    loads.flatMap(({ clients, targetAgainstSwarm, perSecond, cpu }) => {
+      const who = `cold, ${clients} client${clients > 1 ? 's' : ''}${suffix}`
+      const target = hasTarget && { target: targetAgainstSwarm }
+      return [
+        perSecond.figure(
+          bench,
+          { name: `services created, ${who}`, unit: '/s', better: 'higher', ...target },
+          reference,
+        ),
+        cpu.figure(bench, { name: `CPU of all managers a write, ${who}`, unit: 'ms', better: 'lower' }, reference),
+      ]
+    })
+  return [
+    ...beside(bench.peer?.title, '', bench.peer?.swarmd === false),
+    ...(sides.some(({ title }) => title === NOMAD) ? beside(NOMAD, `: ${NOMAD}`, false) : []),
+  ]
+}
+
+export const coldWrites: Measure = { name: 'cold', partOf: 'writes', minutes: 2, hasOwnLab: true, run }

@@ -1,0 +1,21 @@
+/** A lab of three managers for a single turn of a measure, so that its daemons have done nothing before. */
+import { Lab } from '../lab/lab.ts'
+import type { SwarmdOptions } from '../lab/state.ts'
+
+export function newLabOf(labName: string): string {
+  return `${labName}new`
+}
+
+/** @param swarmd false: only the engines run */
+export async function inNewLab<T>(
+  labName: string,
+  swarmd: SwarmdOptions | false,
+  work: (lab: Lab) => Promise<T>,
+): Promise<T> {
+  const lab = await Lab.up({ name: newLabOf(labName), managers: 3, workers: 0, images: false, swarmd })
+  try {
+    return await work(lab)
+  } finally {
+    await lab.down()
+  }
+}
