@@ -7,6 +7,7 @@ import { shortMessage } from '../lib/short-message.ts'
 import { suggestionList, suggestions } from '../lib/suggest.ts'
 import { VERSION } from '../lib/version.ts'
 import { type Address, DOCKER_SOCKET, resolveAddress, SWARMD_SOCKET } from './docker/address.ts'
+import { ApiClient, compareVersions } from './docker/client.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
 import { CliError } from './line/cli-error.ts'
 import type { Command, Context } from './line/command.ts'
@@ -114,8 +115,8 @@ async function find(first: string, rest: readonly string[]): Promise<Found> {
       `${PROGRAM}: unknown command: ${PROGRAM} ${first}${hint}\n\nRun '${PROGRAM} --help' for more information`,
     )
   }
-  const commands = await group.load()
   const [second, ...words] = rest
+  const commands = second === 'ls' && group.loadList ? [await group.loadList()] : await group.load()
   const groupPath = `${PROGRAM} ${group.name}`
   if (second === undefined) return { kind: 'group', help: groupHelp(group, commands), helpWanted: false }
   if (second === '--help' || second === '-h') {
@@ -225,7 +226,6 @@ function checkOperands(operands: readonly string[], command: Command, path: stri
 async function checkVersions(command: Command, flags: Flags, context: Context): Promise<void> {
   const dated = command.flags.filter(({ name, since }) => since !== undefined && flags.changed(name))
   if (dated.length === 0) return
-  const { compareVersions } = await import('./docker/client.ts')
   const client = await context.client()
   const version = await client.version()
   const refused = dated.filter(({ since }) => compareVersions(version, since!) < 0)
@@ -254,7 +254,6 @@ function makeContext(
   let client: ReturnType<Context['client']> | undefined
   let engine: ReturnType<Context['engine']> | undefined
   const connect = async (to: Address) => {
-    const { ApiClient } = await import('./docker/client.ts')
     // A time limit alone must not keep the process alive.
     const clock = streams.clock ?? new SystemClock({ unref: true })
     const waitClock = streams.clock ?? new SystemClock()

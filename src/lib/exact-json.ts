@@ -8,8 +8,8 @@ import { outlineJson } from './json-outline.ts'
 
 type Digits = Readonly<Record<string, string>>
 
-/** Matches texts that may contain integers that a number cannot represent. */
-const LONG_INTEGER = /\d{16}/
+/** Finds what may be an integer that a number cannot represent. */
+const LONG_INTEGER = /\d{16,31}/
 /** Longer integers fit none of Docker's types, and converting millions of digits would take seconds. */
 const LARGE_INTEGER = /^-?[1-9]\d{15,29}$/
 /** Prefix of strings that replace integers during parsing. If the JSON text already contains this prefix, no integers are replaced. */
@@ -21,7 +21,7 @@ const ESCAPED_MARK = '\\u0000#'
  * @throws {SyntaxError}
  */
 export function parseExactJson(text: string): unknown {
-  if (!LONG_INTEGER.test(text) || text.includes(ESCAPED_MARK)) return JSON.parse(text)
+  if (!mayLoseDigits(text) || text.includes(ESCAPED_MARK)) return JSON.parse(text)
   let marked = ''
   let copied = 0
   outlineJson(text, (start, end) => {
@@ -98,6 +98,12 @@ export function numberWithin(value: bigint): number {
   const cut = BigInt(Math.max(0, size.toString(2).length - 53))
   const kept = Number((size >> cut) << cut)
   return value < 0n ? -kept : kept
+}
+
+/** Only one long integer is tried here, such as the certificates' life in nanoseconds, which each answer of `/info` has. */
+function mayLoseDigits(text: string): boolean {
+  const first = LONG_INTEGER.exec(text)
+  return first !== null && (!isExact(first[0]) || LONG_INTEGER.test(text.slice(first.index + first[0].length)))
 }
 
 function isExact(digits: string): boolean {

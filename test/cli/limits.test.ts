@@ -116,7 +116,7 @@ t.test('a comment may be in a code page, but a value may not', async (t) => {
 })
 
 t.test('a crash prints its error, and no line of the program', async (t) => {
-  const preload = write('breaks.cjs', 'process.stdout.write = undefined\n')
+  const preload = write('breaks.cjs', 'process.argv.slice = undefined\n')
   const { status, stderr } = spawnSync(process.execPath, ['-r', preload, 'dist/swarmctl.mjs', '--version'], {
     encoding: 'utf8',
   })

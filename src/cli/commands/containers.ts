@@ -35,14 +35,12 @@ async function listContainers(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
   const limit = flags.on('latest') ? 1 : (flags.int('last') ?? -1)
   const filters = flags.filters()
-  const response = await client.stream('GET', '/containers/json', {
+  const response = await client.answer('GET', '/containers/json', {
     query: { all: flags.on('all') || limit > 0 ? '1' : undefined, limit: limit > 0 ? String(limit) : undefined },
     ...(filters ? { filters } : {}),
     headers: CLUSTER_VIEW,
   })
-  const chunks: Buffer[] = []
-  for await (const chunk of response) chunks.push(chunk as Buffer)
-  const containers = JSON.parse(Buffer.concat(chunks).toString() || '[]') as readonly ContainerJson[]
+  const containers = JSON.parse(response.body || '[]') as readonly ContainerJson[]
   const isTruncated = !flags.on('no-trunc')
   context.stdout.write(
     renderListing({

@@ -8,9 +8,10 @@ import { parseExactJson } from '../../lib/exact-json.ts'
 import { CliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 import type { Address } from './address.ts'
-import { type RequestOptions, readAll } from './daemon-link.ts'
+import { type ApiRequest, type RequestOptions, readAll } from './daemon-link.ts'
 import { changesSwarm, engineSwarmNote, isDockerEngine } from './engine-swarm.ts'
 import { Failover } from './failover.ts'
+import type { AnswerHead, WholeAnswer } from './whole-answer.ts'
 
 /** The highest API version that swarmctl supports. */
 export const API_VERSION = '1.55'
@@ -66,17 +67,16 @@ export class ApiClient {
 
   /** The headers of the response to `/_ping`. The request is sent only once. */
   #greet(): Promise<IncomingHttpHeaders> {
-    this.#greeting ??= this.#request('GET', '/_ping', {}).then(async (response) => {
-      const body = await readAll(response) // read to the end, so that the next request can reuse the connection
-      if (this.#as !== undefined && response.headers[AS_HEADER] !== this.#as) throw this.#notHonoured(response, body)
+    this.#greeting ??= this.#daemons.read(this.#request('GET', '/_ping', {})).then((response) => {
+      if (this.#as !== undefined && response.headers[AS_HEADER] !== this.#as) throw this.#notHonoured(response)
       return response.headers
     })
     return this.#greeting
   }
 
   /** An older swarmd, or a Docker Engine, would ignore the header and act with the admin's own rights. */
-  #notHonoured(response: IncomingMessage, body: string): CliError {
-    if (response.statusCode !== 200) return refused(response, body.trim())
+  #notHonoured(response: WholeAnswer): CliError {
+    if (response.statusCode !== 200) return refused(response, response.body.trim())
     return new CliError(
       `the daemon at ${this.#host} does not know --as, so nothing was sent: it is an older swarmd, or a Docker Engine`,
     )
@@ -95,15 +95,20 @@ export class ApiClient {
 
   /** The text of the answer. @throws {DaemonError | ConnectionError} */
   async text(method: string, path: string, options: RequestOptions = {}): Promise<string> {
-    return await readAll(await this.stream(method, path, options))
+    return (await this.answer(method, path, options)).body
+  }
+
+  /** The text of the answer with its headers. @throws {DaemonError | ConnectionError} */
+  async answer(method: string, path: string, options: RequestOptions = {}): Promise<WholeAnswer> {
+    const answer = await this.#daemons.read(await this.#versioned(method, path, options))
+    if (isSuccess(answer)) return answer
+    throw refused(answer, answer.body.trim())
   }
 
   /** The answer's body as a stream. @throws {DaemonError | ConnectionError} */
   async stream(method: string, path: string, options: RequestOptions = {}): Promise<IncomingMessage> {
-    if (changesSwarm(method, path, options.body)) await this.#noteOfEngine()
-    const response = await this.#request(method, `/v${await this.version()}${path}`, options)
-    const status = response.statusCode ?? 0
-    if (status >= 200 && status < 400) return response
+    const response = (await this.#daemons.send(await this.#versioned(method, path, options))) as IncomingMessage
+    if (isSuccess(response)) return response
     const body = (await readAll(response)).trim()
     throw refused(response, body)
   }
@@ -113,32 +118,39 @@ export class ApiClient {
    * @throws {DaemonError | ConnectionError}
    */
   async hijack(method: string, path: string, options: RequestOptions = {}): Promise<Duplex> {
-    const answer = await this.#request(method, `/v${await this.version()}${path}`, options, true)
+    const answer = await this.#daemons.send({ ...(await this.#versioned(method, path, options)), upgrade: true })
     if (!(answer instanceof IncomingMessage)) return answer
     const body = (await readAll(answer)).trim()
     throw refused(answer, body)
   }
 
-  #request(method: string, path: string, options: RequestOptions): Promise<IncomingMessage>
-  #request(method: string, path: string, options: RequestOptions, upgrade: true): Promise<IncomingMessage | Duplex>
-  #request(method: string, path: string, options: RequestOptions, upgrade = false): Promise<IncomingMessage | Duplex> {
-    const headers = { ...options.headers, ...(this.#as !== undefined && { [AS_HEADER]: this.#as }) }
-    return this.#daemons.send({ ...options, headers, method, path, upgrade })
+  async #versioned(method: string, path: string, options: RequestOptions): Promise<ApiRequest> {
+    if (changesSwarm(method, path, options.body)) await this.#noteOfEngine()
+    return this.#request(method, `/v${await this.version()}${path}`, options)
   }
+
+  #request(method: string, path: string, options: RequestOptions): ApiRequest {
+    const headers = { ...options.headers, ...(this.#as !== undefined && { [AS_HEADER]: this.#as }) }
+    return { ...options, headers, method, path }
+  }
+}
+
+function isSuccess({ statusCode = 0 }: AnswerHead): boolean {
+  return statusCode >= 200 && statusCode < 400
 }
 
 /**
  * Creates the error for a refused request. A Docker Engine's message keeps the names of docker's commands, because
  * those commands change the engine's own Swarm.
  */
-function refused(response: IncomingMessage, body: string): DaemonError {
+function refused(response: AnswerHead, body: string): DaemonError {
   const status = response.statusCode ?? 0
   const message = daemonMessage(body, status, response)
   const isEngines = isDockerEngine(String(response.headers.server))
   return new DaemonError(`Error response from daemon: ${isEngines ? message : ownCommands(message)}`, status)
 }
 
-function daemonMessage(body: string, status: number, response: IncomingMessage): string {
+function daemonMessage(body: string, status: number, response: AnswerHead): string {
   if (body === '')
     return `request returned ${status} ${response.statusMessage ?? ''}; check if the server supports the requested API version`
   if (!(response.headers['content-type'] ?? '').startsWith('application/json')) return body

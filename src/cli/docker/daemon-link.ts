@@ -8,9 +8,11 @@ import { writeExactJson } from '../../lib/exact-json.ts'
 import { limitText, STANDSTILL_MS } from '../../lib/standstill.ts'
 import type { Filters } from '../line/flags.ts'
 import type { Address } from './address.ts'
+import { bareExchange, hasBareSockets } from './bare-exchange.ts'
 import { ConnectionError, connectionError, SilenceError } from './connection-error.ts'
-import { type RequestTarget, requestTarget } from './dial.ts'
+import type { RequestTarget } from './dial.ts'
 import { Pulse, SILENCE_MS } from './pulse.ts'
+import { ANSWER_START, parseAnswer, type WholeAnswer } from './whole-answer.ts'
 
 export interface RequestOptions {
   readonly query?: Readonly<Record<string, string | boolean | undefined>>
@@ -34,23 +36,30 @@ export interface ApiRequest extends RequestOptions {
   readonly upgrade?: boolean
 }
 
+/** Each of them has its own connection. A command that needs more is better off with node:http, which keeps one open. */
+const BARE_READS = 8
+const CUT = 'the connection to the daemon ended within an answer'
+
 export class DaemonLink {
   readonly host: string
+  readonly #address: Address
   readonly #isTls: boolean
-  readonly #target: RequestTarget
   readonly #clock: Clock
   readonly #pulse: Pulse
+  #target: Promise<RequestTarget> | undefined
+  #bareReadsLeft: number
 
   constructor(address: Address, clock: Clock) {
     this.host = address.host
+    this.#address = address
     this.#isTls = address.tls !== undefined
-    this.#target = requestTarget(address)
     this.#clock = clock
+    this.#bareReadsLeft = address.host.startsWith('unix://') && hasBareSockets() ? BARE_READS : 0
     // Pings have their own target, so that they never queue behind the requests that they watch.
-    let pinged: RequestTarget | undefined
-    this.#pulse = new Pulse(clock, (signal) => {
-      pinged ??= requestTarget(address)
-      const sent = (this.#isTls ? requestWithTls : request)({ ...pinged, path: '/_ping', signal })
+    let pinged: Promise<RequestTarget> | undefined
+    this.#pulse = new Pulse(clock, async (signal) => {
+      pinged ??= this.#newTarget()
+      const sent = (this.#isTls ? requestWithTls : request)({ ...(await pinged), path: '/_ping', signal })
       return new Promise((resolve, reject) => {
         sent.on('response', (response) => resolve(response.resume()))
         sent.on('error', reject).end()
@@ -58,16 +67,58 @@ export class DaemonLink {
     })
   }
 
+  async #newTarget(): Promise<RequestTarget> {
+    return (await import('./dial.ts')).requestTarget(this.#address)
+  }
+
+  /**
+   * Reads the answer to a plain GET on a local socket without node:http (see bare-exchange.ts), within the time limits of `send`.
+   * @returns undefined if the request must go through `send`
+   * @throws {ConnectionError}
+   */
+  async readBare(options: ApiRequest): Promise<WholeAnswer | undefined> {
+    const { method, path, body, signal, lasts, headers = {} } = options
+    if (this.#bareReadsLeft === 0 || method !== 'GET' || body !== undefined || signal || lasts) return undefined
+    const target = withQuery(options)
+    if (/[^!-~]/.test([target, ...Object.entries(headers).flat()].join(''))) return undefined
+    if (this.#pulse.hasStopped) throw this.#frozen()
+    this.#bareReadsLeft--
+    const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
+    const text = `GET ${target} HTTP/1.1\r\n${lines.join('')}Host: localhost\r\nConnection: close\r\n\r\n`
+    let giveUp: (error: SilenceError) => void = () => {}
+    const unwatch = this.#pulse.watch(() => giveUp(this.#frozen()))
+    const late = this.#clock.setTimer(STANDSTILL_MS, () => giveUp(this.#unanswered({ method, path })))
+    let hasBegun = false
+    const exchange = bareExchange(this.host.slice('unix://'.length), text, (piece) => {
+      this.#pulse.hear()
+      late.cancel()
+      hasBegun ||= piece.toString('latin1', 0, ANSWER_START.length) === ANSWER_START
+      return hasBegun
+    })
+    try {
+      const bytes = await new Promise<Buffer | undefined>((resolve, reject) => {
+        giveUp = reject
+        exchange.received.then(resolve, reject)
+      })
+      const answer = bytes && parseAnswer(bytes)
+      if (answer === 'cut') throw new ConnectionError(CUT)
+      return answer
+    } finally {
+      exchange.close()
+      late.cancel()
+      unwatch()
+    }
+  }
+
   /**
    * @param onSending is called before the first byte of the request can leave this machine
    * @throws {ConnectionError}
    */
-  send(options: ApiRequest, onSending: () => void = () => {}): Promise<IncomingMessage | Duplex> {
-    const { method, path, upgrade } = options
-    const query = new URLSearchParams()
-    for (const [key, value] of Object.entries(options.query ?? {}))
-      if (value !== undefined) query.set(key, String(value))
-    if (options.filters) query.set('filters', JSON.stringify(options.filters))
+  async send(options: ApiRequest, onSending: () => void = () => {}): Promise<IncomingMessage | Duplex> {
+    this.#bareReadsLeft = 0
+    this.#target ??= this.#newTarget()
+    const target = await this.#target
+    const { method, upgrade } = options
     const { body: given } = options
     const isBytes = given instanceof Uint8Array
     const body =
@@ -80,12 +131,12 @@ export class DaemonLink {
       ...(upgrade && { Connection: 'Upgrade', Upgrade: 'tcp' }),
       ...options.headers,
     }
-    if (this.#pulse.hasStopped) return Promise.reject(this.#frozen())
+    if (this.#pulse.hasStopped) throw this.#frozen()
     return new Promise((resolve, reject) => {
       const sent = (this.#isTls ? requestWithTls : request)({
-        ...this.#target,
+        ...target,
         method,
-        path: query.size === 0 ? path : `${path}?${query}`,
+        path: withQuery(options),
         headers,
         ...(options.signal && { signal: options.signal }),
       })
@@ -142,11 +193,18 @@ export class DaemonLink {
     )
   }
 
-  #unanswered({ method, path }: ClientRequest): SilenceError {
+  #unanswered({ method, path }: Pick<ClientRequest, 'method' | 'path'>): SilenceError {
     return new SilenceError(
       `the daemon at ${this.host} runs, but has not answered ${method} ${path.split('?')[0]} for ${limitText(STANDSTILL_MS)}: its Docker Engine or another node may hang`,
     )
   }
+}
+
+function withQuery({ path, query = {}, filters }: ApiRequest): string {
+  const pairs = Object.entries({ ...query, ...(filters && { filters: JSON.stringify(filters) }) }).flatMap(
+    ([key, value]): [string, string][] => (value === undefined ? [] : [[key, String(value)]]),
+  )
+  return pairs.length === 0 ? path : `${path}?${new URLSearchParams(pairs)}`
 }
 
 /** A pool of ssh connections has only a few. Endless answers would take them all, and every other request would wait for ever. */
@@ -160,9 +218,7 @@ export async function readAll(response: IncomingMessage): Promise<string> {
   try {
     for await (const chunk of response) chunks.push(chunk as Buffer)
   } catch (error) {
-    throw error instanceof SilenceError
-      ? error
-      : new ConnectionError('the connection to the daemon ended within an answer')
+    throw error instanceof SilenceError ? error : new ConnectionError(CUT)
   }
   return Buffer.concat(chunks).toString()
 }

@@ -9,6 +9,7 @@ import type { Address } from './address.ts'
 import { ConnectionError, SilenceError } from './connection-error.ts'
 import { type ApiRequest, DaemonLink, readAll } from './daemon-link.ts'
 import { firstAnswer } from './first-answer.ts'
+import type { WholeAnswer } from './whole-answer.ts'
 
 /** After this time without an answer, the manager must answer a ping within the same time, or another one takes its place. */
 const DOUBT_MS = 2_000
@@ -32,6 +33,16 @@ export class Failover {
       const answer = await this.#attempt(request, left > 0)
       if (answer) return answer
     }
+  }
+
+  /** @throws {ConnectionError} */
+  async read(request: ApiRequest): Promise<WholeAnswer> {
+    const [first, ...others] = this.#links
+    const bare = others.length === 0 ? await first?.readBare(request) : undefined
+    if (bare) return bare
+    const response = (await this.send(request)) as IncomingMessage
+    const { statusCode, statusMessage, headers } = response
+    return { statusCode, statusMessage, headers, body: await readAll(response) }
   }
 
   /** @returns undefined if the request must be sent again */

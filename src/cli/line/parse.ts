@@ -34,6 +34,8 @@ export function parse(
   options: ParseOptions = {},
 ): Parsed {
   const { written, ...rest } = writeOut(words, known, environment, options.stopAtOperand ?? false)
+  // yargs takes longer to load than a short command to run
+  if (written.length === 0) return { flags: new Flags(new Map()), ...rest }
   const names = known.map(({ name }) => name)
   const argv = Parser([...written], {
     string: names,

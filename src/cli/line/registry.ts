@@ -9,6 +9,8 @@ export interface GroupEntry {
   /** The heading in `swarmctl --help`. */
   readonly section: 'Swarm Commands' | 'Management Commands'
   load(): Promise<readonly Command[]>
+  /** Loads only the group's `ls`, if that is typed far more often than the others. */
+  loadList?(): Promise<Command>
 }
 
 export interface TopEntry {
@@ -53,6 +55,7 @@ export const groups: readonly GroupEntry[] = [
     summary: 'Manage Swarm nodes',
     section: 'Swarm Commands',
     load: async () => (await import('../commands/node.ts')).nodeCommands,
+    loadList: async () => (await import('../commands/node-list.ts')).nodeListCommand,
   },
   {
     name: 'notify',
@@ -77,6 +80,7 @@ export const groups: readonly GroupEntry[] = [
     summary: 'Manage Swarm services',
     section: 'Swarm Commands',
     load: async () => (await import('../commands/service/commands.ts')).serviceCommands,
+    loadList: async () => (await import('../commands/service/listing.ts')).serviceListCommand,
   },
   {
     name: 'stack',

@@ -2,7 +2,9 @@
 
 const LINE_BREAK = new Set([0x0a, 0x0d])
 const PADDING = 0x3d
-const IS_DIGIT = Uint8Array.from({ length: 256 }, (_, code) => Number(/[A-Za-z0-9+/]/.test(String.fromCharCode(code))))
+const IS_DIGIT = new Uint8Array(256)
+for (const digit of 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/')
+  IS_DIGIT[digit.charCodeAt(0)] = 1
 
 /** Returns the position of the error (`illegal base64 data at input byte N`); undefined if the text is valid. */
 export function corruptBase64At(text: string): number | undefined {

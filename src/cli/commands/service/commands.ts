@@ -11,7 +11,6 @@ import type { Command, Context } from '../../line/command.ts'
 import {
   type Flags,
   filterFlag,
-  formatFlag,
   inspectFormatFlag,
   parsed,
   prettyFlag,
@@ -28,7 +27,7 @@ import { removeAll } from '../shared.ts'
 import { createSpec } from './create-spec.ts'
 import { createFlags, detachFlag, quietProgressFlag, updateCommandFlags } from './flags.ts'
 import { resolveImage } from './image-digest.ts'
-import { listServices, listTasks } from './listing.ts'
+import { listTasks, serviceListCommand } from './listing.ts'
 import { checkTail, logs } from './logs.ts'
 import { prettyService } from './pretty.ts'
 import { pruneLogsCommand } from './prune-logs.ts'
@@ -302,17 +301,7 @@ export const serviceCommands: readonly Command[] = [
   },
   logsCommand,
   pruneLogsCommand,
-  {
-    name: 'ls',
-    aliases: ['list'],
-    usage: '[OPTIONS]',
-    summary: 'List services',
-    examples: `  swarmctl service ls --filter label=tier=front
-  swarmctl service ls --format '{{.Name}} {{.Replicas}}'`,
-    flags: [filterFlag, formatFlag, quietFlag('Only display IDs')],
-    operands: { min: 0, max: 0 },
-    run: listServices,
-  },
+  serviceListCommand,
   {
     name: 'ps',
     usage: '[OPTIONS] SERVICE [SERVICE...]',

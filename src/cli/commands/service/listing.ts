@@ -9,12 +9,23 @@ import type { ApiClient } from '../../docker/client.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { displayImage } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Context } from '../../line/command.ts'
-import type { Filters, Flags } from '../../line/flags.ts'
+import type { Command, Context } from '../../line/command.ts'
+import { type Filters, type Flags, filterFlag, formatFlag, quietFlag } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'
-import { printTasks } from '../task-list.ts'
 
-export async function listServices(context: Context, flags: Flags): Promise<void> {
+export const serviceListCommand: Command = {
+  name: 'ls',
+  aliases: ['list'],
+  usage: '[OPTIONS]',
+  summary: 'List services',
+  examples: `  swarmctl service ls --filter label=tier=front
+  swarmctl service ls --format '{{.Name}} {{.Replicas}}'`,
+  flags: [filterFlag, formatFlag, quietFlag('Only display IDs')],
+  operands: { min: 0, max: 0 },
+  run: listServices,
+}
+
+async function listServices(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
   const quiet = flags.on('quiet')
   const services = await client.json<ServiceJson[]>('GET', '/services', {
@@ -180,6 +191,7 @@ export async function listTasks(context: Context, flags: Flags, operands: readon
   }
   const tasks = await client.json<TaskJson[]>('GET', '/tasks', { filters })
   const quiet = flags.on('quiet')
+  const { printTasks } = await import('../task-list.ts')
   await printTasks(context, tasks, new NameResolver(client, !flags.on('no-resolve')), {
     format: flags.text('format'),
     quiet,
