@@ -3,8 +3,6 @@ import { existsSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { projectRoot } from './layout.ts'
 
-export const NODE_VARIABLE = 'SWARMCTL_NODE'
-
 /** The first Node.js in PATH, which builds the project and runs the unit tests. */
 export const machineNode: string = realpathSync(
   (process.env.PATH ?? '')
@@ -17,5 +15,5 @@ export const machineNode: string = realpathSync(
 const packagedNode = join(projectRoot, '.build/tools/node/native/bin/node')
 
 export const productNode: string = realpathSync(
-  process.env[NODE_VARIABLE] || (existsSync(packagedNode) ? packagedNode : machineNode),
+  process.env.SWARMCTL_NODE || (existsSync(packagedNode) ? packagedNode : machineNode),
 )

@@ -1,4 +1,4 @@
-# For the scripts of the deb and rpm packages: what systemd is told. Placed into each of them by scripts/package.sh.
+# For the scripts of the deb and rpm packages. Placed into each of them by scripts/package.sh.
 sockets="swarmd-net.socket swarmd-net-plugin.socket"
 has_systemd() { [ -d /run/systemd/system ]; }
 
@@ -13,6 +13,10 @@ start_units() {
   # a running swarmd makes place for the new one; containers and connections stay
   systemctl restart swarmd.service || echo "swarmd did not start: see \"journalctl -u swarmd\"." >&2
 }
+
+# The compiled code of swarmctl, which only this machine's processor can make. Without it, commands only start slower.
+make_cache() { NODE_OPTIONS='' /usr/bin/swarmctl __cache || :; }
+remove_cache() { rm -f /usr/libexec/swarmctl/swarmctl.cache*; }
 
 # Programs of "make install" come first in PATH, and its units hide those of the package: they would run the old version for ever.
 # Removes exactly what that install wrote down; the node's state stays.

@@ -1,57 +1,27 @@
 // Bundles a program into a single file that starts fast. What the program loads with import() is compressed: Node decompresses a part faster
 // than it parses the code of all, and a part that is never used takes little memory. Separate files would do that too, but an upgrade would
-// replace them under a running daemon.
+// replace them under a running daemon. program-loader.mjs has the code that runs the parts.
+import assert from 'node:assert'
+import { isAscii } from 'node:buffer'
+import { createHash } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { brotliCompressSync, constants } from 'node:zlib'
 import { build, transform } from 'esbuild'
+import { codeCache, start } from './program-loader.mjs'
 
 /** The highest quality takes seconds in each build. */
 const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } }
 
 /**
- * The loader of a bundle. A part is a function, or such a function's body if it is packed; it is a CommonJS module
- * that requires others by their names.
+ * @param options esbuild's options
+ * @param isCached whether the program reads a code cache, which it writes when it is run with the argument `__cache`
+ * @param unpacked source files whose parts are not compressed, like those of the start
  */
-function start(parts, nodeRequire, meta) {
-  // Node would print the line of source that threw, and a line of this file has up to a megabyte.
-  process.on('uncaughtException', (error) => {
-    const program = nodeRequire('node:path').basename(meta.filename, '.mjs')
-    const lines = String(error?.stack ?? error).split('\n', 20)
-    try {
-      nodeRequire('node:fs').writeSync(
-        2,
-        `${program}: internal error: ${lines.map((line) => line.slice(0, 300)).join('\n')}\n`,
-      )
-    } finally {
-      process.exit(1)
-    }
-  })
-  const modules = new Map()
-  const unpack = (part, name) => {
-    const code = nodeRequire('node:zlib').brotliDecompressSync(Buffer.from(part, 'base64')).toString()
-    const parameters = ['module', 'exports', 'require', '__meta']
-    return nodeRequire('node:vm').compileFunction(code, parameters, { filename: `${meta.filename}/${name}` })
-  }
-  const load = (name) => {
-    const part = parts[name]
-    if (part === undefined) return nodeRequire(name)
-    const known = modules.get(name)
-    if (known) return known.exports
-    const module = { exports: {} }
-    modules.set(name, module)
-    const run = typeof part === 'string' ? unpack(part, name) : part
-    run(module, module.exports, load, meta)
-    return module.exports
-  }
-  load('./main.cjs')
-}
-
-/** @param options esbuild's options */
-export async function bundleProgram(main, outfile, options) {
+export async function bundleProgram(main, outfile, options, { isCached = false, unpacked = [] } = {}) {
   const { outputFiles, metafile } = await build({
     ...options,
-    entryPoints: { main },
+    entryPoints: { main, ...options.entryPoints },
     outdir: 'parts',
     outExtension: { '.js': '.cjs' },
     write: false,
@@ -72,12 +42,15 @@ export async function bundleProgram(main, outfile, options) {
       if (next.kind === 'import-statement' && !next.external) add(next.path)
   }
   add('parts/main.cjs')
+  for (const [path, { entryPoint }] of Object.entries(metafile.outputs))
+    if (unpacked.some((file) => entryPoint?.endsWith(file))) add(path)
+  const isOwn = (name) => Object.keys(metafile.outputs[`parts/${name}`].inputs).every((file) => file.endsWith('.ts'))
   const parts = await Promise.all(
     outputFiles
       .filter((output) => !isLegal(output))
       .map(async ({ path, text }) => {
         const name = basename(path)
-        const { code } = await transform(text, {
+        const { code } = await transform(isOwn(name) ? withPlainExports(text) : text, {
           format: 'cjs',
           platform: 'node',
           target: options.target,
@@ -85,10 +58,13 @@ export async function bundleProgram(main, outfile, options) {
           minifyWhitespace: true,
           supported: { 'dynamic-import': false },
         })
-        const part = atStart.has(`parts/${name}`)
-          ? `(function(module,exports,require,__meta){${code}})` // the brackets tell V8 to compile it at once
-          : `'${brotliCompressSync(code, COMPRESSION).toString('base64')}'`
-        return `'./${name}':${part}`
+        assert(
+          !/\bimport(\*as)? [\w$]+( |,\{[^}]*\})from"lazy:/.test(text),
+          `${name}: a lazy module has only named exports`,
+        )
+        const source = `(function(module,exports,require,__meta){${code.trimEnd()}})`
+        assert(!isCached || isAscii(Buffer.from(source)), `${name}: the code cache holds only ASCII`)
+        return { name: `./${name}`, source, isPacked: !atStart.has(`parts/${name}`) }
       }),
   )
   mkdirSync(dirname(outfile), { recursive: true })
@@ -96,9 +72,34 @@ export async function bundleProgram(main, outfile, options) {
   writeFileSync(
     outfile,
     `#!/usr/bin/env -S node --
-(${start})({${parts.join(',\n')}},process.getBuiltinModule('node:module').createRequire(import.meta.url),import.meta)
+(${start})(${bundleText(parts)},import.meta${isCached ? `,${codeCache}` : ''})
 ${legalText && `/*! For license information please see ${basename(outfile)}.LEGAL.txt */`}
 `,
   )
   if (legalText) writeFileSync(`${outfile}.LEGAL.txt`, legalText)
+}
+
+/** The parts stand in the comments of a function, because V8 skips a comment much faster than it reads code or a string. */
+function bundleText(parts) {
+  let text = 'function(){'
+  const places = {}
+  for (const { name, source, isPacked } of parts) {
+    assert(!/[\r\u2028\u2029]/.test(source), `${name} has a line break that would end its comment`)
+    const written = isPacked
+      ? brotliCompressSync(source, COMPRESSION).toString('base64')
+      : source.replaceAll('\n', '\n//')
+    text += '\n//'
+    places[name] = [text.length, text.length + written.length, Number(isPacked)]
+    text += written
+  }
+  const id = createHash('sha256').update(text).digest('hex')
+  return `{id:'${id}',places:'${JSON.stringify(places)}',parts:${text}\n}}`
+}
+
+/** esbuild would define a getter for each export, in case that it changes. No export of this project does. */
+function withPlainExports(code) {
+  return code.replace(
+    /export\{([\w$, ]*)\};\n(\/\*!.*\n)?$/,
+    (_, names) => `module.exports={${names.replace(/([\w$]+) as ([\w$]+)/g, '$2:$1')}}`,
+  )
 }

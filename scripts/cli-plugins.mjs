@@ -1,37 +1,39 @@
-// esbuild plugins for swarmctl, whose commands spend most of their time on the start. Each module, of swarmctl or of Node, is evaluated
-// when it is first used.
-import { readFileSync } from 'node:fs'
+// esbuild plugins for swarmctl, whose commands spend most of their time on the start. A command loads few parts, and a module of Node
+// only when it uses it.
+import { resolve } from 'node:path'
 
-/** The imports that become a packed part: commands that are rare, or have much code or large packages. */
-const PACKED =
-  /\/(audit|complete|completion|config|containers|context|exec|image|info|job|network|node-drain|notify|route|secret|stats|status\/command|support-bundle|task-list|ui\/command|user|version|watch-stack|why|(service|stack|swarm|volume)\/commands|settings\/(table|warnings)|validation\/labels)\.ts'/
+/** Nearly every command needs these files and what they import. */
+const CORE = ['src/cli/run.ts', 'src/cli/output/listing.ts']
 
-const lazyModules = {
-  name: 'modules with import() that are not packed: evaluated at the first import()',
-  setup({ onLoad }) {
-    onLoad({ filter: /\/src\/.*\.ts$/ }, ({ path }) => ({
-      loader: 'ts',
-      contents: readFileSync(path, 'utf8').replace(/\bimport\(('[^']+')\)/g, (whole, file) =>
-        PACKED.test(file) ? whole : `Promise.resolve(require(${file}))`,
-      ),
+/** The most frequent commands. Without a code cache, unpacking the first part takes 10 ms. */
+export const CLI_UNPACKED = ['/commands/node-list.ts', '/commands/service/listing.ts', '/commands/containers.ts']
+
+/** The parser of yargs is a part of its own, which a line without flags does not load. */
+export const CLI_PARTS = { yargs: 'yargs/helpers' }
+
+/** esbuild makes a part of the files that the same entries reach, and would cut the core into dozens. So each entry imports all of it. */
+const oneCore = {
+  name: 'the core is one part',
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /\.ts$/ }, ({ kind, path, resolveDir }) =>
+      kind === 'dynamic-import' || kind === 'entry-point'
+        ? { path: resolve(resolveDir, path), namespace: 'entry' }
+        : undefined,
+    )
+    onLoad({ filter: /./, namespace: 'entry' }, ({ path }) => ({
+      resolveDir: '.',
+      contents: `${CORE.map((file) => `import './${file}'\n`).join('')}export * from ${JSON.stringify(path)}`,
     }))
   },
 }
 
-/** Node's modules that are not loaded at its own start. */
-const BUILTINS = /^(node:)?(child_process|crypto|fs\/promises|http|https|net|os|readline|tls|zlib)$/
-
-const lazyBuiltins = {
-  name: 'modules of Node: loaded at the first use of an export',
-  setup({ onLoad, onResolve }) {
-    onResolve({ filter: BUILTINS }, ({ path, namespace }) =>
-      namespace === 'builtin' ? { path, external: true } : { path: path.replace('node:', ''), namespace: 'builtin' },
-    )
-    onLoad({ filter: /./, namespace: 'builtin' }, async ({ path }) => {
-      const load = `require('node:${path}')`
-      const exported = await import(`node:${path}`)
-      const getters = Object.keys(exported).map((key) => `get ${key}() { return ${load}.${key} }`)
-      return { contents: `module.exports = { ${getters.join(', ')} }` }
+/** program-loader.mjs loads a name that begins with "lazy:" at the first use of an export. */
+const lazyImports = {
+  name: "Node's modules and yargs: loaded at the first use",
+  setup({ onResolve }) {
+    onResolve({ filter: /^(node:|yargs\/helpers$)/ }, ({ kind, importer, path }) => {
+      if (kind !== 'import-statement' || !importer.endsWith('.ts')) return undefined
+      return { path: `lazy:${path === CLI_PARTS.yargs ? './yargs.cjs' : path}`, external: true, sideEffects: false }
     })
   },
 }
@@ -43,4 +45,4 @@ const unusedPart = {
   },
 }
 
-export const CLI_PLUGINS = [lazyModules, lazyBuiltins, unusedPart]
+export const CLI_PLUGINS = [oneCore, lazyImports, unusedPart]

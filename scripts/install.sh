@@ -84,6 +84,10 @@ for program in swarmctl swarmd swarmd-net; do
   link "../libexec/swarmctl/$program.mjs" "$prefix/bin/$program"
 done
 rm -f "$dest$lib"/classic-level-*.node "$dest$lib"/*.LEGAL.txt # of a released version
+if [ -z "$dest" ]; then # a package makes it when it is installed
+  note "$libexec/swarmctl.cache"
+  NODE_OPTIONS='' "$prefix/bin/swarmctl" __cache || :
+fi
 
 complete() { # SHELL TARGET
   local script

@@ -26,6 +26,9 @@ t.test('a copy of the program runs alone and through a link, with every command'
 })
 
 t.test('every command starts fast, because the code outside the packed parts is small', async (t) => {
-  const unpacked = readFileSync(swarmctlProgram, 'utf8').replace(/'[\w+/=]{1000,}'/g, '')
-  t.ok(unpacked.length < MAX_UNPACKED, `${unpacked.length} bytes: add an import to PACKED in scripts/cli-plugins.mjs`)
+  const unpacked = readFileSync(swarmctlProgram, 'utf8').replace(/^\/\/[\w+/=]+$/gm, '')
+  t.ok(
+    unpacked.length < MAX_UNPACKED,
+    `${unpacked.length} bytes: shorten CORE or CLI_UNPACKED in scripts/cli-plugins.mjs`,
+  )
 })

@@ -63,6 +63,7 @@ deb() {
   done >missed &
   visitor=$!
   dpkg --install swarmctl_*.deb >/dev/null
+  [ -s /usr/libexec/swarmctl/swarmctl.cache ]
   stop_swarmd
   start_swarmd
   [ "$(swarmctl node ls --format '{{.SwarmdVersion}}')" = "$(dpkg-query -W -f '${Version}' swarmctl)" ]
@@ -91,6 +92,7 @@ archive() {
   swarmctl-*/install.sh >/dev/null
   hash -r
   [ "$(command -v swarmctl)" = /usr/local/bin/swarmctl ]
+  [ -s /usr/local/libexec/swarmctl/swarmctl.cache ]
   deploy
   fact 'the archive runs a stack'
 
