@@ -1,7 +1,7 @@
 // The messages between a worker and a manager on a `/session` connection. Every frame is
 // encode([DISPATCHER_PROTOCOL_VERSION, message]), with `encode` from src/lib/codec.ts. The worker connects and sends
 // `hello`, then `status` and `heartbeat`. The manager answers with `welcome` or `redirect`. After `welcome`, the
-// manager sends a complete set of `assignments`, and later only changes.
+// manager sends a complete set of `assignments`, less what the worker has already (resumption.ts), and later only changes.
 
 import type { CleanUpSettings, KeptLogSettings, TaskSocketKind } from './cluster-settings.ts'
 import type { DataPlaneRecord, DataPlaneReport } from './data-plane.ts'
@@ -13,6 +13,7 @@ import type { NodeOrder, OrderNote } from './node-order.ts'
 import type { NodeRanges } from './node-ranges.ts'
 import type { Config, Network, Secret, Task, TaskStatus } from './objects.ts'
 import type { UsageQuery } from './observe/usage-report.ts'
+import type { Holdings, UpdateSummary } from './resumption.ts'
 import type { NodeDescription } from './spec.ts'
 import type { Testimony } from './witness.ts'
 
@@ -98,6 +99,8 @@ export type WorkerMessage =
        * fails. undefined from older workers, which wait a second instead.
        */
       readonly awaitsWithdrawals?: boolean
+      /** undefined from older workers, which cannot resume a session */
+      readonly holdings?: Holdings
     }
   /** The report of the node's data plane has changed. */
   | { readonly kind: 'data-path'; readonly report: DataPlaneReport }
@@ -193,6 +196,8 @@ export type ManagerMessage =
       readonly sequence: number
       readonly set: readonly Assigned[]
       readonly removed: readonly AssignedKey[]
+      /** in the last message of an update; undefined from older managers */
+      readonly summary?: UpdateSummary
     }
   /**
    * The worker may now stop these tasks, because they get no new connections any more. Every live node that knew their

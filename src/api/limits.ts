@@ -31,6 +31,8 @@ export const LIMITS = {
   stackObjects: 10_000,
   /** A release names all its services in one transaction. */
   releaseServices: 2_000,
+  /** Digests in a worker's `hello`: one for each of its networks. It gets the sections of further ones again. */
+  resumedSections: 10_000,
   /** Of one kind of hook, in one service. */
   hookSteps: 20,
   /** Of a failed health check, in its task's status. */

@@ -95,6 +95,7 @@ export interface ManagerMetrics {
   readonly raft: RaftMetrics
   readonly proposer: ProposerMetrics
   readonly schedulingDelay: Histogram
+  readonly sessionStarts: Readonly<Dispatcher['starts']>
   /** by the ids of services; a service without failures has no entry */
   readonly failures: ReadonlyMap<string, Failures>
   /** the leader's control loops; empty on other managers */
@@ -230,6 +231,7 @@ export class Manager {
       raft: this.raft.metrics,
       proposer: this.proposer.metrics(),
       schedulingDelay: this.#schedulingDelay.histogram,
+      sessionStarts: this.dispatcher.starts,
       failures: this.#failures.byServiceId,
       loops: this.#leadership.loops.map((loop) => ({ name: loop.name, ...loop.depth(), problems: loop.problems() })),
       addresses: [...(this.#leadership.allocator?.addressUse() ?? [])],

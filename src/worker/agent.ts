@@ -21,7 +21,7 @@ import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { AssignmentReceiver } from './assignment-receiver.ts'
-import { AssignmentSet } from './assignment-set.ts'
+import { type AssignedObject, AssignmentSet } from './assignment-set.ts'
 import { type Attached, Attachments, isAttachment } from './attachments.ts'
 import { removeAllTasks, removeTaskFiles } from './cleanup.ts'
 import { DataPlaneLink } from './data-plane-link.ts'
@@ -214,6 +214,11 @@ export class Agent {
   /** This node's tasks, including ended ones. */
   tasks(): readonly Task[] {
     return this.#assignments.tasks()
+  }
+
+  /** This node's tasks, and all that they need. */
+  objects(): readonly AssignedObject[] {
+    return this.#assignments.objects()
   }
 
   /** Images of this node's tasks, including ended ones. */
@@ -425,10 +430,7 @@ export class Agent {
     running.scope.spawn('describe', (inner) => this.#describer.follow(inner))
     await this.#sessions.run(
       {
-        onConnected: () => {
-          running.receiver.beginSession()
-          return this.#hello()
-        },
+        onConnected: () => ({ ...this.#hello(), holdings: running.receiver.beginSession() }),
         onWelcome: (welcome, from) => this.#onWelcome(welcome, from, running),
         onMessage: (message, from) => this.#onMessage(message, from, running),
         onStopping: () => this.#statuses.flushAll(),

@@ -2,10 +2,11 @@
 // that the leader lacks.
 
 import type { Task, TaskStatus } from '../api/objects.ts'
+import { type Holdings, statusDigest } from '../api/resumption.ts'
 import { compareTaskStates } from '../api/spec.ts'
 import { type Clock, formatTime, parseTime } from '../lib/clock.ts'
 import type { Log } from '../lib/log.ts'
-import type { AssignmentSet, AssignmentsMessage } from './assignment-set.ts'
+import { type AssignmentSet, type AssignmentsMessage, replacesObjects } from './assignment-set.ts'
 import { isAttachment } from './attachments.ts'
 import type { DataPlaneLink } from './data-plane-link.ts'
 import type { LeaderContact } from './leader-contact.ts'
@@ -39,12 +40,14 @@ export class AssignmentReceiver {
     this.#options = options
   }
 
-  /** Call this just before `hello` is sent. */
-  beginSession(): void {
-    const { assignments, link, contact } = this.#options
+  /** Call this just before `hello` is sent. @returns what `hello` tells the leader */
+  beginSession(): Holdings {
+    const { assignments, tasks, link, contact } = this.#options
     assignments.beginSession()
     link.beginSession()
     this.#helloAnswered = contact.sent()
+    const known = assignments.tasks().map(({ id, status }) => ({ id, status: tasks.status(id) ?? status }))
+    return { digests: assignments.digests(), statuses: statusDigest(known) }
   }
 
   receive(message: AssignmentsMessage, session: Session): void {
@@ -77,11 +80,12 @@ export class AssignmentReceiver {
     if (change.set.some(({ kind }) => kind !== 'task' && kind !== 'network')) tasks.pokeAll()
     // The records follow the tasks, because the tasks decide which addresses are still in use. Under an older manager, the data plane keeps
     // the records that it has.
-    if (sendsRecords()) link.accept({ complete: change.complete, ...change.records }, message.sequence)
+    if (sendsRecords()) link.accept({ ...change, ...change.records }, message.sequence)
     if (!message.quiet) link.answer()
     if (!change.complete) return
     this.#helloAnswered()
-    this.#reportNews()
+    // The leader leaves out the objects only if it has every status.
+    if (replacesObjects(change)) this.#reportNews()
     tasks.confirm()
     onComplete()
   }

@@ -3,7 +3,9 @@
 
 import type { DataPlaneKey, DataPlaneRecord } from '../api/data-plane.ts'
 import type { Assigned, AssignedKey, ManagerMessage } from '../api/dispatcher.ts'
+import { LIMITS } from '../api/limits.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
+import { type Digests, OBJECTS, type UpdateSummary } from '../api/resumption.ts'
 import type { NodeDescription } from '../api/spec.ts'
 import { compareText } from '../lib/compare-text.ts'
 import type { TaskOrder } from './executor.ts'
@@ -16,10 +18,16 @@ export type AssignedObject = Exclude<Assigned, DataPlaneRecord>
 export interface AssignmentChange {
   /** true: the set replaces all earlier assignments */
   readonly complete: boolean
+  /** The only sections that a complete set replaces, if it resumes a session; otherwise undefined. */
+  readonly outdated: ReadonlySet<string> | undefined
   /** sorted by kind and id */
   readonly set: readonly AssignedObject[]
   readonly removed: readonly AssignedKey[]
   readonly records: { readonly set: readonly DataPlaneRecord[]; readonly removed: readonly DataPlaneKey[] }
+}
+
+export function replacesObjects({ complete, outdated }: Pick<AssignmentChange, 'complete' | 'outdated'>): boolean {
+  return complete && (outdated?.has(OBJECTS) ?? true)
 }
 
 function assignedKey(assigned: AssignedObject): AssignedKey {
@@ -57,12 +65,15 @@ interface Parts {
 
 export class AssignmentSet {
   readonly #objects = new Map<string, AssignedObject>()
+  /** Never stored: after a restart the worker has neither the contents of secrets nor records. */
+  readonly #digests = new Map<string, number>()
   #sequence: number | undefined
   /** parts of a change that the manager sends in several messages, until the last part has arrived */
   #parts: Parts | undefined
 
   /** Loads the assignments from before a restart. The next message must be a complete set. */
   restore(assigned: readonly Assigned[]): void {
+    this.#digests.clear()
     for (const object of assigned) if (!isRecord(object)) this.#objects.set(keyText(assignedKey(object)), object)
   }
 
@@ -87,14 +98,36 @@ export class AssignmentSet {
     parts.set.push(...message.set)
     parts.removed.push(...message.removed)
     this.#parts = message.more ? parts : undefined
-    return message.more ? 'more' : this.#change(parts)
+    if (message.more) return 'more'
+    if (message.summary?.kept?.some((section) => !this.#digests.has(section))) {
+      this.beginSession()
+      return 'gap'
+    }
+    return this.#change(parts, this.#noteDigests(parts.complete, message.summary))
   }
 
-  #change(parts: Parts): AssignmentChange {
+  /** What the next leader need not send again. */
+  digests(): Digests {
+    return [...this.#digests].slice(0, LIMITS.resumedSections)
+  }
+
+  /** @returns see `AssignmentChange.outdated` */
+  #noteDigests(complete: boolean, summary: UpdateSummary | undefined): ReadonlySet<string> | undefined {
+    const kept = new Set(summary?.kept)
+    const outdated = complete ? [...this.#digests.keys()].filter((section) => !kept.has(section)) : []
+    for (const section of outdated) this.#digests.delete(section)
+    for (const [section, digest] of summary?.digests ?? []) {
+      if (digest === 0) this.#digests.delete(section)
+      else this.#digests.set(section, digest)
+    }
+    return kept.size > 0 ? new Set(outdated) : undefined
+  }
+
+  #change(parts: Parts, outdated: ReadonlySet<string> | undefined): AssignmentChange {
     const { complete } = parts
     const set = parts.set.filter((one): one is AssignedObject => !isRecord(one))
     const removed = parts.removed.filter((key) => !isRecordKey(key))
-    if (complete) {
+    if (replacesObjects({ complete, outdated })) {
       const named = new Set(set.map((object) => keyText(assignedKey(object))))
       for (const [text, object] of this.#objects) if (!named.has(text)) removed.push(assignedKey(object))
     }
@@ -103,6 +136,7 @@ export class AssignmentSet {
     const order = (a: AssignedKey, b: AssignedKey) => compareText(keyText(a), keyText(b))
     return {
       complete,
+      outdated,
       set: set.sort((a, b) => order(assignedKey(a), assignedKey(b))),
       removed: removed.sort(order),
       records: { set: parts.set.filter(isRecord), removed: parts.removed.filter(isRecordKey) },
@@ -113,13 +147,17 @@ export class AssignmentSet {
     return this.#objects.get(keyText(key))
   }
 
+  objects(): readonly AssignedObject[] {
+    return [...this.#objects.values()]
+  }
+
   task(id: string): Task | undefined {
     const object = this.get({ kind: 'task', id })
     return object?.kind === 'task' ? object.task : undefined
   }
 
   tasks(): readonly Task[] {
-    const tasks = [...this.#objects.values()].flatMap((object) => (object.kind === 'task' ? [object.task] : []))
+    const tasks = this.objects().flatMap((object) => (object.kind === 'task' ? [object.task] : []))
     return tasks.sort((a, b) => compareText(a.id, b.id))
   }
 

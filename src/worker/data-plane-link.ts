@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey, type OverlayEndpoint } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import { DEFAULT_NODE_RANGES, type NodeRanges } from '../api/node-ranges.ts'
+import { sectionOf } from '../api/resumption.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -15,6 +16,8 @@ import { type DesiredChange, type DesiredState, DesiredStore, type Self } from '
 export interface RecordChange {
   /** true: `set` replaces all earlier records */
   readonly complete: boolean
+  /** if given, a complete set replaces only the records of these sections */
+  readonly outdated?: ReadonlySet<string> | undefined
   readonly set: readonly DataPlaneRecord[]
   readonly removed: readonly DataPlaneKey[]
 }
@@ -87,7 +90,7 @@ export class DataPlaneLink {
     const { complete, set, removed } = change
     if (!complete && !this.#everythingKnown) return
     if (!complete && set.length === 0 && removed.length === 0) return
-    const changes = complete ? this.#differenceTo(set) : change
+    const changes = complete ? this.#differenceTo(change) : change
     for (const key of this.#wanted.apply({ self: undefined, revision: 0, ...changes })) this.#dirty.set(key.id, key)
     this.#everythingKnown = true
     this.#sequence = sequence
@@ -205,8 +208,10 @@ export class DataPlaneLink {
   }
 
   /** Turns a complete set into an increment: most of its records are usually known already. */
-  #differenceTo(all: readonly DataPlaneRecord[]): RecordChange {
-    const gone = new Map(this.#keys().map((key) => [key.id, key]))
+  #differenceTo({ set: all, outdated }: RecordChange): RecordChange {
+    const isReplaced = (record: DataPlaneRecord): boolean => outdated?.has(sectionOf(record)) ?? true
+    const replaced = outdated?.size === 0 ? [] : this.#wanted.records().filter(isReplaced)
+    const gone = new Map(replaced.map(dataPlaneKey).map((key) => [key.id, key]))
     const set = all.filter((record) => {
       const key = dataPlaneKey(record)
       return !gone.delete(key.id) || !isDeepStrictEqual(this.#get(key), record)

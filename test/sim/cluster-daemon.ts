@@ -18,6 +18,7 @@ import type { WitnessHost } from '../../src/worker/departure.ts'
 import type { NodeVolumes } from '../../src/worker/volumes/node-volumes.ts'
 import { type Certificate, type CertifiedPeer, isWanted, tlsInfoOf, verifies } from './cluster-certificate.ts'
 import { askCertificate, ManagerPart } from './cluster-manager.ts'
+import type { SessionWatch } from './cluster-sessions.ts'
 import { SimulatedWorkerStorage } from './cluster-storage.ts'
 import type { SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
@@ -43,6 +44,7 @@ export interface DaemonOptions {
   readonly files: NodeFiles
   readonly featureLevel: number
   readonly network: SimulatedNetwork
+  readonly sessions: SessionWatch
   readonly engine: SimulatedEngine
   readonly dataPlane: SimulatedDataPlane
   readonly witness: WitnessHost
@@ -234,6 +236,7 @@ export class Daemon {
       address: `${ip}:2377`,
       identity: this.#identity(),
       network,
+      sessions: this.#options.sessions,
       dialer: this.#dialer,
       disk: raftDisk,
       managers: () => this.managers.filter(({ nodeId }) => nodeId !== files.nodeId),
@@ -265,6 +268,7 @@ export class Daemon {
     const connection = await network.dialer(host, { ...this.#identity() }).dial(dial)
     const { certificate, role, clusterId } = connection.peer as CertifiedPeer
     const isManager = role === 'manager' && clusterId === files.clusterId
+    if (dial.path === '/session') this.#options.sessions.onWorker(connection, this.#agent)
     if (isManager && verifies(files.certificate, certificate)) return connection
     connection.destroy()
     throw new CodedError(

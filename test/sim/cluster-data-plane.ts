@@ -30,7 +30,7 @@ function textOf(key: DataPlaneKey): string {
   return `${key.kind} ${key.id}`
 }
 
-function recordsOf({ peers, networks, endpoints, services }: DesiredState): readonly DataPlaneRecord[] {
+export function recordsOf({ peers, networks, endpoints, services }: DesiredState): readonly DataPlaneRecord[] {
   return [
     ...[...peers.values()].map((peer): DataPlaneRecord => ({ kind: 'peer', peer })),
     ...[...networks.values()].map((network): DataPlaneRecord => ({ kind: 'overlay-network', network })),
@@ -69,7 +69,7 @@ function expectedPeers(store: Store, nodeId: string): readonly DataPlaneRecord[]
 }
 
 /** Derived from the whole store, without the dispatcher's bookkeeping. */
-function expectedRecords(store: Store, nodeId: string): readonly DataPlaneRecord[] {
+export function expectedRecords(store: Store, nodeId: string): readonly DataPlaneRecord[] {
   const ingress = store.ingressNetwork()
   const networks = new Set([...(ingress ? [ingress.id] : []), ...networksOf(store, nodeId)])
   const keys: DataPlaneKey[] = []

@@ -13,6 +13,7 @@ import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts
 import type { RaftConfig } from '../../src/raft/raft-node-types.ts'
 import { Daemon, type NodeFiles } from './cluster-daemon.ts'
 import { behaviourOf, type Registry } from './cluster-programs.ts'
+import type { SessionWatch } from './cluster-sessions.ts'
 import { type DiskFaults, SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
 import { SimulatedDataPlane } from './simulated-data-plane.ts'
@@ -31,6 +32,7 @@ export interface MachineOptions extends Pick<SocketsOptions, 'mark' | 'fail'> {
   readonly clock: Clock
   readonly random: SeededRandom
   readonly network: SimulatedNetwork
+  readonly sessions: SessionWatch
   readonly registry: Registry
   readonly raftConfig: Partial<RaftConfig>
   readonly log: (isAlive: () => boolean) => Log
@@ -315,6 +317,7 @@ export class SimMachine {
       files: this.files!,
       featureLevel: this.featureLevel,
       network,
+      sessions: this.#options.sessions,
       engine: this.engine,
       dataPlane: this.dataPlane,
       witness: this.#witness,

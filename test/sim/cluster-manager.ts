@@ -19,6 +19,7 @@ import { RecordCodec } from '../../src/raft/record-codec.ts'
 import { answer, call } from './cluster-calls.ts'
 import { type Certificate, type CertifiedPeer, issueCertificate, verifies } from './cluster-certificate.ts'
 import { SIMULATED_ALL_PEERS_UP_TO } from './cluster-data-plane.ts'
+import type { SessionWatch } from './cluster-sessions.ts'
 import type { SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
 import { simulatedSecretDriver } from './simulated-secret-driver.ts'
@@ -46,6 +47,7 @@ export interface ManagerPartOptions {
   readonly address: string
   readonly identity: CertifiedPeer
   readonly network: SimulatedNetwork
+  readonly sessions: SessionWatch
   readonly dialer: Dialer
   readonly disk: SimulatedDisk
   readonly managers: () => readonly ManagerAddress[]
@@ -164,6 +166,7 @@ export class ManagerPart {
     }
     this.#accepted.set(connection, access)
     const { manager } = this
+    if (path === '/session') this.#options.sessions.onManager(connection, manager.store)
     if (path === RAFT_PATH || path === RAFT_SNAPSHOT_PATH) this.#transport.accept(connection, path)
     else if (path === '/session') manager.acceptSession(connection)
     else if (path === '/bulk') manager.dispatcher.acceptStream(connection)

@@ -32,6 +32,7 @@ export type ClusterProperty =
   | 'a shutdown is noticed at once'
   | 'a node follows its address'
   | 'peers find a starting task'
+  | 'a resumed session is complete'
   | 'nothing fails unseen'
   | 'nothing stops that is served'
   | 'an end point comes with its peer'

@@ -31,7 +31,13 @@ t.test('clusters with fixed seeds keep all guarantees and converge', async (t) =
     t.equal(report(result), 'converged', `seed ${seed}, ${result.entries} entries`)
     for (const mark of Object.keys(result.marks)) seen.add(mark)
   }
-  for (const mark of ['a starting task is looked up', 'a plain container is renamed', 'a leader gets a new address'])
+  const resumes = ['a session resumes whole', 'a session resumes in part']
+  for (const mark of [
+    ...resumes,
+    'a starting task is looked up',
+    'a plain container is renamed',
+    'a leader gets a new address',
+  ])
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 

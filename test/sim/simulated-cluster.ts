@@ -10,6 +10,7 @@ import { SimMachine } from './cluster-machine.ts'
 import { overviewWatch } from './cluster-overview.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
 import type { Registry } from './cluster-programs.ts'
+import { SessionWatch } from './cluster-sessions.ts'
 import { ClusterViolation, stackOf } from './cluster-violation.ts'
 import { SimulatedNetwork } from './network.ts'
 import { DriftingClock, VirtualClock } from './virtual-clock.ts'
@@ -39,6 +40,7 @@ export class SimulatedCluster {
   onStopSignal: (taskId: string) => void = () => {}
   /** members of clusters that were given up; their state does not count */
   readonly #oldRaftIds = new Set<string>()
+  readonly #sessions = new SessionWatch(this)
 
   constructor(profile: ClusterProfile, random: SeededRandom, onTrace?: (line: string) => void) {
     this.profile = profile
@@ -124,6 +126,7 @@ export class SimulatedCluster {
       clock: new DriftingClock(this.clock, { rate, offsetMs: random.float() * clockOffsetMs }),
       random: random.fork(),
       network: this.network,
+      sessions: this.#sessions,
       registry: this.registry,
       raftConfig: { snapshotInterval, keepEntries },
       log: (isAlive) => transcriptLog(this.transcript, host, isAlive, unseen),

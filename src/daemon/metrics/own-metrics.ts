@@ -60,6 +60,13 @@ const CLUSTER: readonly Metric[] = [
     read: ({ membership }) => one(membership?.hasSession),
   },
   {
+    kind: 'counter',
+    name: 'swarmctl_sessions_total',
+    help: 'Sessions that this manager has accepted, by how much of its assignments the worker had to get',
+    labels: ['sent'],
+    read: (scrape) => each('sent', Object.entries(managerOf(scrape)?.sessionStarts ?? {})),
+  },
+  {
     kind: 'histogram',
     name: 'swarmctl_heartbeat_latency_seconds',
     help: 'Time from sending a heartbeat to the manager’s answer',

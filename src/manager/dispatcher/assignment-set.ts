@@ -4,9 +4,10 @@
 import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
-import type { Task } from '../../api/objects.ts'
+import type { StoreObject, Task } from '../../api/objects.ts'
 import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
+import { digestOf, statusDigest, withMember } from '../../api/resumption.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
 import { loginOfTasks } from '../orchestrator/job-runs.ts'
@@ -90,6 +91,11 @@ function refusingIfTooOld(assigned: Assigned, featureLevel: number): Assigned {
   return { kind: 'task', task: { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } } }
 }
 
+/** A store that was set back gives the same numbers to other changes, so the number alone is not enough. */
+function versionOf({ meta }: StoreObject): string {
+  return `${meta.version} ${meta.updatedAt}`
+}
+
 /** Loads the object with this key, and a version text that changes when the node must receive the object again. */
 function load(
   view: StoreView,
@@ -99,20 +105,20 @@ function load(
   switch (key.kind) {
     case 'task': {
       const task = view.get('task', key.id)
-      return task && { assigned: { kind: 'task', task }, version: String(task.meta.version) }
+      return task && { assigned: { kind: 'task', task }, version: `${task.meta.version} ${task.desiredState}` }
     }
     case 'secret': {
       const [secretId = '', taskId] = key.id.split('.')
       const secret = taskId === undefined ? view.get('secret', secretId) : secrets.get(secretId, taskId)
-      return secret && { assigned: { kind: 'secret', secret }, version: String(secret.meta.version) }
+      return secret && { assigned: { kind: 'secret', secret }, version: versionOf(secret) }
     }
     case 'config': {
       const config = view.get('config', key.id)
-      return config && { assigned: { kind: 'config', config }, version: String(config.meta.version) }
+      return config && { assigned: { kind: 'config', config }, version: versionOf(config) }
     }
     case 'network': {
       const network = view.get('network', key.id)
-      return network && { assigned: { kind: 'network', network }, version: String(network.meta.version) }
+      return network && { assigned: { kind: 'network', network }, version: versionOf(network) }
     }
     case 'registry-auth': {
       // also here, because an old worker passes the header on as it is
@@ -132,7 +138,8 @@ export class AssignmentSet {
   readonly #secrets: Pick<DriverSecrets, 'get'>
   readonly #featureLevel: number
   /** last sent version, by key */
-  readonly #sent = new Map<string, { readonly key: AssignedKey; readonly version: string }>()
+  readonly #sent = new Map<string, { readonly version: string; readonly digest: number }>()
+  #sum = 0
   /** ids of the tasks that need an object, by the object's key */
   readonly #users = new Map<string, Set<string>>()
   readonly #needs = new Map<string, readonly AssignedKey[]>()
@@ -151,6 +158,7 @@ export class AssignmentSet {
   /** The complete set of the node's assignments. */
   complete(view: StoreView): AssignmentDifference {
     this.#sent.clear()
+    this.#sum = 0
     this.#users.clear()
     this.#needs.clear()
     return this.difference(
@@ -172,19 +180,36 @@ export class AssignmentSet {
       for (const key of needs) this.#send(view, key, set)
       const key: AssignedKey = { kind: 'task', id }
       if (present) this.#send(view, key, set)
-      else if (this.#sent.delete(keyText(key))) removed.push(key)
+      else if (this.#takeBack(keyText(key))) removed.push(key)
     }
     for (const [text, key] of released) {
-      if (!this.#users.has(text) && this.#sent.delete(text)) removed.push(key)
+      if (!this.#users.has(text) && this.#takeBack(text)) removed.push(key)
     }
     return { set, removed }
+  }
+
+  /** The digest of all that the node has got. It differs in each history, because versions do not compare across a restore. */
+  digest(view: StoreView): number {
+    return withMember(this.#sum, digestOf(view.cluster()?.history?.id ?? ''))
+  }
+
+  statusDigest(view: StoreView): number {
+    return statusDigest(view.tasksOfNode(this.#nodeId).filter((task) => isAssigned(task, this.#nodeId)))
+  }
+
+  /** @returns whether the node had the object */
+  #takeBack(text: string): boolean {
+    this.#sum = withMember(this.#sum, 0, this.#sent.get(text)?.digest)
+    return this.#sent.delete(text)
   }
 
   #send(view: StoreView, key: AssignedKey, set: Assigned[]): void {
     const text = keyText(key)
     const loaded = load(view, this.#secrets, key)
     if (!loaded || this.#sent.get(text)?.version === loaded.version) return
-    this.#sent.set(text, { key, version: loaded.version })
+    const digest = digestOf(`${text} ${loaded.version}`)
+    this.#sum = withMember(this.#sum, digest, this.#sent.get(text)?.digest)
+    this.#sent.set(text, { version: loaded.version, digest })
     set.push(refusingIfTooOld(withoutAddressed(loaded.assigned, this.#featureLevel), this.#featureLevel))
   }
 

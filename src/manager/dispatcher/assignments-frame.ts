@@ -2,6 +2,7 @@
 // encoded once. The result is the same as `encode` of the whole message.
 
 import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
+import type { UpdateSummary } from '../../api/resumption.ts'
 import { encodeTransient } from '../../lib/codec.ts'
 
 export interface AssignmentsFrame {
@@ -12,15 +13,26 @@ export interface AssignmentsFrame {
   /** items as `encode` returns them */
   readonly set: readonly Uint8Array[]
   readonly removed: readonly AssignedKey[]
+  readonly summary?: UpdateSummary | undefined
 }
 
 const FIXARRAY = 0x90
 const ARRAY_16 = 0xdc
 const ARRAY_32 = 0xdd
 
-export function encodeAssignments({ complete, more, quiet, sequence, set, removed }: AssignmentsFrame): Uint8Array {
+export function encodeAssignments(frame: AssignmentsFrame): Uint8Array {
+  const { complete, more, quiet, sequence, set, removed, summary } = frame
   // `set` is the last field, so the last byte is its empty array, which the items replace.
-  const message = { kind: 'assignments', complete, more, quiet, sequence, removed, set: [] }
+  const message = {
+    kind: 'assignments',
+    complete,
+    more,
+    quiet,
+    sequence,
+    removed,
+    ...(summary && { summary }),
+    set: [],
+  }
   const head = encodeTransient([DISPATCHER_PROTOCOL_VERSION, message]).subarray(0, -1)
   return Buffer.concat([head, arrayHeader(set.length), ...set])
 }

@@ -5,6 +5,7 @@
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
+import { withMember } from '../../api/resumption.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { deriveRecord, networksOfService } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'
@@ -32,6 +33,12 @@ export interface RecordFollower {
   recordChanged(change: ChangedRecord): void
 }
 
+/** The digests of a scope's peer records, and of all its other records. */
+export interface ScopeDigests {
+  peers: number
+  others: number
+}
+
 interface Scope {
   readonly name: string
   /** by the id in the record's key */
@@ -39,6 +46,7 @@ interface Scope {
   /** number of end points by node */
   readonly nodes: Map<string, number>
   readonly followers: Set<RecordFollower>
+  readonly digests: ScopeDigests
 }
 
 export class DataPlaneIndex {
@@ -80,6 +88,10 @@ export class DataPlaneIndex {
   /** The scope's records; empty if the scope has no followers. */
   entries(name: string): Iterable<RecordEntry> {
     return this.#scopes.get(name)?.entries.values() ?? []
+  }
+
+  digests(name: string): Readonly<ScopeDigests> {
+    return this.#scopes.get(name)?.digests ?? { peers: 0, others: 0 }
   }
 
   get(name: string, id: string): RecordEntry | undefined {
@@ -144,7 +156,13 @@ export class DataPlaneIndex {
   }
 
   #build(name: string, nodeId: string): Scope {
-    const scope: Scope = { name, entries: new Map(), nodes: new Map(), followers: new Set() }
+    const scope: Scope = {
+      name,
+      entries: new Map(),
+      nodes: new Map(),
+      followers: new Set(),
+      digests: { peers: 0, others: 0 },
+    }
     this.#scopes.set(name, scope)
     if (name === ALL_PEERS || name === HUBS) for (const id of this.#peers.nodeIds()) this.#refreshPeer(scope, id)
     else if (name === ownScope(nodeId)) this.#refreshPeer(scope, nodeId)
@@ -192,8 +210,12 @@ export class DataPlaneIndex {
     this.#put(scope, { kind: 'peer', id: nodeId }, belongs ? this.#peers.entry(nodeId) : undefined)
   }
 
-  #put({ name, entries, followers }: Scope, key: DataPlaneKey, entry: RecordEntry | undefined, isUrgent = false): void {
-    if (isSameEntry(entries.get(key.id), entry)) return
+  #put(scope: Scope, key: DataPlaneKey, entry: RecordEntry | undefined, isUrgent = false): void {
+    const { name, entries, followers, digests } = scope
+    const before = entries.get(key.id)
+    if (isSameEntry(before, entry)) return
+    const sum = key.kind === 'peer' ? 'peers' : 'others'
+    digests[sum] = withMember(digests[sum], entry?.digest ?? 0, before?.digest)
     if (entry) entries.set(entry.key.id, entry)
     else entries.delete(key.id)
     const change = { scope: name, key: entry?.key ?? key, followers: followers.size, isUrgent }

@@ -38,7 +38,7 @@ import { type ImageCopier, ImageSupply } from './image-supply.ts'
 import { KeptImages } from './kept-images.ts'
 import { Liveness } from './liveness.ts'
 import type { SecretDrivers } from './secret-request.ts'
-import { Session } from './session.ts'
+import { Session, type SessionStart } from './session.ts'
 import { SiteDispatch } from './site-dispatch.ts'
 import { StreamBroker } from './stream-broker.ts'
 import { parseWorkerMessage } from './worker-message.ts'
@@ -65,10 +65,12 @@ export interface DispatcherOptions {
 
 /** Ids and addresses of all managers, sorted by id, for messages to workers. */
 function managerAddresses(view: StoreView): readonly ManagerAddress[] {
-  return view.list('node').flatMap((node) => (node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []))
+  return view.managers().flatMap((node) => (node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []))
 }
 
 export class Dispatcher {
+  /** sessions since the start of the process, by what their worker had to get */
+  readonly starts: Record<SessionStart, number> = { nothing: 0, part: 0, all: 0 }
   readonly #view: StoreView
   readonly #options: DispatcherOptions
   readonly #clock: AwakeClock
@@ -288,6 +290,7 @@ export class Dispatcher {
       nodeId,
       featureLevel: hello.featureLevel,
       awaitsWithdrawals: hello.awaitsWithdrawals === true,
+      resumes: hello.holdings !== undefined,
       onWithdrawn: (taskIds) => this.#dataPlane.knows(nodeId, taskIds),
       connection,
       view: this.#view,
@@ -312,7 +315,7 @@ export class Dispatcher {
     this.#sendCluster(session, node)
     this.#dataPlane.begins(session)
     this.#sites.begins(session, hello.featureLevel)
-    session.sendComplete()
+    this.starts[session.sendComplete(hello.holdings)]++
     const address = hello.address || hostOf(connection.remoteAddress)
     const readySince = formatTime(clock.wallMs())
     this.#write(scope, nodeId, (current) => ({

@@ -2,6 +2,7 @@
 // of the networks that its tasks use. The node's session asks for the differences and sends them.
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
+import { PEERS, withMember } from '../../api/resumption.ts'
 import type { StoreView } from '../store/types.ts'
 import {
   ALL_PEERS,
@@ -54,11 +55,38 @@ export class NodeDataPlane implements RecordFollower {
     if (isNews || (scope === HUBS && key.id === this.nodeId)) this.#changed(change)
   }
 
-  /** All records that the node needs. Call this when the node has none yet. */
-  complete(): RecordDifference {
+  /** Follows the scopes that the node needs now. Call `complete` next, in the same turn. */
+  begin(): void {
     this.close()
-    const tasks = this.#view.tasksOfNode(this.nodeId).map(({ id }) => id)
-    return this.difference(tasks)
+    for (const { id } of this.#view.tasksOfNode(this.nodeId)) this.#count(id)
+    for (const scope of this.#wanted()) {
+      this.#followed.add(scope)
+      this.#index.join(scope, this)
+    }
+    this.#hasAllPeers = this.#followed.has(ALL_PEERS)
+  }
+
+  /** All records that the node needs, except those in these sections. */
+  complete(kept: ReadonlySet<string>): RecordDifference {
+    const set = new Map<string, Uint8Array>()
+    for (const scope of this.#followed) {
+      if (kept.has(PEERS) && (kept.has(scope) || this.#index.digests(scope).others === 0)) continue
+      for (const { key, bytes } of this.#index.entries(scope))
+        if (!kept.has(key.kind === 'peer' ? PEERS : scope)) set.set(key.id, bytes)
+    }
+    return { set: [...set.values()], removed: [] }
+  }
+
+  /** The digest of each section that the node has after `complete` or `difference`. */
+  digests(): Map<string, number> {
+    const digests = new Map<string, number>()
+    let allPeers = 0
+    for (const scope of this.#followed) {
+      const { peers, others } = this.#index.digests(scope)
+      if (others !== 0) digests.set(scope, others)
+      if (!this.#hasAllPeers || scope === ALL_PEERS) allPeers = withMember(allPeers, peers)
+    }
+    return digests.set(PEERS, allPeers)
   }
 
   /**

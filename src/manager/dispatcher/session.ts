@@ -10,6 +10,7 @@ import {
   type StreamRequest,
 } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
+import { type Holdings, OBJECTS, type UpdateSummary } from '../../api/resumption.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
@@ -21,6 +22,7 @@ import type { ChangedRecord, DataPlaneIndex } from './data-plane-index.ts'
 import type { DriverSecrets } from './driver-secrets.ts'
 import { NodeDataPlane, type RecordDifference } from './node-data-plane.ts'
 import type { RecordPacer } from './record-pacer.ts'
+import { SentDigests } from './sent-digests.ts'
 
 /** Limits the size of a message and its encoding time: 100 objects, or 2,000 of the data plane's small records. */
 const WEIGHT_PER_MESSAGE = 2_000
@@ -69,7 +71,11 @@ interface Part {
   readonly more: boolean
   /** tasks that are withdrawn on the node once it has processed this message */
   readonly withdraws: readonly string[]
+  readonly summary?: UpdateSummary | undefined
 }
+
+/** How much of its assignments a worker got at the start of its session. */
+export type SessionStart = 'nothing' | 'part' | 'all'
 
 /** `programmed` names only complete sets and messages with data plane records. */
 function isAnswered({ complete, pieces }: Part): boolean {
@@ -97,6 +103,8 @@ export class Session {
    */
   readonly isHasty: boolean
   readonly #dataPlane: NodeDataPlane | undefined
+  /** undefined for older workers */
+  readonly #sentDigests: SentDigests | undefined
   readonly #onWithdrawn: (taskIds: readonly string[]) => void
   readonly #dirty = new Set<string>()
   /** tasks that the node must withdraw with the next message */
@@ -126,6 +134,8 @@ export class Session {
     readonly featureLevel: number
     /** The worker has said in `hello` that it stops a draining task only after the manager's `withdrawn`. */
     readonly awaitsWithdrawals: boolean
+    /** The worker has told its holdings in `hello`, so it takes digests. */
+    readonly resumes: boolean
     /** called when the node has confirmed that its kernel sends these tasks no new connections */
     readonly onWithdrawn: (taskIds: readonly string[]) => void
     readonly connection: Connection
@@ -142,6 +152,7 @@ export class Session {
     this.#clock = options.clock
     this.#pacer = options.pacer
     this.#assignments = new AssignmentSet(options.nodeId, options.secrets, options.featureLevel)
+    this.#sentDigests = options.resumes ? new SentDigests() : undefined
     this.#onWithdrawn = options.onWithdrawn
     if (options.featureLevel >= LEVELS.dataPlane)
       this.#dataPlane = new NodeDataPlane({ ...options, changed: (change) => this.#recordChanged(change) })
@@ -175,18 +186,24 @@ export class Session {
     if (this.#open) this.#sendBytes(encode([DISPATCHER_PROTOCOL_VERSION, message]))
   }
 
-  /** Sends all assignments and records of the node. */
-  sendComplete(): void {
-    if (!this.#open) return
+  /** Sends all assignments and records of the node, except those that the worker has already. */
+  sendComplete(holdings?: Holdings): SessionStart {
+    if (!this.#open) return 'nothing'
     this.#started = true
     this.#dirty.clear()
     // The complete set includes the changes in waiting messages, so these are dropped. Only their withdrawals still
     // have to be confirmed.
     for (const { withdraws } of this.#waiting) for (const id of withdraws) this.#withdrawing.add(id)
     this.#waiting = []
-    const records = this.#dataPlane?.complete()
-    const { set, removed } = this.#assignments.complete(this.#view)
-    this.#sendAll(records, set, removed, true)
+    this.#dataPlane?.begin()
+    const { set } = this.#assignments.complete(this.#view)
+    const statuses = this.#assignments.statusDigest(this.#view)
+    const kept = this.#sentDigests?.begin(this.#digests(), holdings, statuses) ?? new Set<string>()
+    const records = this.#dataPlane?.complete(kept)
+    const objects = kept.has(OBJECTS) ? [] : set
+    this.#sendAll(records, objects, [], kept)
+    if (kept.size === 0) return 'all'
+    return objects.length + (records?.set.length ?? 0) > 0 ? 'part' : 'nothing'
   }
 
   /** A task of this node has changed. All changes of one turn of the event loop are sent together. */
@@ -247,15 +264,22 @@ export class Session {
     this.#dirty.clear()
     const records = this.#dataPlane?.difference(tasks)
     const { set, removed } = this.#assignments.difference(this.#view, tasks)
-    this.#sendAll(records, set, removed, false)
+    this.#sendAll(records, set, removed, undefined)
   }
 
+  #digests(): ReadonlyMap<string, number> {
+    const digests = this.#dataPlane?.digests() ?? new Map<string, number>()
+    return digests.set(OBJECTS, this.#assignments.digest(this.#view))
+  }
+
+  /** @param kept the sections that a complete set leaves out; undefined for an increment */
   #sendAll(
     records: RecordDifference | undefined,
     objects: readonly Assigned[],
     removed: readonly AssignedKey[],
-    complete: boolean,
+    kept: ReadonlySet<string> | undefined,
   ): void {
+    const complete = kept !== undefined
     if (records && records.set.length + records.removed.length > 0) this.#recordsSentMs = this.#clock.nowMs()
     const parts = inParts([
       ...(records?.set ?? []).map((item): Piece => ({ item, weight: SMALL_WEIGHT, isRecord: true })),
@@ -265,7 +289,10 @@ export class Session {
     ])
     if (parts.length === 0 && complete) parts.push([])
     for (const [at, pieces] of parts.entries()) {
-      this.#waiting.push({ pieces, complete: complete && at === 0, more: at + 1 < parts.length, withdraws: [] })
+      const more = at + 1 < parts.length
+      const digests = more ? undefined : this.#sentDigests?.take(this.#digests())
+      const summary = digests && { digests, ...(kept && { kept: [...kept] }) }
+      this.#waiting.push({ pieces, complete: complete && at === 0, more, withdraws: [], summary })
     }
     this.#awaitLast()
     const count = this.#waiting.reduce((sum, { pieces }) => sum + pieces.length, 0)
@@ -313,7 +340,7 @@ export class Session {
    * into the queue.
    */
   #sendPart(part: Part): void {
-    const { pieces, complete, more, withdraws } = part
+    const { pieces, complete, more, withdraws, summary } = part
     const encoded = pieces.map(
       (piece): Piece =>
         'object' in piece ? { item: encode(piece.object), weight: piece.weight, isRecord: false } : piece,
@@ -325,7 +352,7 @@ export class Session {
       // The worker answers only after the second half, and its answer confirms both.
       this.#waiting.unshift(
         { pieces: encoded.slice(0, middle), complete, more: true, withdraws },
-        { pieces: encoded.slice(middle), complete: false, more, withdraws: [] },
+        { pieces: encoded.slice(middle), complete: false, more, withdraws: [], summary },
       )
       return
     }
@@ -334,7 +361,7 @@ export class Session {
     if (isAnswered(part)) this.#answeredSequence = sequence
     if (withdraws.length > 0) this.#awaited = [...this.#awaited, { sequence, taskIds: withdraws }]
     this.#wasQuiet = this.#awaited.length === 0
-    this.#sendBytes(encodeAssignments({ complete, more, quiet: this.#wasQuiet, sequence, set, removed }))
+    this.#sendBytes(encodeAssignments({ complete, more, quiet: this.#wasQuiet, sequence, set, removed, summary }))
   }
 
   #sendBytes(bytes: Uint8Array): void {

@@ -5,6 +5,7 @@ import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispa
 import { LIMITS } from '../../api/limits.ts'
 import type { TaskStatus } from '../../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
+import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { MAX_STOPPING_TASKS, type Testimony } from '../../api/witness.ts'
 import { parseCidr } from '../../lib/cidr.ts'
@@ -124,6 +125,17 @@ function parseDataPath(value: unknown): DataPlaneReport {
   }
 }
 
+function parseHoldings(value: unknown): Holdings {
+  const { digests, statuses } = fields(value, 'holdings')
+  return {
+    digests: list(digests, 'digests', LIMITS.resumedSections, (pair) => {
+      const [section, digest] = list(pair, 'digest', 2, (one) => one)
+      return [text(section, 'section'), number(digest, 'digest')] as const
+    }),
+    statuses: number(statuses, 'statuses'),
+  }
+}
+
 function parseTestimony(value: unknown): Testimony {
   const { state, graceMs, silenceMs, stoppingTaskIds } = fields(value, 'testimony')
   if (state === 'running')
@@ -156,6 +168,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         featureLevel: number(message.featureLevel, 'featureLevel'),
         ...(message.dataPath !== undefined && { dataPath: parseDataPath(message.dataPath) }),
         ...(message.awaitsWithdrawals === true && { awaitsWithdrawals: true }),
+        ...(message.holdings !== undefined && { holdings: parseHoldings(message.holdings) }),
       }
     case 'data-path':
       return { kind: 'data-path', report: parseDataPath(message.report) }

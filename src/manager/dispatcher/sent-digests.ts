@@ -1,0 +1,30 @@
+// The digests that a worker has got in its session (api/resumption.ts). Pure bookkeeping.
+
+import { type Digests, type Holdings, OBJECTS } from '../../api/resumption.ts'
+
+export class SentDigests {
+  #sent: ReadonlyMap<string, number> = new Map()
+
+  /**
+   * Begins a complete set, and returns the sections that the worker has already. It gets its objects again if any status differs, because
+   * it then compares each task's status with its own.
+   * @param holdings undefined: the worker gets everything
+   * @param statuses the `statusDigest` of the node's tasks in the store
+   */
+  begin(current: ReadonlyMap<string, number>, holdings: Holdings | undefined, statuses: number): ReadonlySet<string> {
+    const isCurrent = ([section, digest]: Digests[number]): boolean =>
+      current.get(section) === digest && (section !== OBJECTS || holdings?.statuses === statuses)
+    this.#sent = new Map(holdings?.digests.filter(isCurrent))
+    return new Set(this.#sent.keys())
+  }
+
+  /** The digests that the worker lacks. They count as sent. */
+  take(current: ReadonlyMap<string, number>): Digests {
+    const changed: [string, number][] = []
+    for (const [section, digest] of current)
+      if ((this.#sent.get(section) ?? 0) !== digest) changed.push([section, digest])
+    for (const [section, digest] of this.#sent) if (digest !== 0 && !current.has(section)) changed.push([section, 0])
+    this.#sent = current
+    return changed
+  }
+}

@@ -1,0 +1,97 @@
+// Checks the start of each session: whatever the leader has left out, the worker then has exactly what the leader's store implied.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { Assigned, ManagerMessage, WorkerMessage } from '../../src/api/dispatcher.ts'
+import { OBJECTS } from '../../src/api/resumption.ts'
+import { decode } from '../../src/lib/codec.ts'
+import type { Connection } from '../../src/lib/connection.ts'
+import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
+import type { Store } from '../../src/manager/store/store.ts'
+import { EMPTY_STATE } from '../../src/overlay/records/desired-state.ts'
+import type { Agent } from '../../src/worker/agent.ts'
+import { expectedRecords, recordsOf } from './cluster-data-plane.ts'
+import { ClusterViolation } from './cluster-violation.ts'
+
+export interface SessionWatchOptions {
+  mark(branch: string): void
+  fail(error: unknown): void
+}
+
+export class SessionWatch {
+  readonly #cluster: SessionWatchOptions
+  /** by session */
+  readonly #expected = new Map<string, readonly Assigned[]>()
+
+  constructor(cluster: SessionWatchOptions) {
+    this.#cluster = cluster
+  }
+
+  /** Call this before the manager gets the connection. It answers `hello` at once, so its store is the same for the whole answer. */
+  onManager(connection: Connection, store: Store): void {
+    const nodeId = connection.peer?.nodeId ?? ''
+    const send = connection.send.bind(connection)
+    let sessionId = ''
+    connection.send = (bytes) => {
+      connection.send = send
+      const message = messageOf<ManagerMessage>(bytes)
+      if (message.kind === 'welcome') sessionId = message.sessionId
+      send(bytes)
+    }
+    afterMessages<WorkerMessage>(connection, (hello) => {
+      if (hello.kind !== 'hello' || sessionId === '') return 'done'
+      const { set } = new AssignmentSet(nodeId, { get: () => undefined }, hello.featureLevel).complete(store)
+      this.#expected.set(sessionId, [...set, ...expectedRecords(store, nodeId)])
+      return 'done'
+    })
+  }
+
+  /** Call this before the agent gets the connection. */
+  onWorker(connection: Connection, agent: Agent): void {
+    let sessionId = ''
+    afterMessages<ManagerMessage>(connection, (message) => {
+      if (message.kind === 'welcome') sessionId = message.sessionId
+      if (message.kind !== 'assignments' || message.more) return 'more'
+      const expected = this.#expected.get(sessionId) ?? []
+      this.#expected.delete(sessionId)
+      const { kept = [], digests = [] } = message.summary ?? {}
+      if (kept.length > 0) this.#cluster.mark(`a session resumes ${digests.length > 0 ? 'in part' : 'whole'}`)
+      if (kept.length > 0 && !kept.includes(OBJECTS)) this.#cluster.mark('a session resumes without its objects')
+      if (agent.connectedTo) this.#compare(expected, [...agent.objects(), ...recordsOf(agent.records() ?? EMPTY_STATE)])
+      return 'done'
+    })
+  }
+
+  #compare(expected: readonly Assigned[], found: readonly Assigned[]): void {
+    const [ours, theirs] = [expected.flatMap(comparable), found.flatMap(comparable)]
+    const firstOnlyIn = (some: readonly unknown[], others: readonly unknown[]) =>
+      JSON.stringify(some.find((one) => !others.some((other) => isDeepStrictEqual(one, other))))
+    const [missing, left] = [firstOnlyIn(ours, theirs), firstOnlyIn(theirs, ours)]
+    if (missing || left)
+      this.#cluster.fail(new ClusterViolation('a resumed session is complete', `missing: ${missing}; left: ${left}`))
+  }
+}
+
+/** Statuses travel the other way, and secrets of drivers are not in the store. */
+function comparable(one: Assigned): readonly unknown[] {
+  if (one.kind === 'secret' && one.secret.id.includes('.')) return []
+  const plain = one.kind === 'task' ? { ...one.task, status: 0, statusVersion: 0, meta: one.task.meta.version } : one
+  return [JSON.parse(JSON.stringify(plain))]
+}
+
+function messageOf<Message>(bytes: Uint8Array): Message {
+  return (decode(bytes) as [number, Message])[1]
+}
+
+/** Calls `handled` after the connection's owner has handled each message, until it has seen enough. */
+function afterMessages<Message>(connection: Connection, handled: (message: Message) => 'more' | 'done'): void {
+  const listen = connection.listen.bind(connection)
+  let wants = true
+  connection.listen = ({ onMessage, onClose }) =>
+    listen({
+      onMessage: (bytes) => {
+        onMessage(bytes)
+        if (wants) wants = handled(messageOf(bytes)) === 'more'
+      },
+      onClose,
+    })
+}
