@@ -31,6 +31,7 @@ import {
   writePem,
 } from './der.ts'
 import { CodedError } from './errors.ts'
+import { RecentMap } from './recent-map.ts'
 
 export interface Subject {
   readonly commonName: string
@@ -74,9 +75,18 @@ export function createKey(): string {
   }).privateKey
 }
 
+const lastKey = new RecentMap<string, KeyObject>(1)
+
+/** Parsing a key takes ten times as long as a signature, and a CA signs with the same key for each joining node. */
+function privateKeyOf(keyPem: string): KeyObject {
+  const key = lastKey.get(keyPem) ?? createPrivateKey(keyPem)
+  lastKey.set(keyPem, key)
+  return key
+}
+
 /** The public key of a private key, as SubjectPublicKeyInfo (DER). */
 export function publicKeyOf(keyPem: string): Buffer {
-  return createPublicKey(createPrivateKey(keyPem)).export({ type: 'spki', format: 'der' })
+  return createPublicKey(privateKeyOf(keyPem)).export({ type: 'spki', format: 'der' })
 }
 
 export function createRootCertificate(
@@ -173,7 +183,7 @@ export function createLeafCertificate(
 export function createRootRequest(rootPem: string, keyPem: string): string {
   const { subject, publicKey } = readCertificate(rootPem)
   const body = sequence(integer(Buffer.from([0])), subject, publicKey, explicit(0))
-  return writePem(signed(body, createPrivateKey(keyPem)), 'CERTIFICATE REQUEST')
+  return writePem(signed(body, privateKeyOf(keyPem)), 'CERTIFICATE REQUEST')
 }
 
 /** Creates a PKCS#10 request in PEM. The issuer decides the names and extensions, so the subject is only a hint. */
@@ -184,7 +194,7 @@ export function createRequest(options: { readonly keyPem: string; readonly subje
     publicKeyOf(options.keyPem),
     explicit(0),
   )
-  return writePem(signed(body, createPrivateKey(options.keyPem)), 'CERTIFICATE REQUEST')
+  return writePem(signed(body, privateKeyOf(options.keyPem)), 'CERTIFICATE REQUEST')
 }
 
 /**
@@ -309,8 +319,7 @@ function signCertificateBody(
     readonly extensions: readonly Uint8Array[]
   } & Validity,
 ): string {
-  // parsed once, because that takes longer than the signature
-  const issuerKey = createPrivateKey(options.issuerKeyPem)
+  const issuerKey = privateKeyOf(options.issuerKeyPem)
   const body = sequence(
     explicit(0, integer(Buffer.from([2]))), // version 3
     integer(options.serial),

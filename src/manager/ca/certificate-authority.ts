@@ -87,13 +87,13 @@ export class CertificateAuthority {
     const publicKey = readRequest(request.csr)
     if (request.token !== undefined) {
       const node = await this.#join(request.token, request, publicKey, remoteHost)
-      return this.#reply(node, request.csr)
+      return this.#reply(node, request.csr, publicKey)
     }
     if (!asker) throw forbidden('A valid join token is necessary to join this cluster', 'token')
     const node = this.#view.get('node', asker.nodeId)
     if (!node) throw forbidden(`node ${asker.nodeId} is not part of the cluster any more`, 'removed')
     this.#log.info({ nodeId: node.id, role: node.role }, 'certificate renewed')
-    return this.#reply(node, request.csr)
+    return this.#reply(node, request.csr, publicKey)
   }
 
   /**
@@ -105,7 +105,7 @@ export class CertificateAuthority {
   async renewOwn(nodeId: string, csr: string): Promise<IssueReply> {
     const node = this.#view.get('node', nodeId)
     if (!node) throw forbidden(`node ${nodeId} is not part of the cluster any more`, 'removed')
-    return this.#reply(node, csr)
+    return this.#reply(node, csr, readRequest(csr))
   }
 
   /** The node that asks for the certificate, and its host. Only a manager may ask on behalf of another node. */
@@ -168,10 +168,10 @@ export class CertificateAuthority {
     throw forbidden('A valid join token is necessary to join this cluster', 'token')
   }
 
-  async #reply(node: Node, csr: string): Promise<IssueReply> {
+  async #reply(node: Node, csr: string, publicKey: Buffer): Promise<IssueReply> {
     const cluster = this.#cluster()
     const { rotation } = cluster.rootCa
-    const certPem = await this.#sign(cluster, node, csr)
+    const certPem = await this.#sign(cluster, node, csr, publicKey)
     return {
       nodeId: node.id,
       clusterId: cluster.id,
@@ -188,11 +188,10 @@ export class CertificateAuthority {
    * If an external CA is configured for the root that signs now, only that CA signs. If it fails, the node gets no
    * certificate, even if this manager has the root's key.
    */
-  async #sign(cluster: Cluster, node: Node, csr: string): Promise<string> {
+  async #sign(cluster: Cluster, node: Node, csr: string, publicKey: Buffer): Promise<string> {
     const { rootCa } = cluster
     const root = rootCa.rotation ?? rootCa
     const identity = { nodeId: node.id, clusterId: cluster.id, role: node.role }
-    const publicKey = readRequest(csr)
     const urls = externalUrls(cluster.spec, root.certPem, rootCa.certPem)
     if (urls.length === 0) {
       if (!root.keyPem)
