@@ -57,6 +57,8 @@ export class KeyedLoop {
   readonly name: string
   readonly #options: KeyedLoopOptions
   readonly #queue = new Set<string>()
+  /** the queued keys that come next, the first one last; sorting the whole queue for each slice would take longer than the slice */
+  #round: string[] = []
   readonly #inFlight = new Set<string>()
   /** keys that a new event concerned while their proposals were unanswered; they are reconciled again after the answers */
   readonly #again = new Set<string>()
@@ -111,6 +113,7 @@ export class KeyedLoop {
       this.#timers.clear()
       while (this.#pending.size > 0) await Promise.all(this.#pending)
       for (const memory of [this.#queue, this.#again, this.#failures, this.#problems]) memory.clear()
+      this.#round = []
     }
   }
 
@@ -162,8 +165,9 @@ export class KeyedLoop {
 
   #drain(): void {
     const { budget } = this.#options
-    for (const key of [...this.#queue].sort()) {
-      if (this.#stopped || this.#inFlight.size >= MAX_IN_FLIGHT || !budget.hasTime()) return
+    if (this.#round.length === 0) this.#round = [...this.#queue].sort().reverse()
+    while (!this.#stopped && this.#inFlight.size < MAX_IN_FLIGHT && this.#round.length > 0 && budget.hasTime()) {
+      const key = this.#round.pop()!
       this.#queue.delete(key)
       this.#reconcile(key)
     }

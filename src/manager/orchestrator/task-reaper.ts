@@ -49,7 +49,12 @@ export class TaskReaper implements Controller {
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
     const { old, new: next } = event
     if (next?.kind === 'task') {
-      if (old?.kind !== 'task' || isReapable(next) || (hasEnded(next) && !hasEnded(old))) yield keyOf(next)
+      // A slot's first task makes no history.
+      const mayAddHistory =
+        old?.kind !== 'task'
+          ? view.tasksOfSlot(next.serviceId, next.slot).length !== 1
+          : hasEnded(next) && !hasEnded(old)
+      if (mayAddHistory || isReapable(next)) yield keyOf(next)
     } else if (next?.kind === 'cluster' && old?.kind === 'cluster' && historyOf(next) !== historyOf(old)) {
       for (const task of view.list('task')) if (hasEnded(task)) yield keyOf(task)
     }
