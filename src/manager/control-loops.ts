@@ -47,9 +47,10 @@ export interface ControlLoopOptions {
  */
 export function createControlLoops(options: ControlLoopOptions): readonly KeyedLoop[] {
   const budget = new TurnBudget(options.clock)
+  const allocator = options.allocator ?? new Allocator()
   const controllers: readonly Controller[] = [
-    new ServiceController(),
-    options.allocator ?? new Allocator(),
+    new ServiceController(allocator),
+    allocator,
     new Scheduler(),
     new ConstraintEnforcer(),
     new TaskReaper(),

@@ -35,7 +35,7 @@ t.test('a replicated service gets its slots on different nodes', async (t) => {
   await cluster.stop()
 })
 
-t.test('a task without addresses and ports has a node after two entries, others after three', async (t) => {
+t.test('a task has a node after two entries, also with addresses and ports', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.write([{ kind: 'create', object: aNetwork('net', { spec: { Name: 'net' } }) }])
   const port = (PublishedPort: number) => ({ EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort }] } })
@@ -51,9 +51,13 @@ t.test('a task without addresses and ports has a node after two entries, others 
   t.equal(await ways('plain'), 'pending')
   t.match(cluster.running('plain')[0], { attachments: [], endpoint: { ports: [] } })
   await cluster.create('attached', replicatedSpec(1, { TaskTemplate: networks }))
-  t.equal(await ways('attached'), 'new,pending')
+  t.equal(await ways('attached'), 'pending')
+  const [{ attachments = [], endpoint } = {}] = cluster.running('attached')
+  t.match(attachments, [{ networkId: 'net', addresses: [/^10\./] }])
+  t.same(endpoint, cluster.store.get('service', 'attached')?.endpoint)
   await cluster.create('published', replicatedSpec(1, port(8080)))
-  t.equal(await ways('published'), 'new,pending')
+  t.equal(await ways('published'), 'pending')
+  t.match(cluster.running('published')[0], { endpoint: { ports: [{ PublishedPort: 8080 }] } })
   t.equal(cluster.log.refused, 0)
   await cluster.stop()
 })

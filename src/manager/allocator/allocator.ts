@@ -2,6 +2,8 @@
 // PENDING. If something cannot be allocated, the service and its tasks show the reason, and the allocator tries again
 // when a port or address becomes free.
 //
+// Most tasks skip that step, because the orchestrator asks for their addresses before it creates them (`withAddresses`).
+//
 // In the ingress network, each node has its own block of addresses. So a task gets its address there only after the
 // scheduler has chosen a node, and before the task is sent to that node.
 
@@ -35,6 +37,8 @@ const STARVED_RETRY_MS = 5_000
  * of a service is its id; the key of a plain container is this prefix with the id of its task.
  */
 const ATTACHMENT = 'attachment/'
+/** With a service's id: the key under which the addresses in the orchestrator's proposals are reserved. */
+const CREATION = 'creation/'
 
 type Attached = { readonly attachments: readonly Attachment[] } | { readonly problem: Problem }
 
@@ -46,13 +50,16 @@ export class Allocator implements Controller {
   /** services that wait for a port or address that another service has */
   readonly #blocked = new Set<string>()
   /** services that wait for a free address, by network */
-  readonly #starved = new Map<string, Set<string>>();
+  readonly #starved = new Map<string, Set<string>>()
+  #hasReadStore = false;
 
   *start(view: StoreView): Iterable<string | undefined> {
     this.#proposed.clear()
     this.#blocked.clear()
     this.#starved.clear()
+    this.#hasReadStore = false
     yield* this.#addresses.build(view)
+    this.#hasReadStore = true
     for (const service of view.list('service')) {
       if (needsAllocation(view, service) || view.tasksOfService(service.id).some(isWaiting)) yield service.id
       else yield undefined
@@ -68,7 +75,11 @@ export class Allocator implements Controller {
     const { old, new: next } = event
     if (event.objectKind === 'service') {
       if (next?.kind === 'service' && needsAllocation(view, next)) yield event.id
-      if (event.kind !== 'create') yield* this.#blocked
+      if (event.kind !== 'create') {
+        // Each notes again whether it is still blocked.
+        yield* this.#blocked
+        this.#blocked.clear()
+      }
     } else if (next?.kind === 'task') {
       if (isNew(next) && old === undefined) yield isAttachment(next) ? attachmentKey(next.id) : next.serviceId
       else if (awaitsAddresses(next) && old?.kind === 'task' && !awaitsAddresses(old)) yield next.serviceId
@@ -82,7 +93,8 @@ export class Allocator implements Controller {
     if (key.startsWith(ATTACHMENT)) return this.#attachPlain(view, key, nowMs)
     const serviceId = key
     this.#blocked.delete(serviceId)
-    for (const services of this.#starved.values()) services.delete(serviceId)
+    for (const [networkId, services] of this.#starved)
+      if (services.delete(serviceId) && services.size === 0) this.#starved.delete(networkId)
     const service = view.get('service', serviceId)
     if (!service) return NOTHING
     const tasks = view.tasksOfService(serviceId)
@@ -91,6 +103,36 @@ export class Allocator implements Controller {
     if (bare.length > 0) return this.#allocateNetworks(view, service, fresh, bare, nowMs)
     if (needsAllocation(view, service)) return this.#allocate(view, service, fresh, nowMs)
     return this.#pass(view, service, [...tasks.filter(awaitsAddresses), ...fresh], nowMs)
+  }
+
+  /** Whether the next change of a new service will bring its ports and virtual addresses, or the reason why it has none. */
+  isAboutToAllocate(view: StoreView, service: Service): boolean {
+    return this.#hasReadStore && !service.endpoint && !service.problem && needsAllocation(view, service)
+  }
+
+  /**
+   * The creation of a task as PENDING with its addresses, which saves every manager two changes. Returns other changes as they are, and
+   * also a task that has to wait. Call `created` when the proposal is answered.
+   */
+  withAddresses(view: StoreView, service: Service): (change: Change) => Change {
+    let isReady: boolean | undefined
+    return (change) => {
+      const task = change.kind === 'create' ? change.object : undefined
+      if (task?.kind !== 'task' || !isNew(task)) return change
+      isReady ??=
+        this.#hasReadStore &&
+        service.problem?.source !== this.name &&
+        !needsAllocation(view, service) &&
+        unallocatedNetworks(view, service, [task]).length === 0
+      const attached = isReady && this.#attach(view, service, task, `${CREATION}${service.id}`)
+      if (!attached || 'problem' in attached) return change
+      const status = { ...task.status, state: 'pending', message: PENDING_MESSAGE } as const
+      return { kind: 'create', object: { ...task, ...attached, endpoint: service.endpoint ?? task.endpoint, status } }
+    }
+  }
+
+  created(serviceId: string, view: StoreView): void {
+    this.#addresses.settle(`${CREATION}${serviceId}`, view)
   }
 
   /** for metrics */
@@ -172,7 +214,7 @@ export class Allocator implements Controller {
       const requeueAtMs = code === 'ADDRESS_CONFLICT' ? nowMs + STARVED_RETRY_MS : undefined
       return { transactions: refuse(service, tasks, this.name, { code, message }, nowMs), requeueAtMs }
     }
-    this.#proposed.set(service.id, ports.ports.map(portKeyOf))
+    if (ports.ports.length > 0) this.#proposed.set(service.id, ports.ports.map(portKeyOf))
     const { problem, ...rest } = service
     const endpoint = { spec: service.spec.EndpointSpec ?? {}, ports: ports.ports, virtualIps: vips }
     const object: Service = problem?.source === this.name ? { ...rest, endpoint } : { ...service, endpoint }
@@ -219,7 +261,7 @@ export class Allocator implements Controller {
     const units: (readonly Change[])[] = []
     let problem: Problem | undefined
     for (const task of batch) {
-      const attached = this.#attach(view, service, task)
+      const attached = this.#attach(view, service, task, service.id)
       if ('problem' in attached) {
         problem = attached.problem
         units.push(refusal(task, problem.message, nowMs))
@@ -233,7 +275,7 @@ export class Allocator implements Controller {
   }
 
   /** Allocates all addresses that the task can get now. If one is not available, the task gets none of them. */
-  #attach(view: StoreView, service: Service, task: Task): Attached {
+  #attach(view: StoreView, service: Service, task: Task, key: string): Attached {
     const attachments: Attachment[] = []
     const wanted: readonly Attachment[] = isNew(task)
       ? networksOfTask(view, service, task).map((network) => ({ ...network, addresses: [] }))
@@ -245,9 +287,9 @@ export class Allocator implements Controller {
         attachments.push(attachment)
         continue
       }
-      const addresses = this.#addresses.take(view, networkId, region, service.id, task)
+      const addresses = this.#addresses.take(view, networkId, region, key, task)
       if (!addresses) {
-        this.#addresses.giveBack(service.id, task.id)
+        this.#addresses.giveBack(key, task.id)
         return { problem: this.#exhausted(view, service.id, networkId, region) }
       }
       attachments.push({ ...attachment, addresses })

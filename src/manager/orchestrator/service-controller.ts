@@ -1,9 +1,11 @@
 // The orchestrator: creates, replaces and stops tasks until they match the service's spec. This covers replicas, restarts, updates, jobs
 // and the removal of services. The controller's keys are service ids.
 
-import type { Node, Task } from '../../api/objects.ts'
+import { isDeepStrictEqual } from 'node:util'
+import type { Node, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import type { Controller, Decision, Problem, ReconcileContext } from '../loop/controller.ts'
+import type { Allocator } from '../allocator/allocator.ts'
+import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
@@ -14,7 +16,7 @@ import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob } from './
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
 import { isGlobal, isJob, serviceKind } from './service-settings.ts'
-import { hasEnded, isInvalidNode, isLive } from './slots.ts'
+import { hasEnded, isDown, isInvalidNode, isLive } from './slots.ts'
 import { reconcileStepJob } from './step-job.ts'
 
 const MAX_REMOVALS_PER_LOOK = 1_000
@@ -22,7 +24,13 @@ const MAX_REMOVALS_PER_LOOK = 1_000
 export class ServiceController implements Controller {
   readonly name = 'orchestrator'
   /** ids of global services, which every change of a node may concern */
-  readonly #globals = new Set<string>();
+  readonly #globals = new Set<string>()
+  readonly #allocator: Allocator | undefined
+
+  /** @param allocator undefined: tasks get their addresses after their creation */
+  constructor(allocator?: Allocator) {
+    this.#allocator = allocator
+  }
 
   *start(view: StoreView): Iterable<string | undefined> {
     this.#globals.clear()
@@ -52,7 +60,9 @@ export class ServiceController implements Controller {
         const task = view.get('task', id)
         if (task) yield task.serviceId
       }
-      yield* this.#nodeConcerns(event.id, next?.kind === 'node' ? next : undefined, view)
+      const node = next?.kind === 'node' ? next : undefined
+      yield* this.#globalsConcerned(old?.kind === 'node' ? old : undefined, node, view)
+      yield* nodeConcerns(event.id, node, view)
     }
   }
 
@@ -60,7 +70,17 @@ export class ServiceController implements Controller {
     const stored = view.get('service', serviceId)
     const tasks = view.tasksOfService(serviceId)
     if (!stored) return removeTasks(tasks, context.nowMs)
-    const service = asJob(stored)
+    if (tasks.length === 0 && this.#allocator?.isAboutToAllocate(view, stored)) return NOTHING
+    const decision = this.#decide(view, asJob(stored), tasks, context)
+    const addressed = this.#allocator?.withAddresses(view, stored)
+    return addressed ? { ...decision, transactions: decision.transactions.map((one) => one.map(addressed)) } : decision
+  }
+
+  settled(serviceId: string, view: StoreView): void {
+    this.#allocator?.created(serviceId, view)
+  }
+
+  #decide(view: StoreView, service: Service, tasks: readonly Task[], context: ReconcileContext): Decision {
     // A service of swarm-cronjob may stop being a job.
     const ofRuns = isJob(service.spec) ? [] : tasks.filter((task) => task.jobIteration !== undefined)
     if (ofRuns.some((task) => task.desiredState !== 'remove'))
@@ -100,11 +120,22 @@ export class ServiceController implements Controller {
     return serviceProblem(view.get('service', serviceId), this.name, problem, context.nowMs)
   }
 
-  *#nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView): Iterable<string> {
-    yield* this.#globals
-    for (const task of view.tasksOfNode(nodeId)) {
-      if (isLive(task) && (!node || isInvalidNode(node) || breaksNewConstraints(task, node, view))) yield task.serviceId
-    }
+  /** A pass over a global service reads all nodes, and after an election all nodes change. Only jobs wait for a node to be ready. */
+  #globalsConcerned(old: Node | undefined, next: Node | undefined, view: StoreView): Iterable<string> {
+    if (this.#globals.size === 0 || !old || !next || !isDeepStrictEqual(traitsOf(old), traitsOf(next)))
+      return this.#globals
+    return [...this.#globals].filter((id) => view.get('service', id)?.jobStatus !== undefined)
+  }
+}
+
+/** What decides whether a node should have a task of a global service. */
+function traitsOf(node: Node): readonly unknown[] {
+  return [isDown(node), node.role, node.status.address, node.spec, node.description]
+}
+
+function* nodeConcerns(nodeId: string, node: Node | undefined, view: StoreView): Iterable<string> {
+  for (const task of view.tasksOfNode(nodeId)) {
+    if (isLive(task) && (!node || isInvalidNode(node) || breaksNewConstraints(task, node, view))) yield task.serviceId
   }
 }
 

@@ -1,0 +1,87 @@
+// What the orchestrator does with the allocator's help, and which changes of nodes it looks at.
+
+import t from 'tap'
+import type { Node } from '../../src/api/objects.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { Allocator } from '../../src/manager/allocator/allocator.ts'
+import type { Controller } from '../../src/manager/loop/controller.ts'
+import { ServiceController } from '../../src/manager/orchestrator/service-controller.ts'
+import { Store } from '../../src/manager/store/store.ts'
+import type { Transaction } from '../../src/manager/store/types.ts'
+import { aCluster, aNetwork, aNode, aService } from '../support/objects.ts'
+
+function newLeader() {
+  const store = new Store()
+  const allocator = new Allocator()
+  const orchestrator = new ServiceController(allocator)
+  const context = { nowMs: 0, random: new SeededRandom(1) }
+  const due = new Set<string>()
+  store.subscribe((events) => {
+    for (const event of events) {
+      Array.from(allocator.affected(event, store))
+      for (const key of orchestrator.affected(event, store)) due.add(key)
+    }
+  })
+  const apply = (...transactions: readonly Transaction[]): void => {
+    due.clear()
+    store.apply(store.index + 1, 0, transactions)
+  }
+  const decide = (controller: Controller, isLost = false): readonly string[] => {
+    const { transactions } = controller.reconcile(store, 'web', context)
+    if (!isLost) apply(...transactions)
+    controller.settled?.('web', store)
+    return transactions.flat().flatMap((change) => {
+      const task = change.kind === 'create' ? change.object : undefined
+      return task?.kind === 'task'
+        ? `${task.status.state} ${task.attachments.flatMap((one) => one.addresses).join()}`
+        : []
+    })
+  }
+  apply([{ kind: 'create', object: aCluster() }])
+  return { store, allocator, orchestrator, due, apply, decide }
+}
+
+/** Its network has five addresses. */
+function withService(Replicas: number): ReturnType<typeof newLeader> {
+  const leader = newLeader()
+  const allocated = { vni: 5000, subnets: [{ subnet: '10.0.0.0/29', gateway: '10.0.0.1', ipRange: '' }] }
+  const spec = { Name: 'web', Mode: { Replicated: { Replicas } }, TaskTemplate: { Networks: [{ Target: 'net' }] } }
+  leader.apply(
+    [aNetwork('net', { allocated }), aService('web', { spec })].map((object) => ({ kind: 'create', object })),
+  )
+  return leader
+}
+
+t.test('the first tasks follow the virtual address, and a lost proposal gives its addresses back', async (t) => {
+  const { store, allocator, orchestrator, due, decide } = withService(5)
+  Array.from(allocator.start(store))
+  t.same(decide(orchestrator), [])
+  decide(allocator)
+  t.same([...due], ['web'])
+  const tasks = [...[3, 4, 5, 6].map((last) => `pending 10.0.0.${last}/29`), 'new ']
+  t.same(decide(orchestrator, true), tasks)
+  t.same(decide(orchestrator), tasks)
+})
+
+t.test('tasks get no addresses from an allocator that has not read the store yet', async (t) => {
+  const { allocator, orchestrator, decide } = withService(1)
+  decide(allocator)
+  t.same(decide(orchestrator), ['new '])
+})
+
+t.test('a node that only becomes ready concerns global jobs, but no global service', async (t) => {
+  const { store, due, apply } = newLeader()
+  const job = { spec: { Name: 'job', Mode: { GlobalJob: {} } }, jobStatus: { iteration: 0, lastExecution: '' } }
+  const objects = [aNode('n1'), aService('job', job), aService('web', { spec: { Name: 'web', Mode: { Global: {} } } })]
+  apply(objects.map((object) => ({ kind: 'create', object })))
+  const concerned = (change: Partial<Node>): readonly string[] => {
+    const node = store.get('node', 'n1')!
+    apply([{ kind: 'update', object: { ...node, ...change }, expectedVersion: node.meta.version }])
+    return [...due]
+  }
+  const { status } = aNode('n1')
+  t.same(concerned({ status: { ...status, state: 'unknown' } }), ['job'])
+  t.same(concerned({ status }), ['job'])
+  t.same(concerned({ status: { ...status, state: 'down' } }), ['job', 'web'])
+  t.same(concerned({ spec: { Labels: { zone: 'a' } } }), ['job', 'web'])
+})
