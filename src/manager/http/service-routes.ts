@@ -6,6 +6,7 @@ import { isFallback, type Route, type ServiceRoutes } from '../../api/http/route
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import { traefikRoutes } from '../../api/http/traefik-labels.ts'
 import { type Middleware, sharedMiddlewares } from '../../api/http/traefik-middlewares.ts'
+import type { Service } from '../../api/objects.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
@@ -79,7 +80,22 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   // Forward auth names a service.
   const asNamed = (one: StoreEvent['new']): string | false =>
     one?.kind === 'service' && JSON.stringify([one.spec.Name, one.spec.TaskTemplate?.Networks, one.httpRole])
-  if (view.httpBackends().length > 0 && asNamed(old) !== asNamed(next)) return true
+  const hasRole = [old, next].some((one) => one?.kind === 'service' && one.httpRole)
+  const backends = view.httpBackends()
+  if (backends.length > 0 && (hasRole || mayNameOthers(backends)) && asNamed(old) !== asNamed(next)) return true
   const isRouting = (label: string): boolean => label === HTTP_LABEL || /^traefik\./i.test(label)
   return [old, next].some((one) => one?.kind === 'service' && Object.keys(one.spec.Labels ?? {}).some(isRouting))
+}
+
+/** The store gives the same list of back ends until one changes. */
+const NAME_OTHERS = new WeakMap<readonly Service[], boolean>()
+
+/** If no route names a server, services without routes come and go without a new look at all routes. */
+function mayNameOthers(backends: readonly Service[]): boolean {
+  const mayName = ({ spec }: Service): boolean =>
+    spec.Labels?.[HTTP_LABEL] === undefined ||
+    (parsed.get(spec) ?? labelRoutes(spec.Labels)).routes.some(({ steps }) => steps.some((step) => 'peer' in step))
+  const result = NAME_OTHERS.get(backends) ?? backends.some(mayName)
+  NAME_OTHERS.set(backends, result)
+  return result
 }
