@@ -3,6 +3,7 @@
 import type { StoreObject } from '../src/api/objects.ts'
 import { STACK_LABEL } from '../src/api/stack-plan.ts'
 import { formatTime, SystemClock } from '../src/lib/clock.ts'
+import { atOnce } from '../src/lib/slices.ts'
 import { scopedView } from '../src/manager/people/scoped-view.ts'
 import { findProblems } from '../src/manager/problems/find-problems.ts'
 import { Store } from '../src/manager/store/store.ts'
@@ -39,7 +40,9 @@ function measure(name: string, view: () => StoreView): void {
   let count = 0
   const times = Array.from({ length: ROUNDS }, () => {
     const before = process.cpuUsage()
-    count = findProblems(view(), { nowMs: clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }).length
+    count = atOnce(
+      findProblems(view(), { nowMs: clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }),
+    ).length
     return process.cpuUsage(before).user / 1000
   })
   process.stdout.write(

@@ -213,7 +213,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
   })
   try {
     // Metrics are served first, because /readyz shows what the steps below wait for.
-    metrics = await serveMetrics(options, sampler, log)
+    metrics = await serveMetrics(options, sampler, clock, log)
     // A starting engine answers only when its networks exist, and some of these need swarmd's network driver. So swarmd
     // does not wait long for the answer.
     const refused = (await swarmd.isMember()) && refuseSwarmWhereReachable(new Engine(engineAddress, clock), log)
@@ -246,11 +246,12 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
 async function serveMetrics(
   { metricsAddress }: DaemonOptions,
   sampler: Sampler,
+  clock: Clock,
   log: Log,
 ): Promise<MetricsServer | undefined> {
   if (!metricsAddress) return undefined
   const { MetricsServer: Server } = await import('./metrics/metrics-server.ts')
-  const server = new Server({ sampler, log })
+  const server = new Server({ sampler, clock, log })
   const port = await server.listen(metricsAddress.host, metricsAddress.port)
   log.info({ host: metricsAddress.host, port }, 'serving metrics')
   return server

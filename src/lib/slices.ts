@@ -5,7 +5,7 @@ import { type Clock, sleep } from './clock.ts'
 /** A computation that returns T and may pause at each `yield`. */
 export type Steps<T> = Generator<undefined, T, undefined>
 
-const SLICE_MS = 10
+export const SLICE_MS = 10
 
 /**
  * Runs all steps. Other work runs after each slice and may change data, so `steps` must not rely on data that other

@@ -7,6 +7,7 @@ import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { Scope } from '../lib/scope.ts'
+import { inSlices } from '../lib/slices.ts'
 import { Allocator } from './allocator/allocator.ts'
 import type { VolumeLoops } from './control/volume-upkeep.ts'
 import { type ControlLoopOptions, createControlLoops } from './control-loops.ts'
@@ -128,7 +129,10 @@ export class Leadership {
     const { store, send, reachability, readIndex, clock } = this.#options
     const term = this.#term
     const problems = () =>
-      findProblems(store, { nowMs: clock.wallMs(), hasLeader: true, reachability, onsets: Onsets.of(store) })
+      inSlices(
+        findProblems(store, { nowMs: clock.wallMs(), hasLeader: true, reachability, onsets: Onsets.of(store) }),
+        clock,
+      )
     const stillLeads = async (): Promise<boolean> => {
       try {
         await readIndex()

@@ -60,7 +60,7 @@ async function serve(test: Pick<typeof t, 'teardown'>, facts: () => NodeFacts, p
     clock,
     answerWithinMs: 200,
   })
-  const server = new MetricsServer({ sampler, log: silentLog })
+  const server = new MetricsServer({ sampler, clock: new SystemClock(), log: silentLog })
   const port = await server.listen('127.0.0.1', 0)
   test.teardown(async () => {
     await server.close()

@@ -161,7 +161,7 @@ t.test('the metrics have a series for each route, whatever the host', { skip }, 
   for (let at = 0; at < 20; at++) for (const url of [`https://${at}.wild.test`, `http://${at}.test`]) await ask(url)
   await until(() => counter.counts.reduce((sum, { durations }) => sum + durations.count, 0) === 47)
   const scrape = { state: { kind: 'inactive' }, membership: { routes: counter.counts } } as unknown as Scrape
-  const text = await renderMetrics(scrape, ROUTE_METRICS)
+  const text = await renderMetrics(scrape, new SystemClock(), ROUTE_METRICS)
   t.equal(counter.counts.length, 5)
   for (const line of [
     'swarmctl_http_requests_total{route="https://*.wild.test",service="web",code="2xx"} 20',

@@ -3,6 +3,7 @@
 import t, { type Test } from 'tap'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
+import { atOnce } from '../../src/lib/slices.ts'
 import { muteChannel, removeChannel } from '../../src/manager/control/channels.ts'
 import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
@@ -140,7 +141,9 @@ t.test('a muted channel then hears what still lasts, and the ends that it has mi
 t.test('a failing channel waits longer each time, becomes a problem for the others, and loses nothing', async (t) => {
   const { cluster, pass } = await start(t)
   const failing = () =>
-    findProblems(cluster.store, { nowMs: cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' })
+    atOnce(
+      findProblems(cluster.store, { nowMs: cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' }),
+    )
   cluster.receiver = () => ({ kind: 'failed', error: 'the receiver answered 503', retryAfterMs: 0 })
   cluster.begin('web')
   await pass(2 * MINUTE_MS)

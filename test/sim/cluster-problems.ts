@@ -3,6 +3,7 @@
 
 import type { Service, Task } from '../../src/api/objects.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
+import { atOnce } from '../../src/lib/slices.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
@@ -15,7 +16,7 @@ const LATER_MS = 2 * 3_600_000
 export function checkProblems(leader: Manager, wallMs: number): void {
   const { store } = leader
   const facts = { nowMs: wallMs + LATER_MS, hasLeader: true, reachability: (id: string) => leader.reachability(id) }
-  const problems = findProblems(store, facts)
+  const problems = atOnce(findProblems(store, facts))
   const unexplained = problems.find((problem) => !isExplained(store, problem))
   if (unexplained) throw new ClusterViolation('each listed problem has a reason', JSON.stringify(unexplained))
   const keys = new Set(problems.map(({ Key }) => Key))

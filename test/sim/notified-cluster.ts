@@ -87,7 +87,7 @@ export class NotifiedCluster {
       subscribe: (listener) => this.store.subscribe(listener),
       proposer: { propose: (transaction) => this.#propose(leader, transaction) },
       send: (request, signal) => this.#send(leader, request, signal),
-      problems: () => this.#list(),
+      problems: async () => this.#list(),
       stillLeads: () => sleep(this.clock, ENTRY_MS).then(() => leader.hasQuorum),
       clock: this.clock,
       log: silentLog,

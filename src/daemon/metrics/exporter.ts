@@ -2,7 +2,9 @@
 // prom-client.
 
 import { Gauge, type MetricType, Registry } from 'prom-client'
+import { type Clock, sleep } from '../../lib/clock.ts'
 import type { Histogram } from '../../lib/histogram.ts'
+import { inSlices, SLICE_MS, type Steps } from '../../lib/slices.ts'
 import type { Metric, Reading, Scrape } from './metric.ts'
 import { OWN_METRICS } from './own-metrics.ts'
 import { SWARM_METRICS } from './swarm-metrics.ts'
@@ -15,21 +17,32 @@ interface Sampled {
 
 export const CONTENT_TYPE: string = Registry.PROMETHEUS_CONTENT_TYPE
 
-/** Returns all metrics with their current values. A metric that does not apply to this node has only its description. */
+/**
+ * Returns all metrics with their current values. A metric that does not apply to this node has only its description. Other work runs in
+ * between, because a large cluster has 100,000 series.
+ */
 export async function renderMetrics(
   scrape: Scrape,
+  clock: Clock,
   metrics: readonly Metric[] = [...SWARM_METRICS, ...OWN_METRICS],
 ): Promise<string> {
   const registry = new Registry()
-  for (const metric of metrics) publish(registry, metric, scrape)
-  return await registry.metrics()
+  const parts: string[] = []
+  let pausedMs = clock.nowMs()
+  for (const metric of metrics) {
+    publish(registry, metric, await inSlices(valuesOf(metric, scrape), clock))
+    parts.push(await registry.getSingleMetricAsString(metric.name))
+    if (clock.nowMs() - pausedMs < SLICE_MS) continue
+    await sleep(clock, 0)
+    pausedMs = clock.nowMs()
+  }
+  return `${parts.join('\n\n')}\n`
 }
 
 /** Adds a metric with values that swarmd has counted itself. prom-client only checks names and formats the output. */
-function publish(registry: Registry, metric: Metric, scrape: Scrape): void {
+function publish(registry: Registry, metric: Metric, values: readonly Sampled[]): void {
   const { name, help, kind } = metric
   const gauge = new Gauge({ name, help, registers: [registry] })
-  const values = valuesOf(metric, scrape)
   gauge.get = async () => ({
     name,
     help,
@@ -40,10 +53,12 @@ function publish(registry: Registry, metric: Metric, scrape: Scrape): void {
   })
 }
 
-function valuesOf(metric: Metric, scrape: Scrape): readonly Sampled[] {
+function* valuesOf(metric: Metric, scrape: Scrape): Steps<readonly Sampled[]> {
   if (metric.kind === 'histogram') return histogramValues(metric.name, metric.read(scrape), {})
-  if (metric.kind !== 'histograms') return metric.read(scrape).map(plain)
-  return metric.read(scrape).flatMap(({ histogram, labels }) => histogramValues(metric.name, histogram, labels))
+  if (metric.kind === 'histograms')
+    return metric.read(scrape).flatMap(({ histogram, labels }) => histogramValues(metric.name, histogram, labels))
+  const read = metric.read(scrape)
+  return ('next' in read ? yield* read : read).map(plain)
 }
 
 function plain({ value, labels = {} }: Reading): Sampled {

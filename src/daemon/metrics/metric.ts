@@ -2,6 +2,7 @@
 
 import type { Histogram } from '../../lib/histogram.ts'
 import type { LoopDelay } from '../../lib/loop-delay.ts'
+import type { Steps } from '../../lib/slices.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 import type { Sample } from './node-facts.ts'
 
@@ -30,8 +31,8 @@ export type Metric = Named &
     | {
         readonly kind: 'gauge' | 'counter'
         readonly labels?: readonly string[]
-        /** An empty array means that the metric does not apply to this node now. */
-        readonly read: (scrape: Scrape) => readonly Reading[]
+        /** An empty array means that the metric does not apply to this node now. A metric that reads all tasks takes steps. */
+        readonly read: (scrape: Scrape) => readonly Reading[] | Steps<readonly Reading[]>
       }
     | { readonly kind: 'histogram'; readonly read: (scrape: Scrape) => Histogram | undefined }
     | {

@@ -2,6 +2,7 @@
 // because they can change nothing. But they can read data that is not public, so the server is off by default.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import type { Clock } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { LoopDelayMonitor } from '../../lib/loop-delay.ts'
@@ -12,6 +13,7 @@ import type { Sampler } from './sampler.ts'
 
 export interface MetricsServerOptions {
   readonly sampler: Sampler
+  readonly clock: Clock
   readonly log: Log
 }
 
@@ -59,7 +61,7 @@ export class MetricsServer {
 
   async #metrics(response: ServerResponse): Promise<void> {
     const sample = await this.#options.sampler.take(true)
-    const text = await renderMetrics({ ...sample, loopDelay: this.#loop.take() })
+    const text = await renderMetrics({ ...sample, loopDelay: this.#loop.take() }, this.#options.clock)
     response.writeHead(200, { 'Content-Type': CONTENT_TYPE })
     response.end(text)
   }

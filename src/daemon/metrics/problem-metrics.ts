@@ -1,6 +1,7 @@
 // The list of `swarmctl status` and the state of each node, on managers.
 
 import { groupBy } from '../../lib/group-by.ts'
+import type { Steps } from '../../lib/slices.ts'
 import { findProblems } from '../../manager/problems/find-problems.ts'
 import { problemFacts } from '../api/cluster/status-routes.ts'
 import { currentView, type Metric, type Reading, type Scrape } from './metric.ts'
@@ -33,9 +34,10 @@ export const PROBLEM_METRICS: readonly Metric[] = [
 ]
 
 /** Two problems can have the same labels, and Prometheus refuses a series that comes twice. */
-function problems({ state, wallMs }: Scrape): readonly Reading[] {
+function* problems({ state, wallMs }: Scrape): Steps<readonly Reading[]> {
   if (state.kind !== 'manager') return []
-  const all = findProblems(state.view, problemFacts(state, wallMs)).map(({ Kind, Severity, Object: about, Stack }) => ({
+  const found = yield* findProblems(state.view, problemFacts(state, wallMs))
+  const all = found.map(({ Kind, Severity, Object: about, Stack }) => ({
     kind: Kind,
     severity: Severity,
     type: about.Type,

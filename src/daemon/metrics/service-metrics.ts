@@ -2,6 +2,7 @@
 
 import type { Service } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import type { Steps } from '../../lib/slices.ts'
 import { type Failures, NO_FAILURES } from '../../manager/failure-counts.ts'
 import { isJob } from '../../manager/orchestrator/service-settings.ts'
 import { type ReplicaCount, replicaCount } from '../../manager/problems/replica-count.ts'
@@ -36,7 +37,9 @@ function replicas(which: 'desired' | 'running', help: string): Metric {
     name: `swarmctl_service_replicas_${which}`,
     help,
     labels: LABELS,
-    read: (scrape) => countsOf(scrape).map((count) => ({ value: count[which], labels: labelsOf(count.service) })),
+    *read(scrape) {
+      return (yield* countsOf(scrape)).map((count) => ({ value: count[which], labels: labelsOf(count.service) }))
+    },
   }
 }
 
@@ -57,15 +60,15 @@ function failures(which: keyof Failures, name: string, help: string): Metric {
   }
 }
 
-function countsOf(scrape: Scrape): readonly ReplicaCount[] {
-  const view = currentView(scrape)
-  if (!view) return []
-  const counts =
-    COUNTS.get(scrape) ??
-    view
-      .list('service')
-      .filter(({ spec, schedule }) => !isJob(spec) && !schedule)
-      .map((service) => replicaCount(view, service, scrape.wallMs))
+function* countsOf(scrape: Scrape): Steps<readonly ReplicaCount[]> {
+  const [view, known] = [currentView(scrape), COUNTS.get(scrape)]
+  if (!view || known) return known ?? []
+  const counts: ReplicaCount[] = []
+  for (const { id } of view.list('service')) {
+    yield
+    const service = view.get('service', id)
+    if (service && !isJob(service.spec) && !service.schedule) counts.push(replicaCount(view, service, scrape.wallMs))
+  }
   COUNTS.set(scrape, counts)
   return counts
 }

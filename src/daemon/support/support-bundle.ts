@@ -74,7 +74,7 @@ export async function supportBundle(options: SupportBundleOptions): Promise<Buff
   if (state.kind === 'manager') for (const kind of OBJECT_KINDS) await addObjects(bundle, state, kind)
   await bundle.text('metrics.txt', [], async () => {
     const { renderMetrics } = await import('../metrics/exporter.ts')
-    return renderMetrics({ ...sample, loopDelay: undefined })
+    return renderMetrics({ ...sample, loopDelay: undefined }, options.clock)
   })
   const words = state.kind === 'manager' ? [...new Set(secretsOf(state.view))] : []
   for (const [name, read] of Object.entries(options.logs)) {

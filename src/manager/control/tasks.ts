@@ -5,6 +5,7 @@ import type { Task } from '../../api/objects.ts'
 import { taskName } from '../../api/objects.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { refusal } from '../../api/validation/refusal.ts'
+import { compareText } from '../../lib/compare-text.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
@@ -41,17 +42,14 @@ export function listTasks(view: StoreView, filters: Filters): readonly Task[] {
   )
 }
 
-/** All tasks that can match. With a filter for one service or node, the store's index avoids a search of all tasks. */
+/** All tasks that can match. With a filter for services or nodes, the store's index avoids a search of all tasks. */
 function candidates(
   view: StoreView,
   services: readonly string[] | undefined,
   nodes: readonly string[] | undefined,
 ): readonly Task[] {
-  const [service, ...otherServices] = services ?? []
-  if (service !== undefined && otherServices.length === 0) return view.tasksOfService(service)
-  const [node, ...otherNodes] = nodes ?? []
-  if (node !== undefined && otherNodes.length === 0) return view.tasksOfNode(node)
-  return view.list('task')
+  const groups = services?.map((id) => view.tasksOfService(id)) ?? nodes?.map((id) => view.tasksOfNode(id))
+  return groups ? [...new Set(groups.flat())].sort((a, b) => compareText(a.id, b.id)) : view.list('task')
 }
 
 /** Whether the task was created from the service's current spec, or from an equivalent one, or stays although its placement has changed. */

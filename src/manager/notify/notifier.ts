@@ -20,7 +20,7 @@ import type { Sender } from './sender.ts'
 export interface NotifierOptions extends Omit<ControlLoopOptions, 'random'> {
   readonly send: Sender
   /** what is wrong now */
-  readonly problems: () => readonly ProblemJson[]
+  readonly problems: () => Promise<readonly ProblemJson[]>
   /** Asks a quorum whether this manager still leads. */
   readonly stillLeads: () => Promise<boolean>
 }
@@ -56,6 +56,9 @@ export class Notifier {
     try {
       while (!scope.signal.aborted) {
         added = new AbortController()
+        if (view.list('channel').some(({ type }) => type !== 'heartbeat')) await this.#observe()
+        else this.#watch = new ProblemWatch()
+        if (scope.signal.aborted) break
         const delayMs = this.#look(scope)
         if (view.count('channel') > 0) await sleep(clock, delayMs, added.signal, scope.signal)
         else await unlessAborted(untilAborted(added.signal), scope.signal)
@@ -71,8 +74,6 @@ export class Notifier {
   #look(scope: Scope): number {
     const { view } = this.#options
     const channels = view.list('channel')
-    if (channels.some(({ type }) => type !== 'heartbeat')) this.#observe()
-    else this.#watch = new ProblemWatch()
     for (const id of this.#attemptsMs.keys()) if (!view.get('channel', id)) this.#attemptsMs.delete(id)
     let delayMs = LOOK_MS
     for (const channel of channels) {
@@ -84,12 +85,12 @@ export class Notifier {
     return Math.ceil(delayMs)
   }
 
-  #observe(): void {
+  async #observe(): Promise<void> {
     const { view, clock, log, problems } = this.#options
     const nowMs = clock.nowMs()
     try {
       if (this.#list?.index !== view.index || nowMs - this.#list.atMs >= OLDEST_LIST_MS || this.#watch.isSettling)
-        this.#list = { problems: problems(), index: view.index, atMs: nowMs }
+        this.#list = { index: view.index, atMs: nowMs, problems: await problems() }
     } catch (error) {
       // Every leader would meet the same state, so stopping would end all managers in turn.
       log.error({ err: error }, 'could not list the problems for notifications')

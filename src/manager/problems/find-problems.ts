@@ -3,6 +3,7 @@
 import type { Service } from '../../api/objects.ts'
 import type { ProblemJson, StatusJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import type { Steps } from '../../lib/slices.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
@@ -21,22 +22,23 @@ import { volumesInTrouble } from './volumes.ts'
  * Critical problems come first, then the oldest. A key stands in the list once.
  * @param view a restricted caller's view gives his problems only
  */
-export function findProblems(view: StoreView, facts: ProblemFacts): readonly ProblemJson[] {
-  return clusterStatus(view, facts).Problems
+export function* findProblems(view: StoreView, facts: ProblemFacts): Steps<readonly ProblemJson[]> {
+  return (yield* clusterStatus(view, facts)).Problems
 }
 
 /**
- * The list, with the totals above it. Jobs count in no total.
+ * The list, with the totals above it. Jobs count in no total. The store may change between two steps: each service is judged in one.
  * @param stacks leaves out all that belongs to none of them, except the lack of a leader
  */
-export function clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: readonly string[]): StatusJson {
+export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: readonly string[]): Steps<StatusJson> {
   const { nowMs, onsets } = facts
-  const nodes = view.list('node')
   const services = stacks ? stacks.flatMap((stack) => view.servicesOfStack(stack)) : view.list('service')
-  const counts = services.filter((one) => !runsAsJob(one)).map((service) => replicaCount(view, service, nowMs))
+  const judged = yield* judge(view, services, facts)
+  const { counts } = judged
+  const nodes = view.list('node')
   // An outdated store would show tasks as late that only wait for a leader, and problems that have ended.
   const found = facts.hasLeader
-    ? problemsOf(view, facts, counts, services.filter(runsAsJob)).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
+    ? problemsOf(view, facts, judged).filter(({ Stack }) => stacks?.includes(Stack) ?? true)
     : [noLeader(view)]
   return {
     Problems: firstOfEachKey(found)
@@ -51,21 +53,47 @@ export function clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: rea
   }
 }
 
+interface Judged {
+  readonly counts: ReplicaCount[]
+  readonly ofReplicas: ProblemJson[]
+  readonly ofJobs: ProblemJson[]
+  readonly ofUpdates: ProblemJson[]
+}
+
+function* judge(view: StoreView, services: readonly Service[], { nowMs, hasLeader }: ProblemFacts): Steps<Judged> {
+  const judged: Judged = { counts: [], ofReplicas: [], ofJobs: [], ofUpdates: [] }
+  const note = (list: ProblemJson[], find: () => ProblemJson | undefined): void => {
+    const problem = hasLeader && find()
+    if (problem) list.push(problem)
+  }
+  for (const { id } of services) {
+    yield
+    const service = view.get('service', id)
+    if (service && runsAsJob(service)) note(judged.ofJobs, () => jobProblem(view, service, nowMs))
+    else if (service) {
+      const count = replicaCount(view, service, nowMs)
+      judged.counts.push(count)
+      note(judged.ofReplicas, () => serviceProblem(view, count, nowMs))
+      note(judged.ofUpdates, () => updateProblem(view, service, nowMs))
+    }
+  }
+  return judged
+}
+
 /** One fault may show in several ways, which share a key. The way that says most about it comes first. */
 function problemsOf(
   view: StoreView,
   facts: ProblemFacts,
-  counts: readonly ReplicaCount[],
-  jobs: readonly Service[],
+  { ofReplicas, ofJobs, ofUpdates }: Judged,
 ): readonly ProblemJson[] {
   const { nowMs } = facts
   return [
     ...absentNodes(view, facts),
     ...nodeFaults(view, nowMs),
-    ...counts.flatMap((count) => serviceProblem(view, count, nowMs) ?? []),
-    ...jobs.flatMap((job) => jobProblem(view, job, nowMs) ?? []),
+    ...ofReplicas,
+    ...ofJobs,
     ...releaseProblems(view, nowMs),
-    ...counts.flatMap(({ service }) => updateProblem(view, service, nowMs) ?? []),
+    ...ofUpdates,
     ...volumesInTrouble(view, nowMs),
     ...webCertificateProblems(view, nowMs),
     ...channelProblems(view),

@@ -8,7 +8,7 @@ import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
 
 export function noLeader(view: StoreView): ProblemJson {
-  const managers = view.list('node').filter(({ manager }) => manager)
+  const managers = view.managers().filter(({ manager }) => manager)
   const names = managers.map(({ id }) => nodeName(view, id)).sort()
   return {
     Key: 'cluster/leader',

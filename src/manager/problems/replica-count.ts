@@ -57,10 +57,20 @@ export function replicaCount(view: StoreView, service: Service, nowMs: number): 
 function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: readonly Task[]): boolean {
   if (last.status.state !== 'complete' || shouldRestart(service, last, slotTasks)) return false
   if (cronjobOf(service.spec) || (restartSettings(last.spec).condition === 'none' && isShortLived(last))) return true
-  return view
-    .list('service')
-    .flatMap(({ spec }) => dependenciesOf(spec.Labels))
-    .some((awaited) => awaited.service === service.spec.Name && awaited.condition === 'completed')
+  return awaitedToComplete(view.list('service')).has(service.spec.Name ?? '')
+}
+
+/** The store gives the same list of services until one changes. */
+const AWAITED = new WeakMap<readonly Service[], ReadonlySet<string>>()
+
+/** The names of the services whose completion others wait for. */
+function awaitedToComplete(services: readonly Service[]): ReadonlySet<string> {
+  const known = AWAITED.get(services)
+  if (known) return known
+  const awaited = services.flatMap(({ spec }) => dependenciesOf(spec.Labels))
+  const names = new Set(awaited.flatMap(({ service, condition }) => (condition === 'completed' ? service : [])))
+  AWAITED.set(services, names)
+  return names
 }
 
 /** A global service makes a task for a node of any platform, but needs none where its image cannot run. */

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { PassThrough, Readable } from 'node:stream'
 import type { ProblemJson } from '../../../src/api/observe/problems.ts'
 import { run } from '../../../src/cli/run.ts'
+import { atOnce } from '../../../src/lib/slices.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { Onsets } from '../../../src/manager/problems/onsets.ts'
 import type { ProblemFacts } from '../../../src/manager/problems/problem.ts'
@@ -14,7 +15,7 @@ const commands = new Set<string>()
 
 export function problemsOf({ store, clock }: SmallCluster, facts: Partial<ProblemFacts> = {}): readonly ProblemJson[] {
   const known = { nowMs: clock.wallMs(), hasLeader: true, onsets: Onsets.of(store) }
-  const problems = findProblems(store, { ...known, reachability: () => 'reachable', ...facts })
+  const problems = atOnce(findProblems(store, { ...known, reachability: () => 'reachable', ...facts }))
   for (const { Command, Advice } of problems)
     for (const [line] of `${Command}\n${Advice}`.matchAll(/(?<=^|`)swarmctl [^`\n]+/g)) commands.add(line)
   return problems

@@ -26,7 +26,16 @@ import { networkPartOf } from '../engine/network-parts.ts'
 import { shownDriver, shownPart } from '../engine/network-view.ts'
 import { passThrough } from '../engine/pass-through.ts'
 import { parsePruneTime } from '../engine/prune-time.ts'
-import { booleanParameter, type Call, parameter, sendEmpty, sendJson, sendJsonText, sendText } from '../http/call.ts'
+import {
+  booleanParameter,
+  type Call,
+  parameter,
+  sendEmpty,
+  sendJson,
+  sendJsonText,
+  sendList,
+  sendText,
+} from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { requireManager } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
@@ -138,13 +147,17 @@ async function list(server: Server, call: Call): Promise<void> {
   const cluster = state === undefined ? [] : listNetworks(state.view, filters)
   const local = asList(parseJson(answer.body)).map(asObject)
   // The engine's list also contains this node's parts of cluster networks. They are skipped in `local`, because the
-  // lines before it already show the cluster networks.
-  const shown = [
-    ...cluster.map(call.version < 52 ? encodeNetwork : encodeNetworkSummary),
+  // cluster networks are shown anyway.
+  const here = [
     ...(state === undefined ? await partsHere(server, filters) : []).map((each) => JSON.stringify(each)),
     ...local.filter((each) => networkPartOf(each) === undefined).map((each) => JSON.stringify(each)),
   ]
-  sendJsonText(call, 200, `[${shown.join(',')}]`)
+  const encode = call.version < 52 ? encodeNetwork : encodeNetworkSummary
+  function* shown(): Iterable<string> {
+    for (const network of cluster) yield encode(network)
+    yield* here
+  }
+  await sendList(call, server.clock, shown())
 }
 
 /** This node's part of a cluster network, as the engine describes it. */

@@ -50,7 +50,9 @@ export function nodeRoutes(server: ServerContext): readonly Route[] {
         await sendList(
           call,
           server.clock,
-          nodes.map((node) => encodeNode(node, sight)),
+          (function* () {
+            for (const node of nodes) yield encodeNode(node, sight)
+          })(),
         )
       },
     },

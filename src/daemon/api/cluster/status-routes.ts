@@ -3,6 +3,7 @@
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { printable } from '../../../lib/escape-units.ts'
+import { inSlices } from '../../../lib/slices.ts'
 import { wholeView } from '../../../manager/people/scoped-view.ts'
 import { clusterStatus } from '../../../manager/problems/find-problems.ts'
 import { Onsets } from '../../../manager/problems/onsets.ts'
@@ -43,7 +44,8 @@ async function answer(server: ServerContext, call: Call): Promise<void> {
   const hasLeader = await reachesLeader(server, call)
   const send = async (state: ManagerState): Promise<void> => {
     const facts = { ...problemFacts(state, clock.wallMs()), hasLeader }
-    sendJson(call, 200, clusterStatus(state.view, facts, hasLeader ? namedStacks(call, state.view) : undefined))
+    const stacks = hasLeader ? namedStacks(call, state.view) : undefined
+    sendJson(call, 200, await inSlices(clusterStatus(state.view, facts, stacks), clock))
   }
   const state = requireManager(call.state())
   // Only the leader knows which managers are reachable, but an older leader does not know the request.

@@ -201,7 +201,7 @@ function swarmInfo(state: ClusterState): {
       })
     case 'manager': {
       const managers = state.view
-        .list('node')
+        .managers()
         .flatMap((node) => (node.manager === undefined ? [] : [{ NodeID: node.id, Addr: node.manager.address }]))
       const warnings = managers.length === 2 ? [TWO_MANAGERS] : []
       const fields = JSON.stringify({
