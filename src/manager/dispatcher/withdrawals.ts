@@ -3,6 +3,7 @@
 // can stop the container. Pure.
 
 import { groupBy } from '../../lib/group-by.ts'
+import { SetMap } from '../../lib/set-map.ts'
 
 /**
  * How long a task waits for nodes that do not confirm, for example because their swarmd-net hangs. After this time the
@@ -22,9 +23,13 @@ export interface OverdueWithdrawals {
 }
 
 export class Withdrawals {
+  /** by task, the oldest first */
   readonly #open = new Map<string, Withdrawal>()
   /** completed withdrawals of tasks that still run: task id → id of the node on which the task runs */
   readonly #done = new Map<string, string>()
+  /** tasks by node, so that the cost of a node's arrival or end does not depend on the other nodes */
+  readonly #awaitedFrom = new SetMap()
+  readonly #doneOn = new SetMap()
   /** Nodes that have exceeded the time limit: withdrawals do not wait for them until they answer again. */
   readonly #silent = new Set<string>()
   readonly #tell: (nodeId: string, taskIds: readonly string[]) => void
@@ -40,7 +45,8 @@ export class Withdrawals {
    */
   begin(task: { readonly id: string; readonly nodeId: string }, nodes: Iterable<string>, nowMs: number): void {
     const waiting = new Set([...nodes].filter((nodeId) => !this.#silent.has(nodeId)))
-    this.#done.delete(task.id)
+    this.forget(task.id)
+    for (const nodeId of waiting) this.#awaitedFrom.add(nodeId, task.id)
     this.#open.set(task.id, { nodeId: task.nodeId, sinceMs: nowMs, waiting })
     if (waiting.size === 0) this.#finish([task.id])
   }
@@ -58,17 +64,17 @@ export class Withdrawals {
   /** The node is gone, so no withdrawal waits for it any more. */
   left(nodeId: string): void {
     this.#silent.delete(nodeId)
-    this.#without(nodeId, this.#open.keys())
+    this.#without(nodeId, this.awaitedFrom(nodeId))
   }
 
   /** Tasks whose withdrawal the node has not confirmed. */
   awaitedFrom(nodeId: string): readonly string[] {
-    return [...this.#open].flatMap(([taskId, { waiting }]) => (waiting.has(nodeId) ? [taskId] : []))
+    return [...this.#awaitedFrom.of(nodeId)]
   }
 
   /** Tasks of the node that are withdrawn on all nodes and still run. */
   doneOn(nodeId: string): readonly string[] {
-    return [...this.#done].flatMap(([taskId, node]) => (node === nodeId ? [taskId] : []))
+    return [...this.#doneOn.of(nodeId)]
   }
 
   /**
@@ -76,17 +82,23 @@ export class Withdrawals {
    * @returns the nodes that did not confirm, and the tasks that waited for them
    */
   expire(nowMs: number): OverdueWithdrawals | undefined {
-    const overdue = [...this.#open].filter(([, { sinceMs }]) => nowMs - sinceMs >= WITHDRAWAL_MAX_MS)
+    const overdue: (readonly [string, Withdrawal])[] = []
+    for (const [taskId, open] of this.#open) {
+      if (nowMs - open.sinceMs < WITHDRAWAL_MAX_MS) break
+      overdue.push([taskId, open])
+    }
     if (overdue.length === 0) return undefined
     const nodeIds = new Set(overdue.flatMap(([, { waiting }]) => [...waiting]))
     const taskIds = overdue.map(([taskId]) => taskId)
     for (const nodeId of nodeIds) this.#silent.add(nodeId)
     this.#finish(taskIds)
-    for (const nodeId of nodeIds) this.#without(nodeId, this.#open.keys())
+    for (const nodeId of nodeIds) this.#without(nodeId, this.awaitedFrom(nodeId))
     return { nodeIds: [...nodeIds].sort(), taskIds: taskIds.sort() }
   }
 
   forget(taskId: string): void {
+    for (const nodeId of this.#open.get(taskId)?.waiting ?? []) this.#awaitedFrom.delete(nodeId, taskId)
+    this.#doneOn.delete(this.#done.get(taskId) ?? '', taskId)
     this.#open.delete(taskId)
     this.#done.delete(taskId)
   }
@@ -94,6 +106,8 @@ export class Withdrawals {
   clear(): void {
     this.#open.clear()
     this.#done.clear()
+    this.#awaitedFrom.clear()
+    this.#doneOn.clear()
     this.#silent.clear()
   }
 
@@ -101,6 +115,7 @@ export class Withdrawals {
     const complete: string[] = []
     for (const taskId of taskIds) {
       const open = this.#open.get(taskId)
+      this.#awaitedFrom.delete(nodeId, taskId)
       if (open?.waiting.delete(nodeId) && open.waiting.size === 0) complete.push(taskId)
     }
     this.#finish(complete)
@@ -112,8 +127,9 @@ export class Withdrawals {
       return open ? [{ taskId, nodeId: open.nodeId }] : []
     })
     for (const { taskId, nodeId } of done) {
-      this.#open.delete(taskId)
+      this.forget(taskId)
       this.#done.set(taskId, nodeId)
+      this.#doneOn.add(nodeId, taskId)
     }
     for (const [nodeId, tasks] of groupBy(done, (one) => one.nodeId))
       this.#tell(
