@@ -437,6 +437,12 @@ t.test('a task on internal networks only cannot reach the outside, even if it pu
   t.same(confined(), [])
 })
 
+t.test('a node that knows only some peers keeps its containers from tunnel ports at any address', async (t) => {
+  const guarded = (node: Node) => [...node.kernel.set('host inet swarmctl control_anywhere').keys()].toSorted()
+  t.same(guarded(new Node(base)), [])
+  t.same(guarded(new Node([...base, peer(3, { port: 4800, sparse: true })])), ['4789', '4800', '5789', '5800'])
+})
+
 t.test('the rules contain tunnel address, port and MAC of each node', async (t) => {
   const node = new Node([...base, peer(3, { port: 4800, address: '2001:db8::3', controlPort: 3377 })])
   t.same([...node.kernel.set('host inet swarmctl nodes4').keys()], ['192.0.2.1', '192.0.2.2'])

@@ -165,6 +165,23 @@ t.test(
   },
 )
 
+t.test('quiet messages get no answer until a later message asks for one', async (t) => {
+  const { manager, startAgent, until, dataPlane, clock } = world()
+  const m1 = manager('m1')
+  m1.assigned = [peer('node1', 1)]
+  const { stop } = startAgent([m1])
+  await until(() => m1.heardOf('programmed').length === 1, 'the first word')
+  const message = { kind: 'assignments', complete: false, more: false, removed: [] } as const
+  m1.send({ ...message, sequence: 2, quiet: true, set: [endpoint('x')] })
+  await clock.advance(1_000)
+  t.equal(dataPlane.state.endpoints.size, 1)
+  t.same([m1.heardOf('programmed').length, m1.heardOf('applied').length], [1, 1])
+  m1.send({ ...message, sequence: 3, set: [] })
+  await clock.advance(1_000)
+  t.same(m1.heardOf('programmed').at(-1), { kind: 'programmed', sequence: 2 })
+  await stop()
+})
+
 t.test('a data plane that was away gets all changes afterwards', async (t) => {
   const { manager, startAgent, until, dataPlane, clock } = world()
   const m1 = manager('m1')
