@@ -38,11 +38,12 @@ function wall(host: LabHost, rule: string): Promise<string> {
 const cutInTheMiddle = (): Promise<string> =>
   wall(n3, `ip saddr ${n2.address} meta l4proto tcp quota over ${DATA_BYTES / 2} bytes drop`)
 
-async function notes(): Promise<string> {
-  return (await cluster.api<VolumeCheckJson>(n1, 'GET', '/swarmd/volume-check')).Notes?.filter(isAboutWays).join() ?? ''
-}
+const check = (): Promise<VolumeCheckJson> => cluster.api(n1, 'GET', '/swarmd/volume-check')
 
-const isAboutWays = (note: string): boolean => note.includes('through the leader')
+async function notes(): Promise<string> {
+  const { Notes = [] } = await check()
+  return Notes.filter((note) => note.includes('through the leader')).join()
+}
 
 function wayOf(leaderBytes: number): string {
   if (leaderBytes >= DATA_BYTES) return 'through the leader'
@@ -161,7 +162,7 @@ t.test('an old node and an old leader take the old way', LONG, async (t) => {
   const program = join(await releasedBuild(t, BEFORE_LINKS), 'swarmd.mjs')
   const restart = async (host: LabHost, isOld: boolean): Promise<void> => {
     await host.restartSwarmd(isOld ? { ...current, program } : current)
-    await lab.until('all nodes answer', async () => (await n1.swarmctl(['volume', 'check'])).code === 0)
+    await lab.until('all nodes answer', async () => (await check()).Nodes.every(({ Problem }) => Problem === ''))
   }
   await restart(n3, true)
   t.equal(await move(), 'through the leader')
