@@ -2,6 +2,7 @@
 // other side has allowed. So a slow reader makes the sender wait, instead of filling memory or delaying other streams.
 
 import { Duplex } from 'node:stream'
+import { BufferCollector } from '../lib/buffer-collector.ts'
 import { CodedError, errorCode } from '../lib/errors.ts'
 import type { StreamFrame } from './dispatcher.ts'
 import type { OrderNote } from './node-order.ts'
@@ -33,6 +34,7 @@ export interface TunnelConnection {
 export class Tunnel extends Duplex {
   readonly #connection: TunnelConnection
   readonly #notes: OrderNote[] = []
+  readonly #garbage = new BufferCollector()
   #onNote: () => void = () => {}
   #creditBytes = 0
   /** bytes that were received since the last `credit` frame */
@@ -56,6 +58,8 @@ export class Tunnel extends Duplex {
       this.#pump()
     } else if (frame.kind === 'data') {
       this.#takenBytes += frame.data.byteLength
+      // TLS has delivered it in pieces, which the WebSocket has joined.
+      this.#garbage.count(2 * frame.data.byteLength)
       this.push(frame.data)
     } else if (frame.kind === 'note') {
       if (this.#notes.push(frame.note) > UNREAD_NOTES_MAX)
@@ -130,6 +134,7 @@ export class Tunnel extends Duplex {
       const data = chunk.subarray(0, Math.min(FRAME_BYTES_MAX, this.#creditBytes))
       if (data.length < chunk.length) waiting.rest.unshift(chunk.subarray(data.length))
       this.#creditBytes -= data.length
+      this.#garbage.count(2 * data.length) // the frame is a copy
       if (data.length > 0 && !this.#try({ kind: 'data', data })) return
     }
     if (!waiting || waiting.rest.length > 0) return

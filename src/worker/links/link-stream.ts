@@ -3,6 +3,7 @@
 
 import { Duplex } from 'node:stream'
 import { type Flow, LINK_BROKEN } from '../../api/links/orders.ts'
+import { BufferCollector } from '../../lib/buffer-collector.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 
@@ -13,6 +14,7 @@ type Done = (error?: Error | null) => void
 export class LinkStream extends Duplex {
   readonly #socket: Duplex
   readonly #clock: Clock
+  readonly #garbage = new BufferCollector()
   #arrived: Buffer[] = []
   #arrivedBytes = 0
   #sentBytes = 0
@@ -45,7 +47,7 @@ export class LinkStream extends Duplex {
   }
 
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: Done): void {
-    const data = joined(chunks.map(({ chunk }) => chunk))
+    const data = this.#joined(chunks.map(({ chunk }) => chunk))
     this.#sentBytes += data.length
     // The socket's event `error` tells of a failure.
     this.#socket.write(data, (error) => error || done())
@@ -71,13 +73,15 @@ export class LinkStream extends Duplex {
 
   #pass(): void {
     if (this.#arrivedBytes === 0) return
-    const data = joined(this.#arrived)
+    const data = this.#joined(this.#arrived)
     this.#arrived = []
     this.#arrivedBytes = 0
     if (!this.push(data)) this.#socket.pause()
   }
-}
 
-function joined(chunks: readonly Buffer[]): Buffer {
-  return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)
+  #joined(chunks: readonly Buffer[]): Buffer {
+    const data = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)
+    this.#garbage.count(chunks.length === 1 ? data.length : 2 * data.length)
+    return data
+  }
 }
