@@ -47,8 +47,9 @@ unit: deps-node ## build, and run the tests that need no root
 e2e: deps-tests ## build, and run the end-to-end tests; FILE=name for some of them
 	@node scripts/test.mjs build e2e -- $(FILE)
 
-test: deps-tests ## all: build, check, unit tests, end-to-end tests
-	@node scripts/test.mjs build check unit e2e
+test: ## all: build, check, unit tests, end-to-end tests
+	@command -v node >/dev/null || scripts/deps.sh --node-only
+	@node scripts/test.mjs install build check unit e2e
 
 demo: deps build ## five hosts, a stack, an update, a rollback, a killed leader; ARGS=--ui with the page
 	@node build/lab/demo.js $(ARGS)

@@ -23,6 +23,7 @@ const steps = [
   [join(root, 'node_modules/.bin/tsc'), '-p', 'tsconfig.json'],
   [join(root, 'node_modules/.bin/tsc'), '-p', 'src/ui/tsconfig.json'],
   [process.execPath, 'scripts/bundle.mjs'],
+  [process.execPath, 'scripts/bundle-packages.mjs'],
 ]
 for (const [program, ...args] of steps) {
   const { status } = spawnSync(program, args, { cwd: root, stdio: 'inherit' })

@@ -1,7 +1,9 @@
 #!/bin/bash
 # Lists and installs the programs that this project needs and this machine lacks. Never removes, replaces or upgrades a package,
 # and never changes an existing Docker Engine.
-#   deps.sh [--node-only | --package | --bench | --tests | --soak]    --node-only: what building needs, without the lab's programs
+#   deps.sh [--no-npm] [--node-only | --package | --bench | --tests | --soak]
+#                                                --no-npm: leaves node_modules to another run of this script
+#                                                --node-only: what building needs, without the lab's programs
 #                                                --package: what "make package" needs, without the lab's programs
 #                                                --bench: also what only the bench needs
 #                                                --tests: also what only the tests need
@@ -20,6 +22,11 @@ plain_servers=()
 # programs from conda-forge, each in a folder of its own, and their names with versions
 conda=.build/tools/conda
 conda_programs=()
+no_npm=
+if [ "${1-}" = --no-npm ]; then
+  no_npm=1
+  shift
+fi
 soak=
 if [ "${1-}" = --soak ]; then
   soak=1
@@ -50,7 +57,7 @@ trap 'rm -rf "$work"; wait' EXIT
 await_npm() { [ -z "$npm_pid" ] || wait "$npm_pid" || fail "npm could not install the packages of package-lock.json" "see above; then run this again"; }
 
 # npm writes this file at the end of an installation.
-if [ ! node_modules/.package-lock.json -nt package-lock.json ]; then
+if [ -z "$no_npm" ] && [ ! node_modules/.package-lock.json -nt package-lock.json ]; then
   say "installing the npm packages of package-lock.json into node_modules (npm ci)"
   # Beside apt, because each of them uses one core. This project's script would bundle the programs, which the build does.
   { npm ci --no-audit --no-fund --ignore-scripts && touch node_modules/.package-lock.json; } &

@@ -19,6 +19,7 @@ const { values, positionals: files } = parseArgs({
 })
 const timeoutMs = Number(values.timeout) * 1_000
 const sum = { passed: 0, failed: 0, skipped: 0 }
+const times = []
 const running = new Set()
 let stopped = false
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
@@ -36,7 +37,7 @@ await Promise.all(
 )
 if (stopped) sum.failed ||= 1
 const counts = process.env.SWARMCTL_TEST_COUNTS
-if (counts) writeFileSync(counts, JSON.stringify(sum))
+if (counts) writeFileSync(counts, JSON.stringify({ ...sum, times }))
 else console.log(`${sum.skipped} skipped\n${sum.passed} passed, ${sum.failed} failed`)
 process.exit(sum.failed === 0 ? 0 : 1)
 
@@ -73,7 +74,9 @@ async function runFile(file) {
     failures.push(`not ok ${file}: ${reason}\n`)
     sum.failed++
   }
-  console.log(`${failures.length === 0 ? 'ok  ' : 'FAIL'} ${file} ${Math.round(performance.now() - startMs)} ms`)
+  const tookMs = Math.round(performance.now() - startMs)
+  times.push([file, tookMs])
+  console.log(`${failures.length === 0 ? 'ok  ' : 'FAIL'} ${file} ${tookMs} ms`)
   for (const failure of failures) console.log(`\n${failure}`)
 }
 

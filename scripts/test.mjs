@@ -1,7 +1,8 @@
 // Runs the given steps in order and prints the sum of all in the last line: "N passed, N failed".
-//   node scripts/test.mjs [build] [check] [unit] [e2e] [soak] [-- NAME...]    NAMEs choose end-to-end files
-// Build and check count as one failure if they fail. Nothing runs after a failed build.
+//   node scripts/test.mjs [install] [build] [check] [unit] [e2e] [soak] [-- NAME...]    NAMEs choose end-to-end files
+// Install, build and check count as one failure if they fail. Nothing runs after a failed installation or build.
 import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join, relative } from 'node:path'
@@ -11,6 +12,11 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const bin = (name) => join(root, 'node_modules/.bin', name)
 const scratch = mkdtempSync(join(tmpdir(), 'swc-'))
 const sum = { passed: 0, failed: 0, skipped: 0 }
+/** pairs of a test file and its milliseconds */
+const times = []
+const SLOWEST = 15
+/** the exit code of the installation of Debian's packages, which takes one core while build and check take the other */
+let installing = Promise.resolve(0)
 let interrupted = false
 let stop = () => {}
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
@@ -21,6 +27,14 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 }
 
 const steps = {
+  install: async () => {
+    // No signal is passed on to it, so that apt is not stopped halfway.
+    const child = spawn('scripts/deps.sh', ['--no-npm', '--tests'], { cwd: root, stdio: 'inherit' })
+    installing = once(child, 'exit').then(([code]) => code)
+    if ((await run('scripts/deps.sh', ['--node-only'])) === 0) return true
+    sum.failed++
+    return false
+  },
   build: async () => {
     if ((await run(process.execPath, ['scripts/build.mjs'])) === 0) return true
     sum.failed++
@@ -54,8 +68,18 @@ const names = dashes < 0 ? [] : argv.slice(dashes + 1)
 for (const word of words) {
   if (interrupted) break
   if (!(word in steps)) throw new Error(`"${word}" is not a step: ${Object.keys(steps).join(' ')}`)
-  console.log(`\n# ${word}`)
+  if (!['install', 'build', 'check'].includes(word) && ((await installing) !== 0 || interrupted)) break
+  console.log(`\n# ${word}, after ${Math.round(process.uptime())} s`)
   if (!(await steps[word](names))) break
+}
+if ((await installing) !== 0) {
+  console.log('\nscripts/deps.sh has failed: see its lines above')
+  sum.failed++
+}
+if (times.length > SLOWEST) {
+  console.log(`\n# the slowest files of ${Math.round(process.uptime())} s`)
+  for (const [file, ms] of times.toSorted((a, b) => b[1] - a[1]).slice(0, SLOWEST))
+    console.log(`${String(Math.round(ms / 1_000)).padStart(4)} s ${file}`)
 }
 if (interrupted) sum.failed ||= 1
 rmSync(scratch, { recursive: true, force: true })
@@ -113,6 +137,7 @@ async function counted(program, args) {
   const counts = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : { passed: 0, failed: 0, skipped: 0 }
   if (code !== 0 && counts.failed === 0) counts.failed = 1
   for (const key of Object.keys(sum)) sum[key] += counts[key]
+  times.push(...(counts.times ?? []))
   return true
 }
 

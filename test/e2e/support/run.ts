@@ -11,6 +11,7 @@ import { basename, join, relative } from 'node:path'
 import { contained } from '../../../lab/contained.ts'
 import { swarmctlProgram } from '../../../lab/lab-host.ts'
 import { projectRoot } from '../../../lab/layout.ts'
+import { machineNode, productNode } from '../../../lab/product-node.ts'
 import { must } from '../../../lab/run.ts'
 import { bringUpSharedLab, FILE_TIMEOUT_MS, LAB_NAME, SHARED_LAB_VARIABLE, takeDownTestLabs } from './shared-lab.ts'
 
@@ -18,6 +19,7 @@ interface Counts {
   readonly passed: number
   readonly failed: number
   readonly skipped: number
+  readonly times?: readonly (readonly [file: string, tookMs: number])[]
 }
 
 /** These files start first, in this order, so that none of them runs alone at the end. */
@@ -40,6 +42,9 @@ const LONGEST: readonly string[] = [
 
 /** Only this file downloads anything. The others run without the machine's extra certificates, which Node.js reads at each start. */
 const DOWNLOADING = 'fresh-machine'
+
+/** This file has its own lab, and runs all programs on the machine's Node.js, as a user of the npm package does. */
+const ON_MACHINE_NODE = 'voting-app'
 
 /** for scripts/test.mjs, which adds up its runs */
 const countsFile = process.env.SWARMCTL_TEST_COUNTS
@@ -121,11 +126,12 @@ function runFile(file: string, env: NodeJS.ProcessEnv): Promise<Counts> {
   const argv = ['scripts/tap-files.mjs', `--timeout=${FILE_TIMEOUT_MS / 1_000}`, file]
   const counts = join(tmpdir(), `counts-${basename(file)}`)
   const certificates = file.includes(DOWNLOADING) ? {} : { NODE_EXTRA_CA_CERTS: undefined }
+  const node = file.includes(ON_MACHINE_NODE) ? machineNode : productNode
   return new Promise((resolve, reject) => {
-    const runner = spawn(process.execPath, argv, {
+    const runner = spawn(node, argv, {
       cwd: projectRoot,
       stdio: 'inherit',
-      env: { ...process.env, ...certificates, ...env, SWARMCTL_TEST_COUNTS: counts },
+      env: { ...process.env, ...certificates, ...env, SWARMCTL_NODE: node, SWARMCTL_TEST_COUNTS: counts },
     })
     runner.once('error', reject)
     runner.once('exit', () => {
@@ -140,5 +146,6 @@ function sum(all: readonly Counts[]): Counts {
     passed: all.reduce((total, { passed }) => total + passed, 0),
     failed: all.reduce((total, { failed }) => total + failed, 0),
     skipped: all.reduce((total, { skipped }) => total + skipped, 0),
+    times: all.flatMap(({ times = [] }) => times),
   }
 }
