@@ -6,7 +6,7 @@
 #                                                --node-only: what building needs, without the lab's programs
 #                                                --package: what "make package" needs, without the lab's programs
 #                                                --bench: also what only the bench needs
-#                                                --tests: also what only the tests need
+#                                                --tests: also what only the tests need; both fetch the packages' Node.js
 #                                                --soak: that, and what only the soak tests need
 set -eu
 cd "$(dirname "$0")/.."
