@@ -126,7 +126,11 @@ export class CopyPair {
     scope.spawn('receive', (signal) =>
       this.copies.receive(order, { bytes: receiver, changesSince, onProgress: () => {} }, signal),
     )
-    await scope.wait().finally(() => scope.close())
+    try {
+      await scope.wait()
+    } finally {
+      await scope.close()
+    }
     return sent
   }
 }

@@ -35,10 +35,15 @@ export class CopyDigests {
     let roomBytes = MAX_DIGESTS_BYTES
     for (const path of listed.split('\0').slice(0, -1)) {
       const file = await openInside(directory, path, constants.O_RDONLY)
-      const digests = file && (await this.#read(file, () => {}, signal).finally(() => file.close()))
-      if (!digests || digests.length > roomBytes) return
-      roomBytes -= digests.length
-      this.#ready.set(path, digests)
+      if (!file) continue
+      try {
+        const digests = await this.#read(file, () => {}, signal)
+        roomBytes -= digests.length
+        if (roomBytes < 0) return
+        this.#ready.set(path, digests)
+      } finally {
+        await file.close()
+      }
     }
   }
 
