@@ -45,13 +45,13 @@ async function withTable(test: Pick<typeof t, 'teardown'>, copies?: string): Pro
 t.test('the changed blocks are sent after the pause, as they were in the pause', async (t) => {
   const pair = await withTable(t)
   for (let at = 0; at < 8; at++) pair.write('table', at * MIB + 8 * KIB, noise(8 * KIB))
-  pair.write('new', 0, noise(4 * MIB))
+  pair.write('new', 0, noise(12 * MIB))
   runOn(pair.path('table'), 'setfattr', '-n', 'security.capability', '-v', NET_RAW)
   const moment = describeTree(pair.volume)
   const { inPauseBytes, laterBytes } = await pair.finish({ afterRead: () => pair.write('table', 0, noise(8 * MIB)) })
   t.strictSame(describeTree(pair.copy), moment)
   t.ok(inPauseBytes < TALK_BYTES, `${inPauseBytes} bytes in the pause`)
-  t.equal(Math.floor(laterBytes / (64 * KIB)), 8 + 64)
+  t.equal(Math.floor(laterBytes / (64 * KIB)), 8 + 192)
 })
 
 t.test('a pass while the file changes sends only its changed blocks, whatever its name is', async (t) => {
@@ -101,10 +101,10 @@ t.test('a new hole frees its space in the copy', async (t) => {
 
 t.test('what does not fit on the disk of the sender is sent in the pause', async (t) => {
   const pair = await withTable(t)
-  pair.write('table', 0, noise(8 * MIB))
+  pair.write('table', 0, noise(17 * MIB))
   const { inPauseBytes, laterBytes } = await pair.finish({ spoolFolder: smallDisk(t, '6m') })
   t.strictSame(describeTree(pair.copy), describeTree(pair.volume))
-  t.ok(inPauseBytes > 8 * MIB && laterBytes < TALK_BYTES, `${inPauseBytes} and ${laterBytes} bytes`)
+  t.ok(inPauseBytes > 17 * MIB && laterBytes < TALK_BYTES, `${inPauseBytes} and ${laterBytes} bytes`)
 })
 
 t.test('a full disk of the receiver fails the copy, and the last one stays', async (t) => {

@@ -8,17 +8,20 @@ import { readFully } from './digests.ts'
 import { bytesIn, type Frames } from './frames.ts'
 
 const MAX_BYTES = 4 * 1024 ** 3
-/** Others write to the disk too, so the spool looks again after this many bytes. */
-const STEP_BYTES = 16 * 1024 * 1024
-const READ_BYTES = 1024 * 1024
+/** More than the patch for one read of digests.ts. */
+const BUFFER_BYTES = 5 * 1024 * 1024
 
 export class Spool {
   readonly #frames: Frames
   /** undefined: patches are sent at once */
   #path: string | undefined
   #file: FileHandle | undefined
-  #sizeBytes = 0
-  #allowedBytes = 0
+  #storedBytes = 0
+  /** One is filled while another thread writes the other. */
+  readonly #buffers = [0, 1].map(() => Buffer.allocUnsafeSlow(BUFFER_BYTES))
+  #filledBytes = 0
+  /** resolves with the data if it could not be written */
+  #storing: Promise<Buffer | undefined> = Promise.resolve(undefined)
 
   /** @param path an unused one, if patches are to be set aside */
   constructor(frames: Frames, path: string | undefined) {
@@ -28,46 +31,52 @@ export class Spool {
 
   /** The caller may change the parts afterwards. */
   async add(parts: readonly Buffer[]): Promise<void> {
-    // Whatever is wrong with the disk, the patch can still be sent.
-    if (this.#path !== undefined && (await this.#store(this.#path, parts).catch(() => false))) return
-    await this.flush()
-    await this.#frames.write(parts)
+    const fits = (): boolean => this.#filledBytes + bytesIn(parts) <= BUFFER_BYTES
+    if (this.#path !== undefined && !fits() && !(await this.#storing)) {
+      const full = this.#buffers.reverse()[1]!.subarray(0, this.#filledBytes)
+      this.#filledBytes = 0
+      // Whatever is wrong with the disk, the patch can still be sent.
+      this.#storing = this.#store(this.#path, full).catch(() => full)
+    }
+    if (this.#path === undefined || !fits()) {
+      await this.flush()
+      await this.#frames.write(parts)
+    } else for (const part of parts) this.#filledBytes += part.copy(this.#buffers[0]!, this.#filledBytes)
   }
 
   /** Sends what was set aside, and sets nothing more aside. */
   async flush(): Promise<void> {
+    if (this.#path === undefined) return
     this.#path = undefined
-    if (!this.#file) return
-    const buffer = Buffer.allocUnsafe(READ_BYTES)
-    for (let at = 0; at < this.#sizeBytes; at += READ_BYTES) {
-      const part = buffer.subarray(0, this.#sizeBytes - at)
+    const unstored = await this.#storing
+    const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
+    for (let at = 0; this.#file && at < this.#storedBytes; at += BUFFER_BYTES) {
+      const part = buffer.subarray(0, this.#storedBytes - at)
       await readFully(this.#file, part, at)
       await this.#frames.write([part])
     }
     await this.close()
+    await this.#frames.write([...(unstored ? [unstored] : []), this.#buffers[0]!.subarray(0, this.#filledBytes)])
   }
 
   async close(): Promise<void> {
+    await this.#storing
     await this.#file?.close()
     this.#file = undefined
   }
 
-  async #store(path: string, parts: readonly Buffer[]): Promise<boolean> {
-    const endBytes = this.#sizeBytes + bytesIn(parts)
-    if (endBytes > this.#allowedBytes) {
-      const space = await statfs(dirname(path))
-      // The containers, and the copies that this node receives, must not run short because of the spool.
-      const roomBytes = space.bavail * space.bsize - 2 * reserveBytes(space)
-      this.#allowedBytes = Math.min(MAX_BYTES, this.#sizeBytes + Math.min(STEP_BYTES, roomBytes))
-      if (endBytes > this.#allowedBytes) return false
-    }
+  /** Returns the data if there is no room for it. */
+  async #store(path: string, data: Buffer): Promise<Buffer | undefined> {
+    const space = await statfs(dirname(path))
+    // The containers, and the copies that this node receives, must not run short because of the spool.
+    const roomBytes = Math.min(MAX_BYTES - this.#storedBytes, space.bavail * space.bsize - 2 * reserveBytes(space))
+    if (data.length > roomBytes) return data
     if (!this.#file) {
       this.#file = await open(path, 'wx+', 0o600)
       await rm(path) // so that even a crash frees the space
     }
-    const { bytesWritten } = await this.#file.writev(parts, this.#sizeBytes)
-    if (this.#sizeBytes + bytesWritten < endBytes) return false
-    this.#sizeBytes = endBytes
-    return true
+    if ((await this.#file.write(data, 0, data.length, this.#storedBytes)).bytesWritten < data.length) return data
+    this.#storedBytes += data.length
+    return undefined
   }
 }
