@@ -148,6 +148,14 @@ t.test('a link of the copy is not followed where the volume has a folder now', a
   t.equal(fs.statSync(pair.path('kept/file')).mtimeMs, SAME_TIME * 1000)
 })
 
+t.test('a hard link takes the place of a folder', async (t) => {
+  const pair = new Pair(t, ['a/file', 'b/file', 'c/file'])
+  await pair.pass(true)
+  fs.rmSync(pair.path('c'), { recursive: true })
+  fs.linkSync(pair.path('a/file'), pair.path('c'))
+  t.strictSame(...(await pair.finish()))
+})
+
 t.test('busy folders do not make their other files be read during the pause, even after a restart', async (t) => {
   const pair = new Pair(t, ['table', 'base/table', 'base/1/table'])
   for (const round of ['first', 'second', 'restarted']) {

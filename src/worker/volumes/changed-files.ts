@@ -3,7 +3,7 @@
 // have changed since the last transfer, and the receiver gives its copies of them another time.
 
 import type { Stats } from 'node:fs'
-import { lstat, lutimes } from 'node:fs/promises'
+import { lstat, lutimes, rm } from 'node:fs/promises'
 import type { Clock } from '../../lib/clock.ts'
 import { orIfAbsent, syncDisk } from './directories.ts'
 import { runProgram } from './program.ts'
@@ -120,7 +120,9 @@ export async function markOutdated(directory: string, paths: Uint8Array): Promis
   for (const relative of Buffer.from(paths).toString('latin1').split('\0').slice(0, -1)) {
     const names = relative.split('/')
     // The path comes from another node.
-    if (names.includes('..') || !(await statsOf(names))?.isFile()) continue
-    await lutimes(pathOf(names), OUTDATED_SECONDS, OUTDATED_SECONDS)
+    const stats = names.some((name) => ['', '.', '..'].includes(name)) ? undefined : await statsOf(names)
+    if (stats?.isFile()) await lutimes(pathOf(names), OUTDATED_SECONDS, OUTDATED_SECONDS)
+    // rsync 3.2.7 fails if it has to replace a folder by a hard link.
+    else if (stats?.isDirectory()) await rm(pathOf(names), { recursive: true })
   }
 }
