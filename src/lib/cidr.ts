@@ -22,7 +22,7 @@ export function widthOf(family: IpFamily): number {
 }
 
 function ipv4Value(text: string): bigint {
-  return text.split('.').reduce((sum, part) => (sum << 8n) | BigInt(part), 0n)
+  return BigInt(text.split('.').reduce((sum, part) => sum * 256 + Number(part), 0))
 }
 
 function ipv6Value(text: string): bigint {

@@ -54,12 +54,7 @@ export class AddressBook {
       for (const [at, { id }] of view.list(kind).entries()) {
         // The object may have changed since the list was read.
         const object = view.get(kind, id)
-        this.#put(object, view)
-        if (object) {
-          for (const { networkId, address } of everGiven(object)) {
-            this.#pool(view, networkId)?.follow(address, object.meta.createdAt)
-          }
-        }
+        if (object) this.#load(object, view)
         if (at % 100 === 99) yield undefined
       }
     }
@@ -142,6 +137,12 @@ export class AddressBook {
   /** The address use of a network as text for users. */
   describe(view: StoreView, networkId: string, region: Region): string {
     return this.#pool(view, networkId)?.describe(region) ?? ''
+  }
+
+  #load(object: StoreObject, view: StoreView): void {
+    const holder = object.kind !== 'task' || holdsAddresses(object) ? object.id : undefined
+    for (const { networkId, address } of everGiven(object))
+      this.#pool(view, networkId)?.load(address, holder, object.meta.createdAt)
   }
 
   #put(object: StoreObject | undefined, view: StoreView): void {

@@ -180,9 +180,11 @@ export class AddressPool {
   /**
    * Call this for every address while the address book is built. The search then continues after the address of the
    * newest holder, which is the one that the previous leader has allocated last.
+   * @param holder undefined if it has given the address back
    */
-  follow(address: string, createdAt: string): void {
+  load(address: string, holder: string | undefined, createdAt: string): void {
     const found = this.#find(address)
+    if (holder !== undefined) found?.segment.put(found.address.value, holder)
     found?.segment.follow(found.address.value, createdAt)
   }
 
@@ -236,8 +238,10 @@ export class AddressPool {
     for (const pool of this.#pools) {
       const offset = address.value - pool.cidr.base
       if (address.family !== pool.cidr.family || offset < 0n || offset >= addressCount(pool.cidr)) continue
-      const number = Number(offset >> BigInt(blockBits(pool.cidr)))
-      const segment = this.#segment(pool, this.#blocks ? { kind: 'block', number } : ANYWHERE)
+      const region: Region = this.#blocks
+        ? { kind: 'block', number: Number(offset >> BigInt(blockBits(pool.cidr))) }
+        : ANYWHERE
+      const segment = this.#segment(pool, region)
       return segment && { segment, address, cidr: pool.cidr }
     }
     return undefined

@@ -61,8 +61,10 @@ export class ServiceController implements Controller {
         if (task) yield task.serviceId
       }
       const node = next?.kind === 'node' ? next : undefined
-      yield* this.#globalsConcerned(old?.kind === 'node' ? old : undefined, node, view)
-      yield* nodeConcerns(event.id, node, view)
+      // After an election all nodes change, but only between ready and unknown, which matters to jobs alone.
+      const isAsBefore = old?.kind === 'node' && node && isDeepStrictEqual(traitsOf(old), traitsOf(node))
+      for (const id of this.#globals) if (!isAsBefore || view.get('service', id)?.jobStatus) yield id
+      if (!isAsBefore || isInvalidNode(node)) yield* nodeConcerns(event.id, node, view)
     }
   }
 
@@ -119,16 +121,9 @@ export class ServiceController implements Controller {
   ): Transaction | undefined {
     return serviceProblem(view.get('service', serviceId), this.name, problem, context.nowMs)
   }
-
-  /** A pass over a global service reads all nodes, and after an election all nodes change. Only jobs wait for a node to be ready. */
-  #globalsConcerned(old: Node | undefined, next: Node | undefined, view: StoreView): Iterable<string> {
-    if (this.#globals.size === 0 || !old || !next || !isDeepStrictEqual(traitsOf(old), traitsOf(next)))
-      return this.#globals
-    return [...this.#globals].filter((id) => view.get('service', id)?.jobStatus !== undefined)
-  }
 }
 
-/** What decides whether a node should have a task of a global service. */
+/** What decides whether a node may keep its tasks, and should have those of global services. */
 function traitsOf(node: Node): readonly unknown[] {
   return [isDown(node), node.role, node.status.address, node.spec, node.description]
 }

@@ -39,6 +39,7 @@ export class NodeRanking {
     this.#spread = spread
     for (const info of nodes.values()) {
       const entry = this.#judge(info)
+      this.#note(entry)
       if (!entry.refusing) this.#groupOf(entry).push(entry)
     }
     for (const group of this.#groups.values()) group.sort(byRank)
@@ -70,9 +71,11 @@ export class NodeRanking {
 
   #rankAgain(nodeId: string): void {
     const old = this.#entries.get(nodeId)
-    if (old) this.#forget(old)
     const info = this.#nodes.get(nodeId)
     const entry = info && this.#judge(info)
+    if (old && entry && isSame(old, entry)) return
+    if (old) this.#forget(old)
+    if (entry) this.#note(entry)
     if (!entry || entry.refusing) return
     const group = this.#groupOf(entry)
     group.splice(position(group, entry), 0, entry)
@@ -81,10 +84,12 @@ export class NodeRanking {
   #judge(info: NodeInfo): Entry {
     const refusing = firstRefusing(this.#filters, info)
     const group = this.#spread.length === 0 ? '' : JSON.stringify(this.#spread.map((valueFor) => valueFor(info)))
-    const entry = { info, id: info.node.id, active: info.active, refusing, group }
+    return { info, id: info.node.id, active: info.active, refusing, group }
+  }
+
+  #note(entry: Entry): void {
     this.#entries.set(entry.id, entry)
-    this.#tally.add(refusing)
-    return entry
+    this.#tally.add(entry.refusing)
   }
 
   #forget(entry: Entry): void {
@@ -101,6 +106,10 @@ export class NodeRanking {
     this.#groups.set(entry.group, group)
     return group
   }
+}
+
+function isSame(a: Entry, b: Entry): boolean {
+  return a.info === b.info && a.active === b.active && a.refusing === b.refusing && a.group === b.group
 }
 
 /** The order of placement.ts, for nodes without tasks and failures of the service. */
