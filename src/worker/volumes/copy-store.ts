@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { covers, type Lineage, parseLineage, reusableGenerations } from '../../api/volumes/lineage.ts'
-import type { FoundCopies, Order } from '../../api/volumes/orders.ts'
+import type { FoundCopies, Order, Progress } from '../../api/volumes/orders.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
@@ -16,6 +16,7 @@ import { CopyDigests } from './blocks/copy-digests.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { markOutdated } from './changed-files.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk, textIn } from './directories.ts'
+import { EarlySync } from './early-sync.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
 import { receiveTree } from './rsync.ts'
@@ -65,12 +66,17 @@ export class CopyStore {
     await rm(join(incoming, 'lineage'), { force: true })
     // After a power cut, a file may have its final size and time but not its content. So nothing is known until the disk is synced again.
     await writeFileDurably(sinceFile, '', 0o600)
+    const sync = new EarlySync(incoming)
+    const onProgress = (progress: Progress): void => {
+      if (!pauses) sync.onWritten(progress.bytes)
+      sender.onProgress(progress)
+    }
     try {
       const digests = new CopyDigests(this.#random)
       if (pauses && sinceMs > 0) await digests.anticipate(files, sinceMs, signal)
       const { paths, seesRenames, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs)
       if (paths) await markOutdated(files, paths)
-      const options = { comparesAll: !paths, isLive, onProgress: sender.onProgress }
+      const options = { comparesAll: !paths, isLive, onProgress }
       const ofBlocks = { directory: files, digests, attributesFile: join(incoming, 'attributes') }
       await sparingDisk(this.#root, this.#clock, signal, (sparing) =>
         blocksFormat === BLOCKS_FORMAT
@@ -89,7 +95,7 @@ export class CopyStore {
       }
       throw error
     } finally {
-      await syncDisk(incoming)
+      await sync.finish()
       await writeFileDurably(sinceFile, `${volume.stamp} ${sinceMs}${isExact ? ' exact' : ''}`, 0o600)
     }
   }

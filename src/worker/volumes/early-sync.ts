@@ -1,0 +1,32 @@
+// Writes a copy to the disk while it arrives. The kernel alone would keep gigabytes in memory, and the transfer would wait for all of
+// them at its end.
+
+import { syncDisk } from './directories.ts'
+
+const STEP_BYTES = 64 * 1024 * 1024
+
+export class EarlySync {
+  readonly #path: string
+  #syncing: Promise<void> | undefined
+  #syncedBytes = 0
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  /** @param bytes of the whole transfer so far */
+  onWritten(bytes: number): void {
+    if (this.#syncing || bytes - this.#syncedBytes < STEP_BYTES) return
+    this.#syncedBytes = bytes
+    this.#syncing = syncDisk(this.#path).then(() => {
+      this.#syncing = undefined
+    })
+    this.#syncing.catch(() => {}) // `finish` throws it
+  }
+
+  /** Resolves when everything is on the disk. It also throws for an early sync, because the kernel reports a failed write only once. */
+  async finish(): Promise<void> {
+    await this.#syncing
+    await syncDisk(this.#path)
+  }
+}
