@@ -21,6 +21,8 @@ import { SimulatedSockets } from './simulated-sockets.ts'
 
 const PLAN = { paths: [], isBare: false, added: [] }
 const INTRUDER = 'intruder'
+/** Enough for a dial in vain, and to notice that a link has stopped. */
+const PASS_MS = 22_000
 
 export interface ImagePathsOptions {
   readonly world: Dispatched
@@ -89,7 +91,9 @@ export class ImagePaths {
       isRelayed = true
       return [image]
     }
-    const [loaded] = await passImage({ nodeIds, orders: this.#orders, links: this.#links, signal }, image, PLAN, relay)
+    const late = this.#options.world.clock.setTimer(PASS_MS, () => this.#fail('convergence', `${image} is stuck`))
+    const route = { nodeIds, orders: this.#orders, links: this.#links, signal }
+    const [loaded] = await passImage(route, image, PLAN, relay).finally(() => late.cancel())
     if (loaded !== image) this.#fail('an image arrives whole or not at all', `${loaded} in place of ${image}`)
     this.#options.mark(isRelayed ? 'links: a detour' : 'links: direct')
     return isRelayed
