@@ -19,7 +19,7 @@ const ROWS = [
   { of: 'worker', key: 'wakeUps', name: 'idle worker: wake-ups', unit: '/s' },
   { of: 'worker', key: 'resident', name: 'idle worker: resident memory', unit: 'MiB' },
   { of: 'worker', key: 'private', name: 'idle worker: private memory', unit: 'MiB' },
-  { of: 'leader', key: 'cpu', name: 'idle leader: CPU', unit: '% of a core' },
+  { of: 'leader', key: 'cpu', name: 'idle leader: CPU', unit: '% of a core', target: 0.7 },
   { of: 'leader', key: 'wakeUps', name: 'idle leader: wake-ups', unit: '/s' },
 ] as const
 

@@ -4,15 +4,19 @@ import t from 'tap'
 import { nextHeartbeatMs } from '../../src/manager/dispatcher/heartbeat-pace.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 
-t.test('workers beat every two seconds, in groups of a hundred', async (t) => {
-  for (const workers of [5, 1_000, 5_000]) {
-    const arrivals = Array.from({ length: workers }, (_, at) => 10_000 + (2_000 * at) / workers)
-    const pauses = arrivals.map((nowMs) => nextHeartbeatMs(nowMs, 5_000, workers)!)
-    t.ok(Math.max(...pauses) <= 2_005)
-    const groups = new Set(arrivals.map((nowMs, at) => Math.round((nowMs + pauses[at]!) / 10) % 200))
+t.test('workers beat in groups of a hundred: every 2 s, and every 2.5 s in a large cluster', async (t) => {
+  for (const [workers, pauseMs] of [
+    [5, 2_000],
+    [500, 2_000],
+    [1_000, 2_500],
+    [5_000, 2_500],
+  ] as const) {
+    const next = (nowMs: number): number => nextHeartbeatMs(nowMs, 5_000, workers)!
+    const arrivals = Array.from({ length: workers }, (_, at) => 10_000 + (pauseMs * at) / workers)
+    t.ok(Math.max(...arrivals.map(next)) <= pauseMs + 5)
+    const groups = new Set(arrivals.map((nowMs) => (10 * Math.round((nowMs + next(nowMs)) / 10)) % pauseMs))
     t.equal(groups.size, Math.ceil(workers / 100))
-    for (const group of groups)
-      t.equal(nextHeartbeatMs(10 * group + 5, 5_000, workers), 1_995, 'a group stays together')
+    t.same([...new Set([...groups].map((atMs) => next(atMs + 5)))], [pauseMs - 5], 'a group stays together')
   }
 })
 
