@@ -55,6 +55,16 @@ export class ApplyQueue<Result> {
     this.#advance()
   }
 
+  /** Applies nothing before the next turn of the event loop. */
+  awaitNextTurn(): void {
+    if (this.#paused) return
+    this.#paused = true
+    this.#options.clock.setTimer(0, () => {
+      this.#paused = false
+      this.#advance()
+    })
+  }
+
   stop(): void {
     this.#stopped = true
   }
@@ -86,11 +96,7 @@ export class ApplyQueue<Result> {
         continue
       }
       if (clock.nowMs() - startedMs >= sliceMs) {
-        this.#paused = true
-        clock.setTimer(0, () => {
-          this.#paused = false
-          this.#advance()
-        })
+        this.awaitNextTurn()
         break
       }
       this.#position++

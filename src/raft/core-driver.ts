@@ -18,7 +18,7 @@ export interface CoreDriverOptions {
   readonly clock: Clock
   readonly metrics: RaftMetrics
   readonly snapshots: SnapshotKeeper
-  readonly apply: Pick<ApplyQueue<unknown>, 'pushEntries' | 'pushSnapshot'>
+  readonly apply: Pick<ApplyQueue<unknown>, 'pushEntries' | 'pushSnapshot' | 'awaitNextTurn'>
   readonly onConf: (conf: ConfState) => void
   /**
    * how long the leader waits before it tells followers of a commit in a separate message; the next append often tells
@@ -118,7 +118,10 @@ export class CoreDriver {
     }
     onReady(ready)
     if (snapshot) apply.pushSnapshot(snapshot, durable)
-    if (ready.committed.length > 0) apply.pushEntries(ready.committed)
+    if (ready.committed.length === 0) return
+    // Disk and sockets get their bytes only when this code has ended, and the next commit waits for them.
+    if (entries.length > 0) apply.awaitNextTurn()
+    apply.pushEntries(ready.committed)
   }
 
   /**

@@ -83,6 +83,22 @@ t.test('a resting leader that is cut off steps down and is replaced as fast as a
   t.ok(others.some((node) => node.status().role === 'leader'))
 })
 
+t.test('a follower begins to write an entry before it applies the one before', async (t) => {
+  const cluster = new SimulatedCluster(5, { commitNewsMs: 60_000 })
+  const [leader, follower] = await cluster.grow(2)
+  const disk = cluster.disk('n2')
+  const { machine } = follower!
+  const syncsBefore = disk.syncs
+  const begunAtApply: number[] = []
+  const apply = machine.apply.bind(machine)
+  machine.apply = (entry) => {
+    begunAtApply.push(disk.syncs - syncsBefore)
+    return apply(entry)
+  }
+  for (const text of texts(4)) await cluster.wait(leader!.node.propose(Buffer.from(text)))
+  t.same(begunAtApply, [2, 3, 4])
+})
+
 t.test('proposals of one turn share a sync on each member', async (t) => {
   const cluster = new SimulatedCluster(3)
   const nodes = await cluster.grow(3)
