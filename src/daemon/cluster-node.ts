@@ -90,6 +90,8 @@ export class ClusterNode {
   readonly attachments: ContainerAttachments
   readonly volumes: EngineVolumes
   readonly usage: UsageMonitor
+  /** the advertised IP address */
+  readonly address: string
   /** The manager that `rejoin` is connecting to; undefined at other times. */
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
@@ -101,6 +103,7 @@ export class ClusterNode {
   constructor(options: ClusterNodeOptions) {
     const { directory, engine, identityFile, disk, dataPlane, identity, membership, clock, random, log } = options
     this.#options = options
+    this.address = hostOf(membership.advertiseAddress)
     this.#identity = new CurrentIdentity(identity)
     const { credentials } = this.#identity
     this.client = new PeerClient({ credentials, clock })
@@ -232,11 +235,6 @@ export class ClusterNode {
 
   get nodeId(): string {
     return this.#identity.value.nodeId
-  }
-
-  /** the advertised IP address */
-  get address(): string {
-    return hostOf(this.#options.membership.advertiseAddress)
   }
 
   /** This node's manager, once it is a member of the consensus group; undefined before, and on workers. */
