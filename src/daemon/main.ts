@@ -21,6 +21,7 @@ import { refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
 import { AccessGuard } from './api/door/access-guard.ts'
 import { Engine } from './api/engine/engine.ts'
 import type { ListenAddress } from './api/http/connections.ts'
+import { compileEarly } from './compile-early.ts'
 import { lockDirectory } from './directory-lock.ts'
 import { DiskWatch } from './disk/disk-watch.ts'
 import { engineFolders } from './disk/engine-folders.ts'
@@ -170,6 +171,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     onChange: () => {
       server.clusterChanged()
       guard?.refresh()
+      if (cluster.state().kind === 'manager') compileEarly()
     },
     clock,
     random,

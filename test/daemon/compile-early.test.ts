@@ -1,0 +1,22 @@
+import t from 'tap'
+import { productNode } from '../../lab/product-node.ts'
+import { run } from '../../lab/run.ts'
+
+const module = new URL('../../src/daemon/compile-early.js', import.meta.url)
+// The tag is a hash of V8's version and flags.
+const PROGRAM = `
+  import { cachedDataVersionTag } from 'node:v8'
+  import { compileEarly } from '${module.href}'
+  const before = cachedDataVersionTag()
+  compileEarly()
+  console.log(JSON.stringify({ isChanged: cachedDataVersionTag() !== before, version: process.versions.node }))
+`
+
+t.test('the flags are set only on Node.js 24, and V8 knows each', async (t) => {
+  for (const node of new Set([process.execPath, productNode])) {
+    const { stdout, stderr } = await run([node, '--input-type=module', '--eval', PROGRAM])
+    const { isChanged, version } = JSON.parse(stdout) as { isChanged: boolean; version: string }
+    t.equal(isChanged, version.startsWith('24.'), version)
+    t.equal(stderr, '')
+  }
+})
