@@ -4,7 +4,8 @@
  */
 import type { Lab } from '../lab/lab.ts'
 import type { SwarmdOptions } from '../lab/state.ts'
-import { BenchCluster, pause } from './bench-cluster.ts'
+import { atRest } from './at-rest.ts'
+import { BenchCluster } from './bench-cluster.ts'
 import { load } from './load.ts'
 import type { LoadResult } from './load-generator.ts'
 import { type Bench, type Figure, type Measure, type Product, rounds, Values } from './measure.ts'
@@ -19,8 +20,6 @@ const LOADS = [
   { clients: 32, targetAgainstSwarm: 8 },
 ] as const
 const NAMES = Array.from({ length: 500 }, (_, at) => `w${String(at).padStart(6, '0')}`)
-/** The work of the start and of the joins ends in this time. */
-const SETTLE_MS = 1000
 
 interface Started {
   readonly pids: readonly number[]
@@ -58,7 +57,7 @@ function nomadSide(program: string): Side {
 function turn({ labName }: Bench, side: Side, clients: number): Promise<{ perSecond: number; cpuMs: number }> {
   return inNewLab(labName, side.swarmd, async (lab) => {
     const { pids, create } = await side.start(lab)
-    await pause(SETTLE_MS)
+    await atRest(pids)
     const beforeMs = cpuMs(pids)
     const { elapsedMs } = await create(clients)
     return { perSecond: (1000 * NAMES.length) / elapsedMs, cpuMs: (cpuMs(pids) - beforeMs) / NAMES.length }

@@ -5,7 +5,8 @@
  */
 import type { Lab } from '../lab/lab.ts'
 import { parseTime } from '../src/lib/clock.ts'
-import { BenchCluster, CONTROL_PORT, pause, until } from './bench-cluster.ts'
+import { atRest } from './at-rest.ts'
+import { BenchCluster, CONTROL_PORT, until } from './bench-cluster.ts'
 import { Crowd } from './crowd.ts'
 import { load } from './load.ts'
 import type { LoadResult } from './load-generator.ts'
@@ -20,8 +21,6 @@ const NAMES = Array.from({ length: 300 }, (_, at) => `p${at}`)
 const REPLICAS = 10
 const TASKS = NAMES.length * REPLICAS
 const CLIENTS = 16
-/** Servers are at rest if together they use no more processor time than this, in that period. */
-const REST = { cpuMs: 50, periodMs: 500 } as const
 const HOUR_NS = 3600e9
 
 /** A cluster with its nodes. */
@@ -34,14 +33,6 @@ interface Ready {
 interface Taken {
   readonly perSecond: number
   readonly cpuMs: number
-}
-
-async function atRest(pids: readonly number[]): Promise<void> {
-  await until('the servers are at rest', async () => {
-    const beforeMs = cpuMs(pids)
-    await pause(REST.periodMs)
-    return cpuMs(pids) - beforeMs <= REST.cpuMs
-  })
 }
 
 async function place({ pids, create, placedAtMs }: Ready): Promise<Taken> {
