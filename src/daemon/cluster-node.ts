@@ -18,7 +18,7 @@ import { Scope } from '../lib/scope.ts'
 import { PeerClient } from '../lib/tls-request.ts'
 import { VERSION } from '../lib/version.ts'
 import { WsDialer } from '../lib/ws-connection.ts'
-import { issuerOf, tlsInfo } from '../lib/x509-node.ts'
+import { tlsInfo } from '../lib/x509-node.ts'
 import { CfsslSigner, type ExternalSigner } from '../manager/ca/external-ca.ts'
 import { rootDigest } from '../manager/ca/join-token.ts'
 import type { Manager } from '../manager/manager.ts'
@@ -207,7 +207,7 @@ export class ClusterNode {
         TLSInfo: this.#tlsInfo(),
         ...(disk.state.pressure.length > 0 && { DiskPressure: disk.state.pressure }),
         ...(this.#managerRole.backups?.problem && { BackupProblem: this.#managerRole.backups.problem }),
-        ...overdueCertificate(certificateOf(this.#identity.value), clock.wallMs()),
+        ...overdueCertificate(this.#identity.parsed.certificate, clock.wallMs()),
         SwarmdVersion: VERSION,
       }),
       localApi: async () => options.localApi(),
@@ -424,8 +424,7 @@ export class ClusterNode {
 
   /** The root CA that this node trusts, and the issuer of its certificate. */
   #tlsInfo(): ReturnType<typeof tlsInfo> {
-    const { certPem, rootsPem } = this.#identity.value
-    return tlsInfo(rootsPem[0] ?? '', issuerOf(certPem, rootsPem))
+    return tlsInfo(this.#identity.value.rootsPem[0] ?? '', this.#identity.parsed.issuerPem)
   }
 
   /**
@@ -433,12 +432,11 @@ export class ClusterNode {
    * root that the cluster uses now.
    */
   #hasTrust({ rootDigest: digest, trust }: ClusterMessage): boolean {
-    const { certPem, rootsPem } = this.#identity.value
-    const own = rootsPem.map(rootDigest)
+    const own = this.#identity.value.rootsPem.map(rootDigest)
     // Managers of older versions send only the digest of one root.
     if (!trust) return digest === '' || own.includes(digest)
     const { issuer, roots } = trust
-    return rootDigest(issuerOf(certPem, rootsPem)) === issuer && own.join() === roots.join()
+    return rootDigest(this.#identity.parsed.issuerPem) === issuer && own.join() === roots.join()
   }
 
   #onCluster(message: ClusterMessage): void {

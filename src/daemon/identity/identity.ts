@@ -1,10 +1,16 @@
 // This machine's identity in its cluster, in memory. A renewal of the certificate replaces the whole object.
 
 import type { TlsCredentials } from '../../lib/tls.ts'
-import { type NodeCertificate, readNodeCertificate } from '../../lib/x509-node.ts'
+import { issuerOf, type NodeCertificate, readNodeCertificate } from '../../lib/x509-node.ts'
 
 export interface Identity extends TlsCredentials {
   readonly nodeId: string
+}
+
+export interface ParsedIdentity {
+  readonly certificate: NodeCertificate
+  /** the root that has signed the certificate */
+  readonly issuerPem: string
 }
 
 /** The names and times in the certificate. @throws {CodedError} CERTIFICATE_INVALID */
@@ -16,6 +22,7 @@ export function certificateOf(identity: Identity): NodeCertificate {
 export class CurrentIdentity {
   readonly #listeners = new Set<(identity: Identity) => void>()
   #identity: Identity
+  #parsed: ParsedIdentity | undefined
 
   constructor(identity: Identity) {
     this.#identity = identity
@@ -25,11 +32,19 @@ export class CurrentIdentity {
     return this.#identity
   }
 
+  /** Computed once for each certificate, because the node describes itself every few seconds. @throws {CodedError} CERTIFICATE_INVALID */
+  get parsed(): ParsedIdentity {
+    const { certPem, rootsPem } = this.#identity
+    this.#parsed ??= { certificate: certificateOf(this.#identity), issuerPem: issuerOf(certPem, rootsPem) }
+    return this.#parsed
+  }
+
   /** a function, because WsDialer and PeerClient need the current certificate for each new connection */
   readonly credentials = (): TlsCredentials => this.#identity
 
   replace(identity: Identity): void {
     this.#identity = identity
+    this.#parsed = undefined
     for (const listener of this.#listeners) listener(identity)
   }
 
