@@ -8,7 +8,7 @@ import type { Changes } from '../../src/api/volumes/orders.ts'
 import { SystemClock, sleep } from '../../src/lib/clock.ts'
 import { duplexPair } from '../../src/lib/duplex-pair.ts'
 import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
-import { ChangedFiles, markTime } from '../../src/worker/volumes/changed-files.ts'
+import { ChangedFiles, markOutdated, markTime } from '../../src/worker/volumes/changed-files.ts'
 import { CopyStore } from '../../src/worker/volumes/copy-store.ts'
 import { sendTree } from '../../src/worker/volumes/rsync.ts'
 
@@ -148,12 +148,10 @@ t.test('a link of the copy is not followed where the volume has a folder now', a
   t.equal(fs.statSync(pair.path('kept/file')).mtimeMs, SAME_TIME * 1000)
 })
 
-t.test('a hard link takes the place of a folder', async (t) => {
-  const pair = new Pair(t, ['a/file', 'b/file', 'c/file'])
-  await pair.pass(true)
-  fs.rmSync(pair.path('c'), { recursive: true })
-  fs.linkSync(pair.path('a/file'), pair.path('c'))
-  t.strictSame(...(await pair.finish()))
+t.test('a folder that has become a file is removed before rsync, but never the copy itself', async (t) => {
+  const pair = new Pair(t, ['a/file', 'b/file'])
+  await markOutdated(pair.path(), Buffer.from('a\0\0.\0b/\0b/..\0'))
+  t.strictSame(Object.keys(contentsOf(pair.path())), ['b'])
 })
 
 t.test('busy folders do not make their other files be read during the pause, even after a restart', async (t) => {

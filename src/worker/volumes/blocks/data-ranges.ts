@@ -1,13 +1,15 @@
 // Finds the holes of a file without reading them. Node.js has no SEEK_HOLE, but GNU tar has, and writes what it has found into the first
 // header of an archive ("PAX 0.1" in its manual).
 
-import type { FileHandle } from 'node:fs/promises'
+import { type FileHandle, statfs } from 'node:fs/promises'
 import { FILE_ARGUMENT, startProgram } from '../program.ts'
 
 /** Smaller holes are read faster than tar starts. */
 const MIN_HOLES_BYTES = 1024 * 1024
 const MAX_MAP_BYTES = 4 * 1024 * 1024
 const HEADER_BYTES = 512
+/** ext4, XFS, Btrfs and tmpfs. Others, such as FUSE, may report no blocks for any file, and tar would take that for one hole. */
+const COUNTING_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x01021994]
 const FLAGS = ['--create', '--file=-', '--format=posix', '--sparse', '--sparse-version=0.1', '--dereference']
 
 export interface Range {
@@ -23,7 +25,9 @@ export function hasHoles(sizeBytes: number, blocks: number): boolean {
 
 /** The parts of the file outside of which it has only zeros, in order. If tar cannot tell, that is the whole file. */
 export async function dataRanges(file: FileHandle, sizeBytes: number, signal: AbortSignal): Promise<readonly Range[]> {
-  const header = hasHoles(sizeBytes, (await file.stat()).blocks) ? await firstHeader(file, signal) : ''
+  const { blocks } = await file.stat()
+  if (blocks === 0 && COUNTING_FILE_SYSTEMS.includes((await statfs(`/proc/self/fd/${file.fd}`)).type)) return []
+  const header = blocks > 0 && hasHoles(sizeBytes, blocks) ? await firstHeader(file, signal) : ''
   const numbers = /\d GNU\.sparse\.map=([\d,]+)\n/.exec(header)?.[1]?.split(',').map(Number)
   if (!numbers) return [{ start: 0, end: sizeBytes }]
   const ranges: Range[] = []
