@@ -99,6 +99,8 @@ export type WorkerMessage =
        * fails. undefined from older workers, which wait a second instead.
        */
       readonly awaitsWithdrawals?: boolean
+      /** Whether `set` of `assignments` may have records in the short form of record-rows.ts. */
+      readonly takesRows?: boolean
       /** undefined from older workers, which cannot resume a session */
       readonly holdings?: Holdings
     }

@@ -456,6 +456,7 @@ export class Agent {
       featureLevel,
       ...(dataPath && { dataPath }),
       awaitsWithdrawals: true,
+      takesRows: true,
     }
   }
 

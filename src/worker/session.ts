@@ -9,6 +9,7 @@ import {
   SESSION_CLOSE,
   type WorkerMessage,
 } from '../api/dispatcher.ts'
+import { expanded } from '../api/record-rows.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import { decode, encode } from '../lib/codec.ts'
 import type { CloseInfo, Connection } from '../lib/connection.ts'
@@ -236,5 +237,6 @@ function parse(bytes: Uint8Array): ManagerMessage {
   const message: unknown = frame[1]
   const kind = typeof message === 'object' && message !== null && 'kind' in message ? message.kind : undefined
   if (typeof kind !== 'string' || !KINDS.has(kind)) throw new Error(`unknown message ${String(kind)}`)
-  return message as ManagerMessage
+  const known = message as ManagerMessage
+  return known.kind === 'assignments' ? { ...known, set: known.set.map(expanded) } : known
 }

@@ -1,9 +1,12 @@
 // Which peer records a node of a large cluster gets, and how the leader saves messages.
 
+import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import type { DataPlaneReport } from '../../src/api/data-plane.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Network, Node, Task } from '../../src/api/objects.ts'
+import { expanded } from '../../src/api/record-rows.ts'
+import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { ALL_PEERS_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { RecordPacer } from '../../src/manager/dispatcher/record-pacer.ts'
 import type { Change } from '../../src/manager/store/types.ts'
@@ -140,6 +143,27 @@ t.test('a worker is asked for answers only while a withdrawal waits, with an emp
     worker.say({ kind: 'programmed', sequence: worker.heardOf('assignments').at(-2)!.sequence })
   await cluster.clock.advance(10)
   t.match(three.heardOf('withdrawn'), [{ taskIds: ['far'] }])
+})
+
+t.test('a worker that takes rows gets the same records as an older one', async (t) => {
+  const { cluster, session, run, update } = await large()
+  await update('n1', { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: 1 } })
+  await update('n3', { awayUntil: '2030-01-01T00:00:00.000000000Z' })
+  await run('web', 'n3', 'ingress')
+  await session('n2')
+  const older = await session('n2')
+  const newer = await cluster.session('n2', LEVELS.dataPlane, { takesRows: true })
+  const [long = [], short = []] = [older, newer].map((worker) => worker.heardOf('assignments')[0]?.set)
+  t.strictSame(short.map(expanded), long)
+  t.equal(short.filter(Array.isArray).length, 4)
+  for (const id of ['n1', 'web/ingress']) {
+    const record = deriveRecord(cluster.store, { kind: id === 'n1' ? 'peer' : 'end-point', id })
+    const wanted = record?.kind === 'peer' ? { ...record, peer: { ...record.peer, sparse: true } } : record
+    t.ok(
+      long.some((one) => isDeepStrictEqual(one, wanted)),
+      id,
+    )
+  }
 })
 
 t.test('sessions get their turns in order: the saved ones at once, then 500 a second', async (t) => {

@@ -6,6 +6,7 @@ import { LEVELS } from '../../src/api/feature-levels.ts'
 import { OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { StoreObject, Task } from '../../src/api/objects.ts'
+import { expanded } from '../../src/api/record-rows.ts'
 import { OBJECTS, PEERS } from '../../src/api/resumption.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -64,7 +65,7 @@ async function world() {
       listen({
         onMessage: (bytes) => {
           const [, message] = decode(bytes) as [number, ManagerMessage]
-          if (message.kind === 'assignments') got.push(message)
+          if (message.kind === 'assignments') got.push({ ...message, set: message.set.map(expanded) })
           onMessage(bytes)
         },
         onClose,

@@ -290,6 +290,7 @@ export class Dispatcher {
       nodeId,
       featureLevel: hello.featureLevel,
       awaitsWithdrawals: hello.awaitsWithdrawals === true,
+      takesRows: hello.takesRows === true,
       resumes: hello.holdings !== undefined,
       onWithdrawn: (taskIds) => this.#dataPlane.knows(nodeId, taskIds),
       connection,

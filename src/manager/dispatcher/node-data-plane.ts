@@ -89,12 +89,13 @@ export class NodeDataPlane implements RecordFollower {
     return digests.set(PEERS, allPeers)
   }
 
-  /**
-   * The records that have changed since the last call.
-   * @param taskIds tasks that have changed; they may have left the node
-   */
-  difference(taskIds: Iterable<string>): RecordDifference {
+  /** The tasks may have left the node. The next `difference` follows their networks. */
+  tasksChanged(taskIds: Iterable<string>): void {
     for (const id of taskIds) this.#count(id)
+  }
+
+  /** The records that have changed since the last call. */
+  difference(): RecordDifference {
     const wanted = this.#wanted()
     const hadAllPeers = this.#hasAllPeers
     this.#hasAllPeers = wanted.has(ALL_PEERS)

@@ -16,11 +16,12 @@ import { encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
-import { AssignmentSet } from './assignment-set.ts'
+import { type AssignmentDifference, AssignmentSet } from './assignment-set.ts'
 import { encodeAssignments } from './assignments-frame.ts'
 import type { ChangedRecord, DataPlaneIndex } from './data-plane-index.ts'
 import type { DriverSecrets } from './driver-secrets.ts'
 import { NodeDataPlane, type RecordDifference } from './node-data-plane.ts'
+import { inLongForm } from './record-entry.ts'
 import type { RecordPacer } from './record-pacer.ts'
 import { SentDigests } from './sent-digests.ts'
 
@@ -95,6 +96,7 @@ export class Session {
   readonly #clock: Clock
   readonly #assignments: AssignmentSet
   readonly #pacer: RecordPacer
+  readonly #takesRows: boolean
   /** false for older workers */
   readonly hasDataPlane: boolean
   /**
@@ -114,6 +116,7 @@ export class Session {
   /** number of items in the last complete set */
   #setSize = 0
   #paceTimer: Timer | undefined
+  #taskTimer: Timer | undefined
   #nextFlush: { readonly atMs: number; readonly timer: Timer } | undefined
   #recordsSentMs = Number.NEGATIVE_INFINITY
   #sequence = 0
@@ -134,6 +137,7 @@ export class Session {
     readonly featureLevel: number
     /** The worker has said in `hello` that it stops a draining task only after the manager's `withdrawn`. */
     readonly awaitsWithdrawals: boolean
+    readonly takesRows: boolean
     /** The worker has told its holdings in `hello`, so it takes digests. */
     readonly resumes: boolean
     /** called when the node has confirmed that its kernel sends these tasks no new connections */
@@ -151,6 +155,7 @@ export class Session {
     this.#view = options.view
     this.#clock = options.clock
     this.#pacer = options.pacer
+    this.#takesRows = options.takesRows
     this.#assignments = new AssignmentSet(options.nodeId, options.secrets, options.featureLevel)
     this.#sentDigests = options.resumes ? new SentDigests() : undefined
     this.#onWithdrawn = options.onWithdrawn
@@ -209,7 +214,7 @@ export class Session {
   /** A task of this node has changed. All changes of one turn of the event loop are sent together. */
   taskChanged(taskId: string): void {
     this.#dirty.add(taskId)
-    this.#flushSoon()
+    if (this.#started && this.#open) this.#taskTimer ??= this.#clock.setTimer(0, () => this.#lookAtTasks())
   }
 
   /** The ingress network, which every node uses, was added, replaced or removed. */
@@ -234,6 +239,7 @@ export class Session {
     this.#nextFlush?.timer.cancel()
     this.#pacer.cancel(this.#flush)
     this.#paceTimer?.cancel()
+    this.#taskTimer?.cancel()
     this.#waiting = []
     this.#dataPlane?.close()
   }
@@ -256,15 +262,29 @@ export class Session {
     this.#nextFlush = { atMs, timer }
   }
 
-  readonly #flush = (): void => {
+  /** Most changes of a task are statuses from this worker. They change only records, which can wait for a turn. */
+  #lookAtTasks(): void {
+    this.#taskTimer = undefined
+    if (this.#dirty.size === 0) return
+    const objects = this.#takeObjects()
+    if (objects.set.length + objects.removed.length > 0) this.#sendChanges(objects)
+    else if (this.#dataPlane) this.#pacer.ask(this.#flush, Number.NEGATIVE_INFINITY)
+  }
+
+  readonly #flush = (): void => this.#sendChanges(this.#takeObjects())
+
+  #takeObjects(): AssignmentDifference {
+    const tasks = [...this.#dirty]
+    this.#dirty.clear()
+    this.#dataPlane?.tasksChanged(tasks)
+    return this.#assignments.difference(this.#view, tasks)
+  }
+
+  #sendChanges({ set, removed }: AssignmentDifference): void {
     this.#nextFlush?.timer.cancel()
     this.#nextFlush = undefined
     this.#pacer.cancel(this.#flush)
-    const tasks = [...this.#dirty]
-    this.#dirty.clear()
-    const records = this.#dataPlane?.difference(tasks)
-    const { set, removed } = this.#assignments.difference(this.#view, tasks)
-    this.#sendAll(records, set, removed, undefined)
+    this.#sendAll(this.#dataPlane?.difference(), set, removed, undefined)
   }
 
   #digests(): ReadonlyMap<string, number> {
@@ -281,8 +301,9 @@ export class Session {
   ): void {
     const complete = kept !== undefined
     if (records && records.set.length + records.removed.length > 0) this.#recordsSentMs = this.#clock.nowMs()
+    const items = (this.#takesRows ? records?.set : records?.set.map(inLongForm)) ?? []
     const parts = inParts([
-      ...(records?.set ?? []).map((item): Piece => ({ item, weight: SMALL_WEIGHT, isRecord: true })),
+      ...items.map((item): Piece => ({ item, weight: SMALL_WEIGHT, isRecord: true })),
       ...objects.map((object): Piece => ({ object, weight: OBJECT_WEIGHT, isRecord: false })),
       ...(records?.removed ?? []).map((key): Piece => ({ key, weight: SMALL_WEIGHT, isRecord: true })),
       ...removed.map((key): Piece => ({ key, weight: SMALL_WEIGHT, isRecord: false })),

@@ -168,6 +168,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         featureLevel: number(message.featureLevel, 'featureLevel'),
         ...(message.dataPath !== undefined && { dataPath: parseDataPath(message.dataPath) }),
         ...(message.awaitsWithdrawals === true && { awaitsWithdrawals: true }),
+        ...(message.takesRows === true && { takesRows: true }),
         ...(message.holdings !== undefined && { holdings: parseHoldings(message.holdings) }),
       }
     case 'data-path':

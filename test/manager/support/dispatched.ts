@@ -186,7 +186,7 @@ export class Dispatched implements Proposer {
   async session(
     nodeId: string,
     featureLevel = 1,
-    over: { awaitsWithdrawals?: boolean; address?: string } = {},
+    over: { awaitsWithdrawals?: boolean; takesRows?: boolean; address?: string } = {},
   ): Promise<FakeWorker> {
     const worker = await this.dial(nodeId)
     worker.say({
