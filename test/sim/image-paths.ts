@@ -92,7 +92,7 @@ export class ImagePaths {
       return [image]
     }
     const late = this.#options.world.clock.setTimer(PASS_MS, () => this.#fail('convergence', `${image} is stuck`))
-    const route = { nodeIds, orders: this.#orders, links: this.#links, signal }
+    const route = { nodeIds, orders: this.#orders, links: this.#links, signal: AbortSignal.any([signal]) }
     const [loaded] = await passImage(route, image, PLAN, relay).finally(() => late.cancel())
     if (loaded !== image) this.#fail('an image arrives whole or not at all', `${loaded} in place of ${image}`)
     this.#options.mark(isRelayed ? 'links: a detour' : 'links: direct')
