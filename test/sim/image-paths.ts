@@ -17,7 +17,7 @@ import { NodeLinks } from '../../src/worker/links/node-links.ts'
 import { type NodeImages, type OrderParts, serveOrder } from '../../src/worker/serve-order.ts'
 import type { Dispatched } from '../manager/support/dispatched.ts'
 import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
-import { SimulatedSockets } from './simulated-sockets.ts'
+import { LINK_FAULTS, SimulatedSockets } from './simulated-sockets.ts'
 
 const PLAN = { paths: [], isBare: false, added: [] }
 const INTRUDER = 'intruder'
@@ -73,6 +73,16 @@ export class ImagePaths {
 
   setFaultRate(rate: number): void {
     for (const { sockets } of this.#nodes.values()) sockets.faultRate = rate
+  }
+
+  /** Random faults are often overtaken by an election, so each fault also has to end in a detour by itself. */
+  async tryEachFault(nodeIds: readonly [string, string]): Promise<void> {
+    for (const fault of LINK_FAULTS) {
+      for (const { sockets } of this.#nodes.values()) sockets.lastingFault = fault
+      this.newLeader()
+      const passed = this.pass('image:1', nodeIds, new AbortController().signal)
+      if (!(await this.#options.world.clock.wait(passed, PASS_MS))) this.#fail('convergence', `no detour if ${fault}`)
+    }
   }
 
   newLeader(): void {

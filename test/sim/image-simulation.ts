@@ -166,6 +166,7 @@ export async function simulateImages(options: {
     const isRight = (problem === '') === isDue && machines.get(id)!.images.has(image) === isDue
     hold(isRight, 'convergence', `${id} heard "${problem}" of ${image}, which ${holders.join() || 'no nodes'} have`)
   }
+  await paths.tryEachFault(['m1', 'w1'])
   await world.stopLeading()
   const digest = createHash('sha256').update(events.join()).digest('hex').slice(0, 16)
   return { digest, failure, lastEvents: failure ? events : [], virtualMs: Math.round(clock.nowMs()), copies, marks }

@@ -20,6 +20,9 @@ export interface SocketsOptions {
   readonly fail: (violation: ClusterViolation) => void
 }
 
+export const LINK_FAULTS = ['a port is taken', 'a port is dropped', 'a path loses the data'] as const
+export type LinkFault = (typeof LINK_FAULTS)[number]
+
 /** Longer than any simulated transfer with all its waits. */
 const LIFE_MS = 120_000
 const END = new Uint8Array(0)
@@ -27,6 +30,8 @@ const END = new Uint8Array(0)
 export class SimulatedSockets {
   /** the probability of each fault */
   faultRate = 0
+  /** happens every time */
+  lastingFault: LinkFault | undefined
   /** listeners and sockets */
   open = 0
   readonly #options: SocketsOptions
@@ -96,8 +101,8 @@ export class SimulatedSockets {
     return socket
   }
 
-  #happens(fault: string): boolean {
-    const happens = this.faultRate > 0 && this.#options.random.float() < this.faultRate
+  #happens(fault: LinkFault): boolean {
+    const happens = fault === this.lastingFault || (this.faultRate > 0 && this.#options.random.float() < this.faultRate)
     if (happens) this.#options.mark(`links: ${fault}`)
     return happens
   }
