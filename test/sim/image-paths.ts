@@ -17,12 +17,17 @@ import { NodeLinks } from '../../src/worker/links/node-links.ts'
 import { type NodeImages, type OrderParts, serveOrder } from '../../src/worker/serve-order.ts'
 import type { Dispatched } from '../manager/support/dispatched.ts'
 import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
-import { LINK_FAULTS, SimulatedSockets } from './simulated-sockets.ts'
+import { LINK_FAULTS, type LinkFault, SimulatedSockets } from './simulated-sockets.ts'
 
 const PLAN = { paths: [], isBare: false, added: [] }
 const INTRUDER = 'intruder'
 /** Enough for a dial in vain, and to notice that a link has stopped. */
 const PASS_MS = 22_000
+const REASONS: Readonly<Record<LinkFault, string>> = {
+  'a port is taken': 'is in use',
+  'a port is dropped': 'does not answer',
+  'a path loses the data': 'data has stopped arriving',
+}
 
 export interface ImagePathsOptions {
   readonly world: Dispatched
@@ -77,11 +82,15 @@ export class ImagePaths {
 
   /** Random faults are often overtaken by an election, so each fault also has to end in a detour by itself. */
   async tryEachFault(nodeIds: readonly [string, string]): Promise<void> {
+    const { clock } = this.#options.world
     for (const fault of LINK_FAULTS) {
+      // The nodes close the last link a moment after the leader.
+      await clock.advance(100)
       for (const { sockets } of this.#nodes.values()) sockets.lastingFault = fault
       this.newLeader()
-      const passed = this.pass('image:1', nodeIds, new AbortController().signal)
-      if (!(await this.#options.world.clock.wait(passed, PASS_MS))) this.#fail('convergence', `no detour if ${fault}`)
+      await clock.wait(this.pass('image:1', nodeIds, new AbortController().signal), 2 * PASS_MS)
+      const reason = this.#links.detours()[0]?.reason ?? 'no detour'
+      if (!reason.includes(REASONS[fault])) this.#fail('convergence', `${fault}, but the leader says: ${reason}`)
     }
   }
 
