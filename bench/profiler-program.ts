@@ -3,6 +3,9 @@ import { renameSync, writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { join } from 'node:path'
 
+/** On a virtual machine, V8's default of a millisecond halves the speed. */
+const INTERVAL_US = 10_000
+
 const file = join(process.env.SWARMCTL_PROFILES ?? '.', `${process.pid}.cpuprofile`)
 const sessions: Session[] = []
 
@@ -19,6 +22,7 @@ process.on('SIGUSR2', () => {
   const session = new Session()
   session.connect()
   session.post('Profiler.enable')
+  session.post('Profiler.setSamplingInterval', { interval: INTERVAL_US })
   session.post('Profiler.start')
   sessions.push(session)
 })
