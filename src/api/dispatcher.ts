@@ -19,6 +19,14 @@ import type { Testimony } from './witness.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
+/** The longest pause between two heartbeats of a worker that keeps its own pace. */
+export const OWN_PACE_MS = 1_000
+
+/** A longer pause that both sides have agreed on is no silence: a node must survive as long a fault as at its own pace. */
+export function agreedSilenceMs(pauseMs: number): number {
+  return Math.max(0, pauseMs - OWN_PACE_MS)
+}
+
 /** An object that a manager sends to a worker. The worker keeps the contents of secrets in memory only. */
 export type Assigned =
   | { readonly kind: 'task'; readonly task: Task }
@@ -106,7 +114,8 @@ export type WorkerMessage =
     }
   /** The report of the node's data plane has changed. */
   | { readonly kind: 'data-path'; readonly report: DataPlaneReport }
-  | { readonly kind: 'heartbeat'; readonly sequence: number }
+  /** `takesPace`: the worker follows the answer's `nextMs`; undefined from older workers */
+  | { readonly kind: 'heartbeat'; readonly sequence: number; readonly takesPace?: boolean }
   /**
    * The newest state of each task whose state has changed. One message contains at most 500 tasks. The manager answers
    * with `status-ack` when the states are committed in the Raft log.
@@ -176,7 +185,7 @@ export type ManagerMessage =
   | {
       readonly kind: 'heartbeat-ack'
       readonly sequence: number
-      /** when the worker should send its next heartbeat, from now; without it, and in older workers, it keeps its own pace */
+      /** when the worker should send its next heartbeat, from now; without it, it keeps its own pace */
       readonly nextMs?: number
     }
   | { readonly kind: 'status-ack'; readonly sequence: number }

@@ -3,9 +3,11 @@
 
 import { setMaxListeners } from 'node:events'
 import {
+  agreedSilenceMs,
   DISPATCHER_PROTOCOL_VERSION,
   type ManagerAddress,
   type ManagerMessage,
+  OWN_PACE_MS,
   SESSION_CLOSE,
   type WorkerMessage,
 } from '../api/dispatcher.ts'
@@ -49,10 +51,9 @@ export interface SessionOptions {
 const WELCOME_TIMEOUT_MS = 3_000
 /**
  * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and more if the pause
- * between them would exceed HEARTBEAT_MS_MAX. An answer may ask for another pause, up to half of that time.
+ * between them would exceed OWN_PACE_MS. An answer may ask for another pause, up to half of that time.
  */
 const HEARTBEATS_PER_PERIOD = 5
-const HEARTBEAT_MS_MAX = 1_000
 const MAX_UNANSWERED = 100
 
 const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
@@ -79,6 +80,8 @@ export class Session {
   #heartbeat: Timer | undefined
   #silence: Timer | undefined
   #sequence = 0
+  /** the manager's silence counts from this time on */
+  #restsUntilMs = 0
   /** heartbeats without an answer, oldest first */
   #unanswered: readonly { readonly sequence: number; readonly sentMs: number; readonly answered: () => void }[] = []
 
@@ -166,30 +169,34 @@ export class Session {
     if (known[0]) this.#options.onHeartbeat?.(nowMs - known[0].sentMs)
     const last = known.at(-1)
     last?.answered()
-    if (last?.sequence === this.#sequence && typeof nextMs === 'number' && nextMs > 0)
-      this.#beat(Math.max(0, Math.min(nextMs, last.sentMs + this.#periodMs / 2 - nowMs)))
+    if (last?.sequence !== this.#sequence || typeof nextMs !== 'number' || !(nextMs > 0)) return
+    const pauseMs = Math.max(0, Math.min(nextMs, last.sentMs + this.#periodMs / 2 - nowMs))
+    this.#beat(pauseMs)
+    this.#restsUntilMs = nowMs + agreedSilenceMs(pauseMs)
+    this.#heard()
   }
 
   #heard(): void {
-    if (this.#welcome) this.#expectWithin(this.#welcome.silenceMs)
+    const restMs = Math.max(0, this.#restsUntilMs - this.#options.clock.nowMs())
+    if (this.#welcome) this.#expectWithin(restMs + this.#welcome.silenceMs)
   }
 
   #expectWithin(silenceMs: number): void {
     this.#silence?.cancel()
-    this.#silence = this.#options.clock.setTimer(silenceMs, () => this.#drop(`silent for ${silenceMs} ms`))
+    this.#silence = this.#options.clock.setTimer(silenceMs, () => this.#drop(`silent for ${Math.round(silenceMs)} ms`))
   }
 
   get #periodMs(): number {
-    return this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * HEARTBEAT_MS_MAX
+    return this.#welcome?.heartbeatMs ?? HEARTBEATS_PER_PERIOD * OWN_PACE_MS
   }
 
-  #beat(pauseMs: number = Math.min(HEARTBEAT_MS_MAX, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
+  #beat(pauseMs: number = Math.min(OWN_PACE_MS, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
     this.#heartbeat?.cancel()
     this.#heartbeat = this.#options.clock.setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
       const sent = { sequence, sentMs: this.#options.clock.nowMs(), answered: this.#options.contact.sent() }
       if (this.#unanswered.length < MAX_UNANSWERED) this.#unanswered = [...this.#unanswered, sent]
-      this.send({ kind: 'heartbeat', sequence })
+      this.send({ kind: 'heartbeat', sequence, takesPace: true })
       if (!this.signal.aborted) this.#beat()
     })
   }

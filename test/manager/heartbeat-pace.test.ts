@@ -25,18 +25,17 @@ t.test('a long period does not slow heartbeats, and a short one leaves their pac
   t.equal(nextHeartbeatMs(0, 4_000, 5), undefined)
 })
 
-t.test(
-  'the answer to a heartbeat names the next one, and a node is down exactly a period after its last',
-  async (t) => {
-    const cluster = await Dispatched.start(node('n1'))
-    const worker = await cluster.session('n1')
-    worker.silence()
-    await cluster.clock.advance(2_100 - (cluster.clock.nowMs() % 2_000))
-    worker.say({ kind: 'heartbeat', sequence: 1 })
-    await cluster.clock.advance(4_990)
-    t.equal(Math.round(worker.heardOf('heartbeat-ack').at(-1)!.nextMs! / 100), 19)
-    t.equal(cluster.state('n1'), 'ready')
-    await cluster.clock.advance(100)
-    t.equal(cluster.state('n1'), 'down')
-  },
-)
+t.test('the answer to a heartbeat names the next one, which may be 4 s late', async (t) => {
+  const cluster = await Dispatched.start(node('n1'))
+  const worker = await cluster.session('n1')
+  worker.silence()
+  await cluster.clock.advance(2_100 - (cluster.clock.nowMs() % 2_000))
+  worker.say({ kind: 'heartbeat', sequence: 1, takesPace: true })
+  await cluster.clock.advance(100)
+  worker.say({ kind: 'programmed', sequence: 1 })
+  await cluster.clock.advance(5_790)
+  t.equal(Math.round(worker.heardOf('heartbeat-ack').at(-1)!.nextMs! / 100), 19)
+  t.equal(cluster.state('n1'), 'ready', 'another message does not end the pause')
+  await cluster.clock.advance(150)
+  t.equal(cluster.state('n1'), 'down')
+})

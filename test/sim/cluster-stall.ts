@@ -5,8 +5,8 @@ import { ClusterViolation } from './cluster-violation.ts'
 import type { Observer, SimulatedCluster } from './simulated-cluster.ts'
 
 const AFTERMATH_MS = 12_000
-/** Together with the pause between two heartbeats, this is just under the heartbeat period. */
-const WORKER_STALL_MS = 2_700
+/** A heartbeat may be 4 s late. */
+const WORKER_STALL_MS = 3_700
 
 export async function stallLeader(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
   const leader = cluster.leader()

@@ -4,6 +4,7 @@
 import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../api/cluster-settings.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import {
+  agreedSilenceMs,
   DISPATCHER_PROTOCOL_VERSION,
   type ManagerAddress,
   SESSION_CLOSE,
@@ -341,7 +342,8 @@ export class Dispatcher {
     this.#liveness.heard(nodeId, nowMs)
     switch (message.kind) {
       case 'heartbeat': {
-        const nextMs = nextHeartbeatMs(nowMs, this.heartbeatMs, this.#sessions.size)
+        const nextMs = message.takesPace && nextHeartbeatMs(nowMs, this.heartbeatMs, this.#sessions.size)
+        if (nextMs) this.#liveness.rests(nodeId, nowMs + agreedSilenceMs(nextMs))
         session.send({ kind: 'heartbeat-ack', sequence: message.sequence, ...(nextMs && { nextMs }) })
         this.#departures.beats(session)
         break

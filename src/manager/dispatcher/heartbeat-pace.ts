@@ -3,10 +3,7 @@
 
 import { untilMultipleMs } from '../../lib/clock.ts'
 
-/**
- * A node survives a silence of the period less this pause. The pause does not grow with the period, because a fenced task counts its time
- * from the last answered heartbeat.
- */
+/** It does not grow with the period, because a fenced task counts its time from the last answered heartbeat. */
 const PAUSE_MS = { small: 2_000, large: 2_500 } as const
 const SMALL_CLUSTER_WORKERS = 500
 /** With a shorter period, a late heartbeat would have too little time, so workers keep their own, faster pace. */

@@ -1,7 +1,8 @@
 // Decides when a node is down. Pure: a table of deadlines for the dispatcher. How long a node has depends on what
 // happened:
 //
-// - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period.
+// - The connection is open but silent, because the network is broken or the process hangs: one heartbeat period, after
+//   the pause that the leader has asked for.
 // - The connection was closed without a goodbye, because swarmd has crashed or restarts. Its containers keep running:
 //   10 s, or one heartbeat period if that is longer.
 // - The node has announced a planned stop: the announced time, at most 60 s. While a witness reports for it, it
@@ -23,6 +24,7 @@ const ARRIVAL_GRACE_MS_PER_NODE = 100
 export class Liveness {
   readonly #heartbeatMs: () => number
   readonly #deadlines = new Map<string, number>()
+  readonly #restsUntil = new Map<string, number>()
   /** nodes that have not connected since the election */
   readonly #expected = new Set<string>()
   #lastArrivalMs = Number.NEGATIVE_INFINITY
@@ -33,7 +35,13 @@ export class Liveness {
 
   heard(nodeId: string, nowMs: number): void {
     if (this.#expected.delete(nodeId)) this.#lastArrivalMs = nowMs
-    this.#deadlines.set(nodeId, nowMs + this.#heartbeatMs())
+    this.#deadlines.set(nodeId, Math.max(nowMs, this.#restsUntil.get(nodeId) ?? nowMs) + this.#heartbeatMs())
+  }
+
+  /** The leader has told the node to send nothing for a while, so its silence counts from `untilMs` on. */
+  rests(nodeId: string, untilMs: number): void {
+    this.#restsUntil.set(nodeId, untilMs)
+    this.#deadlines.set(nodeId, untilMs + this.#heartbeatMs())
   }
 
   /** The node's witness says that its containers run, and will say so again within `withinMs`. */
@@ -73,6 +81,7 @@ export class Liveness {
   /** Forgets everything that was observed during an earlier leadership. */
   clear(): void {
     this.#deadlines.clear()
+    this.#restsUntil.clear()
     this.#expected.clear()
   }
 
@@ -83,6 +92,7 @@ export class Liveness {
 
   forget(nodeId: string): void {
     this.#deadlines.delete(nodeId)
+    this.#restsUntil.delete(nodeId)
     this.#expected.delete(nodeId)
   }
 
