@@ -21,8 +21,8 @@ export function ownScope(nodeId: string): string {
 export interface ChangedRecord {
   readonly scope: string
   readonly key: DataPlaneKey
-  /** number of nodes that get this change */
-  readonly followers: number
+  /** number of nodes that the change concerns */
+  readonly reach: number
   /** An end point is lost: nodes send connections into the void until they know it. */
   readonly isUrgent: boolean
 }
@@ -218,7 +218,9 @@ export class DataPlaneIndex {
     digests[sum] = withMember(digests[sum], entry?.digest ?? 0, before?.digest)
     if (entry) entries.set(entry.key.id, entry)
     else entries.delete(key.id)
-    const change = { scope: name, key: entry?.key ?? key, followers: followers.size, isUrgent }
+    // Few nodes follow all peers, but they would change their kernel for each node that joins.
+    const reach = name === ALL_PEERS ? entries.size : followers.size
+    const change = { scope: name, key: entry?.key ?? key, reach, isUrgent }
     for (const follower of followers) follower.recordChanged(change)
   }
 }

@@ -244,8 +244,8 @@ export class Session {
     this.#dataPlane?.close()
   }
 
-  #recordChanged({ followers, isUrgent }: ChangedRecord): void {
-    const atMs = this.#recordsSentMs + (followers - UNPAUSED_FOLLOWERS) * PAUSE_MS_PER_FOLLOWER
+  #recordChanged({ reach, isUrgent }: ChangedRecord): void {
+    const atMs = this.#recordsSentMs + (reach - UNPAUSED_FOLLOWERS) * PAUSE_MS_PER_FOLLOWER
     if (isUrgent) this.#flushAt(atMs)
     else this.#pacer.ask(this.#flush, atMs)
   }

@@ -174,7 +174,11 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
     case 'data-path':
       return { kind: 'data-path', report: parseDataPath(message.report) }
     case 'heartbeat':
-      return { kind: 'heartbeat', sequence: number(message.sequence, 'sequence'), takesPace: message.takesPace === true }
+      return {
+        kind: 'heartbeat',
+        sequence: number(message.sequence, 'sequence'),
+        takesPace: message.takesPace === true,
+      }
     case 'status': {
       if (!Array.isArray(message.updates) || message.updates.length > MAX_STATUS_UPDATES) throw malformed('updates')
       const updates = message.updates.map((value) => {
