@@ -56,6 +56,8 @@ export const LEVELS = {
   notifications: 11,
   /** workers keep the logs of ended tasks, and search logs */
   keptLogs: 11,
+  /** Not every manager of this level knows the setting, but none refuses other commands because of it. */
+  transferPort: 11,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -71,6 +71,7 @@ export const CLUSTER = {
     help: 'the TCP port on which nodes send volumes and images to each other; with off, the leader passes them on',
     format: formatOf('off, or a port from 1024 to 65535', ['off', '7946'], offOrPort),
     byDefault: '7946',
+    level: LEVELS.transferPort,
   }),
   cleanUp: row({
     label: 'io.swarmctl.clean-up',
