@@ -99,6 +99,23 @@ export class BenchCluster {
     })
   }
 
+  async setHeartbeatPeriod(periodMs: number): Promise<void> {
+    const leader = await this.leader()
+    await until('the heartbeat period is set', async () => {
+      const { Version, Spec } = await this.api<{ Version: { Index: number }; Spec: object }>(leader, 'GET', '/swarm')
+      const spec = { ...Spec, Dispatcher: { HeartbeatPeriod: periodMs * 1e6 } }
+      await this.api(leader, 'POST', `/swarm/update?version=${Version.Index}`, spec)
+      return true
+    })
+  }
+
+  /** Where and how a worker joins. */
+  async invitation(): Promise<{ readonly manager: string; readonly token: string }> {
+    const leader = await this.leader()
+    const { JoinTokens } = await this.api<{ JoinTokens: { Worker: string } }>(leader, 'GET', '/swarm')
+    return { manager: `${leader.address}:${CONTROL_PORT}`, token: JoinTokens.Worker }
+  }
+
   async killDaemon(host: LabHost): Promise<void> {
     await (this.to === 'engine' ? host.killEngine() : host.killSwarmd())
   }
@@ -144,6 +161,7 @@ export async function until<T>(
   what: string,
   fact: () => Promise<T | undefined | false>,
   leastMs: number = POLL.leastMs,
+  limitMs: number = SETTLE_MS,
 ): Promise<T> {
   const startedMs = performance.now()
   let last: unknown = 'it was not'
@@ -155,7 +173,7 @@ export async function until<T>(
       last = error instanceof Error ? error.message : error
     }
     const passedMs = performance.now() - startedMs
-    if (passedMs > SETTLE_MS) throw new Error(`not reached within ${SETTLE_MS / 1000} s: ${what} (${last})`)
+    if (passedMs > limitMs) throw new Error(`not reached within ${limitMs / 1000} s: ${what} (${last})`)
     await pause(Math.max(leastMs, passedMs * POLL.part))
   }
 }

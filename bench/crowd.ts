@@ -7,7 +7,7 @@ import type { CrowdPlan, CrowdReport } from './crowd-program.ts'
 import { sum } from './usage.ts'
 
 const program = fileURLToPath(new URL('crowd-program.js', import.meta.url))
-const WORKERS_PER_PROCESS = 1_250
+const WORKERS_PER_PROCESS = 1_000
 /** The garbage of a thousand workers would otherwise outlive V8's young generation. */
 const FLAGS = ['--max-old-space-size=4096', '--max-semi-space-size=64']
 

@@ -34,7 +34,7 @@ import { placement } from './placement.ts'
 import { Profiler } from './profiler.ts'
 import { lastResults, type Results, saveResults, table } from './results.ts'
 import { routes } from './routes.ts'
-import { scale, scaleLabOf } from './scale.ts'
+import { scale } from './scale.ts'
 import { secrets } from './secrets.ts'
 import { spreading } from './spread.ts'
 import { stack } from './stack.ts'
@@ -224,7 +224,7 @@ const code = await contained(
   () => main(chosen),
   async () => {
     const { labName } = chosen
-    for (const name of [labName, theirLabOf(labName), scaleLabOf(labName), newLabOf(labName)]) await Lab.down({ name })
+    for (const name of [labName, theirLabOf(labName), newLabOf(labName)]) await Lab.down({ name })
   },
 )
 // The labs' processes end only after this one, so it must not wait for its pipes and connections to them.

@@ -6,7 +6,7 @@
 import type { Lab } from '../lab/lab.ts'
 import { parseTime } from '../src/lib/clock.ts'
 import { atRest } from './at-rest.ts'
-import { BenchCluster, CONTROL_PORT, until } from './bench-cluster.ts'
+import { BenchCluster, until } from './bench-cluster.ts'
 import { Crowd } from './crowd.ts'
 import { load } from './load.ts'
 import type { LoadResult } from './load-generator.ts'
@@ -21,7 +21,7 @@ const NAMES = Array.from({ length: 300 }, (_, at) => `p${at}`)
 const REPLICAS = 10
 const TASKS = NAMES.length * REPLICAS
 const CLIENTS = 16
-const HOUR_NS = 3600e9
+const HOUR_MS = 3_600_000
 
 /** A cluster with its nodes. */
 interface Ready {
@@ -55,24 +55,12 @@ function spec(name: string): unknown {
   return { ...plain, TaskTemplate: { ...plain.TaskTemplate, Placement, Resources: { Reservations } } }
 }
 
-interface SwarmObject {
-  readonly Version: { readonly Index: number }
-  readonly Spec: object
-  readonly JoinTokens: { readonly Worker: string }
-}
-
 /** The workers join and are then suspended. With a heartbeat period of an hour they stay ready. */
 async function onOurs(lab: Lab): Promise<Taken> {
   const cluster = await BenchCluster.form(lab, 'swarmd')
   const leader = await cluster.leader()
-  const { JoinTokens } = await until('the heartbeat period is set', async () => {
-    const swarm = await cluster.api<SwarmObject>(leader, 'GET', '/swarm')
-    const patient = { ...swarm.Spec, Dispatcher: { HeartbeatPeriod: HOUR_NS } }
-    await cluster.api(leader, 'POST', `/swarm/update?version=${swarm.Version.Index}`, patient)
-    return swarm
-  })
-  const manager = `${leader.address}:${CONTROL_PORT}`
-  const crowd = new Crowd(lab, { manager, token: JoinTokens.Worker, first: 1, workers: NODES })
+  await cluster.setHeartbeatPeriod(HOUR_MS)
+  const crowd = new Crowd(lab, { ...(await cluster.invitation()), first: 1, workers: NODES })
   try {
     const haveJoined = async (): Promise<boolean> => {
       if ((await crowd.report()).sessions < NODES) return false

@@ -3,13 +3,13 @@
  * small stack. The workers are real agents with simulated engines and kernels (crowd-program.ts).
  * Each size gets a new lab, so that its memory says nothing of the size before.
  */
-import { Lab } from '../lab/lab.ts'
 import type { LabHost } from '../lab/lab-host.ts'
 import { parseTime } from '../src/lib/clock.ts'
-import { BenchCluster, CONTROL_PORT, pause, until } from './bench-cluster.ts'
+import { BenchCluster, pause, until } from './bench-cluster.ts'
 import { Crowd } from './crowd.ts'
 import { load } from './load.ts'
 import { type Bench, type Figure, type Measure, sampleOf } from './measure.ts'
+import { inNewLab } from './new-lab.ts'
 import { plot } from './plot.ts'
 import { saveBesideResults } from './results.ts'
 import { serviceSpec, type TaskObject } from './services.ts'
@@ -25,6 +25,11 @@ const REST_MS = 10_000
 const HEARTBEAT_MS = 2500
 /** A list of all nodes or services is work for the leader too. */
 const LIST_PAUSE_MS = 250
+/** So is the count of all containers for the workers. */
+const COUNT_PAUSE_MS = 100
+const STEP_LIMIT_MS = 900_000
+/** Thousands of workers on one core wait for it longer than the default period allows. */
+const PATIENCE = { aboveWorkers: 1_000, periodMs: 30_000 } as const
 
 const ROWS = {
   joinS: { name: 'all have joined', unit: 's' },
@@ -75,7 +80,12 @@ async function drainManagers(cluster: BenchCluster, leader: LabHost): Promise<vo
 
 /** Waits for the containers first, because asking the leader often would add to its work. */
 async function allRun(cluster: BenchCluster, leader: LabHost, crowds: readonly Crowd[], tasks: number): Promise<void> {
-  await until('all containers run', async () => (await total(crowds, 'runningContainers')) >= tasks)
+  await until(
+    'all containers run',
+    async () => (await total(crowds, 'runningContainers')) >= tasks,
+    COUNT_PAUSE_MS,
+    STEP_LIMIT_MS,
+  )
   const areKnown = async () => {
     const path = '/services?status=true'
     const services = await cluster.api<{ ServiceStatus: { RunningTasks: number } }[]>(leader, 'GET', path)
@@ -158,7 +168,12 @@ async function exercise(scene: Scene): Promise<Taken> {
   await staying.report() // its processes have started
   const everybody = { leader: pids, followers, workers: [...staying.pids, ...lost.pids] }
   const join = await timed(scene, 'join', everybody, async () => {
-    await until('all workers have a session', async () => (await total(all, 'sessions')) === workers)
+    await until(
+      'all workers have a session',
+      async () => (await total(all, 'sessions')) === workers,
+      COUNT_PAUSE_MS,
+      STEP_LIMIT_MS,
+    )
     await allReady(cluster, leader, workers + managers.length)
   })
 
@@ -223,21 +238,14 @@ async function exercise(scene: Scene): Promise<Taken> {
   }
 }
 
-export function scaleLabOf(labName: string): string {
-  return `${labName}scale`
-}
-
 /** @param workers a multiple of 100 */
-async function measureSize(workers: number, bench: Bench): Promise<Taken> {
-  const name = scaleLabOf(bench.labName)
+function measureSize(workers: number, bench: Bench): Promise<Taken> {
   const env = bench.profiler?.env ?? {}
-  const lab = await Lab.up({ name, managers: 3, workers: 0, images: false, swarmd: { ...bench.swarmd, env } })
-  try {
+  return inNewLab(bench.labName, { ...bench.swarmd, env }, async (lab) => {
     const cluster = await BenchCluster.form(lab, 'swarmd')
-    const leader = await cluster.leader()
-    await drainManagers(cluster, leader)
-    const { JoinTokens } = await cluster.api<{ JoinTokens: { Worker: string } }>(leader, 'GET', '/swarm')
-    const at = { manager: `${leader.address}:${CONTROL_PORT}`, token: JoinTokens.Worker }
+    await drainManagers(cluster, await cluster.leader())
+    if (workers > PATIENCE.aboveWorkers) await cluster.setHeartbeatPeriod(PATIENCE.periodMs)
+    const at = await cluster.invitation()
     const losses = workers * LOST_PART
     const lost = new Crowd(lab, { ...at, first: 1, workers: losses })
     const staying = new Crowd(lab, { ...at, first: 1 + losses, workers: workers - losses }, env)
@@ -247,9 +255,7 @@ async function measureSize(workers: number, bench: Bench): Promise<Taken> {
     } finally {
       await Promise.all([staying.close(), lost.close()])
     }
-  } finally {
-    await Lab.down({ name })
-  }
+  })
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
