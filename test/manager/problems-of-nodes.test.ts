@@ -51,6 +51,19 @@ t.test('a node that reboots is listed only when its time is over', async (t) => 
   t.same(listed(c, later(c, 10_000)), ['warning node-down: node n1 is down'])
 })
 
+t.test(
+  'a node that a restored cluster waits for is listed, unlike one that an election has made unknown',
+  async (t) => {
+    const c = await started(t)
+    await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'unknown' } }))
+    t.same(listed(c), [])
+    await c.changeNode('n1', () => ({ awaitedUntil: formatTime(c.clock.wallMs() + MINUTE_MS) }))
+    t.same(listed(c), ['warning node-down: node n1 has not returned since the restore'])
+    await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'ready' } }))
+    t.same(listed(c), [])
+  },
+)
+
 t.test('an unreachable manager is critical when the quorum is at its edge', async (t) => {
   const c = await started(t, 5)
   for (const { id } of c.store.list('node'))

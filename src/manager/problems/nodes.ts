@@ -2,6 +2,7 @@
 
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { parseTime } from '../../lib/clock.ts'
 import { countText } from '../../lib/count-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
@@ -32,8 +33,10 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (isAway(node, facts.nowMs)) return []
     if (node.manager && isUnreachable(node, facts))
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
-    const isMissed = node.status.state === 'down' && node.spec.Availability !== 'drain'
-    return isMissed ? [ofNode(node, 'absent', down(view, node))] : []
+    if (node.spec.Availability === 'drain') return []
+    if (node.status.state === 'down') return [ofNode(node, 'absent', down(view, node))]
+    const isAwaited = node.status.state === 'unknown' && parseTime(node.awaitedUntil ?? '') > facts.nowMs
+    return isAwaited ? [ofNode(node, 'absent', awaited(view, node))] : []
   })
 }
 
@@ -69,6 +72,19 @@ function down(view: StoreView, node: Node): Finding {
     Advice: 'Start its machine, Docker and swarmd; drain it if it stays off, or remove it if it is gone for good.',
     Command: whyNode(view, node),
     Since: node.downSince,
+  }
+}
+
+function awaited(view: StoreView, node: Node): Finding {
+  return {
+    Kind: 'node-down',
+    Severity: 'warning',
+    Summary: `node ${nodeName(view, node.id)} has not returned since the restore`,
+    Cause: 'its tasks count as running until it returns, or until the time of --await-nodes is over',
+    Advice:
+      'Run "swarmctl swarm rejoin" with the address of a manager on that node, or remove it if it is gone for good.',
+    Command: whyNode(view, node),
+    Since: '',
   }
 }
 
