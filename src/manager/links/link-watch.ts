@@ -3,8 +3,11 @@
 
 import type { Flow } from '../../api/links/orders.ts'
 
-/** Reports are counted and not seconds, so a node or leader that stands still is not held against the link. */
-const STALLED_REPORTS = 7
+/**
+ * Reports are counted and not seconds, so a node or leader that stands still is not held against the link. They take less than a copy's
+ * default pause, or the copy would fail as too slow.
+ */
+const STALLED_REPORTS = 3
 
 export class LinkWatch {
   readonly #flows: [Flow | undefined, Flow | undefined] = [undefined, undefined]
