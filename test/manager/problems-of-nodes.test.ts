@@ -147,6 +147,8 @@ t.test('a volume is listed when its copy is late, its move has failed, or its da
   await change({ problem: undefined, recovery: { fromHostname: 'n3', takenAt: at, lostAt: at, at } })
   t.same(listed(c), ['warning volume: volume data was replaced by its copy'])
   t.same(listed(c, later(c, 61 * MINUTE_MS)), [])
+  await change({ problem: { action: 'move', nodeId: 'n2', message: 'no space', at } })
+  t.match(listed(c).toSorted(), { length: 2, 0: /could not move/, 1: /was replaced by its copy/ })
   await change({ presence: 'missing' })
   t.same(listed(c), ['critical volume: volume data on node n1 is missing'])
 })

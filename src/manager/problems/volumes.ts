@@ -18,20 +18,21 @@ const COPY_PATIENCE_MS = 2 * 60_000
 export function volumesInTrouble(view: StoreView, nowMs: number): readonly ProblemJson[] {
   return view.list('volume').flatMap((volume) => {
     const isDiverged = volume.rivals !== undefined && rivalsOf(view, volume).length > 0
-    const finding =
-      isDiverged || volume.presence === 'missing'
-        ? inDoubt(view, volume, isDiverged, nowMs)
-        : (uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs) ?? recovered(view, volume, nowMs))
-    if (!finding) return []
     const { id, spec, slots } = volume
-    return {
-      // Rivals share one problem.
-      Key: `volume/${isDiverged ? spec.Name : id}`,
-      Object: { Type: 'volume', ID: id, Name: spec.Name },
-      Stack: spec.Labels[STACK_LABEL] ?? slots[0]?.stack ?? '',
-      ...finding,
-      Cause: withoutValues(finding.Cause, {}, VIEWER),
+    const listed = (Key: string, finding: Finding | undefined): readonly ProblemJson[] => {
+      if (!finding) return []
+      const Stack = spec.Labels[STACK_LABEL] ?? slots[0]?.stack ?? ''
+      const Cause = withoutValues(finding.Cause, {}, VIEWER)
+      return [{ Key, Object: { Type: 'volume', ID: id, Name: spec.Name }, Stack, ...finding, Cause }]
     }
+    // Rivals share one problem.
+    if (isDiverged || volume.presence === 'missing')
+      return listed(`volume/${isDiverged ? spec.Name : id}`, inDoubt(view, volume, isDiverged, nowMs))
+    // A late copy must not hide that writes were lost.
+    return [
+      ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
+      ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs)),
+    ]
   })
 }
 
