@@ -73,3 +73,17 @@ function removeTree(dir: string): void {
     // the cgroup is busy or already gone; the caller checks which
   }
 }
+
+/** In cgroup version 1, a paused container's processes do not even end with SIGKILL. */
+export function thawCgroups(path: string): void {
+  for (const root of cgroupMounts().map((mount) => join(mount, path))) {
+    if (!existsSync(join(root, 'freezer.state'))) continue
+    for (const file of readdirSync(root, { recursive: true, encoding: 'utf8' })) {
+      try {
+        if (file.endsWith('freezer.state')) writeFileSync(join(root, file), 'THAWED')
+      } catch {
+        // the cgroup is gone
+      }
+    }
+  }
+}

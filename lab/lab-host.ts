@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { delegateControllers, hostCgroup, removeCgroups } from './cgroups.ts'
+import { delegateControllers, hostCgroup, removeCgroups, thawCgroups } from './cgroups.ts'
 import { inHost, startInHost, tail } from './host-process.ts'
 import { type HostPaths, type HostPlan, hostPaths, projectRoot } from './layout.ts'
 import { connectHost, deleteNetns, disconnectHost, inNetns } from './network.ts'
@@ -134,6 +134,7 @@ export class LabHost {
     const init = this.process('init')
     for (const name of ['init', 'engine', 'swarmd'] as const) recordProcess(this.#labDir, this.name, name, undefined)
     signal(init, 'SIGKILL')
+    thawCgroups(hostCgroup(this.#labName, this.name))
     if (!(await waitGone(all, 20_000)))
       throw new Error(`${this.name}: processes are left after the end of their pid namespace`)
     await deleteNetns(this.plan.netns)

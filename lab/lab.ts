@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { removeCgroups } from './cgroups.ts'
+import { removeCgroups, thawCgroups } from './cgroups.ts'
 import { loadImages } from './engine-api.ts'
 import { unpackedEngines } from './engine-releases.ts'
 import { buildImages, type ImageSet } from './images.ts'
@@ -161,6 +161,7 @@ export class Lab {
       const alive = namespaces.flatMap((netns) => processesInNetns(inodeOf(netns)))
       const all: ProcessId[] = [...inits, ...alive]
       for (const id of alive) signal(id, 'SIGKILL')
+      thawCgroups(`/${name}`)
       if (await waitGone(all, 10_000)) break
       if (round === 2) throw new Error(`could not kill the processes ${all.map((id) => id.pid).join(', ')}`)
     }
