@@ -1,6 +1,8 @@
 // Time as a dependency. Production code gets a Clock and never uses Date or timers directly, so that the simulator can run the same code
 // on virtual time.
 
+import { waitsForConnections } from './accept-first.ts'
+
 /** A pending timer. `cancel` is idempotent, and a cancelled timer never fires. */
 export interface Timer {
   cancel(): void
@@ -39,8 +41,12 @@ export class SystemClock implements Clock {
 
   setTimer(delayMs: number, fire: () => void): Timer {
     if (delayMs <= 0) {
-      const immediate = setImmediate(fire)
-      if (this.#unref) immediate.unref()
+      let immediate: NodeJS.Immediate
+      const wait = (): void => {
+        immediate = setImmediate(() => (waitsForConnections() ? wait() : fire()))
+        if (this.#unref) immediate.unref()
+      }
+      wait()
       return { cancel: () => clearImmediate(immediate) }
     }
     let timer: NodeJS.Timeout

@@ -4,6 +4,7 @@
 import { constants, type X509Certificate } from 'node:crypto'
 import { createServer, type Server } from 'node:https'
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls'
+import { noteAcceptedConnection } from './accept-first.ts'
 import type { Clock } from './clock.ts'
 import type { Gate, LeaderOnly, PeerIdentity } from './connection.ts'
 import { CodedError, errorCode, errorMessage } from './errors.ts'
@@ -270,6 +271,7 @@ export function createTlsServer(credentials: TlsCredentials, gate?: Gate): TlsSe
     keepAlive: true,
     keepAliveInitialDelay: TCP_KEEP_ALIVE_MS,
   })
+  server.on('connection', noteAcceptedConnection)
   return { server, renew: (next) => server.setSecureContext(contextOptions(next)) }
 }
 
