@@ -203,7 +203,7 @@ export class Manager {
       log: options.log,
     })
     this.gate = new SessionGate(options.clock, () => {
-      if (this.isLeader) return 'leads'
+      if (this.isLeader) return this.dispatcher.isCrowded ? 'busy' : 'leads'
       return this.leader() ? 'follows' : 'undecided'
     })
     this.#leadership = new Leadership({

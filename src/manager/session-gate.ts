@@ -4,14 +4,18 @@
 
 import type { Clock, Timer } from '../lib/clock.ts'
 
-/** `undecided`: this manager knows no leader, or has won and still applies the log. */
-export type Standing = 'leads' | 'follows' | 'undecided'
+/**
+ * `undecided`: this manager knows no leader, or has won and still applies the log. `busy`: it leads, but many admitted workers still wait
+ * for their session.
+ */
+export type Standing = 'leads' | 'busy' | 'follows' | 'undecided'
 
 /** An election that takes longer may never end on this side of a partition, so workers try other managers. */
 const ELECTION_MS = 1_000
-const ELECTION_LOOK_MS = 5
-/** Each admitted worker costs the leader about 3 ms. */
-const WORKERS_PER_TURN = 8
+const LOOK_MS = 5
+const WORKERS_PER_TURN = { least: 8, most: 64 } as const
+/** Each admitted worker costs the leader about 3 ms. So workers get half of its time, however long its other work takes. */
+const TURN_MS_PER_WORKER = 6
 
 export class SessionGate {
   readonly #clock: Clock
@@ -37,12 +41,15 @@ export class SessionGate {
   }
 
   #decideAfter(delayMs: number): void {
+    const askedMs = this.#clock.nowMs()
     this.#timer ??= this.#clock.setTimer(delayMs, () => {
       this.#timer = undefined
       const standing = this.#standing()
-      const waits = standing === 'undecided' && this.#clock.nowMs() < this.#electionEndsMs
-      if (!waits) for (const decided of this.#waiting.splice(0, WORKERS_PER_TURN)) decided(standing === 'leads')
-      if (this.#waiting.length > 0) this.#decideAfter(waits ? ELECTION_LOOK_MS : 0)
+      const waits = standing === 'busy' || (standing === 'undecided' && this.#clock.nowMs() < this.#electionEndsMs)
+      const share = (this.#clock.nowMs() - askedMs) / TURN_MS_PER_WORKER
+      const count = Math.min(WORKERS_PER_TURN.most, Math.max(WORKERS_PER_TURN.least, share))
+      if (!waits) for (const decided of this.#waiting.splice(0, count)) decided(standing === 'leads')
+      if (this.#waiting.length > 0) this.#decideAfter(waits ? LOOK_MS : 0)
     })
   }
 }

@@ -660,3 +660,30 @@ t.test('workers learn the images of the kept releases while the clean-up is on',
   cluster.lead()
   t.same((await cluster.session('n1')).heardOf('cluster')[0]?.keptImages, ['app:2', 'app:3', 'tools:1'])
 })
+
+t.test('hellos wait for their turn, unless a goodbye follows or the connection ends', async (t) => {
+  const names = ids('n', 40)
+  const cluster = await Dispatched.start(...names.map((name) => node(name)))
+  cluster.machine.stall()
+  const workers = []
+  for (const name of names) workers.push(await cluster.session(name))
+  const [gone, leaving, ...waiting] = workers
+  for (const worker of workers) worker.silence()
+  t.ok(cluster.dispatcher.isCrowded)
+  t.strictSame(
+    workers.flatMap(({ heard }) => heard),
+    [],
+  )
+  gone!.hangUp()
+  leaving!.say({ kind: 'goodbye', graceMs: 0 })
+  await cluster.clock.advance(20)
+  t.strictSame(
+    names.filter((name) => cluster.dispatcher.hasSession(name)),
+    ['n001'],
+  )
+  cluster.machine.resume()
+  await cluster.clock.advance(20)
+  t.notOk(cluster.dispatcher.isCrowded)
+  t.ok(waiting.every((worker) => worker.heardOf('assignments').length === 1))
+  t.strictSame([cluster.state('n000'), cluster.state('n039')], ['unknown', 'ready'])
+})

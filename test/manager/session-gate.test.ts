@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { SessionGate, type Standing } from '../../src/manager/session-gate.ts'
+import { StallingClock } from '../sim/stalling-clock.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
 function afterLeaderLoss(workers: number) {
@@ -42,4 +43,28 @@ t.test('other work of the leader runs between the workers of a rush', async (t) 
   })
   await clock.advance(1)
   t.strictSame([admittedBefore, answers.length], [8, 100])
+})
+
+t.test('workers wait as long as the leader is busy with those before them', async (t) => {
+  const { clock, manager, answers } = afterLeaderLoss(3)
+  manager.standing = 'busy'
+  await clock.advance(5000)
+  t.strictSame(answers, [])
+  manager.standing = 'leads'
+  await clock.advance(10)
+  t.strictSame(answers, [true, true, true])
+})
+
+t.test('after a long turn of other work, more workers get in', async (t) => {
+  const clock = new VirtualClock()
+  const machine = new StallingClock(clock)
+  const gate = new SessionGate(machine, () => 'leads')
+  let admitted = 0
+  machine.stall()
+  for (let at = 0; at < 100; at++) gate.ask(() => admitted++)
+  await clock.advance(120)
+  machine.resume()
+  clock.setTimer(0, () => machine.stall())
+  await clock.advance(1)
+  t.equal(admitted, 20)
 })

@@ -24,6 +24,7 @@ import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { Scope, untilAborted } from '../../lib/scope.ts'
+import { SlicedQueue } from '../../lib/slices.ts'
 import { trustDigests } from '../ca/root-rotation.ts'
 import { OWN_FEATURE_LEVEL } from '../membership/feature-level.ts'
 import { loginOfTasks } from '../orchestrator/job-runs.ts'
@@ -48,6 +49,8 @@ const DEFAULT_HEARTBEAT_MS = 5000
 /** The time between two looks for what has expired. It is shorter than the most only if a node's deadline is near. */
 const SWEEP_MS = { least: 100, most: 500 } as const
 const HELLO_TIMEOUT_MS = 5000
+/** A hello costs some milliseconds, and hundreds may arrive in one turn of the event loop. */
+const HELLOS = { sliceMs: 30, crowdedAbove: 32 } as const
 const CHANGES_PER_TRANSACTION = 100
 
 export interface DispatcherOptions {
@@ -88,8 +91,9 @@ export class Dispatcher {
   readonly #keptImages: KeptImages
   /** the last unfinished write of each node's record, so that the next write can follow in order */
   readonly #writes = new Map<string, Promise<void>>()
-  /** connections that have not sent `hello` yet */
+  /** connections whose `hello` is not answered yet */
   readonly #nameless = new Set<Connection>()
+  readonly #hellos: SlicedQueue
   #scope: Scope | undefined
   /** the last stall of this manager that the dispatcher has made up for */
   #stall: Stall | undefined
@@ -100,6 +104,7 @@ export class Dispatcher {
     this.#view = options.view
     this.#clock = options.clock
     this.#log = options.log
+    this.#hellos = new SlicedQueue(options.clock, HELLOS.sliceMs)
     this.#liveness = new Liveness(() => this.heartbeatMs)
     this.#dataPlane = new DataPlaneDispatch({ ...options, sessions: this.#sessions })
     this.#departures = new Departures({
@@ -130,6 +135,11 @@ export class Dispatcher {
   get heartbeatMs(): number {
     const period = this.#view.cluster()?.spec.Dispatcher?.HeartbeatPeriod
     return period ? period / 1e6 : DEFAULT_HEARTBEAT_MS
+  }
+
+  /** Whether further workers should wait before they connect. */
+  get isCrowded(): boolean {
+    return this.#hellos.size > HELLOS.crowdedAbove
   }
 
   /** Whether the node has a session with this manager. */
@@ -189,33 +199,50 @@ export class Dispatcher {
       return
     }
     let session: Session | undefined
+    let hello: Extract<WorkerMessage, { kind: 'hello' }> | undefined
     let goodbye: Extract<WorkerMessage, { kind: 'goodbye' }> | undefined
     let ended = false
     const helloTimer = this.#clock.setTimer(HELLO_TIMEOUT_MS, () =>
       connection.close(SESSION_CLOSE.malformed, 'no hello came'),
     )
     this.#nameless.add(connection)
+    const handle = (work: () => void): void => {
+      // A closed connection may still deliver messages.
+      if (ended || scope !== this.#scope || (session && this.#sessions.get(nodeId) !== session)) return
+      try {
+        work()
+      } catch (error) {
+        this.#log.warn({ nodeId, error: errorMessage(error) }, 'session refused')
+        connection.close(SESSION_CLOSE.malformed, errorMessage(error).slice(0, 100))
+      }
+    }
+    const register = (): void =>
+      handle(() => {
+        this.#nameless.delete(connection)
+        if (hello) session ??= this.#register(scope, nodeId, connection, hello)
+        hello = undefined
+      })
+    const receive = (message: WorkerMessage): void => {
+      if (message.kind === 'hello') {
+        helloTimer.cancel()
+        hello ??= message
+        this.#hellos.add(register)
+      } else if (message.kind === 'witness') {
+        helloTimer.cancel()
+        this.#nameless.delete(connection)
+        this.#departures.testifies(nodeId, connection, message.sequence, message.testimony)
+      } else if (!session) throw new CodedError('MALFORMED', 'a session begins with hello')
+      else if (message.kind === 'goodbye') goodbye = message
+      else this.#receive(scope, session, message)
+    }
     connection.listen({
       onMessage: (bytes) => {
-        // A closed connection may still deliver messages.
-        if (ended || scope !== this.#scope || (session && this.#sessions.get(nodeId) !== session)) return
-        try {
-          const message = parseWorkerMessage(bytes)
-          if (message.kind === 'hello' || message.kind === 'witness') {
-            helloTimer.cancel()
-            this.#nameless.delete(connection)
-            if (message.kind === 'hello') session ??= this.#register(scope, nodeId, connection, message)
-            else this.#departures.testifies(nodeId, connection, message.sequence, message.testimony)
-          } else if (!session) throw new CodedError('MALFORMED', 'a session begins with hello')
-          else if (message.kind === 'goodbye') goodbye = message
-          else this.#receive(scope, session, message)
-        } catch (error) {
-          this.#log.warn({ nodeId, error: errorMessage(error) }, 'session refused')
-          connection.close(SESSION_CLOSE.malformed, errorMessage(error).slice(0, 100))
-        }
+        if (this.#hellos.delete(register)) register()
+        handle(() => receive(parseWorkerMessage(bytes)))
       },
       onClose: () => {
         ended = true
+        this.#hellos.delete(register)
         helloTimer.cancel()
         this.#nameless.delete(connection)
         this.#departures.closed(nodeId, connection)

@@ -1,8 +1,10 @@
 // Limits how many messages the leader sends only for the sake of data plane records. Such a message costs both sides
 // far more than a record in it, and a mass deployment changes some record of every node all the time. So sessions
 // wait for their turn, and meanwhile gather more. A message that goes out for another reason takes the records along.
+// All messages are made in slices, because those for thousands of sessions would block Raft for seconds.
 
 import type { Clock, Timer } from '../../lib/clock.ts'
+import { SlicedQueue } from '../../lib/slices.ts'
 
 const TURNS_PER_SECOND = 500
 /** Unused turns are saved up, so that two changes for all nodes go out at once. */
@@ -18,6 +20,7 @@ export class RecordPacer {
   readonly #early = new Map<Flush, { readonly atMs: number; readonly timer: Timer }>()
   /** in the order of their arrival */
   readonly #due = new Set<Flush>()
+  readonly #sending: SlicedQueue
   #turns = 0
   #countedMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
@@ -25,13 +28,19 @@ export class RecordPacer {
   constructor(clock: Clock, sessions: { readonly size: number }) {
     this.#clock = clock
     this.#sessions = sessions
+    this.#sending = new SlicedQueue(clock)
+  }
+
+  /** Calls `flush` once without waiting for a turn, but not in this turn of the event loop. */
+  hurry(flush: Flush): void {
+    this.#sending.add(flush)
   }
 
   /** Calls `flush` once when its turn has come, not before `atMs` and not in this turn of the event loop. */
   ask(flush: Flush, atMs: number): void {
     if (this.#due.has(flush) || (this.#early.get(flush)?.atMs ?? Number.POSITIVE_INFINITY) <= atMs) return
     const waitMs = atMs - this.#clock.nowMs()
-    this.cancel(flush)
+    this.#early.get(flush)?.timer.cancel()
     if (waitMs <= 0) this.#enqueue(flush)
     else this.#early.set(flush, { atMs, timer: this.#clock.setTimer(waitMs, () => this.#enqueue(flush)) })
   }
@@ -40,6 +49,7 @@ export class RecordPacer {
     this.#early.get(flush)?.timer.cancel()
     this.#early.delete(flush)
     this.#due.delete(flush)
+    this.#sending.delete(flush)
   }
 
   #enqueue(flush: Flush): void {
@@ -57,7 +67,7 @@ export class RecordPacer {
       if (this.#turns < 1) break
       this.#turns--
       this.#due.delete(flush)
-      flush()
+      this.#sending.add(flush)
     }
     this.#timer = this.#due.size > 0 ? this.#clock.setTimer(LOOK_MS, () => this.#serve()) : undefined
   }

@@ -116,8 +116,7 @@ export class Session {
   /** number of items in the last complete set */
   #setSize = 0
   #paceTimer: Timer | undefined
-  #taskTimer: Timer | undefined
-  #nextFlush: { readonly atMs: number; readonly timer: Timer } | undefined
+  #nextFlush: { readonly atMs: number; readonly timer: Timer | undefined } | undefined
   #recordsSentMs = Number.NEGATIVE_INFINITY
   #sequence = 0
   /**
@@ -214,7 +213,7 @@ export class Session {
   /** A task of this node has changed. All changes of one turn of the event loop are sent together. */
   taskChanged(taskId: string): void {
     this.#dirty.add(taskId)
-    if (this.#started && this.#open) this.#taskTimer ??= this.#clock.setTimer(0, () => this.#lookAtTasks())
+    if (this.#started && this.#open) this.#pacer.hurry(this.#lookAtTasks)
   }
 
   /** The ingress network, which every node uses, was added, replaced or removed. */
@@ -236,10 +235,10 @@ export class Session {
   /** Call this when the connection has closed. */
   ended(): void {
     this.#open = false
-    this.#nextFlush?.timer.cancel()
+    this.#nextFlush?.timer?.cancel()
     this.#pacer.cancel(this.#flush)
     this.#paceTimer?.cancel()
-    this.#taskTimer?.cancel()
+    this.#pacer.cancel(this.#lookAtTasks)
     this.#waiting = []
     this.#dataPlane?.close()
   }
@@ -257,14 +256,15 @@ export class Session {
   /** Sends all changes at this time or earlier, but not in this turn of the event loop. */
   #flushAt(atMs: number): void {
     if (!this.#started || !this.#open || (this.#nextFlush && this.#nextFlush.atMs <= atMs)) return
-    this.#nextFlush?.timer.cancel()
-    const timer = this.#clock.setTimer(Math.max(0, atMs - this.#clock.nowMs()), this.#flush)
-    this.#nextFlush = { atMs, timer }
+    this.#nextFlush?.timer?.cancel()
+    const hurry = (): void => this.#pacer.hurry(this.#flush)
+    const waitMs = atMs - this.#clock.nowMs()
+    this.#nextFlush = { atMs, timer: waitMs > 0 ? this.#clock.setTimer(waitMs, hurry) : undefined }
+    if (waitMs <= 0) hurry()
   }
 
   /** Most changes of a task are statuses from this worker. They change only records, which can wait for a turn. */
-  #lookAtTasks(): void {
-    this.#taskTimer = undefined
+  readonly #lookAtTasks = (): void => {
     if (this.#dirty.size === 0) return
     const objects = this.#takeObjects()
     if (objects.set.length + objects.removed.length > 0) this.#sendChanges(objects)
@@ -281,7 +281,7 @@ export class Session {
   }
 
   #sendChanges({ set, removed }: AssignmentDifference): void {
-    this.#nextFlush?.timer.cancel()
+    this.#nextFlush?.timer?.cancel()
     this.#nextFlush = undefined
     this.#pacer.cancel(this.#flush)
     this.#sendAll(this.#dataPlane?.difference(), set, removed, undefined)
