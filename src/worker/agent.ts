@@ -142,6 +142,7 @@ export class Agent {
       picker: this.#picker,
       contact: this.#contact,
       goodbye: () => this.#stop.goodbye(),
+      isFenced: () => this.tasks().some(({ stopAloneAfterMs }) => stopAloneAfterMs !== undefined),
       onHeartbeat: (latencyMs) => this.heartbeats.observe(latencyMs),
     })
     this.#reporter = new DataPlaneReporter((report) => {
@@ -467,7 +468,7 @@ export class Agent {
     if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))
     this.#images.sessionBegan((message) => session.send(message), (welcome.featureLevel ?? 1) >= LEVELS.builtImages)
     this.#previousSessionId = welcome.sessionId
-    this.#picker.connected(welcome.nodes)
+    this.#picker.connected(welcome.nodes, welcome.heartbeatMs)
     this.#picker.update(welcome.managers)
     this.#writer.add([
       { kind: 'session', sessionId: welcome.sessionId },

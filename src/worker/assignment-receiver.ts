@@ -73,6 +73,7 @@ export class AssignmentReceiver {
     // `assignments` already contains the secrets, configs and networks to which these tasks refer.
     for (const assigned of change.set) {
       if (assigned.kind !== 'task') continue
+      if (assigned.task.stopAloneAfterMs !== undefined) session.endLongPause()
       if (isAttachment(assigned.task)) this.#reportAttached(assigned.task)
       else tasks.assign(assigned.task)
     }

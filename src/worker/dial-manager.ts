@@ -6,7 +6,7 @@ import { CodedError } from '../lib/errors.ts'
 
 export const DIAL_TIMEOUT_MS = 2_000
 /** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
-export const BUSY_DIAL_TIMEOUT_MS = 8_000
+const BUSY_DIAL_TIMEOUT_MS = 8_000
 
 export interface DialOptions {
   readonly manager: ManagerAddress

@@ -3,10 +3,9 @@
 // Most rounds ask each manager for a connection only if it leads, which costs a follower no handshake. Every fourth round also accepts a
 // follower, which names the leader: the worker may not know that manager yet.
 
-import type { ManagerAddress } from '../api/dispatcher.ts'
+import { type ManagerAddress, returnMs } from '../api/dispatcher.ts'
 import type { LeaderOnly } from '../lib/connection.ts'
 import type { Random } from '../lib/random.ts'
-import { BUSY_DIAL_TIMEOUT_MS } from './dial-manager.ts'
 
 export interface Attempt {
   readonly manager: ManagerAddress
@@ -19,7 +18,12 @@ export interface Attempt {
   readonly leaderOnly?: LeaderOnly
 }
 
-const PAUSE_MS = { first: 50, max: 3_000, growth: 1.4 }
+const PAUSE_MS = { first: 50, max: 3_000 } as const
+/** Each attempt costs a manager about a millisecond, so in a large cluster the pauses grow with it. */
+const PAUSE_MS_PER_NODE = { first: 1, max: 3 } as const
+const GROWTH = 1.4
+/** No wait may use up the time after which the node counts as down. */
+const SHARE_OF_RETURN = { pause: 0.4, patience: 0.8 } as const
 /**
  * The worker follows this many redirects in a row without a delay. It delays further ones, because they mean that the
  * managers disagree about the leader.
@@ -38,6 +42,7 @@ export class ManagerPicker {
   #attempts = 0
   #rounds = 0
   #patienceMs = 0
+  #pausesMs: { readonly first: number; readonly max: number } = PAUSE_MS
   #redirects = 0
   #avoid = ''
   /** address in the previous redirect since the last session */
@@ -67,9 +72,15 @@ export class ManagerPicker {
   /**
    * Call this when a session was accepted: the first attempt after its loss is quick again.
    * @param nodes size of the cluster
+   * @param periodMs its heartbeat period
    */
-  connected(nodes = 0): void {
-    this.#patienceMs = Math.min(BUSY_DIAL_TIMEOUT_MS, nodes * PATIENCE_MS_PER_NODE)
+  connected(nodes = 0, periodMs = 0): void {
+    const leftMs = returnMs(periodMs)
+    this.#patienceMs = Math.min(leftMs * SHARE_OF_RETURN.patience, nodes * PATIENCE_MS_PER_NODE)
+    this.#pausesMs = {
+      first: Math.max(PAUSE_MS.first, nodes * PAUSE_MS_PER_NODE.first),
+      max: Math.min(leftMs * SHARE_OF_RETURN.pause, Math.max(PAUSE_MS.max, nodes * PAUSE_MS_PER_NODE.max)),
+    }
     this.#attempts = 0
     this.#rounds = 0
     this.#redirects = 0
@@ -99,7 +110,7 @@ export class ManagerPicker {
   }
 
   #pauseMs(): number {
-    const pauseMs = Math.min(PAUSE_MS.max, PAUSE_MS.first * PAUSE_MS.growth ** this.#attempts)
+    const pauseMs = Math.min(this.#pausesMs.max, this.#pausesMs.first * GROWTH ** this.#attempts)
     this.#attempts = Math.min(this.#attempts + 1, 64)
     return pauseMs * (0.5 + this.#random.float() / 2)
   }

@@ -10,7 +10,7 @@ import { DIAL_TIMEOUT_MS, dialManager } from './dial-manager.ts'
 import type { Attempt, ManagerPicker } from './manager-picker.ts'
 import { type AgentMessage, Session, type SessionEnd, type SessionOptions, type Welcome } from './session.ts'
 
-export interface SessionKeeperOptions extends Pick<SessionOptions, 'contact' | 'goodbye'> {
+export interface SessionKeeperOptions extends Pick<SessionOptions, 'contact' | 'goodbye' | 'isFenced'> {
   readonly dialer: Dialer
   readonly picker: ManagerPicker
   readonly clock: Clock
@@ -83,7 +83,7 @@ export class SessionKeeper {
 
   async #runSession(attempt: Attempt, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
     const { manager } = attempt
-    const { dialer, picker, contact, clock, goodbye, onHeartbeat } = this.#options
+    const { dialer, picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
     const connection = await dialManager(dialer, { ...attempt, path: '/session', signal })
     if (connection instanceof CodedError)
       return { kind: connection.code === 'NODE_REMOVED' ? 'removed' : 'lost', reason: connection.message }
@@ -92,7 +92,9 @@ export class SessionKeeper {
       contact,
       clock,
       hello: listener.onConnected(),
+      patienceMs: attempt.leaderOnly?.patienceMs,
       goodbye,
+      isFenced,
       onWelcome: (welcome) => {
         this.#current = { session, manager }
         listener.onWelcome(welcome, this.#current)

@@ -40,6 +40,10 @@ export interface SessionOptions {
   readonly clock: Clock
   readonly hello: Extract<WorkerMessage, { kind: 'hello' }>
   readonly contact: Pick<LeaderContact, 'sent'>
+  /** how long a leader with many workers may take for its welcome */
+  readonly patienceMs?: number | undefined
+  /** whether a task of this node stops without a leader */
+  readonly isFenced: () => boolean
   readonly onWelcome: (welcome: Welcome) => void
   readonly onMessage: (message: AgentMessage) => void
   /** Called when the manager has answered a heartbeat. */
@@ -49,6 +53,8 @@ export interface SessionOptions {
 }
 
 const WELCOME_TIMEOUT_MS = 3_000
+/** A fenced task counts its time from the last answered heartbeat, so its node takes no longer pause. */
+const FENCED_PAUSE_MS = 2_500
 /**
  * Managers consider a node down after a certain time of silence. The worker sends this many heartbeats in that time, and more if the pause
  * between them would exceed OWN_PACE_MS. An answer may ask for another pause, up to half of that time.
@@ -82,6 +88,7 @@ export class Session {
   #sequence = 0
   /** the manager's silence counts from this time on */
   #restsUntilMs = 0
+  #isPauseLong = false
   /** heartbeats without an answer, oldest first */
   #unanswered: readonly { readonly sequence: number; readonly sentMs: number; readonly answered: () => void }[] = []
 
@@ -100,11 +107,11 @@ export class Session {
 
   /** Runs until the session ends. If `signal` aborts, the worker says goodbye to the manager and the session ends. */
   async run(signal: AbortSignal): Promise<SessionEnd> {
-    const { connection, hello } = this.#options
+    const { connection, hello, patienceMs = 0 } = this.#options
     const leave = () => this.#leave()
     connection.listen({ onMessage: (bytes) => this.#receive(bytes), onClose: (info) => this.#closed(info) })
     this.send(hello)
-    this.#expectWithin(WELCOME_TIMEOUT_MS)
+    this.#expectWithin(Math.max(WELCOME_TIMEOUT_MS, patienceMs))
     if (signal.aborted) leave()
     else signal.addEventListener('abort', leave, { once: true })
     const end = await this.#ended
@@ -120,6 +127,12 @@ export class Session {
     } catch (error) {
       this.#drop(`cannot send: ${errorMessage(error)}`)
     }
+  }
+
+  /** Call this when the node gets a fenced task. */
+  endLongPause(): void {
+    if (this.#isPauseLong && !this.signal.aborted) this.#beat(0)
+    this.#isPauseLong = false
   }
 
   #receive(bytes: Uint8Array): void {
@@ -170,7 +183,9 @@ export class Session {
     const last = known.at(-1)
     last?.answered()
     if (last?.sequence !== this.#sequence || typeof nextMs !== 'number' || !(nextMs > 0)) return
-    const pauseMs = Math.max(0, Math.min(nextMs, last.sentMs + this.#periodMs / 2 - nowMs))
+    const allowedMs = nextMs > FENCED_PAUSE_MS && this.#options.isFenced() ? FENCED_PAUSE_MS : nextMs
+    const pauseMs = Math.max(0, Math.min(allowedMs, last.sentMs + this.#periodMs / 2 - nowMs))
+    this.#isPauseLong = pauseMs > FENCED_PAUSE_MS
     this.#beat(pauseMs)
     this.#restsUntilMs = nowMs + agreedSilenceMs(pauseMs)
     this.#heard()

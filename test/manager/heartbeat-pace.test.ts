@@ -25,6 +25,13 @@ t.test('a long period does not slow heartbeats, and a short one leaves their pac
   t.equal(nextHeartbeatMs(0, 4_000, 5), undefined)
 })
 
+t.test('with a long period, thousands of workers cost the leader no more than one thousand', async (t) => {
+  t.strictSame(
+    [501, 1_003, 5_003, 8_000].map((workers) => nextHeartbeatMs(0, 30_000, workers)),
+    [2_500, 2_500, 12_500, 15_000],
+  )
+})
+
 t.test('the answer to a heartbeat names the next one, which may be 4 s late', async (t) => {
   const cluster = await Dispatched.start(node('n1'))
   const worker = await cluster.session('n1')

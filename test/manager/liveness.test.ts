@@ -1,7 +1,8 @@
 // When a node counts as down.
 
 import t from 'tap'
-import { Liveness, RETURN_GRACE_MS } from '../../src/manager/dispatcher/liveness.ts'
+import { RETURN_GRACE_MS } from '../../src/api/dispatcher.ts'
+import { Liveness } from '../../src/manager/dispatcher/liveness.ts'
 
 t.test('a node whose connection has closed has ten seconds to return, or a longer heartbeat period', async (t) => {
   for (const [heartbeatMs, returnMs] of [

@@ -137,6 +137,28 @@ t.test('a worker beats when the leader asks, but within half a period, and each 
   await stop()
 })
 
+t.test('a fenced task ends a long pause between heartbeats, and its node takes no other', async (t) => {
+  const { manager, startAgent, until, clock } = world()
+  const m1 = manager('m1')
+  m1.answersHeartbeats = false
+  m1.periodMs = 30_000
+  const { stop } = startAgent([m1])
+  const beats = (): number => m1.heardOf('heartbeat').length
+  const rest = () => m1.send({ kind: 'heartbeat-ack', sequence: beats(), nextMs: 12_500 })
+  await until(() => beats() === 1, 'the first heartbeat')
+  rest()
+  await clock.advance(11_000)
+  t.equal(beats(), 1)
+  m1.assign([assigned(makeTask({ id: 'fenced', stopAloneAfterMs: 10_000 }))])
+  await clock.advance(50)
+  t.equal(beats(), 2)
+  rest()
+  await clock.advance(2_600)
+  t.equal(beats(), 3)
+  await until(() => m1.state('fenced') === 'running', 'the task runs')
+  await stop()
+})
+
 t.test('a hundred tasks start with only a few batches of statuses', async (t) => {
   const { manager, startAgent, until } = world()
   const m1 = manager('m1')

@@ -24,6 +24,7 @@ export class FakeManager {
   sessions = 0
   mode: Mode = { kind: 'leads' }
   acknowledges = true
+  periodMs = 5_000
   answersHeartbeats = true
   parts = 1
   featureLevel = 2
@@ -126,8 +127,8 @@ export class FakeManager {
         this.send({
           kind: 'welcome',
           sessionId,
-          heartbeatMs: 5_000,
-          silenceMs: 5_000,
+          heartbeatMs: this.periodMs,
+          silenceMs: this.periodMs,
           managers,
           featureLevel: this.featureLevel,
           ...(this.tellsWithdrawals && { tellsWithdrawals: true }),

@@ -34,3 +34,19 @@ t.test('three rounds ask only for the leader and pause once; the fourth also acc
   picker.connected(5000)
   t.equal(picker.next()?.leaderOnly?.patienceMs, 8000, 'less than the time after which a node counts as down')
 })
+
+t.test('pauses and patience grow with the cluster, within the time that the leader waits', async (t) => {
+  for (const [nodes, periodMs, firstMs, longestMs, patienceMs] of [
+    [5, 5_000, 50, 3_000, 50],
+    [5_000, 5_000, 4_000, 4_000, 8_000],
+    [5_000, 30_000, 5_000, 12_000, 24_000],
+  ] as const) {
+    const picker = new ManagerPicker({ random: new SeededRandom(1), managers: [{ nodeId: 'm', address: 'm:2377' }] })
+    picker.connected(nodes, periodMs)
+    const [first, ...later] = Array.from({ length: 50 }, () => picker.next()!)
+    const isAbout = (delayMs: number, mostMs: number): boolean => delayMs >= mostMs / 2 && delayMs <= mostMs
+    t.ok(isAbout(first!.delayMs, firstMs))
+    t.ok(later.slice(20).every(({ delayMs }) => isAbout(delayMs, longestMs)))
+    t.equal(first!.leaderOnly?.patienceMs, patienceMs)
+  }
+})

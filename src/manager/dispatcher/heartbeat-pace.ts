@@ -3,8 +3,8 @@
 
 import { untilMultipleMs } from '../../lib/clock.ts'
 
-/** It does not grow with the period, because a fenced task counts its time from the last answered heartbeat. */
-const PAUSE_MS = { small: 2_000, large: 2_500 } as const
+/** A longer pause delays the news of a lost node, so it grows only with the cluster, and to half the period at most. */
+const PAUSE_MS = { small: 2_000, perThousand: 2_500 } as const
 const SMALL_CLUSTER_WORKERS = 500
 /** With a shorter period, a late heartbeat would have too little time, so workers keep their own, faster pace. */
 const LEAST_PERIOD_MS = 5_000
@@ -14,7 +14,8 @@ const GROUP_SIZE = 100
 /** The `nextMs` of a `heartbeat-ack`. */
 export function nextHeartbeatMs(nowMs: number, periodMs: number, workers: number): number | undefined {
   if (periodMs < LEAST_PERIOD_MS) return undefined
-  const pauseMs = workers <= SMALL_CLUSTER_WORKERS ? PAUSE_MS.small : PAUSE_MS.large
+  const largeMs = Math.min(periodMs / 2, PAUSE_MS.perThousand * Math.round(workers / 1_000))
+  const pauseMs = workers <= SMALL_CLUSTER_WORKERS ? PAUSE_MS.small : largeMs
   const betweenGroupsMs = pauseMs / Math.ceil(workers / GROUP_SIZE)
   return Math.ceil(pauseMs - betweenGroupsMs + untilMultipleMs(nowMs, betweenGroupsMs))
 }

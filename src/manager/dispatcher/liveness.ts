@@ -11,9 +11,8 @@
 //   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
 // - The leader stood still for so long that workers may have given up their sessions: as after an election.
 
+import { RETURN_GRACE_MS, returnMs } from '../../api/dispatcher.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
-
-export const RETURN_GRACE_MS = 10_000
 
 /**
  * After an election, each node that arrives gives the missing ones this much time from now, for each node of the cluster.
@@ -55,14 +54,14 @@ export class Liveness {
    * @param announcedMs duration of a planned stop; undefined if the node has announced none
    */
   closed(nodeId: string, nowMs: number, announcedMs: number | undefined): void {
-    const grace = announcedMs === undefined ? this.#returnMs() : Math.min(announcedMs, PLANNED_STOP_MS)
+    const grace = announcedMs === undefined ? returnMs(this.#heartbeatMs()) : Math.min(announcedMs, PLANNED_STOP_MS)
     this.#deadlines.set(nodeId, nowMs + Math.max(grace, 0))
   }
 
   /** A new leader gives the node time to connect: as long as after a crash, but at least `graceMs`. */
   expected(nodeId: string, nowMs: number, graceMs = 0): void {
     this.#expected.add(nodeId)
-    this.#deadlines.set(nodeId, nowMs + Math.max(this.#returnMs(), graceMs))
+    this.#deadlines.set(nodeId, nowMs + Math.max(returnMs(this.#heartbeatMs()), graceMs))
   }
 
   /**
@@ -72,10 +71,6 @@ export class Liveness {
   stalled(nowMs: number): void {
     for (const [nodeId, deadline] of this.#deadlines)
       if (!this.#expected.has(nodeId)) this.expected(nodeId, nowMs, deadline - nowMs)
-  }
-
-  #returnMs(): number {
-    return Math.max(RETURN_GRACE_MS, this.#heartbeatMs())
   }
 
   /** Forgets everything that was observed during an earlier leadership. */
