@@ -21,7 +21,6 @@ import { refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
 import { AccessGuard } from './api/door/access-guard.ts'
 import { Engine } from './api/engine/engine.ts'
 import type { ListenAddress } from './api/http/connections.ts'
-import { compileEarly } from './compile-early.ts'
 import { lockDirectory } from './directory-lock.ts'
 import { DiskWatch } from './disk/disk-watch.ts'
 import { engineFolders } from './disk/engine-folders.ts'
@@ -36,6 +35,7 @@ import { netLog, ownLog } from './support/log-tail.ts'
 import { supportBundle } from './support/support-bundle.ts'
 import { Swarmd } from './swarmd.ts'
 import type { ApiTls } from './tls-flags.ts'
+import { tuneV8ForManager } from './tune-v8.ts'
 
 /** Writes this process's id to the pidfile. Throws if another swarmd that uses the same file is running. */
 async function writePidfile(path: string): Promise<void> {
@@ -171,7 +171,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     onChange: () => {
       server.clusterChanged()
       guard?.refresh()
-      if (cluster.state().kind === 'manager') compileEarly()
+      if (cluster.state().kind === 'manager') tuneV8ForManager()
     },
     clock,
     random,

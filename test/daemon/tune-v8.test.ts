@@ -2,13 +2,13 @@ import t from 'tap'
 import { productNode } from '../../lab/product-node.ts'
 import { run } from '../../lab/run.ts'
 
-const module = new URL('../../src/daemon/compile-early.js', import.meta.url)
+const module = new URL('../../src/daemon/tune-v8.js', import.meta.url)
 // The tag is a hash of V8's version and flags.
 const PROGRAM = `
   import { cachedDataVersionTag } from 'node:v8'
-  import { compileEarly } from '${module.href}'
+  import { tuneV8ForManager } from '${module.href}'
   const before = cachedDataVersionTag()
-  compileEarly()
+  tuneV8ForManager()
   console.log(JSON.stringify({ isChanged: cachedDataVersionTag() !== before, version: process.versions.node }))
 `
 
