@@ -291,7 +291,7 @@ export class ClusterNode {
     if (known) {
       throw new CodedError(
         'MANAGER_KNOWN',
-        `this node is connected to the manager at ${known.address}. To leave that one, run "swarm leave --force" and join again`,
+        `this node is connected to the manager at ${known.address}, so it needs no rejoin. If that is the wrong manager, stop it and try again`,
       )
     }
     // The answer does not matter: the TLS handshake fails unless a manager of this cluster listens at the address.
