@@ -3,8 +3,9 @@
  * own TLS connection; engine, disk and kernel are simulated. Any message from the parent is answered with a report.
  */
 import { setMaxListeners } from 'node:events'
-import { joinCluster } from '../src/daemon/identity/join-cluster.ts'
+import { type Joined, joinCluster } from '../src/daemon/identity/join-cluster.ts'
 import { SystemClock } from '../src/lib/clock.ts'
+import { errorCode } from '../src/lib/errors.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SystemRandom } from '../src/lib/random.ts'
 import { WsDialer } from '../src/lib/ws-connection.ts'
@@ -25,13 +26,15 @@ export interface CrowdPlan {
 }
 
 export interface CrowdReport {
-  readonly sessions: number
+  /** one for each worker with a session: its manager's address */
+  readonly sessions: readonly string[]
   readonly runningContainers: number
   /** the longest wait for the answer to a heartbeat since the last report */
   readonly heartbeatMs: number
 }
 
 const JOINS_AT_ONCE = 8
+const JOIN_ATTEMPTS = 5
 const JOIN_TIMEOUT_MS = 120_000
 /** These workers never restart. */
 const NO_DISK: WorkerStorage = { open: async () => fromRecords([]), write: async () => {}, close: async () => {} }
@@ -42,10 +45,24 @@ const random = new SystemRandom()
 const { signal } = new AbortController()
 const workers: { readonly agent: Agent; readonly engine: SimulatedEngine }[] = []
 
+/** A join gives up if its first connection takes 5 s, and this process may wait as long for its core. */
+async function joined(attemptsLeft: number = JOIN_ATTEMPTS): Promise<Joined> {
+  try {
+    return await joinCluster({
+      addresses: [plan.manager],
+      token: plan.token,
+      timeoutMs: JOIN_TIMEOUT_MS,
+      clock,
+      random,
+    })
+  } catch (error) {
+    if (errorCode(error) !== 'CONNECTION_TIMEOUT' || attemptsLeft === 1) throw error
+    return joined(attemptsLeft - 1)
+  }
+}
+
 async function join(number: number): Promise<void> {
-  const { identity, managers } = await joinCluster({
-    ...{ addresses: [plan.manager], token: plan.token, timeoutMs: JOIN_TIMEOUT_MS, clock, random },
-  })
+  const { identity, managers } = await joined()
   const description = {
     Hostname: `worker${number}`,
     Platform: { Architecture: 'x86_64', OS: 'linux' },
@@ -71,7 +88,7 @@ function report(): CrowdReport {
   const heartbeatMs = Math.max(0, ...workers.map(({ agent }) => agent.heartbeats.maxMs))
   for (const { agent } of workers) agent.heartbeats.maxMs = 0
   const running = workers.map(({ engine }) => engine.containers().filter(({ state }) => state === 'running').length)
-  const sessions = workers.filter(({ agent }) => agent.connectedTo).length
+  const sessions = workers.flatMap(({ agent }) => agent.connectedTo?.address ?? [])
   return { sessions, runningContainers: sum(running), heartbeatMs }
 }
 

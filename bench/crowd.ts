@@ -11,6 +11,9 @@ const WORKERS_PER_PROCESS = 1_000
 /** The garbage of a thousand workers would otherwise outlive V8's young generation. */
 const FLAGS = ['--max-old-space-size=4096', '--max-semi-space-size=64']
 
+/** Real workers do not take a manager's processor. A leader with a fifth of a core would lose its leadership. */
+const BEHIND_MANAGERS = ['nice', '-n', '10']
+
 /** The programs leave out msgpackr's addon, whose texts keep their whole message in memory. */
 const AS_BUNDLED = { MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' }
 
@@ -21,8 +24,7 @@ export class Crowd {
   constructor(lab: Lab, plan: CrowdPlan, env: Readonly<Record<string, string>> = {}) {
     for (let done = 0; done < plan.workers; done += WORKERS_PER_PROCESS) {
       const part = { ...plan, first: plan.first + done, workers: Math.min(WORKERS_PER_PROCESS, plan.workers - done) }
-      const [command = '', ...args] = lab.clientArgv([process.execPath, ...FLAGS, program, JSON.stringify(part)])
-      // They stay in the bench's session: the kernel may share processor time by session, and each manager has its own.
+      const [command = '', ...args] = lab.clientArgv([...BEHIND_MANAGERS, process.execPath, ...FLAGS, program, JSON.stringify(part)])
       this.#children.push(
         spawn(command, args, {
           env: { ...process.env, ...AS_BUNDLED, ...env },
@@ -53,7 +55,7 @@ export class Crowd {
       }),
     )
     return {
-      sessions: sum(reports.map(({ sessions }) => sessions)),
+      sessions: reports.flatMap(({ sessions }) => sessions),
       runningContainers: sum(reports.map(({ runningContainers }) => runningContainers)),
       heartbeatMs: Math.max(...reports.map(({ heartbeatMs }) => heartbeatMs)),
     }

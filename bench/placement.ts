@@ -63,7 +63,7 @@ async function onOurs(lab: Lab): Promise<Taken> {
   const crowd = new Crowd(lab, { ...(await cluster.invitation()), first: 1, workers: NODES })
   try {
     const haveJoined = async (): Promise<boolean> => {
-      if ((await crowd.report()).sessions < NODES) return false
+      if ((await crowd.report()).sessions.length < NODES) return false
       const nodes = await cluster.api<readonly { Status: { State: string } }[]>(leader, 'GET', '/nodes')
       return nodes.every(({ Status }) => Status.State === 'ready')
     }

@@ -27,9 +27,10 @@ const HEARTBEAT_MS = 2500
 const LIST_PAUSE_MS = 250
 /** So is the count of all containers for the workers. */
 const COUNT_PAUSE_MS = 100
-const STEP_LIMIT_MS = 900_000
-/** Thousands of workers on one core wait for it longer than the default period allows. */
-const PATIENCE = { aboveWorkers: 1_000, periodMs: 30_000 } as const
+const STEP_LIMIT_MS = 1_800_000
+/** A thousand busy workers wait for their core longer than the default period allows. More of them do so after an election too. */
+const PERIOD_MS = { default: 5_000, long: 30_000 } as const
+const CROWDED = 1_000
 
 const ROWS = {
   joinS: { name: 'all have joined', unit: 's' },
@@ -80,18 +81,13 @@ async function drainManagers(cluster: BenchCluster, leader: LabHost): Promise<vo
 
 /** Waits for the containers first, because asking the leader often would add to its work. */
 async function allRun(cluster: BenchCluster, leader: LabHost, crowds: readonly Crowd[], tasks: number): Promise<void> {
-  await until(
-    'all containers run',
-    async () => (await total(crowds, 'runningContainers')) >= tasks,
-    COUNT_PAUSE_MS,
-    STEP_LIMIT_MS,
-  )
+  await until('all containers run', async () => (await running(crowds)) >= tasks, COUNT_PAUSE_MS, STEP_LIMIT_MS)
   const areKnown = async () => {
     const path = '/services?status=true'
     const services = await cluster.api<{ ServiceStatus: { RunningTasks: number } }[]>(leader, 'GET', path)
     return services.every(({ ServiceStatus }) => ServiceStatus.RunningTasks >= REPLICAS)
   }
-  await until('the leader knows that all tasks run', areKnown, LIST_PAUSE_MS)
+  await until('the leader knows that all tasks run', areKnown, LIST_PAUSE_MS, STEP_LIMIT_MS)
 }
 
 /** Counts the tasks that were given up on other workers than the lost ones, which have the lowest numbers. */
@@ -109,8 +105,25 @@ async function lastDownMs(cluster: BenchCluster, leader: LabHost): Promise<numbe
   return Math.max(...nodes.flatMap(({ Status, UpdatedAt }) => (Status.State === 'down' ? [parseTime(UpdatedAt)] : [])))
 }
 
-async function total(crowds: readonly Crowd[], what: 'sessions' | 'runningContainers'): Promise<number> {
-  return sum(await Promise.all(crowds.map(async (crowd) => (await crowd.report())[what])))
+async function running(crowds: readonly Crowd[]): Promise<number> {
+  return sum(await Promise.all(crowds.map(async (crowd) => (await crowd.report()).runningContainers)))
+}
+
+/** Names the leader, because a busy worker may not have noticed yet that the one before is dead. */
+async function allConnected(crowds: readonly Crowd[], leader: LabHost, workers: number): Promise<void> {
+  const areConnected = async () => {
+    const reports = await Promise.all(crowds.map((crowd) => crowd.report()))
+    const managers = reports.flatMap(({ sessions }) => sessions)
+    return managers.filter((address) => address.startsWith(`${leader.address}:`)).length === workers
+  }
+  await until('all workers have a session', areConnected, COUNT_PAUSE_MS, STEP_LIMIT_MS)
+}
+
+function successor(cluster: BenchCluster, dead: LabHost): Promise<LabHost> {
+  return until('another manager leads', async () => {
+    const leader = await cluster.leader()
+    return leader === dead ? undefined : leader
+  })
 }
 
 async function seconds(work: () => Promise<unknown>): Promise<number> {
@@ -154,7 +167,7 @@ async function allReady(cluster: BenchCluster, leader: LabHost, nodes: number): 
     const listed = await cluster.api<NodeObject[]>(leader, 'GET', '/nodes')
     return listed.filter(({ Status }) => Status.State === 'ready').length >= nodes
   }
-  await until('all nodes are ready', areReady, LIST_PAUSE_MS)
+  await until('all nodes are ready', areReady, LIST_PAUSE_MS, STEP_LIMIT_MS)
 }
 
 async function exercise(scene: Scene): Promise<Taken> {
@@ -168,12 +181,7 @@ async function exercise(scene: Scene): Promise<Taken> {
   await staying.report() // its processes have started
   const everybody = { leader: pids, followers, workers: [...staying.pids, ...lost.pids] }
   const join = await timed(scene, 'join', everybody, async () => {
-    await until(
-      'all workers have a session',
-      async () => (await total(all, 'sessions')) === workers,
-      COUNT_PAUSE_MS,
-      STEP_LIMIT_MS,
-    )
+    await allConnected(all, leader, workers)
     await allReady(cluster, leader, workers + managers.length)
   })
 
@@ -200,6 +208,7 @@ async function exercise(scene: Scene): Promise<Taken> {
   })
 
   await pause(REST_MS)
+  if (workers === CROWDED) await cluster.setHeartbeatPeriod(PERIOD_MS.default)
   await staying.report() // forgets the heartbeats of the deployment
   const rest = await timed(scene, 'rest', everybody, () => pause(REST_MS))
   const restHeartbeatMs = (await staying.report()).heartbeatMs
@@ -211,19 +220,19 @@ async function exercise(scene: Scene): Promise<Taken> {
   await pause(HEARTBEAT_MS)
   const listHeartbeatMs = (await staying.report()).heartbeatMs
 
-  const gone = await lost.report()
+  const losses = (await lost.report()).sessions.length
   lost.silence()
   const replace = await timed(scene, 'loss', { leader: pids }, () => allRun(cluster, leader, [staying], tasks))
   const afterDownS = (Date.now() - (await lastDownMs(cluster, leader))) / 1000
 
-  const living = workers - gone.sessions
+  await pause(REST_MS)
+  const living = workers - losses
   let failoverS = 0
   const [one = 0, other = 0] = followers
   const failover = await timed(scene, 'failover', { one: [one], other: [other], workers: staying.pids }, async () => {
     failoverS = await seconds(async () => {
       await cluster.killDaemon(leader)
-      await cluster.leader()
-      await until('all workers are back', async () => (await total([staying], 'sessions')) === living)
+      await allConnected([staying], await successor(cluster, leader), living)
     })
     await allReady(cluster, await cluster.leader(), living + followers.length)
   })
@@ -234,7 +243,7 @@ async function exercise(scene: Scene): Promise<Taken> {
     ...{ restCpu: (100 * rest.leader) / rest.elapsed, restHeartbeatMs, memoryMiB },
     ...{ listS: list.elapsed, listHeartbeatMs, replaceS: replace.elapsed, afterDownS },
     ...{ failoverS, failoverCpuS: failover.one + failover.other },
-    needless: await stoppedOnLiving(cluster, gone.sessions),
+    needless: await stoppedOnLiving(cluster, losses),
   }
 }
 
@@ -244,7 +253,7 @@ function measureSize(workers: number, bench: Bench): Promise<Taken> {
   return inNewLab(bench.labName, { ...bench.swarmd, env }, async (lab) => {
     const cluster = await BenchCluster.form(lab, 'swarmd')
     await drainManagers(cluster, await cluster.leader())
-    if (workers > PATIENCE.aboveWorkers) await cluster.setHeartbeatPeriod(PATIENCE.periodMs)
+    if (workers >= CROWDED) await cluster.setHeartbeatPeriod(PERIOD_MS.long)
     const at = await cluster.invitation()
     const losses = workers * LOST_PART
     const lost = new Crowd(lab, { ...at, first: 1, workers: losses })

@@ -289,7 +289,7 @@ t.test('1,000 tasks on 50 nodes are in the first picture', async (t) => {
   const token = await swarmctl('swarm', 'join-token', '-q', 'worker')
   const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token, first: 1, workers: 50 })
   t.teardown(() => crowd.close())
-  await cluster.waitFor('all workers have joined', async () => (await crowd.report()).sessions === 50, WAIT_MS)
+  await cluster.waitFor('all workers have joined', async () => (await crowd.report()).sessions.length === 50, WAIT_MS)
   for (let at = 0; at < 50; at++) {
     const spec = serviceSpec(`s${at}`, { replicas: 20 })
     const TaskTemplate = { ...spec.TaskTemplate, Placement: { Constraints: ['node.role==worker'] } }

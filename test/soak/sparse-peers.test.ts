@@ -26,7 +26,7 @@ const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 const { JoinTokens } = await cluster.api<{ JoinTokens: { Worker: string } }>(n1, 'GET', '/swarm')
 const workers = ALL_PEERS_UP_TO + 1 - lab.hosts.length
 const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token: JoinTokens.Worker, first: 1, workers })
-const haveJoined = async () => (await crowd.report()).sessions === workers
+const haveJoined = async () => (await crowd.report()).sessions.length === workers
 try {
   await Promise.race([cluster.waitFor('the crowd has joined', haveJoined, WAIT_MS), crowd.failure()])
 } finally {
