@@ -35,7 +35,7 @@ async function problemsDuring(work: () => Promise<unknown>): Promise<readonly st
   const seen = new Set<string>()
   let isOver = false
   const look = async (): Promise<boolean> => {
-    for (const { Summary } of await problems()) seen.add(Summary)
+    for (const { Summary, Cause } of await problems()) seen.add(`${Summary}: ${Cause}`)
     return isOver
   }
   await Promise.all([waitFor('the work ends', look, LONG.timeout), work().finally(() => (isOver = true))])
