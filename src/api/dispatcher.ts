@@ -22,7 +22,7 @@ export const DISPATCHER_PROTOCOL_VERSION = 1
 /** The longest pause between two heartbeats of a worker that keeps its own pace. */
 export const OWN_PACE_MS = 1_000
 
-export const RETURN_GRACE_MS = 10_000
+const RETURN_GRACE_MS = 10_000
 
 /** How long a leader waits for a node whose session has ended, or that it has not seen since its election. */
 export function returnMs(periodMs: number): number {

@@ -53,6 +53,8 @@ const CATCH_UP_POLL_MS = 20
  * memory.
  */
 const MAX_KEPT_ENTRIES = 1_000_000
+/** A large heap's garbage collection can take a second, and a needless election costs a handshake with every worker. */
+const NODES_PER_ELECTION_TIMEOUT = 1_000
 /** A learner that is at most this many entries behind counts as caught up. */
 const CATCH_UP_ENTRIES = 100
 
@@ -332,6 +334,7 @@ export class Manager {
     })
     const unfollow = this.store.subscribe((events) => {
       if (events.some(({ objectKind }) => objectKind === 'cluster')) this.#followRaftSettings()
+      this.raft.stretchElections(1 + Math.floor(this.store.count('node') / NODES_PER_ELECTION_TIMEOUT))
       if (this.isLeader) this.#schedulingDelay.observe(events)
       this.#failures.observe(events, (serviceId) => this.store.get('service', serviceId) !== undefined)
     })

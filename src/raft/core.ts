@@ -81,6 +81,13 @@ export class RaftCore {
     this.#settle()
   }
 
+  /** Safety does not depend on the timeout, so members may change it at different times. */
+  setElectionTicks(electionTicks: number): void {
+    if (electionTicks === this.#context.limits.electionTicks) return
+    Object.assign(this.#context.limits, { electionTicks })
+    this.#election.reset()
+  }
+
   /** A reluctant member skips some election timeouts, so that other members campaign first. */
   setReluctant(isReluctant: boolean): void {
     const timeouts = isReluctant ? RELUCTANT_TIMEOUTS : 0

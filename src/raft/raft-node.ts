@@ -68,6 +68,8 @@ export class RaftNode<Result> {
   #recoveredTo = 0
   #nextRequestId = 1
   readonly #ticker: Ticker
+  readonly #electionTicks: number
+  #stretch = 1
   #isReluctant = false
 
   constructor(options: RaftNodeOptions<Result>) {
@@ -75,10 +77,11 @@ export class RaftNode<Result> {
     this.#options = options
     this.#events = new NodeEvents(options.id)
     this.#config = { ...DEFAULT_RAFT_CONFIG, ...options.config }
+    this.#electionTicks = this.#config.limits.electionTicks ?? DEFAULT_LIMITS.electionTicks
     this.#ticker = new Ticker({
       clock: options.clock,
       tickMs: this.#config.tickMs,
-      electionTicks: this.#config.limits.electionTicks ?? DEFAULT_LIMITS.electionTicks,
+      electionTicks: this.#electionTicks,
       isLeader: () => this.#soft.role === 'leader',
       onTicks: (count) => this.#onTicks(count),
     })
@@ -265,6 +268,12 @@ export class RaftNode<Result> {
     this.#config = { ...this.#config, ...policy }
   }
 
+  /** Makes the election timeout this many times as long as configured. Heartbeats stay as they are. */
+  stretchElections(times: number): void {
+    this.#stretch = times
+    this.#core?.setElectionTicks(times * this.#electionTicks)
+  }
+
   /** Sets how many replaced snapshots stay on this disk. */
   keepSnapshots(count: number): void {
     this.#options.storage.keepSnapshots(count)
@@ -385,6 +394,7 @@ export class RaftNode<Result> {
     this.#driver = driver
     this.#leaderWatch = leaderWatch
     this.setReluctant(this.#isReluctant)
+    this.stretchElections(this.#stretch)
     this.#applied = stored.snapshot.index
     this.#recoveredTo = core.status().commit
     transport.start({

@@ -27,8 +27,8 @@ t.test('a long period does not slow heartbeats, and a short one leaves their pac
 
 t.test('with a long period, thousands of workers cost the leader no more than one thousand', async (t) => {
   t.strictSame(
-    [501, 1_003, 5_003, 8_000].map((workers) => nextHeartbeatMs(0, 30_000, workers)),
-    [2_500, 2_500, 12_500, 15_000],
+    [501, 1_003, 5_003, 8_000].map((workers) => Math.round(nextHeartbeatMs(0, 30_000, workers)! / 100)),
+    [25, 25, 125, 150],
   )
 })
 

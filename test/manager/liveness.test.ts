@@ -1,12 +1,11 @@
 // When a node counts as down.
 
 import t from 'tap'
-import { RETURN_GRACE_MS } from '../../src/api/dispatcher.ts'
 import { Liveness } from '../../src/manager/dispatcher/liveness.ts'
 
 t.test('a node whose connection has closed has ten seconds to return, or a longer heartbeat period', async (t) => {
   for (const [heartbeatMs, returnMs] of [
-    [5_000, RETURN_GRACE_MS],
+    [5_000, 10_000],
     [60_000, 60_000],
   ] as const) {
     const liveness = new Liveness(() => heartbeatMs)
@@ -34,14 +33,14 @@ t.test('after an election in a small cluster, arrivals do not delay the end of a
   const liveness = new Liveness(() => 5_000)
   for (const id of ['n1', 'n2', 'dead']) liveness.expected(id, 0)
   for (const id of ['n1', 'n2']) liveness.heard(id, 7_000)
-  t.same(liveness.expire(RETURN_GRACE_MS), ['dead'])
+  t.same(liveness.expire(10_000), ['dead'])
 })
 
 t.test('a node that is waited for after a restore has its time, and then counts as gone', async (t) => {
   const liveness = new Liveness(() => 5_000)
   liveness.expected('n1', 0, 600_000)
   liveness.expected('n2', 0, -1)
-  t.same(liveness.expire(RETURN_GRACE_MS), ['n2'])
+  t.same(liveness.expire(10_000), ['n2'])
   t.same(liveness.expire(599_999), [])
   t.same(liveness.expire(600_000), ['n1'])
 })

@@ -157,6 +157,21 @@ t.test('a leader whose machine fails is replaced after one to two seconds', asyn
   }
 })
 
+t.test('with stretched elections, a silent leader has more time, and a killed one is replaced as fast', async (t) => {
+  for (const [fault, leastMs, mostMs] of [
+    ['powerOff', 5_500, 25_000],
+    ['kill', 0, 500],
+  ] as const) {
+    const cluster = new SimulatedCluster(10)
+    const [, ...others] = await cluster.grow(3)
+    for (const { node } of others) node.stretchElections(6)
+    const failedAtMs = cluster.clock.nowMs()
+    cluster[fault]('n1')
+    await cluster.clock.until(() => others.some(({ node }) => node.status().role === 'leader'), mostMs)
+    t.ok(cluster.clock.nowMs() - failedAtMs >= leastMs, fault)
+  }
+})
+
 t.test('a cluster without faults holds no elections', async (t) => {
   const cluster = new SimulatedCluster(40)
   const nodes = await cluster.grow(5)

@@ -149,7 +149,7 @@ t.test('a fenced task ends a long pause between heartbeats, and its node takes n
   rest()
   await clock.advance(11_000)
   t.equal(beats(), 1)
-  m1.assign([assigned(makeTask({ id: 'fenced', stopAloneAfterMs: 10_000 }))])
+  m1.assign([assigned({ ...makeTask({ id: 'fenced' }), stopAloneAfterMs: 10_000 })])
   await clock.advance(50)
   t.equal(beats(), 2)
   rest()

@@ -11,12 +11,12 @@
 //   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
 // - The leader stood still for so long that workers may have given up their sessions: as after an election.
 
-import { RETURN_GRACE_MS, returnMs } from '../../api/dispatcher.ts'
+import { returnMs } from '../../api/dispatcher.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
 
 /**
  * After an election, each node that arrives gives the missing ones this much time from now, for each node of the cluster.
- * With 100 nodes or more, that is all of RETURN_GRACE_MS.
+ * It is at most the time after a crash.
  */
 const ARRIVAL_GRACE_MS_PER_NODE = 100
 
@@ -100,7 +100,7 @@ export class Liveness {
 
   /** Nodes whose deadline has passed, sorted. Each is returned once. */
   expire(nowMs: number): readonly string[] {
-    const arrivalGraceMs = Math.min(RETURN_GRACE_MS, this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
+    const arrivalGraceMs = Math.min(returnMs(this.#heartbeatMs()), this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
     const areArriving = nowMs < this.#lastArrivalMs + arrivalGraceMs
     const gone: string[] = []
     for (const [nodeId, deadline] of this.#deadlines) {
