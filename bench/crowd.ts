@@ -12,7 +12,7 @@ const WORKERS_PER_PROCESS = 1_000
 const FLAGS = ['--max-old-space-size=4096', '--max-semi-space-size=64']
 
 /** Real workers do not take a manager's processor. A leader with a fifth of a core would lose its leadership. */
-const BEHIND_MANAGERS = ['nice', '-n', '10']
+const BEHIND_MANAGERS = ['nice', '-n', '5']
 
 /** The programs leave out msgpackr's addon, whose texts keep their whole message in memory. */
 const AS_BUNDLED = { MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' }
@@ -24,7 +24,13 @@ export class Crowd {
   constructor(lab: Lab, plan: CrowdPlan, env: Readonly<Record<string, string>> = {}) {
     for (let done = 0; done < plan.workers; done += WORKERS_PER_PROCESS) {
       const part = { ...plan, first: plan.first + done, workers: Math.min(WORKERS_PER_PROCESS, plan.workers - done) }
-      const [command = '', ...args] = lab.clientArgv([...BEHIND_MANAGERS, process.execPath, ...FLAGS, program, JSON.stringify(part)])
+      const [command = '', ...args] = lab.clientArgv([
+        ...BEHIND_MANAGERS,
+        process.execPath,
+        ...FLAGS,
+        program,
+        JSON.stringify(part),
+      ])
       this.#children.push(
         spawn(command, args, {
           env: { ...process.env, ...AS_BUNDLED, ...env },

@@ -20,13 +20,15 @@ const SERVICES_PER_OVERLAY = 3
 const REPLICAS = 10
 const LOST_PART = 0.01
 const CLIENTS = 16
+/** At most two waves are unfinished. Otherwise the workers, which share a core, would fall behind until they count as down. */
+const SERVICES_PER_WAVE = 200
 const REST_MS = 10_000
 /** Every worker sends a heartbeat within this time. */
 const HEARTBEAT_MS = 2500
 /** A list of all nodes or services is work for the leader too. */
 const LIST_PAUSE_MS = 250
 /** So is the count of all containers for the workers. */
-const COUNT_PAUSE_MS = 100
+const COUNT_PAUSE_MS = 250
 const STEP_LIMIT_MS = 1_800_000
 /** A thousand busy workers wait for their core longer than the default period allows. More of them do so after an election too. */
 const PERIOD_MS = { default: 5_000, long: 30_000 } as const
@@ -79,9 +81,13 @@ async function drainManagers(cluster: BenchCluster, leader: LabHost): Promise<vo
   })
 }
 
+async function containersRun(crowds: readonly Crowd[], count: number): Promise<void> {
+  await until('the containers run', async () => (await running(crowds)) >= count, COUNT_PAUSE_MS, STEP_LIMIT_MS)
+}
+
 /** Waits for the containers first, because asking the leader often would add to its work. */
 async function allRun(cluster: BenchCluster, leader: LabHost, crowds: readonly Crowd[], tasks: number): Promise<void> {
-  await until('all containers run', async () => (await running(crowds)) >= tasks, COUNT_PAUSE_MS, STEP_LIMIT_MS)
+  await containersRun(crowds, tasks)
   const areKnown = async () => {
     const path = '/services?status=true'
     const services = await cluster.api<{ ServiceStatus: { RunningTasks: number } }[]>(leader, 'GET', path)
@@ -203,7 +209,10 @@ async function exercise(scene: Scene): Promise<Taken> {
   )
   const tasks = services.length * REPLICAS
   const deploy = await timed(scene, 'deploy', everybody, async () => {
-    await create('/services/create', CLIENTS, services)
+    for (let at = 0; at < services.length; at += SERVICES_PER_WAVE) {
+      await containersRun(all, (at - SERVICES_PER_WAVE) * REPLICAS)
+      await create('/services/create', CLIENTS, services.slice(at, at + SERVICES_PER_WAVE))
+    }
     await allRun(cluster, leader, all, tasks)
   })
 
