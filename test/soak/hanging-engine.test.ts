@@ -1,4 +1,4 @@
-// swarmd is stopped while it waits for an engine that does not answer its request to create a container.
+// swarmd is stopped while it waits for an engine that does not answer its request to start a container.
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
@@ -9,6 +9,8 @@ import { waitFor } from '../e2e/support/wait-for.ts'
 import { tasksOf } from '../e2e/support/workload.ts'
 
 const WAIT_MS = 120_000
+/** A replacement's container is created at once, and started after this delay. */
+const RESTART_DELAY_NS = 30e9
 
 const name = 'e2ehang'
 const dir = defaultLabDir(name)
@@ -22,7 +24,7 @@ const create = (Name: string) =>
   cluster.api(host, 'POST', '/services/create', {
     Name,
     Labels: { 'io.swarmctl.pull-policy': 'never' },
-    TaskTemplate: { ContainerSpec: { Image: 'busybox:latest' } },
+    TaskTemplate: { ContainerSpec: { Image: 'busybox:latest' }, RestartPolicy: { Delay: RESTART_DELAY_NS } },
   })
 const reaches = (service: string, state: string) =>
   waitFor(
@@ -35,9 +37,13 @@ const reaches = (service: string, state: string) =>
 t.test('swarmd ends by itself, and the next one finishes the task', async (t) => {
   await create('first')
   await reaches('first', 'running')
-  host.pause('engine')
   await create('second')
-  await reaches('second', 'preparing')
+  await reaches('second', 'running')
+  const listed = await host.docker(['ps', '--quiet', '--filter', 'name=second'], { to: 'engine' })
+  await host.docker(['kill', listed.stdout.trim()], { to: 'engine' })
+  await reaches('second', 'ready')
+  host.pause('engine')
+  await reaches('second', 'starting')
   await host.stopSwarmd()
   t.match(readFileSync(host.paths.swarmdLog, 'utf8'), /stopping with unfinished work/)
   host.resume('engine')
