@@ -128,8 +128,10 @@ export class PeopleWatch {
       if (service && stacks && !stacks.includes(stackOf(service))) exceeds(`${stackOf(service)} is not his stack`)
     }
     if (before && after && stackOf(before) !== stackOf(after)) exceeds('the service changes its stack')
-    const onlyScales = before && after && imageOf(before) === imageOf(after) && portOf(before) === portOf(after)
-    if (role === 'viewer' || (role === 'operator' && !onlyScales)) exceeds(`his role is ${role}`)
+    const known = before ? [before, { ...before, spec: before.previousSpec ?? before.spec }] : []
+    const scalesOrRollsBack =
+      after && known.some((one) => imageOf(one) === imageOf(after) && portOf(one) === portOf(after))
+    if (role === 'viewer' || (role === 'operator' && !scalesOrRollsBack)) exceeds(`his role is ${role}`)
     const port = portOf(after)
     if (after && port !== undefined && port !== portOf(before)) {
       if (!this.#history.stacks.get(stackOf(after))?.exceptions.ports.includes(`${port}/tcp`))
