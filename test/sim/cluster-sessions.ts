@@ -26,23 +26,24 @@ export class SessionWatch {
     this.#cluster = cluster
   }
 
-  /** Call this before the manager gets the connection. It answers `hello` at once, so its store is the same for the whole answer. */
+  /** Call this before the manager gets the connection. Its store is the same for `welcome` and for the assignments that follow. */
   onManager(connection: Connection, store: Store): void {
     const nodeId = connection.peer?.nodeId ?? ''
     const send = connection.send.bind(connection)
-    let sessionId = ''
+    let featureLevel = 0
+    afterMessages<WorkerMessage>(connection, (hello) => {
+      if (hello.kind === 'hello') featureLevel = hello.featureLevel
+      return 'done'
+    })
     connection.send = (bytes) => {
       connection.send = send
       const message = messageOf<ManagerMessage>(bytes)
-      if (message.kind === 'welcome') sessionId = message.sessionId
+      if (message.kind === 'welcome') {
+        const { set } = new AssignmentSet(nodeId, { get: () => undefined }, featureLevel).complete(store)
+        this.#expected.set(message.sessionId, [...set, ...expectedRecords(store, nodeId)])
+      }
       send(bytes)
     }
-    afterMessages<WorkerMessage>(connection, (hello) => {
-      if (hello.kind !== 'hello' || sessionId === '') return 'done'
-      const { set } = new AssignmentSet(nodeId, { get: () => undefined }, hello.featureLevel).complete(store)
-      this.#expected.set(sessionId, [...set, ...expectedRecords(store, nodeId)])
-      return 'done'
-    })
   }
 
   /** Call this before the agent gets the connection. */
