@@ -8,7 +8,7 @@ import type { Lab } from '../lab/lab.ts'
 import type { LabHost, Target } from '../lab/lab-host.ts'
 import { cpuMs, pidsOf, residentMiB } from './usage.ts'
 
-export const CONTROL_PORT = 2377
+const CONTROL_PORT = 2377
 export const SETTLE_MS = 240_000
 /**
  * The pause between two polls: 20 ms, or 2 % of the elapsed time if that is longer. Frequent polls would slow the
