@@ -48,10 +48,11 @@ export interface ControlLoopOptions {
 export function createControlLoops(options: ControlLoopOptions): readonly KeyedLoop[] {
   const budget = new TurnBudget(options.clock)
   const allocator = options.allocator ?? new Allocator()
+  const scheduler = new Scheduler()
   const controllers: readonly Controller[] = [
-    new ServiceController(allocator),
+    new ServiceController(allocator, scheduler),
     allocator,
-    new Scheduler(),
+    scheduler,
     new ConstraintEnforcer(),
     new TaskReaper(),
     new OrphanController(),

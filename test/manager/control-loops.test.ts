@@ -7,6 +7,7 @@ import { compareText } from '../../src/lib/compare-text.ts'
 import { MAX_INGRESS_NODE_NUMBER, nextNodeNumber } from '../../src/manager/allocator/node-number.ts'
 import { encodeNode } from '../../src/manager/control/render.ts'
 import { serviceStatus } from '../../src/manager/control/services.ts'
+import type { Change } from '../../src/manager/store/types.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
@@ -35,7 +36,7 @@ t.test('a replicated service gets its slots on different nodes', async (t) => {
   await cluster.stop()
 })
 
-t.test('a task has a node after two entries, also with addresses and ports', async (t) => {
+t.test('a task is created with its node, also with addresses and ports', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })
   await cluster.write([{ kind: 'create', object: aNetwork('net', { spec: { Name: 'net' } }) }])
   const port = (PublishedPort: number) => ({ EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort }] } })
@@ -45,18 +46,18 @@ t.test('a task has a node after two entries, also with addresses and ports', asy
     const states = cluster.events.flatMap(({ new: task }) =>
       task?.kind === 'task' && task.serviceId === id ? [task.status.state] : [],
     )
-    return [...new Set(states.slice(0, states.indexOf('assigned')))].join()
+    return [...new Set(states.slice(0, states.indexOf('assigned') + 1))].join()
   }
   await cluster.create('plain', replicatedSpec(1))
-  t.equal(await ways('plain'), 'pending')
+  t.equal(await ways('plain'), 'assigned')
   t.match(cluster.running('plain')[0], { attachments: [], endpoint: { ports: [] } })
   await cluster.create('attached', replicatedSpec(1, { TaskTemplate: networks }))
-  t.equal(await ways('attached'), 'pending')
+  t.equal(await ways('attached'), 'assigned')
   const [{ attachments = [], endpoint } = {}] = cluster.running('attached')
   t.match(attachments, [{ networkId: 'net', addresses: [/^10\./] }])
   t.same(endpoint, cluster.store.get('service', 'attached')?.endpoint)
   await cluster.create('published', replicatedSpec(1, port(8080)))
-  t.equal(await ways('published'), 'pending')
+  t.equal(await ways('published'), 'assigned')
   t.match(cluster.running('published')[0], { endpoint: { ports: [{ PublishedPort: 8080 }] } })
   t.equal(cluster.log.refused, 0)
   await cluster.stop()
@@ -302,23 +303,32 @@ t.test('drain moves tasks; pause keeps them and assigns no new ones', async (t) 
   await cluster.stop()
 })
 
-t.test('an assignment that was proposed before a drain is moved too', async (t) => {
-  const cluster = await SmallCluster.start({ nodes: 1 })
-  await cluster.addNode('n0', { spec: { Role: 'worker', Availability: 'active' } })
-  const target = cluster.store.get('node', 'n0')!
-  let drained = false
-  cluster.store.subscribe((events) => {
-    if (drained || !events.some(({ new: task }) => task?.kind === 'task' && task.status.state === 'pending')) return
-    drained = true
-    const object = { ...target, spec: { ...target.spec, Availability: 'drain' as const } }
-    void cluster.log.propose([{ kind: 'update', object, expectedVersion: target.meta.version }])
+for (const when of ['with its creation', 'later'] as const) {
+  t.test(`a task whose assignment ${when} was proposed before a drain is moved too`, async (t) => {
+    const cluster = await SmallCluster.start({ nodes: 1 })
+    await cluster.addNode('n0', { spec: { Role: 'worker', Availability: 'active' } })
+    const available = (id: string, Availability: 'active' | 'pause' | 'drain'): Change => {
+      const node = cluster.store.get('node', id)!
+      const object = { ...node, spec: { ...node.spec, Availability } }
+      return { kind: 'update', object, expectedVersion: node.meta.version }
+    }
+    if (when === 'later') {
+      await cluster.write([available('n0', 'pause'), available('n1', 'pause')])
+      await cluster.create('web', replicatedSpec(2))
+      await cluster.until(() => cluster.tasks('web').filter(({ status }) => status.error).length === 2, 'the wait')
+    }
+    const unsubscribe = cluster.store.subscribe(() => {
+      unsubscribe()
+      void cluster.log.propose([available('n0', 'drain')])
+    })
+    if (when === 'later') await cluster.write([available('n0', 'active'), available('n1', 'active')])
+    else await cluster.create('web', replicatedSpec(2))
+    await cluster.until(() => cluster.tasks('web').some((task) => task.nodeId === 'n0'), 'the crossing')
+    t.equal(cluster.store.get('node', 'n0')?.spec.Availability, 'drain', 'the drain came first')
+    await cluster.until(() => cluster.running('web').filter((task) => task.nodeId === 'n1').length === 2, 'the move')
+    await cluster.stop()
   })
-  await cluster.create('web', replicatedSpec(2))
-  await cluster.until(() => cluster.tasks('web').some((task) => task.nodeId === 'n0'), 'the crossing')
-  t.equal(cluster.store.get('node', 'n0')?.spec.Availability, 'drain', 'the drain came first')
-  await cluster.until(() => cluster.running('web').filter((task) => task.nodeId === 'n1').length === 2, 'the move')
-  await cluster.stop()
-})
+}
 
 t.test('drain of a start-first service starts the new task before it stops the old one', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 2 })

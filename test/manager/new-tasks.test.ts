@@ -1,24 +1,27 @@
-// What the orchestrator does with the allocator's help, and which changes of nodes it looks at.
+// What the orchestrator does with the help of the allocator and the scheduler, and which changes of nodes it looks at.
 
 import t from 'tap'
 import type { Node } from '../../src/api/objects.ts'
+import type { TaskSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Allocator } from '../../src/manager/allocator/allocator.ts'
 import type { Controller } from '../../src/manager/loop/controller.ts'
 import { ServiceController } from '../../src/manager/orchestrator/service-controller.ts'
+import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
-import { aCluster, aNetwork, aNode, aService } from '../support/objects.ts'
+import { aCluster, aNetwork, aNode, aService, aTask, statusOf } from '../support/objects.ts'
 
 function newLeader() {
   const store = new Store()
   const allocator = new Allocator()
-  const orchestrator = new ServiceController(allocator)
+  const scheduler = new Scheduler()
+  const orchestrator = new ServiceController(allocator, scheduler)
   const context = { nowMs: 0, random: new SeededRandom(1) }
   const due = new Set<string>()
   store.subscribe((events) => {
     for (const event of events) {
-      Array.from(allocator.affected(event, store))
+      for (const other of [allocator, scheduler]) Array.from(other.affected(event, store))
       for (const key of orchestrator.affected(event, store)) due.add(key)
     }
   })
@@ -33,12 +36,12 @@ function newLeader() {
     return transactions.flat().flatMap((change) => {
       const task = change.kind === 'create' ? change.object : undefined
       return task?.kind === 'task'
-        ? `${task.status.state} ${task.attachments.flatMap((one) => one.addresses).join()}`
+        ? `${task.status.state} ${task.attachments.flatMap((one) => one.addresses).join()}${task.nodeId}`
         : []
     })
   }
   apply([{ kind: 'create', object: aCluster() }])
-  return { store, allocator, orchestrator, due, apply, decide }
+  return { store, allocator, scheduler, orchestrator, context, due, apply, decide }
 }
 
 /** Its network has five addresses. */
@@ -67,6 +70,49 @@ t.test('tasks get no addresses from an allocator that has not read the store yet
   const { allocator, orchestrator, decide } = withService(1)
   decide(allocator)
   t.same(decide(orchestrator), ['new '])
+})
+
+/** Two nodes, and a service with three replicas. */
+function withNodes(TaskTemplate: TaskSpec, hasReadStore = true): ReturnType<typeof newLeader> {
+  const leader = newLeader()
+  const spec = { Name: 'web', Mode: { Replicated: { Replicas: 3 } }, TaskTemplate }
+  const objects = [aNode('n1', { number: 1 }), aNode('n2', { number: 2 }), aService('web', { spec })]
+  leader.apply(objects.map((object) => ({ kind: 'create', object })))
+  if (hasReadStore) Array.from(leader.scheduler.start(leader.store))
+  return leader
+}
+
+t.test(
+  'new replicas are created with their nodes, if they fit, and a lost proposal gives its places back',
+  async (t) => {
+    const { orchestrator, decide } = withNodes({ Placement: { MaxReplicas: 1 } })
+    const tasks = ['assigned n1', 'assigned n2', 'pending ']
+    t.same(decide(orchestrator, true), tasks)
+    t.same(decide(orchestrator), tasks)
+  },
+)
+
+t.test('they wait for the scheduler while it reads the store, and behind an older task', async (t) => {
+  const unread = withNodes({}, false)
+  t.same(unread.decide(unread.orchestrator), ['pending ', 'pending ', 'pending '])
+  const { orchestrator, store, apply, decide } = withNodes({})
+  const { specVersion } = store.get('service', 'web')!
+  apply([
+    {
+      kind: 'create',
+      object: aTask('t1', 'web', { spec: {}, specVersion, slot: 1, nodeId: '', status: statusOf('pending') }),
+    },
+  ])
+  t.same(decide(orchestrator), ['pending ', 'pending '])
+})
+
+t.test('a task that is created on a node that was drained meanwhile concerns its service', async (t) => {
+  const { orchestrator, store, context, due, apply } = withNodes({})
+  const { transactions } = orchestrator.reconcile(store, 'web', context)
+  const node = store.get('node', 'n1')!
+  apply([{ kind: 'update', object: { ...node, spec: { Availability: 'drain' } }, expectedVersion: node.meta.version }])
+  apply(...transactions)
+  t.same([...due], ['web'])
 })
 
 t.test('a node that only becomes ready concerns global jobs, but no global service', async (t) => {

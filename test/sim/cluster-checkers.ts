@@ -104,8 +104,8 @@ export class ClusterCheckers {
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'move') checkMove(next, store)
     if (next?.kind === 'task') checkExitCode(next)
     if (next?.kind === 'node') checkNode(next, store)
-    if (next?.kind === 'task' && next.nodeId !== '' && old?.kind === 'task' && old.nodeId === '')
-      checkAssignment(next, store)
+    if (next?.kind !== 'task' || next.nodeId === '') return
+    if (old?.kind === 'task' ? old.nodeId === '' : next.placement) checkAssignment(next, store)
   }
 }
 

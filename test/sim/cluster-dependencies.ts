@@ -57,7 +57,7 @@ export class DependencyWatch {
     } else if (next?.kind === 'task') {
       this.#hold(next.serviceName, store)
       if (hasStarted(next)) this.#started.add(next.serviceId)
-      const wasOpen = old?.kind === 'task' && compareTaskStates(old.status.state, 'assigned') < 0
+      const wasOpen = old?.kind !== 'task' || compareTaskStates(old.status.state, 'assigned') < 0
       const { state } = next.status
       const isGiven = compareTaskStates(state, 'assigned') >= 0 && compareTaskStates(state, 'running') <= 0
       if (wasOpen && isGiven) this.#check(next)

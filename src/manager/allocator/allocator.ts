@@ -82,7 +82,7 @@ export class Allocator implements Controller {
       }
     } else if (next?.kind === 'task') {
       if (isNew(next) && old === undefined) yield isAttachment(next) ? attachmentKey(next.id) : next.serviceId
-      else if (awaitsAddresses(next) && old?.kind === 'task' && !awaitsAddresses(old)) yield next.serviceId
+      else if (awaitsAddresses(next) && (old?.kind !== 'task' || !awaitsAddresses(old))) yield next.serviceId
     } else if (next?.kind === 'network' && next.spec.Ingress) {
       // Services that publish ports need an address on the new ingress network.
       for (const service of view.list('service')) if (needsAllocation(view, service)) yield service.id

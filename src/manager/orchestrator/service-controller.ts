@@ -9,6 +9,7 @@ import { type Controller, type Decision, NOTHING, type Problem, type ReconcileCo
 import { packChanges } from '../loop/pack-changes.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
+import type { Scheduler } from '../scheduler/scheduler.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { reconcileGlobal } from './global.ts'
 import { asJob } from './job-runs.ts'
@@ -26,10 +27,12 @@ export class ServiceController implements Controller {
   /** ids of global services, which every change of a node may concern */
   readonly #globals = new Set<string>()
   readonly #allocator: Allocator | undefined
+  readonly #scheduler: Scheduler | undefined
 
-  /** @param allocator undefined: tasks get their addresses after their creation */
-  constructor(allocator?: Allocator) {
+  /** Without an allocator or a scheduler, tasks get their addresses or nodes after their creation. */
+  constructor(allocator?: Allocator, scheduler?: Scheduler) {
     this.#allocator = allocator
+    this.#scheduler = scheduler
   }
 
   *start(view: StoreView): Iterable<string | undefined> {
@@ -75,11 +78,16 @@ export class ServiceController implements Controller {
     if (tasks.length === 0 && this.#allocator?.isAboutToAllocate(view, stored)) return NOTHING
     const decision = this.#decide(view, asJob(stored), tasks, context)
     const addressed = this.#allocator?.withAddresses(view, stored)
-    return addressed ? { ...decision, transactions: decision.transactions.map((one) => one.map(addressed)) } : decision
+    const transactions = addressed ? decision.transactions.map((one) => one.map(addressed)) : decision.transactions
+    return {
+      ...decision,
+      transactions: this.#scheduler?.withNodes(view, stored, transactions, context) ?? transactions,
+    }
   }
 
   settled(serviceId: string, view: StoreView): void {
     this.#allocator?.created(serviceId, view)
+    this.#scheduler?.created(serviceId, view)
   }
 
   #decide(view: StoreView, service: Service, tasks: readonly Task[], context: ReconcileContext): Decision {
@@ -151,10 +159,9 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
     if (old && isLive(old)) yield old.serviceId
     return
   }
-  if (!old) return
   const { serviceId } = next
-  if (next.nodeId !== old.nodeId && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
-  else if (next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
+  if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
+  else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
   else if (hasEnded(next) || next.failures || isReplacement(next, view)) yield serviceId
 }
 

@@ -2,9 +2,11 @@
 // places the pending tasks of one service, and takes into account the assignments of other services that are proposed but not applied yet.
 // A task that fits on no node shows the reason in Docker Swarm's words. It is tried again when a node changes or, if that could help, when
 // another task ends.
+//
+// New replicas usually skip that step, because the orchestrator asks for their nodes before it creates them (`withNodes`).
 
 import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
-import type { Task, TaskPlacement } from '../../api/objects.ts'
+import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -13,7 +15,7 @@ import { SetMap } from '../../lib/set-map.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
+import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
 import { trackedMounts } from '../volumes/volume-users.ts'
 import { waitText } from '../volumes/wait-texts.ts'
@@ -50,8 +52,10 @@ const SHARED_NAME_MS = 20
 export class Scheduler implements Controller {
   readonly name = 'scheduler'
   readonly #map = new ClusterMap()
-  /** by service id: the assignments in unanswered proposals, from task id to node id */
-  readonly #proposed = new Map<string, ReadonlyMap<string, string>>()
+  /** by service id: the assigned tasks in unanswered proposals */
+  readonly #proposed = new Map<string, Pass['proposed']>()
+  /** the same for the orchestrator's proposals */
+  readonly #creating = new Map<string, Pass['proposed']>()
   /** by service id: the names of the volumes of those assignments */
   readonly #proposedNames = new Map<string, ReadonlySet<string>>()
   /** ids of services with tasks that fit on no node */
@@ -61,16 +65,20 @@ export class Scheduler implements Controller {
   /** ids of services whose tasks wait for other services, with the names of these other services */
   readonly #dependent = new Map<string, readonly string[]>()
   /** the same by the names */
-  readonly #awaited = new SetMap();
+  readonly #awaited = new SetMap()
+  #hasReadStore = false;
 
   *start(view: StoreView): Iterable<string | undefined> {
+    this.#hasReadStore = false
     this.#proposed.clear()
+    this.#creating.clear()
     this.#proposedNames.clear()
     this.#unplaced.clear()
     this.#needRoom.clear()
     this.#dependent.clear()
     this.#awaited.clear()
     yield* this.#map.build(view)
+    this.#hasReadStore = true
     for (const service of view.list('service')) {
       if (view.tasksOfService(service.id).some(isWaiting)) yield service.id
       else yield undefined
@@ -130,17 +138,50 @@ export class Scheduler implements Controller {
 
   settled(serviceId: string, view: StoreView): void {
     this.#proposedNames.delete(serviceId)
-    const proposed = this.#proposed.get(serviceId)
-    if (!proposed) return
-    this.#proposed.delete(serviceId)
-    for (const [taskId, nodeId] of proposed) this.#map.confirm(taskId, nodeId, view)
+    this.#confirm(this.#proposed, serviceId, view)
+  }
+
+  /**
+   * Turns the creation of pending tasks into that of assigned ones, which saves every manager two changes. It does so only if nothing else
+   * changes, because a stopped task would make room, and only for tasks that need no volume. Call `created` when the proposal is answered.
+   */
+  withNodes(
+    view: StoreView,
+    service: Service,
+    transactions: readonly Transaction[],
+    context: ReconcileContext,
+  ): readonly Transaction[] {
+    const changes = transactions.flat()
+    const tasks = changes.flatMap((one) => (one.kind === 'create' && one.object.kind === 'task' ? one.object : []))
+    const isPlain = (task: Task): boolean => isWaiting(task) && !task.nodeId && trackedMounts(view, task).length === 0
+    if (!this.#hasReadStore || tasks.length === 0 || tasks.length < changes.length || !tasks.every(isPlain))
+      return transactions
+    if (view.tasksOfService(service.id).some(isWaiting) || waitsFor(view, service)) return transactions
+    const pass = new Pass(this.#map, view, context, () => false)
+    pass.place(tasks.slice(0, MAX_TASKS_PER_PASS))
+    this.#creating.set(service.id, pass.proposed)
+    const placed = (change: Change): Change => {
+      const object = change.kind === 'create' && pass.proposed.get(change.object.id)
+      return object ? { kind: 'create', object } : change
+    }
+    return transactions.map((one) => one.map(placed))
+  }
+
+  created(serviceId: string, view: StoreView): void {
+    this.#confirm(this.#creating, serviceId, view)
+  }
+
+  #confirm(proposals: Map<string, Pass['proposed']>, serviceId: string, view: StoreView): void {
+    for (const { id, nodeId } of proposals.get(serviceId)?.values() ?? []) this.#map.confirm(id, nodeId, view)
+    proposals.delete(serviceId)
   }
 }
 
 /** One pass over the waiting tasks of one service. */
 class Pass {
   readonly units: (readonly Change[])[] = []
-  readonly proposed = new Map<string, string>()
+  /** the tasks as they are after their assignment, by id */
+  readonly proposed = new Map<string, Task>()
   /** of the volumes of the proposed tasks */
   readonly names = new Set<string>()
   /**
@@ -203,9 +244,9 @@ class Pass {
   }
 
   #shortlist(task: Task, filters: readonly SharedFilter[], taskCount: number): Shortlist {
-    const stored = this.#view.tasksOfService(task.serviceId).map(({ nodeId }) => nodeId)
+    const own = [...this.#view.tasksOfService(task.serviceId), ...this.proposed.values()].map(({ nodeId }) => nodeId)
     const used = new Set<NodeInfo>()
-    for (const nodeId of [...stored, ...this.proposed.values(), ...this.#map.failedOn(task.serviceId)]) {
+    for (const nodeId of [...own, ...this.#map.failedOn(task.serviceId)]) {
       const info = this.#map.get(nodeId)
       if (info) used.add(info)
     }
@@ -325,8 +366,9 @@ class Pass {
       changes.unshift({ kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version })
     }
     this.units.push([...changes, ...binding.changes])
-    this.proposed.set(task.id, info.node.id)
-    this.#map.propose({ ...assigned, status })
+    const proposed = { ...assigned, status }
+    this.proposed.set(task.id, proposed)
+    this.#map.propose(proposed)
   }
 
   /** A pass changes each record of a volume once. If it has done so, another pass follows. */
