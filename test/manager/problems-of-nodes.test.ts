@@ -64,6 +64,15 @@ t.test(
   },
 )
 
+t.test('a node that stays unknown is listed after ten seconds, with the reason', async (t) => {
+  const c = await started(t)
+  await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'unknown', message: 'most are silent' } }))
+  t.same(listed(c, later(c, 9_000)), [])
+  t.same(listed(c, later(c, 11_000)), [
+    'warning node-down: node n1 does not answer, and its tasks still count as running',
+  ])
+})
+
 t.test('an unreachable manager is critical when the quorum is at its edge', async (t) => {
   const c = await started(t, 5)
   for (const { id } of c.store.list('node'))

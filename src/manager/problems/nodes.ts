@@ -8,6 +8,9 @@ import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
 
+/** After an election, every node is unknown for a moment. */
+const UNKNOWN_MS = 10_000
+
 export function noLeader(view: StoreView): ProblemJson {
   const managers = view.managers().filter(({ manager }) => manager)
   const names = managers.map(({ id }) => nodeName(view, id)).sort()
@@ -35,8 +38,11 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
     if (node.spec.Availability === 'drain') return []
     if (node.status.state === 'down') return [ofNode(node, 'absent', down(view, node))]
-    const isAwaited = node.status.state === 'unknown' && parseTime(node.awaitedUntil ?? '') > facts.nowMs
-    return isAwaited ? [ofNode(node, 'absent', awaited(view, node))] : []
+    if (node.status.state !== 'unknown') return []
+    if (parseTime(node.awaitedUntil ?? '') > facts.nowMs) return [ofNode(node, 'absent', awaited(view, node))]
+    // A node that has never connected has no message.
+    const isLate = node.status.message !== '' && facts.nowMs - parseTime(node.meta.updatedAt) > UNKNOWN_MS
+    return isLate ? [ofNode(node, 'absent', silent(view, node))] : []
   })
 }
 
@@ -72,6 +78,14 @@ function down(view: StoreView, node: Node): Finding {
     Advice: 'Start its machine, Docker and swarmd; drain it if it stays off, or remove it if it is gone for good.',
     Command: whyNode(view, node),
     Since: node.downSince,
+  }
+}
+
+function silent(view: StoreView, node: Node): Finding {
+  return {
+    ...down(view, node),
+    Summary: `node ${nodeName(view, node.id)} does not answer, and its tasks still count as running`,
+    Since: node.meta.updatedAt,
   }
 }
 
