@@ -28,6 +28,8 @@ export interface CrowdPlan {
 export interface CrowdReport {
   /** one for each worker with a session: its manager's address */
   readonly sessions: readonly string[]
+  /** how often a worker has got its complete assignments */
+  readonly completeSets: number
   readonly runningContainers: number
   /** the longest wait for the answer to a heartbeat since the last report */
   readonly heartbeatMs: number
@@ -44,6 +46,16 @@ const clock = new SystemClock()
 const random = new SystemRandom()
 const { signal } = new AbortController()
 const workers: { readonly agent: Agent; readonly engine: SimulatedEngine }[] = []
+
+const counts = { completeSets: 0 }
+
+/** An agent sweeps the files of tasks each time that its assignments are complete. */
+class CountingExecutor extends SimulatedExecutor {
+  override sweep(exists: (taskId: string) => boolean): Promise<void> {
+    counts.completeSets++
+    return super.sweep(exists)
+  }
+}
 
 /** A join gives up if its first connection takes 5 s, and this process may wait as long for its core. */
 async function joined(attemptsLeft: number = JOIN_ATTEMPTS): Promise<Joined> {
@@ -74,7 +86,7 @@ async function join(number: number): Promise<void> {
   const agent = new Agent({
     ...{ nodeId: identity.nodeId, managers, address, dataPathAddress: address, clock, random, log: silentLog },
     dialer: new WsDialer({ credentials: () => identity, clock }),
-    executor: new SimulatedExecutor({ engine, clock }),
+    executor: new CountingExecutor({ engine, clock }),
     storage: NO_DISK,
     featureLevel: OWN_FEATURE_LEVEL,
     describe: (described) => described,
@@ -89,7 +101,7 @@ function report(): CrowdReport {
   for (const { agent } of workers) agent.heartbeats.maxMs = 0
   const running = workers.map(({ engine }) => engine.containers().filter(({ state }) => state === 'running').length)
   const sessions = workers.flatMap(({ agent }) => agent.connectedTo?.address ?? [])
-  return { sessions, runningContainers: sum(running), heartbeatMs }
+  return { ...counts, sessions, runningContainers: sum(running), heartbeatMs }
 }
 
 setMaxListeners(0, signal)

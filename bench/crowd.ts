@@ -11,8 +11,11 @@ const WORKERS_PER_PROCESS = 1_000
 /** The garbage of a thousand workers would otherwise outlive V8's young generation. */
 const FLAGS = ['--max-old-space-size=4096', '--max-semi-space-size=64']
 
-/** Real workers do not take a manager's processor. A leader with a fifth of a core would lose its leadership. */
-const BEHIND_MANAGERS = ['nice', '-n', '5']
+/**
+ * Real workers do not take a manager's processor. A leader with a fifth of a core would lose its leadership. Many kernels share the
+ * processors among sessions first, and `nice` counts only within one.
+ */
+const BEHIND_MANAGERS = ['setsid', 'sh', '-c', 'echo 10 2>&- >/proc/self/autogroup; exec nice -n 10 "$@"', 'sh']
 
 /** The programs leave out msgpackr's addon, whose texts keep their whole message in memory. */
 const AS_BUNDLED = { MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' }
@@ -62,6 +65,7 @@ export class Crowd {
     )
     return {
       sessions: reports.flatMap(({ sessions }) => sessions),
+      completeSets: sum(reports.map(({ completeSets }) => completeSets)),
       runningContainers: sum(reports.map(({ runningContainers }) => runningContainers)),
       heartbeatMs: Math.max(...reports.map(({ heartbeatMs }) => heartbeatMs)),
     }

@@ -51,7 +51,8 @@ const ROWS = {
   replaceS: { name: '1 % lost → their tasks run elsewhere', unit: 's', target: 5 },
   afterDownS: { name: 'of that, after the last of them counted as down', unit: 's' },
   failoverS: { name: 'leader killed → all have a session', unit: 's' },
-  failoverCpuS: { name: "both managers' CPU until all are ready", unit: 's' },
+  resumedS: { name: 'leader killed → all have their assignments', unit: 's' },
+  failoverCpuS: { name: "both managers' CPU until then", unit: 's' },
   needless: { name: 'tasks replaced without need', unit: '', target: 0 },
 } as const
 
@@ -237,21 +238,25 @@ async function exercise(scene: Scene): Promise<Taken> {
   await pause(REST_MS)
   const living = workers - losses
   let failoverS = 0
+  const resumed = (await staying.report()).completeSets + living
   const [one = 0, other = 0] = followers
   const failover = await timed(scene, 'failover', { one: [one], other: [other], workers: staying.pids }, async () => {
     failoverS = await seconds(async () => {
       await cluster.killDaemon(leader)
       await allConnected([staying], await successor(cluster, leader), living)
     })
-    await allReady(cluster, await cluster.leader(), living + followers.length)
+    const haveResumed = async () => (await staying.report()).completeSets >= resumed
+    await until('all workers have their assignments', haveResumed, COUNT_PAUSE_MS, STEP_LIMIT_MS)
   })
+  await allReady(cluster, await cluster.leader(), living + followers.length)
+  await pause(REST_MS)
   return {
     ...{ joinS: join.elapsed, joinCpuS: join.leader, overlaysS: networks.elapsed },
     ...{ deployS: deploy.elapsed, rate: tasks / deploy.elapsed, deployCpuS: deploy.leader },
     ...{ followersCpuS: deploy.followers, crowdCpuS: deploy.workers },
     ...{ restCpu: (100 * rest.leader) / rest.elapsed, restHeartbeatMs, memoryMiB },
     ...{ listS: list.elapsed, listHeartbeatMs, replaceS: replace.elapsed, afterDownS },
-    ...{ failoverS, failoverCpuS: failover.one + failover.other },
+    ...{ failoverS, resumedS: failover.elapsed, failoverCpuS: failover.one + failover.other },
     needless: await stoppedOnLiving(cluster, losses),
   }
 }
