@@ -19,6 +19,9 @@ import type { Testimony } from './witness.ts'
 
 export const DISPATCHER_PROTOCOL_VERSION = 1
 
+/** The only message on a `/standby` connection, from a manager that leads now. The worker's `hello` then makes it a session. */
+export const STANDBY_CALL = { kind: 'leads' } as const
+
 /** The longest pause between two heartbeats of a worker that keeps its own pace. */
 export const OWN_PACE_MS = 1_000
 
@@ -32,6 +35,13 @@ export function returnMs(periodMs: number): number {
 /** A longer pause that both sides have agreed on is no silence: a node must survive as long a fault as at its own pace. */
 export function agreedSilenceMs(pauseMs: number): number {
   return Math.max(0, pauseMs - OWN_PACE_MS)
+}
+
+export interface HeartbeatPace {
+  /** when the worker should send its next heartbeat, from now */
+  readonly nextMs: number
+  /** If set, the worker may send some heartbeats that get no answer, with this pause after each. */
+  readonly quietMs?: number
 }
 
 /** An object that a manager sends to a worker. The worker keeps the contents of secrets in memory only. */
@@ -118,11 +128,16 @@ export type WorkerMessage =
       readonly takesRows?: boolean
       /** undefined from older workers, which cannot resume a session */
       readonly holdings?: Holdings
+      /**
+       * Whether the manager may answer heartbeats before it sends the assignments. Never with a fenced task: an answer would let it start,
+       * although the assignments may have replaced it.
+       */
+      readonly mayWait?: boolean
     }
   /** The report of the node's data plane has changed. */
   | { readonly kind: 'data-path'; readonly report: DataPlaneReport }
-  /** `takesPace`: the worker follows the answer's `nextMs`; undefined from older workers */
-  | { readonly kind: 'heartbeat'; readonly sequence: number; readonly takesPace?: boolean }
+  /** `takesPace`: the worker follows the answer's `nextMs`; undefined from older workers. `quiet`: see `HeartbeatPace.quietMs` */
+  | { readonly kind: 'heartbeat'; readonly sequence: number; readonly takesPace?: boolean; readonly quiet?: boolean }
   /**
    * The newest state of each task whose state has changed. One message contains at most 500 tasks. The manager answers
    * with `status-ack` when the states are committed in the Raft log.
@@ -175,6 +190,8 @@ export type ManagerMessage =
       readonly tellsWithdrawals?: boolean
       /** Whether the manager knows `leaving` and `witness`. */
       readonly takesDepartures?: boolean
+      /** Whether the manager serves `/standby`, so that the other managers probably do. */
+      readonly takesStandbys?: boolean
       /** size of the cluster, which says how long the next leader's queue may be; undefined from older managers */
       readonly nodes?: number
     }
@@ -189,12 +206,8 @@ export type ManagerMessage =
     }
   /** only for workers with at least LEVELS.http that run the HTTP proxy */
   | SitesMessage
-  | {
-      readonly kind: 'heartbeat-ack'
-      readonly sequence: number
-      /** when the worker should send its next heartbeat, from now; without it, it keeps its own pace */
-      readonly nextMs?: number
-    }
+  /** Without a pace, the worker keeps its own. */
+  | ({ readonly kind: 'heartbeat-ack'; readonly sequence: number } & Partial<HeartbeatPace>)
   | { readonly kind: 'status-ack'; readonly sequence: number }
   | {
       readonly kind: 'assignments'

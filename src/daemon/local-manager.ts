@@ -272,6 +272,7 @@ export class LocalManager {
       port.onConnection(path, 'raft', (connection) => transport.accept(connection, path))
     }
     port.onConnection('/session', 'node', (connection) => manager.acceptSession(connection))
+    port.onConnection('/standby', 'node', (connection) => manager.acceptStandby(connection))
     port.onConnection('/bulk', 'node', (connection) => manager.dispatcher.acceptStream(connection))
     port.onRequest(FORWARD_PREFIX, 'manager', forwarded)
     serveMembers(port, manager)

@@ -21,6 +21,7 @@ import { DEFAULT_RAFT_CONFIG, type RaftNodeOptions, type RaftNodeStatus } from '
 import type { AddressUse } from './allocator/address-pool.ts'
 import { AbsentNodes } from './ca/absent-nodes.ts'
 import { type Access, authorizeNode } from './ca/authorize.ts'
+import { changesTrust } from './ca/root-rotation.ts'
 import type { VolumeLoops } from './control/volume-upkeep.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
 import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
@@ -36,6 +37,7 @@ import { newHistory } from './membership/new-history.ts'
 import type { Sender } from './notify/sender.ts'
 import { SchedulingDelay } from './scheduling-delay.ts'
 import { SessionGate } from './session-gate.ts'
+import { Standbys } from './standbys.ts'
 import { updateNode } from './store/node-writer.ts'
 import { Store } from './store/store.ts'
 import { StoreMachine } from './store/store-machine.ts'
@@ -76,8 +78,8 @@ export interface ManagerOptions {
   readonly send?: Sender
   /** used while this manager leads; undefined: nodes get no images from other nodes */
   readonly copyImage?: ImageCopier
-  /** overrides ALL_PEERS_UP_TO, so that a simulated cluster can be large with a few nodes */
-  readonly allPeersUpTo?: number
+  /** overrides SMALL_UP_TO, so that a simulated cluster can be large with a few nodes */
+  readonly smallUpTo?: number
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -98,6 +100,7 @@ export interface ManagerMetrics {
   readonly proposer: ProposerMetrics
   readonly schedulingDelay: Histogram
   readonly sessionStarts: Readonly<Dispatcher['starts']>
+  readonly standbys: number
   /** by the ids of services; a service without failures has no entry */
   readonly failures: ReadonlyMap<string, Failures>
   /** the leader's control loops; empty on other managers */
@@ -149,6 +152,7 @@ export class Manager {
   readonly #clock: Clock
   readonly #log: Log
   readonly #leadership: Leadership
+  readonly #standbys: Standbys
   readonly #absent = new AbsentNodes(async () => this.raft.readIndex())
   readonly #schedulingDelay = new SchedulingDelay()
   readonly #failures: FailureCounts
@@ -199,7 +203,7 @@ export class Manager {
       proposer: this.proposer,
       secretDrivers: options.secretDrivers,
       copyImage: options.copyImage,
-      allPeersUpTo: options.allPeersUpTo,
+      smallUpTo: options.smallUpTo,
       clock: options.clock,
       random: options.random,
       log: options.log,
@@ -207,6 +211,11 @@ export class Manager {
     this.gate = new SessionGate(options.clock, () => {
       if (this.isLeader) return this.dispatcher.isCrowded ? 'busy' : 'leads'
       return this.leader() ? 'follows' : 'undecided'
+    })
+    this.#standbys = new Standbys({
+      view: this.store,
+      gate: (decided) => this.gate.ask(decided),
+      acceptSession: (connection, first) => this.acceptSession(connection, first),
     })
     this.#leadership = new Leadership({
       store: this.store,
@@ -234,6 +243,7 @@ export class Manager {
       proposer: this.proposer.metrics(),
       schedulingDelay: this.#schedulingDelay.histogram,
       sessionStarts: this.dispatcher.starts,
+      standbys: this.#standbys.size,
       failures: this.#failures.byServiceId,
       loops: this.#leadership.loops.map((loop) => ({ name: loop.name, ...loop.depth(), problems: loop.problems() })),
       addresses: [...(this.#leadership.allocator?.addressUse() ?? [])],
@@ -324,6 +334,7 @@ export class Manager {
         this.#leadership.begin(change.term, scope.signal, (error) =>
           scope.spawn('leadership', () => Promise.reject(error)),
         )
+        this.#standbys.callAll()
       } else if (change.kind === 'leadership') void this.#leadership.end()
       if (change.kind === 'leader') this.gate.leaderChanged()
       if (change.kind === 'removed') {
@@ -333,7 +344,9 @@ export class Manager {
       }
     })
     const unfollow = this.store.subscribe((events) => {
-      if (events.some(({ objectKind }) => objectKind === 'cluster')) this.#followRaftSettings()
+      const ofCluster = events.filter(({ objectKind }) => objectKind === 'cluster')
+      if (ofCluster.length > 0) this.#followRaftSettings()
+      if (ofCluster.some(changesTrust)) this.#standbys.closeAll()
       this.raft.stretchElections(1 + Math.floor(this.store.count('node') / NODES_PER_ELECTION_TIMEOUT))
       if (this.isLeader) this.#schedulingDelay.observe(events)
       this.#failures.observe(events, (serviceId) => this.store.get('service', serviceId) !== undefined)
@@ -399,10 +412,15 @@ export class Manager {
     }
   }
 
-  /** Accepts a worker's `/session` connection. */
-  acceptSession(connection: Connection): void {
-    if (this.isLeader) this.dispatcher.accept(connection)
+  /** Accepts a worker's `/session` connection. @param first as for `Dispatcher.accept` */
+  acceptSession(connection: Connection, first?: Uint8Array): void {
+    if (this.isLeader) this.dispatcher.accept(connection, first)
     else redirect(connection, this.leader(), this.store)
+  }
+
+  /** Accepts a worker's `/standby` connection. */
+  acceptStandby(connection: Connection): void {
+    this.#standbys.accept(connection, this.isLeader)
   }
 
   /**

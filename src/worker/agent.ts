@@ -9,6 +9,7 @@ import type { AttachmentRequest, ManagerAddress, ManagerMessage } from '../api/d
 import { LEVELS } from '../api/feature-levels.ts'
 import { completeRanges } from '../api/node-ranges.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
+import type { Holdings } from '../api/resumption.ts'
 import { isTerminal, type NodeDescription } from '../api/spec.ts'
 import { AwakeClock, LOOKS } from '../lib/awake-clock.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -142,7 +143,7 @@ export class Agent {
       picker: this.#picker,
       contact: this.#contact,
       goodbye: () => this.#stop.goodbye(),
-      isFenced: () => this.tasks().some(({ stopAloneAfterMs }) => stopAloneAfterMs !== undefined),
+      isFenced: () => this.#assignments.hasFencedTask(),
       onHeartbeat: (latencyMs) => this.heartbeats.observe(latencyMs),
     })
     this.#reporter = new DataPlaneReporter((report) => {
@@ -431,7 +432,7 @@ export class Agent {
     running.scope.spawn('describe', (inner) => this.#describer.follow(inner))
     await this.#sessions.run(
       {
-        onConnected: () => ({ ...this.#hello(), holdings: running.receiver.beginSession() }),
+        onConnected: () => this.#hello(running.receiver.beginSession()),
         onWelcome: (welcome, from) => this.#onWelcome(welcome, from, running),
         onMessage: (message, from) => this.#onMessage(message, from, running),
         onStopping: () => this.#statuses.flushAll(),
@@ -445,7 +446,7 @@ export class Agent {
     )
   }
 
-  #hello(): SessionOptions['hello'] {
+  #hello(holdings: Holdings): SessionOptions['hello'] {
     const { address, dataPathAddress, featureLevel } = this.#options
     const dataPath = this.#reporter.takeForHello()
     return {
@@ -458,6 +459,8 @@ export class Agent {
       ...(dataPath && { dataPath }),
       awaitsWithdrawals: true,
       takesRows: true,
+      holdings,
+      mayWait: holdings.digests.length > 0 && !this.#assignments.hasFencedTask(),
     }
   }
 

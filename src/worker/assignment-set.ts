@@ -161,6 +161,11 @@ export class AssignmentSet {
     return tasks.sort((a, b) => compareText(a.id, b.id))
   }
 
+  /** Whether a task stops when the node has no leader. */
+  hasFencedTask(): boolean {
+    return this.objects().some((object) => object.kind === 'task' && object.task.stopAloneAfterMs !== undefined)
+  }
+
   /**
    * Collects all objects that the task's container needs; undefined while a config, a secret's payload or the registry login is missing.
    */

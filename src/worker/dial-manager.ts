@@ -1,4 +1,4 @@
-// Opens a connection from a worker to a manager, for a session or a node stream.
+// Opens a connection from a worker to a manager, for a session, as a standby, or for a node stream.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import type { Connection, Dialer, LeaderOnly } from '../lib/connection.ts'
@@ -10,7 +10,7 @@ const BUSY_DIAL_TIMEOUT_MS = 8_000
 
 export interface DialOptions {
   readonly manager: ManagerAddress
-  readonly path: '/session' | '/bulk'
+  readonly path: '/session' | '/standby' | '/bulk'
   readonly isBusy?: boolean
   readonly leaderOnly?: LeaderOnly | undefined
   readonly signal: AbortSignal

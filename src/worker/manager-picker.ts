@@ -1,7 +1,7 @@
 // Chooses which manager the worker dials next, and when. The first attempt after a lost session is quick, because a killed leader is
 // replaced within half a second. After that, the delays grow and are randomized, so that a thousand workers do not connect at once.
 // Most rounds ask each manager for a connection only if it leads, which costs a follower no handshake. Every fourth round also accepts a
-// follower, which names the leader: the worker may not know that manager yet.
+// follower, which names the leader: the worker may not know that manager yet. The first rounds leave out the managers that would call.
 
 import { type ManagerAddress, returnMs } from '../api/dispatcher.ts'
 import type { LeaderOnly } from '../lib/connection.ts'
@@ -30,6 +30,8 @@ const SHARE_OF_RETURN = { pause: 0.4, patience: 0.8 } as const
  */
 const QUICK_REDIRECTS = 2
 const ROUNDS_PER_QUESTION = 4
+/** Later rounds rely on no call, because a standby connection may have broken unnoticed. */
+const TRUSTING_ROUNDS = 2
 /** The worker waits this long in the leader's queue for each node that may stand before it. */
 const PATIENCE_MS_PER_NODE = 10
 
@@ -55,6 +57,11 @@ export class ManagerPicker {
 
   get managers(): readonly ManagerAddress[] {
     return this.#managers
+  }
+
+  /** How long a leader with many workers may take for an answer. */
+  get patienceMs(): number {
+    return this.#patienceMs
   }
 
   /** An empty list is ignored: a worker that knows no manager could never connect again. */
@@ -95,15 +102,18 @@ export class ManagerPicker {
     this.#round = []
   }
 
-  /** The manager to dial next, and the delay before that; undefined if no manager is known. */
-  next(): Attempt | undefined {
+  /**
+   * The manager to dial next, and the delay before that; undefined if no manager is known.
+   * @param callers the managers that call the worker if they win an election
+   */
+  next(callers: readonly ManagerAddress[] = []): Attempt | undefined {
     const hint = this.#hint
     this.#hint = undefined
     const isBusy = hint?.address === this.#named
     if (hint) this.#named = hint.address
     if (hint && this.#redirects++ < QUICK_REDIRECTS) return { manager: hint, delayMs: 0, isBusy }
     const beginsRound = this.#round.length === 0
-    const manager = hint ?? this.#take()
+    const manager = hint ?? this.#take(callers)
     if (!manager) return undefined
     if (hint || this.#rounds % ROUNDS_PER_QUESTION === 0) return { manager, delayMs: this.#pauseMs(), isBusy }
     return { manager, delayMs: beginsRound ? this.#pauseMs() : 0, isBusy, leaderOnly: { patienceMs: this.#patienceMs } }
@@ -115,10 +125,11 @@ export class ManagerPicker {
     return pauseMs * (0.5 + this.#random.float() / 2)
   }
 
-  #take(): ManagerAddress | undefined {
+  #take(callers: readonly ManagerAddress[]): ManagerAddress | undefined {
     if (this.#round.length === 0) {
-      this.#round = this.#shuffled()
-      this.#rounds++
+      const all = this.#shuffled()
+      const silent = all.filter(({ address }) => !callers.some((caller) => caller.address === address))
+      this.#round = ++this.#rounds <= TRUSTING_ROUNDS && silent.length > 0 ? silent : all
     }
     return this.#round.shift()
   }

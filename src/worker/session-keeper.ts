@@ -1,4 +1,5 @@
-// Keeps a session with the leader: dials one manager after another, follows redirects, and starts again when a session ends.
+// Keeps a session with the leader: answers the call of a new one, or dials one manager after another and follows redirects. Starts again
+// when a session ends.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
@@ -7,8 +8,9 @@ import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
 import { DIAL_TIMEOUT_MS, dialManager } from './dial-manager.ts'
-import type { Attempt, ManagerPicker } from './manager-picker.ts'
+import type { ManagerPicker } from './manager-picker.ts'
 import { type AgentMessage, Session, type SessionEnd, type SessionOptions, type Welcome } from './session.ts'
+import { type ManagerLink, StandbyKeeper } from './standby-keeper.ts'
 
 export interface SessionKeeperOptions extends Pick<SessionOptions, 'contact' | 'goodbye' | 'isFenced'> {
   readonly dialer: Dialer
@@ -39,10 +41,14 @@ const REPLACED_PAUSE_MS = 2_000
 
 export class SessionKeeper {
   readonly #options: SessionKeeperOptions
+  readonly #standbys: StandbyKeeper
   #current: ManagerSession | undefined
+  /** ends the present wait, dial or session, because this manager leads now */
+  #onCall: (leader: ManagerAddress) => void = () => {}
 
   constructor(options: SessionKeeperOptions) {
     this.#options = options
+    this.#standbys = new StandbyKeeper({ ...options, onCall: (leader) => this.#onCall(leader) })
   }
 
   /** The session that a manager has accepted, until it ends. */
@@ -52,56 +58,94 @@ export class SessionKeeper {
 
   /** @throws {CodedError} NODE_REMOVED */
   async run(listener: SessionListener, signal: AbortSignal): Promise<void> {
-    const { picker, clock, random, log } = this.#options
-    while (!signal.aborted) {
-      const attempt = picker.next()
-      await sleep(clock, attempt?.delayMs ?? DIAL_TIMEOUT_MS, signal)
-      if (!attempt || signal.aborted) continue
-      const end = await this.#runSession(attempt, listener, signal)
-      switch (end.kind) {
-        case 'redirected':
-          picker.update(end.managers)
-          picker.redirected(end.leader)
-          break
-        case 'lost':
-          log.info({ manager: attempt.manager.address, reason: end.reason }, 'no session with this manager')
-          break
-        case 'replaced':
-          log.warn(
-            { manager: attempt.manager.address },
-            'another session of this node has replaced this one: is a second swarmd running with the same identity?',
-          )
-          await sleep(clock, REPLACED_PAUSE_MS * (0.5 + random.float()), signal)
-          break
-        case 'removed':
-          throw new CodedError('NODE_REMOVED', end.reason || 'this node was removed from the cluster')
-        case 'stopped':
-          return
+    try {
+      while (!signal.aborted) {
+        const link = this.#standbys.take() ?? (await this.#dial(signal))
+        if (link) await this.#ended(await this.#runSession(link, listener, signal), link.manager, signal)
       }
+    } finally {
+      this.#standbys.keep([])
     }
   }
 
-  async #runSession(attempt: Attempt, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
+  /** @returns undefined if the attempt has failed, or a manager has called in the meantime */
+  async #dial(signal: AbortSignal): Promise<ManagerLink | undefined> {
+    const { dialer, picker, clock } = this.#options
+    const attempt = picker.next(this.#standbys.managers)
+    const over = new AbortController()
+    const end = (): void => over.abort()
+    this.#onCall = end
+    signal.addEventListener('abort', end, { once: true })
+    await sleep(clock, attempt?.delayMs ?? DIAL_TIMEOUT_MS, over.signal)
+    const isDue = attempt && !over.signal.aborted
+    const connection = isDue && (await dialManager(dialer, { ...attempt, path: '/session', signal: over.signal }))
+    signal.removeEventListener('abort', end)
+    if (!connection) return undefined
     const { manager } = attempt
-    const { dialer, picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
-    const connection = await dialManager(dialer, { ...attempt, path: '/session', signal })
-    if (connection instanceof CodedError)
-      return { kind: connection.code === 'NODE_REMOVED' ? 'removed' : 'lost', reason: connection.message }
+    if (connection instanceof CodedError) {
+      const kind = connection.code === 'NODE_REMOVED' ? 'removed' : 'lost'
+      if (!over.signal.aborted) await this.#ended({ kind, reason: connection.message }, manager, signal)
+    } else if (over.signal.aborted) connection.destroy()
+    else return { manager, connection }
+    return undefined
+  }
+
+  async #ended(end: SessionEnd, { address }: ManagerAddress, signal: AbortSignal): Promise<void> {
+    const { picker, clock, random, log } = this.#options
+    switch (end.kind) {
+      case 'redirected':
+        picker.update(end.managers)
+        picker.redirected(end.leader)
+        return
+      case 'lost':
+        log.info({ manager: address, reason: end.reason }, 'no session with this manager')
+        return
+      case 'replaced':
+        log.warn(
+          { manager: address },
+          'another session of this node has replaced this one: is a second swarmd running with the same identity?',
+        )
+        await sleep(clock, REPLACED_PAUSE_MS * (0.5 + random.float()), signal)
+        return
+      case 'removed':
+        throw new CodedError('NODE_REMOVED', end.reason || 'this node was removed from the cluster')
+      case 'stopped':
+        return
+    }
+  }
+
+  async #runSession(link: ManagerLink, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
+    const { manager, connection } = link
+    const { picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
+    const isOther = ({ nodeId }: ManagerAddress): boolean => nodeId !== connection.peer?.nodeId
+    let welcome: Welcome | undefined
+    const keepStandbys = (managers: readonly ManagerAddress[]): void =>
+      this.#standbys.keep(welcome?.takesStandbys ? managers.filter(isOther) : [], welcome?.nodes)
     const session: Session = new Session({
       connection,
       contact,
       clock,
       hello: listener.onConnected(),
-      patienceMs: attempt.leaderOnly?.patienceMs,
+      patienceMs: picker.patienceMs,
       goodbye,
       isFenced,
-      onWelcome: (welcome) => {
+      wouldBeCalled: () => this.#standbys.isComplete,
+      onWelcome: (message) => {
+        welcome = message
         this.#current = { session, manager }
-        listener.onWelcome(welcome, this.#current)
+        keepStandbys(message.managers)
+        listener.onWelcome(message, this.#current)
       },
-      onMessage: (message) => listener.onMessage(message, { session, manager }),
+      onMessage: (message) => {
+        if (message.kind === 'cluster') keepStandbys(message.managers)
+        listener.onMessage(message, { session, manager })
+      },
       onHeartbeat,
     })
+    // A leader whose cable is cut closes no connection, and its silence would show only after a heartbeat period.
+    this.#onCall = (leader) => {
+      if (isOther(leader)) session.drop(`${leader.address} leads now`)
+    }
     const stopping = () => listener.onStopping()
     signal.addEventListener('abort', stopping, { once: true })
     const end = await session.run(signal)

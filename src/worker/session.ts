@@ -44,6 +44,8 @@ export interface SessionOptions {
   readonly patienceMs?: number | undefined
   /** whether a task of this node stops without a leader */
   readonly isFenced: () => boolean
+  /** whether the worker would learn of another leader without noticing the silence of this one */
+  readonly wouldBeCalled: () => boolean
   readonly onWelcome: (welcome: Welcome) => void
   readonly onMessage: (message: AgentMessage) => void
   /** Called when the manager has answered a heartbeat. */
@@ -61,6 +63,8 @@ const FENCED_PAUSE_MS = 2_500
  */
 const HEARTBEATS_PER_PERIOD = 5
 const MAX_UNANSWERED = 100
+/** Heartbeats in a row that need no answer, if the leader allows them. The worker notices a broken connection later by their pauses. */
+const QUIET_BEATS = 3
 
 const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
   'welcome',
@@ -89,6 +93,7 @@ export class Session {
   /** the manager's silence counts from this time on */
   #restsUntilMs = 0
   #isPauseLong = false
+  #quiet = { left: 0, pauseMs: 0 }
   /** heartbeats without an answer, oldest first */
   #unanswered: readonly { readonly sequence: number; readonly sentMs: number; readonly answered: () => void }[] = []
 
@@ -125,7 +130,7 @@ export class Session {
     try {
       this.#options.connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
     } catch (error) {
-      this.#drop(`cannot send: ${errorMessage(error)}`)
+      this.drop(`cannot send: ${errorMessage(error)}`)
     }
   }
 
@@ -133,6 +138,14 @@ export class Session {
   endLongPause(): void {
     if (this.#isPauseLong && !this.signal.aborted) this.#beat(0)
     this.#isPauseLong = false
+    this.#quiet.left = 0
+  }
+
+  /** Ends the session without a word to the manager. */
+  drop(reason: string): void {
+    if (this.signal.aborted) return
+    this.#finish({ kind: 'lost', reason })
+    this.#options.connection.destroy()
   }
 
   #receive(bytes: Uint8Array): void {
@@ -175,7 +188,7 @@ export class Session {
     }
   }
 
-  #acknowledged({ sequence, nextMs }: Extract<ManagerMessage, { kind: 'heartbeat-ack' }>): void {
+  #acknowledged({ sequence, nextMs, quietMs }: Extract<ManagerMessage, { kind: 'heartbeat-ack' }>): void {
     const nowMs = this.#options.clock.nowMs()
     const known = this.#unanswered.filter((one) => one.sequence <= sequence)
     this.#unanswered = this.#unanswered.slice(known.length)
@@ -185,9 +198,15 @@ export class Session {
     if (last?.sequence !== this.#sequence || typeof nextMs !== 'number' || !(nextMs > 0)) return
     const allowedMs = nextMs > FENCED_PAUSE_MS && this.#options.isFenced() ? FENCED_PAUSE_MS : nextMs
     const pauseMs = Math.max(0, Math.min(allowedMs, last.sentMs + this.#periodMs / 2 - nowMs))
-    this.#isPauseLong = pauseMs > FENCED_PAUSE_MS
+    const mayBeQuiet = typeof quietMs === 'number' && quietMs > 0 && !this.#options.isFenced()
+    this.#quiet = { left: mayBeQuiet ? QUIET_BEATS : 0, pauseMs: Math.min(quietMs ?? 0, this.#periodMs / 2) }
+    this.#isPauseLong = mayBeQuiet || pauseMs > FENCED_PAUSE_MS
+    this.#rest(pauseMs)
+  }
+
+  #rest(pauseMs: number): void {
     this.#beat(pauseMs)
-    this.#restsUntilMs = nowMs + agreedSilenceMs(pauseMs)
+    this.#restsUntilMs = this.#options.clock.nowMs() + agreedSilenceMs(pauseMs)
     this.#heard()
   }
 
@@ -198,7 +217,7 @@ export class Session {
 
   #expectWithin(silenceMs: number): void {
     this.#silence?.cancel()
-    this.#silence = this.#options.clock.setTimer(silenceMs, () => this.#drop(`silent for ${Math.round(silenceMs)} ms`))
+    this.#silence = this.#options.clock.setTimer(silenceMs, () => this.drop(`silent for ${Math.round(silenceMs)} ms`))
   }
 
   get #periodMs(): number {
@@ -209,6 +228,12 @@ export class Session {
     this.#heartbeat?.cancel()
     this.#heartbeat = this.#options.clock.setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
+      if (this.#quiet.left-- > 0 && this.#options.wouldBeCalled()) {
+        this.send({ kind: 'heartbeat', sequence, takesPace: true, quiet: true })
+        if (!this.signal.aborted) this.#rest(this.#quiet.pauseMs)
+        return
+      }
+      this.#quiet.left = 0
       const sent = { sequence, sentMs: this.#options.clock.nowMs(), answered: this.#options.contact.sent() }
       if (this.#unanswered.length < MAX_UNANSWERED) this.#unanswered = [...this.#unanswered, sent]
       this.send({ kind: 'heartbeat', sequence, takesPace: true })
@@ -221,12 +246,6 @@ export class Session {
     if (this.signal.aborted) return
     this.#finish({ kind: 'stopped' })
     this.#options.connection.close(1000, 'stopping')
-  }
-
-  #drop(reason: string): void {
-    if (this.signal.aborted) return
-    this.#finish({ kind: 'lost', reason })
-    this.#options.connection.destroy()
   }
 
   #closed(info: CloseInfo): void {

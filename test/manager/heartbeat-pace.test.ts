@@ -1,8 +1,12 @@
 // When the leader wants the next heartbeat.
 
 import t from 'tap'
-import { nextHeartbeatMs } from '../../src/manager/dispatcher/heartbeat-pace.ts'
+import { heartbeatPace } from '../../src/manager/dispatcher/heartbeat-pace.ts'
 import { Dispatched, node } from './support/dispatched.ts'
+
+function nextHeartbeatMs(nowMs: number, periodMs: number, workers: number): number | undefined {
+  return heartbeatPace(nowMs, periodMs, workers, false)?.nextMs
+}
 
 t.test('workers beat in groups of a hundred: every 2 s, and every 2.5 s in a large cluster', async (t) => {
   for (const [workers, pauseMs] of [

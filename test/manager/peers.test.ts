@@ -7,7 +7,7 @@ import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Network, Node, Task } from '../../src/api/objects.ts'
 import { expanded } from '../../src/api/record-rows.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
-import { ALL_PEERS_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
+import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { RecordPacer } from '../../src/manager/dispatcher/record-pacer.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { QUIET_REPORT } from '../sim/simulated-data-plane.ts'
@@ -15,7 +15,7 @@ import { VirtualClock } from '../sim/virtual-clock.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
-const NODES = ALL_PEERS_UP_TO + 1
+const NODES = SMALL_UP_TO + 1
 
 const numbered = (number: number): Node =>
   node(`n${number}`, { number, dataPathAddress: `198.51.100.${number}`, dataPath: QUIET_REPORT })
@@ -121,7 +121,7 @@ t.test('all nodes know each other while the cluster is small', async (t) => {
   const { session, write, create } = await large()
   const two = await session('n2')
   await write({ kind: 'remove', objectKind: 'node', id: 'n9' })
-  t.equal(peers(two).size, ALL_PEERS_UP_TO)
+  t.equal(peers(two).size, SMALL_UP_TO)
   await create(numbered(200))
   t.same(names(two), ['n1', 'n2'])
   t.match(two.heardOf('assignments').at(-1)?.set, [{ peer: { sparse: true } }, { peer: { sparse: true } }])

@@ -268,7 +268,7 @@ export class Daemon {
     const connection = await network.dialer(host, { ...this.#identity() }).dial(dial)
     const { certificate, role, clusterId } = connection.peer as CertifiedPeer
     const isManager = role === 'manager' && clusterId === files.clusterId
-    if (dial.path === '/session') this.#options.sessions.onWorker(connection, this.#agent)
+    if (dial.path === '/session' || dial.path === '/standby') this.#options.sessions.onWorker(connection, this.#agent)
     if (isManager && verifies(files.certificate, certificate)) return connection
     connection.destroy()
     throw new CodedError(

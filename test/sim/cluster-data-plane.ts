@@ -23,8 +23,8 @@ import { ClusterViolation } from './cluster-violation.ts'
 /** How long managers wait for a node that does not answer; their clocks may be a little fast. */
 const WITHDRAWAL_MS = 0.97 * WITHDRAWAL_MAX_MS
 
-/** Stands in for ALL_PEERS_UP_TO, so that simulated clusters are small or large, and some change between the two. */
-export const SIMULATED_ALL_PEERS_UP_TO = 5
+/** Stands in for SMALL_UP_TO, so that simulated clusters are small or large, and some change between the two. */
+export const SIMULATED_SMALL_UP_TO = 5
 
 function textOf(key: DataPlaneKey): string {
   return `${key.kind} ${key.id}`
@@ -47,7 +47,7 @@ function networksOf(store: Store, nodeId: string): readonly string[] {
 /** The nodes that the node may exchange packets with, or that decide its MTU. The relation is symmetric. */
 function expectedPeers(store: Store, nodeId: string): readonly DataPlaneRecord[] {
   const nodes = store.list('node')
-  const isSparse = nodes.length > SIMULATED_ALL_PEERS_UP_TO
+  const isSparse = nodes.length > SIMULATED_SMALL_UP_TO
   const mtuOf = (node: Node): number => node.dataPath?.mtu || Infinity
   const [narrowest] = nodes
     .filter((node) => mtuOf(node) < Infinity)

@@ -18,7 +18,7 @@ import { RaftStorage } from '../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../src/raft/record-codec.ts'
 import { answer, call } from './cluster-calls.ts'
 import { type Certificate, type CertifiedPeer, issueCertificate, verifies } from './cluster-certificate.ts'
-import { SIMULATED_ALL_PEERS_UP_TO } from './cluster-data-plane.ts'
+import { SIMULATED_SMALL_UP_TO } from './cluster-data-plane.ts'
 import type { SessionWatch } from './cluster-sessions.ts'
 import type { SimulatedDisk } from './disk.ts'
 import type { SimulatedNetwork } from './network.ts'
@@ -77,7 +77,7 @@ export class ManagerPart {
       storage: new RaftStorage({ records: disk.attach(), codec: new RecordCodec({ keys, random }), clock }),
       transport: this.#transport,
       raftConfig,
-      allPeersUpTo: SIMULATED_ALL_PEERS_UP_TO,
+      smallUpTo: SIMULATED_SMALL_UP_TO,
       secretDrivers: simulatedSecretDriver(clock, random.fork()),
       clock,
       random,
@@ -166,9 +166,10 @@ export class ManagerPart {
     }
     this.#accepted.set(connection, access)
     const { manager } = this
-    if (path === '/session') this.#options.sessions.onManager(connection, manager.store)
+    if (path === '/session' || path === '/standby') this.#options.sessions.onManager(connection, manager.store)
     if (path === RAFT_PATH || path === RAFT_SNAPSHOT_PATH) this.#transport.accept(connection, path)
     else if (path === '/session') manager.acceptSession(connection)
+    else if (path === '/standby') manager.acceptStandby(connection)
     else if (path === '/bulk') manager.dispatcher.acceptStream(connection)
     else if (path === MEMBER_PATH) this.#serve(connection, (request) => this.#serveMember(connection, request))
     else this.#serve(connection, async () => this.#certify(connection))

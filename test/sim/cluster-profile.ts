@@ -40,6 +40,8 @@ export interface ClusterProfile {
   readonly stallsLeader: boolean
   /** a worker restarts its swarmd, and then reboots, before the faults begin */
   readonly rebootsWorker: boolean
+  /** the cable of the leader is cut before the faults begin, and then those of all workers */
+  readonly cutsCables: boolean
   /** all machines begin at feature level 5, and are upgraded one by one */
   readonly startsOld: boolean
   /** how often the cluster is restored from a backup or forced anew while faults last */
@@ -195,6 +197,7 @@ export function drawPeopleProfile(random: SeededRandom): ClusterProfile {
     startsOld: random.float() < 0.4,
     stallsLeader: false,
     rebootsWorker: false,
+    cutsCables: false,
     latencyMs: between(5, 60),
   }
 }
@@ -212,6 +215,9 @@ export function drawReleaseProfile(random: SeededRandom): ClusterProfile {
   }
 }
 
-function beforeFaults(drawn: number, share: number): Pick<ClusterProfile, 'stallsLeader' | 'rebootsWorker'> {
-  return { stallsLeader: drawn < share, rebootsWorker: drawn > 0.95 }
+function beforeFaults(
+  drawn: number,
+  share: number,
+): Pick<ClusterProfile, 'stallsLeader' | 'rebootsWorker' | 'cutsCables'> {
+  return { stallsLeader: drawn < share, rebootsWorker: drawn > 0.95, cutsCables: drawn > 0.8 && drawn <= 0.95 }
 }

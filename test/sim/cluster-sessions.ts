@@ -1,7 +1,7 @@
 // Checks the start of each session: whatever the leader has left out, the worker then has exactly what the leader's store implied.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { Assigned, ManagerMessage, WorkerMessage } from '../../src/api/dispatcher.ts'
+import type { Assigned, ManagerMessage, STANDBY_CALL, WorkerMessage } from '../../src/api/dispatcher.ts'
 import { OBJECTS } from '../../src/api/resumption.ts'
 import { decode } from '../../src/lib/codec.ts'
 import type { Connection } from '../../src/lib/connection.ts'
@@ -26,21 +26,27 @@ export class SessionWatch {
     this.#cluster = cluster
   }
 
-  /** Call this before the manager gets the connection. Its store is the same for `welcome` and for the assignments that follow. */
+  /** Call this before the manager gets the connection. */
   onManager(connection: Connection, store: Store): void {
     const nodeId = connection.peer?.nodeId ?? ''
     const send = connection.send.bind(connection)
     let featureLevel = 0
+    let isCalled = false
     afterMessages<WorkerMessage>(connection, (hello) => {
       if (hello.kind === 'hello') featureLevel = hello.featureLevel
       return 'done'
     })
+    let welcome: { readonly sessionId: string; readonly index: number } | undefined
     connection.send = (bytes) => {
-      connection.send = send
-      const message = messageOf<ManagerMessage>(bytes)
-      if (message.kind === 'welcome') {
+      const message = messageOf<ManagerMessage | typeof STANDBY_CALL>(bytes)
+      if (message.kind === 'leads') isCalled = true
+      if (message.kind === 'welcome') welcome = { sessionId: message.sessionId, index: store.index }
+      if (message.kind === 'assignments' && welcome) {
+        connection.send = send
+        if (isCalled) this.#cluster.mark('a standby connection becomes a session')
+        if (store.index > welcome.index) this.#cluster.mark('the store changes between welcome and assignments')
         const { set } = new AssignmentSet(nodeId, { get: () => undefined }, featureLevel).complete(store)
-        this.#expected.set(message.sessionId, [...set, ...expectedRecords(store, nodeId)])
+        this.#expected.set(welcome.sessionId, [...set, ...expectedRecords(store, nodeId)])
       }
       send(bytes)
     }

@@ -6,6 +6,7 @@ import { renumberMachine } from './cluster-addresses.ts'
 import { AvailabilityWatch } from './cluster-availability.ts'
 import { CauseWatch } from './cluster-causes.ts'
 import { complaints } from './cluster-convergence.ts'
+import { cutLeader, cutMostWorkers } from './cluster-cuts.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
 import { loseMajority } from './cluster-disaster.ts'
 import { ClusterFaults } from './cluster-faults.ts'
@@ -179,6 +180,10 @@ class ClusterSimulation {
     if (stallsLeader) {
       await stallLeader(cluster, this.#random)
       await stallWorker(cluster, this.#random)
+    }
+    if (cluster.profile.cutsCables) {
+      await cutLeader(cluster)
+      await cutMostWorkers(cluster, this.#random)
     }
     if (rebootsWorker) await rebootWorker(cluster, this.#random)
     if (!isOnlyData && this.#machineRandom.float() < 0.5) await renumberMachine(cluster, this.#machineRandom)

@@ -126,6 +126,18 @@ t.test('a restart of swarmd costs no task, and a shutdown is noticed at once', a
   t.ok(result.marks['a worker reboots without other faults'])
 })
 
+t.test('workers follow a new leader at once, and a leader that hears almost none gives up none', async (t) => {
+  const profile = { ...SHORT, workers: 4, lateWorkers: 0, calmMs: 3_000, stormMs: 0, nodeOperationShare: 0 }
+  const result = await simulateCluster({ seed: 1, profile: { ...profile, cutsCables: true, losesMajority: false } })
+  t.equal(report(result), 'converged')
+  for (const mark of [
+    'the leader is cut off without other faults',
+    'a standby connection becomes a session',
+    'most nodes are cut off without other faults',
+  ])
+    t.ok(result.marks[mark], mark)
+})
+
 t.test('a seed repeats its run exactly', async (t) => {
   const profile = { ...SHORT, stormMs: 10_000, volumeOperationShare: 0.4 }
   const first = await simulateCluster({ seed: 7, profile })

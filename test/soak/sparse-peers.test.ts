@@ -7,7 +7,7 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import type { NetworkCheckJson } from '../../src/api/network-check.ts'
-import { ALL_PEERS_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
+import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { fetchFrom, type Inside, insideOf } from '../e2e/support/inside.ts'
 import { ask } from '../e2e/support/outside.ts'
@@ -24,7 +24,7 @@ const cluster = await Cluster.form(lab)
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 
 const { JoinTokens } = await cluster.api<{ JoinTokens: { Worker: string } }>(n1, 'GET', '/swarm')
-const workers = ALL_PEERS_UP_TO + 1 - lab.hosts.length
+const workers = SMALL_UP_TO + 1 - lab.hosts.length
 const crowd = new Crowd(lab, { manager: `${n1.address}:2377`, token: JoinTokens.Worker, first: 1, workers })
 const haveJoined = async () => (await crowd.report()).sessions.length === workers
 try {

@@ -4,6 +4,7 @@ import {
   type Assigned,
   type AssignedKey,
   DISPATCHER_PROTOCOL_VERSION,
+  type HeartbeatPace,
   type ManagerAddress,
   type ManagerMessage,
   type StreamFrame,
@@ -12,6 +13,7 @@ import {
 import type { TaskStatus } from '../../src/api/objects.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
 import type { CloseInfo, Connection } from '../../src/lib/connection.ts'
+import { Standbys } from '../../src/manager/standbys.ts'
 import type { SimulatedNetwork } from '../sim/network.ts'
 
 type Mode = { readonly kind: 'leads' } | { readonly kind: 'redirects'; readonly leader: ManagerAddress | undefined }
@@ -22,6 +24,18 @@ export class FakeManager {
   readonly statuses = new Map<string, TaskStatus>()
   readonly closes: CloseInfo[] = []
   sessions = 0
+  /** of all kinds, since the start */
+  connections = 0
+  takesStandbys = false
+  pace: Partial<HeartbeatPace> = {}
+  readonly standbys = new Standbys({
+    view: { tasksOfNode: () => [] },
+    gate: (decided) => decided(true),
+    acceptSession: (connection, first) => {
+      this.#accept(connection)
+      this.#hear(messageOf(first))
+    },
+  })
   mode: Mode = { kind: 'leads' }
   acknowledges = true
   periodMs = 5_000
@@ -46,7 +60,9 @@ export class FakeManager {
     network.listen(
       this.address.address,
       (connection, path) => {
+        this.connections++
         if (path === '/session') this.#accept(connection)
+        else if (path === '/standby') this.standbys.accept(connection, this.mode.kind === 'leads')
         else this.#acceptBulk(connection)
       },
       identity,
@@ -55,6 +71,11 @@ export class FakeManager {
 
   heardOf<K extends WorkerMessage['kind']>(kind: K): readonly Extract<WorkerMessage, { kind: K }>[] {
     return this.heard.filter((message): message is Extract<WorkerMessage, { kind: K }> => message.kind === kind)
+  }
+
+  lead(): void {
+    this.mode = { kind: 'leads' }
+    this.standbys.callAll()
   }
 
   state(taskId: string): string | undefined {
@@ -100,7 +121,7 @@ export class FakeManager {
   #accept(connection: Connection): void {
     this.#session = connection
     connection.listen({
-      onMessage: (bytes) => this.#hear((decode(bytes) as [number, WorkerMessage])[1]),
+      onMessage: (bytes) => this.#hear(messageOf(bytes)),
       onClose: (info) => this.closes.push(info),
     })
   }
@@ -131,13 +152,15 @@ export class FakeManager {
           silenceMs: this.periodMs,
           managers,
           featureLevel: this.featureLevel,
+          takesStandbys: this.takesStandbys,
           ...(this.tellsWithdrawals && { tellsWithdrawals: true }),
         })
         this.complete()
         return
       }
       case 'heartbeat':
-        if (this.answersHeartbeats) this.send({ kind: 'heartbeat-ack', sequence: message.sequence })
+        if (this.answersHeartbeats && !message.quiet)
+          this.send({ kind: 'heartbeat-ack', sequence: message.sequence, ...this.pace })
         return
       case 'status':
         if (!this.acknowledges) return
@@ -160,4 +183,8 @@ export class FakeManager {
         return
     }
   }
+}
+
+function messageOf(bytes: Uint8Array): WorkerMessage {
+  return (decode(bytes) as [number, WorkerMessage])[1]
 }

@@ -67,6 +67,12 @@ const CLUSTER: readonly Metric[] = [
     read: (scrape) => each('sent', Object.entries(managerOf(scrape)?.sessionStarts ?? {})),
   },
   {
+    kind: 'gauge',
+    name: 'swarmctl_standby_connections',
+    help: 'Nodes that this manager can call at once if it wins an election',
+    read: (scrape) => one(managerOf(scrape)?.standbys),
+  },
+  {
     kind: 'histogram',
     name: 'swarmctl_heartbeat_latency_seconds',
     help: 'Time from sending a heartbeat to the manager’s answer',

@@ -26,6 +26,13 @@ export function trustDigests(cluster: Cluster): { readonly issuer: string; reado
   return { issuer: rootDigest(issuerPem), roots: rootsPem.map(rootDigest) }
 }
 
+/** Whether the event changes the signing root or the trusted roots. */
+export function changesTrust({ old, new: next }: StoreEvent): boolean {
+  const [before, after] = [old, next].map((one) => (one?.kind === 'cluster' ? one : undefined))
+  const roots = (cluster: Cluster | undefined): string => JSON.stringify(cluster && trustDigests(cluster))
+  return before?.rootCa !== after?.rootCa && roots(before) !== roots(after)
+}
+
 /** Nodes that have not reported a certificate from the current signing root. */
 export function unrotatedNodes(cluster: Cluster, nodes: readonly Node[]): readonly Node[] {
   const wanted = tlsInfo(trustOf(cluster).issuerPem)

@@ -2,6 +2,7 @@
 // all nodes withdraw the task's end points, which means that they send the task no new connections.
 
 import { type DataPlaneReport, hasFixedPrefix, hasFixedRanges } from '../../api/data-plane.ts'
+import { returnMs } from '../../api/dispatcher.ts'
 import { DEFAULT_NODE_RANGES, IPV6_PREFIX_LABEL, NODE_SUBNET_LABEL, nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import type { Clock } from '../../lib/clock.ts'
@@ -51,39 +52,36 @@ function nextDataPath(before: DataPlaneReport | undefined, report: DataPlaneRepo
   return isDown && before ? { ...before, problems: report.problems } : report
 }
 
-/**
- * How long withdrawals wait for a node whose session has ended. The node may return with its containers still running,
- * for example after a restart of swarmd.
- */
-const RETURN_MS = 10_000
-
 export class DataPlaneDispatch {
   readonly index: DataPlaneIndex
   readonly pacer: RecordPacer
   readonly #view: StoreView
   readonly #clock: Clock
   readonly #log: Log
+  readonly #heartbeatMs: () => number
   readonly #sessions: ReadonlyMap<string, Session>
   readonly #withdrawals: Withdrawals
   /** A node's bypass is confirmed like the withdrawal of a task that has the node's id. */
   readonly #bypasses = new Withdrawals((nodeId) => this.#bypassed(nodeId))
   readonly #whenBypassed = new Map<string, () => void>()
-  /** Nodes without a session that may return, with the time until which withdrawals wait for them. */
+  /** Nodes without a session whose containers may still run, with the time until which withdrawals wait for them. */
   readonly #away = new Map<string, number>()
 
   /** @param options.sessions the current sessions, by node */
   constructor(options: {
     readonly view: StoreView
     readonly sessions: ReadonlyMap<string, Session>
+    readonly heartbeatMs: () => number
     readonly clock: Clock
     readonly log: Log
-    readonly allPeersUpTo?: number | undefined
+    readonly smallUpTo?: number | undefined
   }) {
-    this.index = new DataPlaneIndex(options.view, options.allPeersUpTo)
+    this.index = new DataPlaneIndex(options.view, options.smallUpTo)
     this.pacer = new RecordPacer(options.clock, options.sessions)
     this.#view = options.view
     this.#clock = options.clock
     this.#log = options.log
+    this.#heartbeatMs = options.heartbeatMs
     this.#sessions = options.sessions
     this.#withdrawals = new Withdrawals((nodeId, taskIds) => this.#withdrawn(nodeId, taskIds))
   }
@@ -94,7 +92,7 @@ export class DataPlaneDispatch {
    */
   lead(): void {
     this.index.load()
-    const untilMs = this.#clock.nowMs() + RETURN_MS
+    const untilMs = this.#clock.nowMs() + returnMs(this.#heartbeatMs())
     for (const { id, status } of this.#view.list('node')) if (status.state !== 'down') this.#away.set(id, untilMs)
     for (const task of this.#view.list('task')) if (isDraining(task)) this.#withdraw(task)
   }
@@ -145,10 +143,10 @@ export class DataPlaneDispatch {
    * The node's session has ended, and the node has not opened a new one.
    * @param announcedMs duration of a planned stop
    */
-  ended(nodeId: string, announcedMs = RETURN_MS): void {
+  ended(nodeId: string, announcedMs = Infinity): void {
     this.#bypasses.left(nodeId)
     if (announcedMs <= 0) this.gone(nodeId)
-    else this.#away.set(nodeId, this.#clock.nowMs() + Math.min(announcedMs, RETURN_MS))
+    else this.#away.set(nodeId, this.#clock.nowMs() + Math.min(announcedMs, returnMs(this.#heartbeatMs())))
   }
 
   /** The node is down or removed. */
@@ -158,10 +156,13 @@ export class DataPlaneDispatch {
     this.#bypasses.left(nodeId)
   }
 
-  /** Call this regularly: ends withdrawals that have waited too long for a node. */
-  expire(): void {
+  /**
+   * Call this regularly: ends withdrawals that have waited too long for a node.
+   * @param areReturning nodes still return after an election, so the missing ones may only wait for their turn
+   */
+  expire(areReturning: boolean): void {
     const nowMs = this.#clock.nowMs()
-    for (const [nodeId, untilMs] of this.#away) if (untilMs <= nowMs) this.gone(nodeId)
+    if (!areReturning) for (const [nodeId, untilMs] of this.#away) if (untilMs <= nowMs) this.gone(nodeId)
     this.#bypasses.expire(nowMs)
     const overdue = this.#withdrawals.expire(nowMs)
     if (overdue) this.#log.warn({ ...overdue }, 'stopping tasks although these nodes may still send them connections')

@@ -54,9 +54,9 @@ export class DataPlaneIndex {
   readonly #peers: PeerDirectory
   readonly #scopes = new Map<string, Scope>()
 
-  constructor(view: StoreView, allPeersUpTo?: number) {
+  constructor(view: StoreView, smallUpTo?: number) {
     this.#view = view
-    this.#peers = new PeerDirectory(view, allPeersUpTo)
+    this.#peers = new PeerDirectory(view, smallUpTo)
   }
 
   /** Call this before the first `join`, and pass all later events to `observe`. */

@@ -1,8 +1,7 @@
-// The leader's side of all workers: accepts their sessions, sends assignments, stores the reported statuses, and
-// decides which nodes are down. Other managers only tell workers where the leader is.
+// The leader's side of all workers: accepts their sessions, sends assignments and stores the reported statuses.
+// Other managers only tell workers where the leader is.
 
-import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../api/cluster-settings.ts'
-import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import { isDeepStrictEqual } from 'node:util'
 import {
   agreedSilenceMs,
   DISPATCHER_PROTOCOL_VERSION,
@@ -12,12 +11,10 @@ import {
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
-import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node } from '../../api/objects.ts'
-import type { SwarmSpec } from '../../api/spec.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
-import { AwakeClock, type Stall } from '../../lib/awake-clock.ts'
-import { type Clock, formatTime, parseTime, type Timer, untilMultipleMs } from '../../lib/clock.ts'
+import { AwakeClock } from '../../lib/awake-clock.ts'
+import { type Clock, formatTime, type Timer, untilMultipleMs } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -25,20 +22,22 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { Scope, untilAborted } from '../../lib/scope.ts'
 import { SlicedQueue } from '../../lib/slices.ts'
-import { trustDigests } from '../ca/root-rotation.ts'
 import { OWN_FEATURE_LEVEL } from '../membership/feature-level.ts'
 import { loginOfTasks } from '../orchestrator/job-runs.ts'
-import { updateNode } from '../store/node-writer.ts'
 import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import { Attachments } from './attachments.ts'
+import { clusterMessage, concernsWorkers, managerAddresses } from './cluster-message.ts'
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
 import { DriverSecrets } from './driver-secrets.ts'
-import { nextHeartbeatMs } from './heartbeat-pace.ts'
+import { heartbeatPace } from './heartbeat-pace.ts'
 import { explainedForOldWorker } from './image-sources.ts'
 import { type ImageCopier, ImageSupply } from './image-supply.ts'
 import { KeptImages } from './kept-images.ts'
 import { Liveness } from './liveness.ts'
+import { NodeWatch } from './node-watch.ts'
+import { type NodeChange, NodeWrites } from './node-writes.ts'
+import { SMALL_UP_TO } from './peer-directory.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
 import { SiteDispatch } from './site-dispatch.ts'
@@ -53,6 +52,9 @@ const HELLO_TIMEOUT_MS = 5000
 const HELLOS = { sliceMs: 30, crowdedAbove: 32 } as const
 const CHANGES_PER_TRANSACTION = 100
 
+type Hello = Extract<WorkerMessage, { kind: 'hello' }>
+type Heartbeat = Extract<WorkerMessage, { kind: 'heartbeat' }>
+
 export interface DispatcherOptions {
   readonly view: StoreView
   readonly subscribe: (listener: (events: readonly StoreEvent[]) => void) => () => void
@@ -60,16 +62,11 @@ export interface DispatcherOptions {
   /** undefined if this manager has no secret drivers; tasks that need one are then rejected */
   readonly secretDrivers?: SecretDrivers | undefined
   readonly copyImage?: ImageCopier | undefined
-  /** overrides ALL_PEERS_UP_TO */
-  readonly allPeersUpTo?: number | undefined
+  /** overrides SMALL_UP_TO */
+  readonly smallUpTo?: number | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
-}
-
-/** Ids and addresses of all managers, sorted by id, for messages to workers. */
-function managerAddresses(view: StoreView): readonly ManagerAddress[] {
-  return view.managers().flatMap((node) => (node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []))
 }
 
 export class Dispatcher {
@@ -89,14 +86,15 @@ export class Dispatcher {
   readonly #streams: StreamBroker
   readonly #images: ImageSupply
   readonly #keptImages: KeptImages
-  /** the last unfinished write of each node's record, so that the next write can follow in order */
-  readonly #writes = new Map<string, Promise<void>>()
+  readonly #writes: NodeWrites
+  readonly #watch: NodeWatch
   /** connections whose `hello` is not answered yet */
   readonly #nameless = new Set<Connection>()
   readonly #hellos: SlicedQueue
+  /** the rest of the work for each `hello` that has only got its `welcome` */
+  readonly #unserved = new Map<Session, () => void>()
+  readonly #serving: SlicedQueue
   #scope: Scope | undefined
-  /** the last stall of this manager that the dispatcher has made up for */
-  #stall: Stall | undefined
 
   constructor(given: DispatcherOptions) {
     const options = { ...given, clock: AwakeClock.of(given.clock) }
@@ -105,8 +103,14 @@ export class Dispatcher {
     this.#clock = options.clock
     this.#log = options.log
     this.#hellos = new SlicedQueue(options.clock, HELLOS.sliceMs)
+    this.#serving = new SlicedQueue(options.clock)
+    this.#writes = new NodeWrites(options)
     this.#liveness = new Liveness(() => this.heartbeatMs)
-    this.#dataPlane = new DataPlaneDispatch({ ...options, sessions: this.#sessions })
+    this.#dataPlane = new DataPlaneDispatch({
+      ...options,
+      sessions: this.#sessions,
+      heartbeatMs: () => this.heartbeatMs,
+    })
     this.#departures = new Departures({
       ...options,
       sessions: this.#sessions,
@@ -114,9 +118,18 @@ export class Dispatcher {
       dataPlane: this.#dataPlane,
       heartbeatMs: () => this.heartbeatMs,
       // A failed write needs no retry here: heartbeats and testimonies are repeated.
-      write: async (nodeId, change) => {
-        if (this.#scope) this.#write(this.#scope, nodeId, change, () => {})
-        await this.#writes.get(nodeId)
+      write: (nodeId, change) => this.#write(nodeId, change, () => {}),
+    })
+    this.#watch = new NodeWatch({
+      ...options,
+      sessions: this.#sessions,
+      liveness: this.#liveness,
+      heartbeatMs: () => this.heartbeatMs,
+      isLarge: () => this.#isLarge,
+      write: (...what) => void this.#write(...what),
+      onDown: (nodeId) => {
+        this.#sessions.delete(nodeId)
+        this.#dataPlane.gone(nodeId)
       },
     })
     this.#sites = new SiteDispatch({ ...options, sessions: this.#sessions })
@@ -137,6 +150,10 @@ export class Dispatcher {
     return period ? period / 1e6 : DEFAULT_HEARTBEAT_MS
   }
 
+  get #isLarge(): boolean {
+    return this.#view.count('node') > (this.#options.smallUpTo ?? SMALL_UP_TO)
+  }
+
   /** Whether further workers should wait before they connect. */
   get isCrowded(): boolean {
     return this.#hellos.size > HELLOS.crowdedAbove
@@ -151,23 +168,20 @@ export class Dispatcher {
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const scope = new Scope(signal)
     this.#scope = scope
-    const unsubscribe = this.#options.subscribe((events) => this.#changed(scope, events))
+    const unsubscribe = this.#options.subscribe((events) => this.#changed(events))
     let sweep: Timer | undefined
     const schedule = (): void => {
       const nowMs = this.#clock.nowMs()
       const dueInMs = Math.max(SWEEP_MS.least, Math.ceil(this.#liveness.firstDeadlineMs - nowMs))
       sweep = this.#clock.setTimer(Math.min(dueInMs, untilMultipleMs(nowMs, SWEEP_MS.most)), () => {
-        this.#makeUpForStall(scope)
-        this.#sweep(scope)
-        this.#dataPlane.expire()
+        this.#watch.look()
+        this.#dataPlane.expire(this.#unserved.size > 0 || this.#liveness.areArriving(this.#clock.nowMs()))
         schedule()
       })
     }
     this.#secrets.begin(scope.signal)
     try {
-      this.#liveness.clear()
-      this.#stall = this.#clock.stalls.at(-1)
-      this.#doubtEverybody(scope)
+      this.#watch.lead()
       this.#dataPlane.lead()
       this.#keptImages.lead()
       schedule()
@@ -190,8 +204,11 @@ export class Dispatcher {
     }
   }
 
-  /** Accepts a worker's `/session` connection. The caller has checked the worker's certificate and node record. */
-  accept(connection: Connection): void {
+  /**
+   * Accepts a worker's connection for a session. The caller has checked the worker's certificate and node record.
+   * @param first a message that the caller has read from it already
+   */
+  accept(connection: Connection, first?: Uint8Array): void {
     const nodeId = connection.peer?.nodeId
     const scope = this.#scope
     if (!nodeId || !scope) {
@@ -199,7 +216,7 @@ export class Dispatcher {
       return
     }
     let session: Session | undefined
-    let hello: Extract<WorkerMessage, { kind: 'hello' }> | undefined
+    let hello: Hello | undefined
     let goodbye: Extract<WorkerMessage, { kind: 'goodbye' }> | undefined
     let ended = false
     const helloTimer = this.#clock.setTimer(HELLO_TIMEOUT_MS, () =>
@@ -219,7 +236,7 @@ export class Dispatcher {
     const register = (): void =>
       handle(() => {
         this.#nameless.delete(connection)
-        if (hello) session ??= this.#register(scope, nodeId, connection, hello)
+        if (hello) session ??= this.#register(nodeId, connection, hello)
         hello = undefined
       })
     const receive = (message: WorkerMessage): void => {
@@ -235,11 +252,12 @@ export class Dispatcher {
       else if (message.kind === 'goodbye') goodbye = message
       else this.#receive(scope, session, message)
     }
+    const onMessage = (bytes: Uint8Array): void => {
+      if (this.#hellos.delete(register)) register()
+      handle(() => receive(parseWorkerMessage(bytes)))
+    }
     connection.listen({
-      onMessage: (bytes) => {
-        if (this.#hellos.delete(register)) register()
-        handle(() => receive(parseWorkerMessage(bytes)))
-      },
+      onMessage,
       onClose: () => {
         ended = true
         this.#hellos.delete(register)
@@ -256,6 +274,7 @@ export class Dispatcher {
         if (goodbye?.hasWitness) this.#departures.sessionEnded(nodeId)
       },
     })
+    if (first) onMessage(first)
   }
 
   /** Accepts a worker's connection to `/bulk`, which carries a node stream. */
@@ -296,16 +315,12 @@ export class Dispatcher {
 
   #reachable(nodeId: string): Session {
     const session = this.#sessions.get(nodeId)
-    if (session) return session
-    throw new CodedError('NODE_UNREACHABLE', `node ${nodeId} is not available`, { retryable: true })
+    if (!session) throw new CodedError('NODE_UNREACHABLE', `node ${nodeId} is not available`, { retryable: true })
+    this.#unserved.get(session)?.()
+    return session
   }
 
-  #register(
-    scope: Scope,
-    nodeId: string,
-    connection: Connection,
-    hello: Extract<WorkerMessage, { kind: 'hello' }>,
-  ): Session {
+  #register(nodeId: string, connection: Connection, hello: Hello): Session {
     const { clock, random } = this.#options
     const node = this.#view.get('node', nodeId)
     if (!node) {
@@ -329,6 +344,7 @@ export class Dispatcher {
       clock,
     })
     this.#sessions.set(nodeId, session)
+    const isResumed = this.#isLarge && hello.mayWait === true && this.#liveness.isExpected(nodeId) && !node.awayUntil
     this.#liveness.heard(nodeId, clock.nowMs())
     session.send({
       kind: 'welcome',
@@ -339,24 +355,45 @@ export class Dispatcher {
       featureLevel: OWN_FEATURE_LEVEL,
       tellsWithdrawals: true,
       takesDepartures: true,
+      takesStandbys: true,
       nodes: this.#view.count('node'),
     })
     this.#sendCluster(session, node)
+    const serve = (): void => this.#serve(session, hello, hostOf(connection.remoteAddress), isResumed)
+    if (isResumed) this.#serveLater(session, serve)
+    else serve()
+    return session
+  }
+
+  /**
+   * A new leader needs several times as long for a worker's assignments as for its welcome. With the welcome, heartbeats and statuses
+   * flow again, so all workers get that first.
+   */
+  #serveLater(session: Session, serve: () => void): void {
+    const once = (): void => {
+      if (this.#unserved.delete(session) && this.#sessions.get(session.nodeId) === session) serve()
+    }
+    this.#unserved.set(session, once)
+    this.#serving.add(once)
+  }
+
+  /** @param isResumed the worker has only lost its leader, so its record need not change */
+  #serve(session: Session, hello: Hello, remoteHost: string, isResumed: boolean): void {
+    const { nodeId } = session
     this.#dataPlane.begins(session)
     this.#sites.begins(session, hello.featureLevel)
     this.starts[session.sendComplete(hello.holdings)]++
-    const address = hello.address || hostOf(connection.remoteAddress)
-    const readySince = formatTime(clock.wallMs())
-    this.#write(scope, nodeId, (current) => ({
-      ...withDataPath(this.#view, withLevel(current, hello.featureLevel), hello.dataPath),
+    const address = hello.address || remoteHost
+    const now = formatTime(this.#clock.wallMs())
+    void this.#write(nodeId, (node) => ({
+      ...withDataPath(this.#view, withLevel(node, hello.featureLevel), hello.dataPath),
       description: hello.description,
       status: { state: 'ready', message: '', address },
       dataPathAddress: hello.dataPathAddress,
       downSince: '',
-      readySince,
+      readySince: (isResumed && node.status.state === 'ready' && node.readySince) || now,
     }))
     this.#log.info({ nodeId, sessionId: session.id, address }, 'node registered')
-    return session
   }
 
   #receive(
@@ -366,15 +403,12 @@ export class Dispatcher {
   ): void {
     const { nodeId } = session
     const nowMs = this.#clock.nowMs()
-    this.#liveness.heard(nodeId, nowMs)
+    this.#watch.heard(nodeId, nowMs)
+    if (message.kind !== 'heartbeat' && message.kind !== 'status') this.#unserved.get(session)?.()
     switch (message.kind) {
-      case 'heartbeat': {
-        const nextMs = message.takesPace && nextHeartbeatMs(nowMs, this.heartbeatMs, this.#sessions.size)
-        if (nextMs) this.#liveness.rests(nodeId, nowMs + agreedSilenceMs(nextMs))
-        session.send({ kind: 'heartbeat-ack', sequence: message.sequence, ...(nextMs && { nextMs }) })
-        this.#departures.beats(session)
+      case 'heartbeat':
+        this.#beats(session, message, nowMs)
         break
-      }
       case 'leaving':
         scope.spawn('departure', () => this.#departures.leaves(session))
         break
@@ -406,15 +440,26 @@ export class Dispatcher {
         })
         break
       case 'data-path':
-        this.#write(scope, nodeId, (node) => withDataPath(this.#view, node, message.report))
+        void this.#write(nodeId, (node) => withDataPath(this.#view, node, message.report))
         break
       case 'describe':
-        this.#write(scope, nodeId, (node) => ({ ...node, description: message.description }))
+        void this.#write(nodeId, (node) => ({ ...node, description: message.description }))
         break
       case 'status':
         scope.spawn('status', async () => this.#report(session, message))
         break
     }
+  }
+
+  #beats(session: Session, { sequence, takesPace, quiet }: Heartbeat, nowMs: number): void {
+    const isAnswered = !quiet || !session.pace?.quietMs
+    if (isAnswered) {
+      session.pace = takesPace ? heartbeatPace(nowMs, this.heartbeatMs, this.#sessions.size, this.#isLarge) : undefined
+      session.send({ kind: 'heartbeat-ack', sequence, ...session.pace })
+    }
+    const pauseMs = isAnswered ? session.pace?.nextMs : session.pace?.quietMs
+    if (pauseMs) this.#liveness.rests(session.nodeId, nowMs + agreedSilenceMs(pauseMs))
+    this.#departures.beats(session)
   }
 
   /**
@@ -441,86 +486,16 @@ export class Dispatcher {
     }
   }
 
-  /**
-   * A new leader has no sessions yet. So nodes that were up become UNKNOWN until they connect, or until their deadline
-   * passes and they count as down.
-   */
-  #doubtEverybody(scope: Scope): void {
-    const nowMs = this.#clock.nowMs()
-    const message = 'Node moved to "unknown" state due to leadership change in cluster'
-    for (const node of this.#view.list('node')) {
-      if (node.status.state === 'down') continue
-      const awaitedMs = node.awaitedUntil ? parseTime(node.awaitedUntil) - this.#clock.wallMs() : 0
-      this.#liveness.expected(node.id, nowMs, awaitedMs)
-      this.#write(scope, node.id, (current) =>
-        current.status.state === 'ready' && !this.#sessions.has(current.id)
-          ? { ...current, status: { ...current.status, state: 'unknown', message } }
-          : undefined,
-      )
-    }
-  }
-
-  /** The clock leaves out the stall itself. But after a long one, workers also need time to connect again. */
-  #makeUpForStall(scope: Scope): void {
-    const { stalls } = this.#clock
-    const news = stalls.slice(this.#stall ? stalls.indexOf(this.#stall) + 1 : 0)
-    this.#stall = stalls.at(-1)
-    const stalledMs = Math.round(news.reduce((sum, { durationMs }) => sum + durationMs, 0))
-    if (stalledMs < this.heartbeatMs / 2) return
-    this.#log.warn({ stalledMs }, 'this manager stood still, or its clock jumped: waiting for the nodes')
-    this.#liveness.stalled(this.#clock.nowMs())
-    const readySince = formatTime(this.#clock.wallMs())
-    for (const nodeId of this.#sessions.keys()) this.#write(scope, nodeId, (node) => ({ ...node, readySince }))
-  }
-
-  #sweep(scope: Scope): void {
-    for (const nodeId of this.#liveness.expire(this.#clock.nowMs())) {
-      this.#sessions.get(nodeId)?.close(SESSION_CLOSE.expired, 'heartbeat missed')
-      this.#sessions.delete(nodeId)
-      this.#dataPlane.gone(nodeId)
-      this.#log.warn({ nodeId }, 'node is down')
-      const since = formatTime(this.#clock.wallMs())
-      const down = (node: Node): Node | undefined =>
-        this.#sessions.has(nodeId) || node.status.state === 'down'
-          ? undefined
-          : { ...node, status: { ...node.status, state: 'down', message: 'heartbeat failure' }, downSince: since }
-      // If the write fails, the node expires again in the next check.
-      this.#write(scope, nodeId, down, () => {
-        if (!this.#sessions.has(nodeId)) this.#liveness.again(nodeId, this.#clock.nowMs())
-      })
-    }
-  }
-
-  /**
-   * Writes the node's record in the background, unless it stays the same. The writes of one node run in order, because
-   * each change is based on the result of the previous one.
-   */
-  #write(
-    scope: Scope,
+  /** By default a failed write closes the node's session, so that its next `hello` writes the record again. */
+  async #write(
     nodeId: string,
-    change: (node: Node) => Node | undefined,
+    change: NodeChange,
     failed = (): void => this.#sessions.get(nodeId)?.close(SESSION_CLOSE.expired, 'could not write the node record'),
-  ): void {
-    const before = this.#writes.get(nodeId) ?? Promise.resolve()
-    const mine = before.then(async () => {
-      try {
-        // If the leadership has ended while this write waited, what this manager saw may be outdated.
-        if (!scope.signal.aborted)
-          await updateNode(this.#view, this.#options.proposer, nodeId, (node) => {
-            const next = change(node)
-            return next && !sameRecord(node, next) ? next : undefined
-          })
-      } catch (error) {
-        this.#log.warn({ nodeId, code: errorCode(error) }, 'could not write the node record')
-        if (!scope.signal.aborted) failed()
-      }
-      if (this.#writes.get(nodeId) === mine) this.#writes.delete(nodeId)
-    })
-    this.#writes.set(nodeId, mine)
-    scope.spawn('node update', () => mine)
+  ): Promise<void> {
+    if (this.#scope) await this.#writes.add(this.#scope, nodeId, change, failed)
   }
 
-  #changed(scope: Scope, events: readonly StoreEvent[]): void {
+  #changed(events: readonly StoreEvent[]): void {
     let clusterChanged = this.#keptImages.observe(events)
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
@@ -537,7 +512,7 @@ export class Dispatcher {
     // A new ingress network can end a node's overlap with a route, without a new report.
     if (events.some(({ new: next }) => next?.kind === 'network' && next.spec.Ingress)) {
       for (const nodeId of this.#sessions.keys())
-        this.#write(scope, nodeId, (node) => withDataPath(this.#view, node, node.dataPath))
+        void this.#write(nodeId, (node) => withDataPath(this.#view, node, node.dataPath))
     }
     if (!clusterChanged) return
     for (const session of this.#sessions.values()) {
@@ -561,7 +536,8 @@ export class Dispatcher {
       this.#sessions.delete(event.id)
       this.#dataPlane.gone(event.id)
       session?.close(SESSION_CLOSE.removed, 'the node was removed from the cluster')
-    } else if (session && (before?.role !== after.role || before.spec !== after.spec)) this.#sendCluster(session, after)
+    } else if (session && (before?.role !== after.role || !isDeepStrictEqual(before.spec, after.spec)))
+      this.#sendCluster(session, after)
     return before?.manager?.address !== after?.manager?.address
   }
 
@@ -574,43 +550,13 @@ export class Dispatcher {
   }
 
   #sendCluster(session: Session, node: Node): void {
-    const cluster = this.#view.cluster()
-    session.send({
-      kind: 'cluster',
-      managers: managerAddresses(this.#view),
-      role: node.role,
-      availability: node.spec.Availability ?? 'active',
-      nodeLabels: node.spec.Labels ?? {},
-      rootDigest: cluster?.rootCa.digest ?? '',
-      ...(cluster && { trust: trustDigests(cluster) }),
-      taskSocket: taskSocketOf(cluster?.spec),
-      cleanUp: cleanUpOf(cluster?.spec),
-      keptImages: this.#keptImages.names,
-      keptLogs: keptLogSettings(cluster?.spec),
-      dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
-      nodeRanges: nodeRangesOf(cluster?.spec),
-    })
+    session.send(clusterMessage(this.#view, node, this.#keptImages.names))
   }
 }
 
 /** Takes the IP address from `address:port`. */
 function hostOf(remoteAddress: string): string {
   return remoteAddress.slice(0, remoteAddress.lastIndexOf(':'))
-}
-
-/** Whether the event changes the root CA or a setting that workers need. */
-function concernsWorkers({ old, new: next }: StoreEvent): boolean {
-  const before = old?.kind === 'cluster' ? old : undefined
-  const after = next?.kind === 'cluster' ? next : undefined
-  const roots = (cluster: typeof before) => JSON.stringify(cluster && trustDigests(cluster))
-  if (before?.rootCa !== after?.rootCa && roots(before) !== roots(after)) return true
-  const settings = (spec: SwarmSpec | undefined) =>
-    JSON.stringify([taskSocketOf(spec), cleanUpOf(spec), keptLogSettings(spec), nodeRangesOf(spec)])
-  return settings(before?.spec) !== settings(after?.spec)
-}
-
-function sameRecord(a: Node, b: Node): boolean {
-  return Buffer.from(encode(a)).equals(encode(b))
 }
 
 /** A follower's answer to a worker: the address of the leader. */

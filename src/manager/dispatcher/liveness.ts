@@ -10,6 +10,8 @@
 // - A new leader was elected: as long as after a crash, and longer while other nodes still arrive. The leader of a large
 //   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
 // - The leader stood still for so long that workers may have given up their sessions: as after an election.
+// - Most nodes of a large cluster are silent at once: as after an election, again and again for two minutes. The cause is probably with the
+//   leader or its network, and the other nodes have no room for so many tasks anyway.
 
 import { returnMs } from '../../api/dispatcher.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
@@ -19,21 +21,45 @@ import { PLANNED_STOP_MS } from '../../api/witness.ts'
  * It is at most the time after a crash.
  */
 const ARRIVAL_GRACE_MS_PER_NODE = 100
+const SPARED_MS = 120_000
 
 export class Liveness {
   readonly #heartbeatMs: () => number
   readonly #deadlines = new Map<string, number>()
   readonly #restsUntil = new Map<string, number>()
-  /** nodes that have not connected since the election */
+  /** nodes that were not heard since an election, a stall or the silence of most nodes */
   readonly #expected = new Set<string>()
+  /** nodes whose connection has closed without a goodbye */
+  readonly #broken = new Set<string>()
   #lastArrivalMs = Number.NEGATIVE_INFINITY
+  #sparesSinceMs: number | undefined
 
   constructor(heartbeatMs: () => number) {
     this.#heartbeatMs = heartbeatMs
   }
 
+  /** When the last expected node was heard. */
+  get lastArrivalMs(): number {
+    return this.#lastArrivalMs
+  }
+
+  isExpected(nodeId: string): boolean {
+    return this.#expected.has(nodeId)
+  }
+
+  expectedNodes(): readonly string[] {
+    return [...this.#expected]
+  }
+
+  /** Whether expected nodes still arrive, so that the missing ones may only be at the end of the queue. */
+  areArriving(nowMs: number): boolean {
+    const graceMs = Math.min(returnMs(this.#heartbeatMs()), this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
+    return nowMs < this.#lastArrivalMs + graceMs
+  }
+
   heard(nodeId: string, nowMs: number): void {
     if (this.#expected.delete(nodeId)) this.#lastArrivalMs = nowMs
+    this.#broken.delete(nodeId)
     this.#deadlines.set(nodeId, Math.max(nowMs, this.#restsUntil.get(nodeId) ?? nowMs) + this.#heartbeatMs())
   }
 
@@ -46,6 +72,7 @@ export class Liveness {
   /** The node's witness says that its containers run, and will say so again within `withinMs`. */
   witnessed(nodeId: string, nowMs: number, withinMs: number): void {
     this.#expected.delete(nodeId)
+    this.#broken.delete(nodeId)
     this.#deadlines.set(nodeId, nowMs + Math.min(withinMs, this.#heartbeatMs()))
   }
 
@@ -54,6 +81,7 @@ export class Liveness {
    * @param announcedMs duration of a planned stop; undefined if the node has announced none
    */
   closed(nodeId: string, nowMs: number, announcedMs: number | undefined): void {
+    if (announcedMs === undefined) this.#broken.add(nodeId)
     const grace = announcedMs === undefined ? returnMs(this.#heartbeatMs()) : Math.min(announcedMs, PLANNED_STOP_MS)
     this.#deadlines.set(nodeId, nowMs + Math.max(grace, 0))
   }
@@ -78,6 +106,8 @@ export class Liveness {
     this.#deadlines.clear()
     this.#restsUntil.clear()
     this.#expected.clear()
+    this.#broken.clear()
+    this.#sparesSinceMs = undefined
   }
 
   /** Call this if the record of an expired node could not be written: `expire` returns the node again. */
@@ -89,6 +119,7 @@ export class Liveness {
     this.#deadlines.delete(nodeId)
     this.#restsUntil.delete(nodeId)
     this.#expected.delete(nodeId)
+    this.#broken.delete(nodeId)
   }
 
   /** No node expires earlier; Infinity if there is none. */
@@ -98,15 +129,37 @@ export class Liveness {
     return firstMs
   }
 
+  /**
+   * Call this before `expire`. If a node is due while more than half are late, gives all of these more time.
+   * @returns the nodes that have got it
+   */
+  spareMajority(nowMs: number): readonly string[] {
+    const half = this.#deadlines.size / 2
+    if (this.#expected.size <= half) this.#sparesSinceMs = undefined
+    if (nowMs >= (this.#sparesSinceMs ?? Infinity) + SPARED_MS || this.#due(nowMs).length === 0) return []
+    const soonMs = nowMs + this.#heartbeatMs() / 2
+    const late = [...this.#deadlines].flatMap(([id, deadline]) =>
+      deadline < soonMs || this.#expected.has(id) || this.#broken.has(id) ? id : [],
+    )
+    if (late.length <= half) return []
+    this.#sparesSinceMs ??= nowMs
+    for (const nodeId of late) this.expected(nodeId, nowMs, (this.#deadlines.get(nodeId) ?? 0) - nowMs)
+    return late
+  }
+
   /** Nodes whose deadline has passed, sorted. Each is returned once. */
   expire(nowMs: number): readonly string[] {
-    const arrivalGraceMs = Math.min(returnMs(this.#heartbeatMs()), this.#deadlines.size * ARRIVAL_GRACE_MS_PER_NODE)
-    const areArriving = nowMs < this.#lastArrivalMs + arrivalGraceMs
-    const gone: string[] = []
-    for (const [nodeId, deadline] of this.#deadlines) {
-      if (deadline <= nowMs && !(areArriving && this.#expected.has(nodeId))) gone.push(nodeId)
-    }
+    const gone = this.#due(nowMs)
     for (const nodeId of gone) this.forget(nodeId)
     return gone.sort()
+  }
+
+  #due(nowMs: number): string[] {
+    const areArriving = this.areArriving(nowMs)
+    const due: string[] = []
+    for (const [nodeId, deadline] of this.#deadlines) {
+      if (deadline <= nowMs && !(areArriving && this.#expected.has(nodeId))) due.push(nodeId)
+    }
+    return due
   }
 }

@@ -7,8 +7,8 @@ import type { StoreView } from '../store/types.ts'
 import { peerOf } from './data-plane-records.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './record-entry.ts'
 
-/** Up to this many nodes, all are hubs. */
-export const ALL_PEERS_UP_TO = 100
+/** A cluster with up to this many nodes counts as small. */
+export const SMALL_UP_TO = 100
 
 interface Listed {
   readonly peer: Peer
@@ -19,21 +19,21 @@ interface Listed {
 
 export class PeerDirectory {
   readonly #view: StoreView
-  readonly #allPeersUpTo: number
+  readonly #smallUpTo: number
   readonly #listed = new Map<string, Listed>()
   /** The node with the smallest MTU is a hub, because all nodes derive the MTU of overlays from it. */
   #narrowest: Peer | undefined
   #isSparse = false
 
-  constructor(view: StoreView, allPeersUpTo = ALL_PEERS_UP_TO) {
+  constructor(view: StoreView, smallUpTo = SMALL_UP_TO) {
     this.#view = view
-    this.#allPeersUpTo = allPeersUpTo
+    this.#smallUpTo = smallUpTo
   }
 
   /** Reads all nodes. */
   load(): void {
     this.clear()
-    this.#isSparse = this.#view.count('node') > this.#allPeersUpTo
+    this.#isSparse = this.#view.count('node') > this.#smallUpTo
     for (const { id } of this.#view.list('node')) this.#list(id)
     this.#findNarrowest()
   }
@@ -61,7 +61,7 @@ export class PeerDirectory {
    * @returns the nodes for which `entry` or `isHub` may have another result now
    */
   refresh(nodeId: string): readonly string[] {
-    if (this.#isSparse !== this.#view.count('node') > this.#allPeersUpTo) {
+    if (this.#isSparse !== this.#view.count('node') > this.#smallUpTo) {
       const before = [...this.#listed.keys()]
       this.load()
       return [...new Set([...before, ...this.#listed.keys()])]

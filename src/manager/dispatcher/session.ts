@@ -4,6 +4,7 @@ import {
   type Assigned,
   type AssignedKey,
   DISPATCHER_PROTOCOL_VERSION,
+  type HeartbeatPace,
   type ManagerAddress,
   type ManagerMessage,
   SESSION_CLOSE,
@@ -91,6 +92,8 @@ interface Awaited {
 export class Session {
   readonly id: string
   readonly nodeId: string
+  /** what the last answer to a heartbeat has allowed */
+  pace: HeartbeatPace | undefined
   readonly #connection: Connection
   readonly #view: StoreView
   readonly #clock: Clock

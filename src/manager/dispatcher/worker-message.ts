@@ -170,6 +170,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         ...(message.awaitsWithdrawals === true && { awaitsWithdrawals: true }),
         ...(message.takesRows === true && { takesRows: true }),
         ...(message.holdings !== undefined && { holdings: parseHoldings(message.holdings) }),
+        ...(message.mayWait === true && { mayWait: true }),
       }
     case 'data-path':
       return { kind: 'data-path', report: parseDataPath(message.report) }
@@ -178,6 +179,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         kind: 'heartbeat',
         sequence: number(message.sequence, 'sequence'),
         takesPace: message.takesPace === true,
+        quiet: message.quiet === true,
       }
     case 'status': {
       if (!Array.isArray(message.updates) || message.updates.length > MAX_STATUS_UPDATES) throw malformed('updates')

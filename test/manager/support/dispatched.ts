@@ -182,6 +182,26 @@ export class Dispatched implements Proposer {
     return worker
   }
 
+  /** Connects a worker without a network between, so that the dispatcher has handled a message when `say` returns. */
+  direct(nodeId: string, onMessage: (message: ManagerMessage) => void): Pick<FakeWorker, 'say'> {
+    let receive = (_bytes: Uint8Array): void => {}
+    this.dispatcher.accept({
+      ...{ peer: { nodeId, clusterId: 'c', role: 'worker' }, remoteAddress: '', bufferedBytes: 0 },
+      send: (bytes) => onMessage((decode(bytes) as [number, ManagerMessage])[1]),
+      listen: (handlers) => {
+        receive = handlers.onMessage
+      },
+      close: () => {},
+      destroy: () => {},
+    })
+    return { say: (message) => receive(encode([DISPATCHER_PROTOCOL_VERSION, message])) }
+  }
+
+  hello(nodeId: string): Extract<WorkerMessage, { kind: 'hello' }> {
+    const addresses = { address: '10.0.0.7', dataPathAddress: '' }
+    return { kind: 'hello', description: { Hostname: nodeId }, ...addresses, previousSessionId: '', featureLevel: 1 }
+  }
+
   /** A worker that has sent hello and sends heartbeats. */
   async session(
     nodeId: string,
@@ -189,15 +209,7 @@ export class Dispatched implements Proposer {
     over: { awaitsWithdrawals?: boolean; takesRows?: boolean; address?: string } = {},
   ): Promise<FakeWorker> {
     const worker = await this.dial(nodeId)
-    worker.say({
-      kind: 'hello',
-      description: { Hostname: nodeId },
-      address: '10.0.0.7',
-      dataPathAddress: '',
-      previousSessionId: '',
-      featureLevel,
-      ...over,
-    })
+    worker.say({ ...this.hello(nodeId), featureLevel, ...over })
     worker.beat(this.clock)
     await this.clock.advance(20)
     return worker

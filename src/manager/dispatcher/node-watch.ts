@@ -1,0 +1,139 @@
+// Keeps the state of each node in the store: ready, unknown or down. `Liveness` says when a node's time is over; this file acts on it.
+//
+// After an election, a small cluster's nodes are unknown until they connect. In a large cluster, two writes for each node would delay
+// their return, and new tasks would crowd on the first ones. So its workers stay ready while they keep arriving.
+
+import { SESSION_CLOSE } from '../../api/dispatcher.ts'
+import type { Node } from '../../api/objects.ts'
+import type { AwakeClock, Stall } from '../../lib/awake-clock.ts'
+import { formatTime, parseTime } from '../../lib/clock.ts'
+import type { Log } from '../../lib/log.ts'
+import { hasEnded } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import type { Liveness } from './liveness.ts'
+import type { NodeChange } from './node-writes.ts'
+import type { Session } from './session.ts'
+
+export interface NodeWatchOptions {
+  readonly view: StoreView
+  readonly sessions: ReadonlyMap<string, Session>
+  readonly liveness: Liveness
+  readonly heartbeatMs: () => number
+  readonly isLarge: () => boolean
+  /** Without `failed`, a failed write closes the node's session. */
+  readonly write: (nodeId: string, change: NodeChange, failed?: () => void) => void
+  /** Called before a node is written as down. It must remove the node's session. */
+  readonly onDown: (nodeId: string) => void
+  readonly clock: AwakeClock
+  readonly log: Log
+}
+
+const AFTER_ELECTION = 'Node moved to "unknown" state due to leadership change in cluster'
+const MOST_ARE_SILENT = 'most nodes are silent at once, so the leader waits before it replaces their tasks'
+/** A large cluster's missing workers become unknown when none has arrived for this long. */
+const LULL_MS = { least: 1_000, perNode: 3 } as const
+
+export class NodeWatch {
+  readonly #options: NodeWatchOptions
+  /** the last stall of this manager that was made up for */
+  #stall: Stall | undefined
+  /** since when this manager leads, while some nodes count as ready that it has not heard yet */
+  #trustsSinceMs: number | undefined
+
+  constructor(options: NodeWatchOptions) {
+    this.#options = options
+  }
+
+  /** Call this when this manager becomes the leader. */
+  lead(): void {
+    const { view, liveness, isLarge, clock } = this.#options
+    const nowMs = clock.nowMs()
+    liveness.clear()
+    this.#stall = clock.stalls.at(-1)
+    const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
+    for (const { id, awaitedUntil } of nodes)
+      liveness.expected(id, nowMs, awaitedUntil ? parseTime(awaitedUntil) - clock.wallMs() : 0)
+    this.#trustsSinceMs = isLarge() ? nowMs : undefined
+    this.#doubt(isLarge() ? neverTrusted(view) : nodes.map(({ id }) => id), AFTER_ELECTION)
+  }
+
+  /** Call this for each message of a session after its `hello`. */
+  heard(nodeId: string, nowMs: number): void {
+    const { liveness, write, clock } = this.#options
+    const wasExpected = liveness.isExpected(nodeId)
+    liveness.heard(nodeId, nowMs)
+    if (!wasExpected) return
+    const readySince = formatTime(clock.wallMs())
+    write(nodeId, (node) =>
+      node.status.state === 'unknown' ? { ...withState(node, 'ready', ''), readySince } : undefined,
+    )
+  }
+
+  /** Call this regularly, and at `Liveness.firstDeadlineMs`. */
+  look(): void {
+    const { view, liveness, isLarge, clock, log } = this.#options
+    this.#makeUpForStall()
+    const nowMs = clock.nowMs()
+    const spared = isLarge() ? liveness.spareMajority(nowMs) : []
+    if (spared.length > 0) log.warn({ nodes: spared.length }, MOST_ARE_SILENT)
+    this.#doubt(spared, MOST_ARE_SILENT)
+    const lullMs = Math.max(LULL_MS.least, view.count('node') * LULL_MS.perNode)
+    if (nowMs >= Math.max(this.#trustsSinceMs ?? Infinity, liveness.lastArrivalMs) + lullMs) {
+      this.#trustsSinceMs = undefined
+      this.#doubt(liveness.expectedNodes(), AFTER_ELECTION)
+    }
+    for (const nodeId of liveness.expire(nowMs)) this.#down(nodeId)
+  }
+
+  #doubt(nodeIds: readonly string[], message: string): void {
+    const { liveness, write } = this.#options
+    for (const nodeId of nodeIds) {
+      const isNews = ({ status }: Node): boolean =>
+        status.state === 'ready' || (status.state === 'unknown' && message === MOST_ARE_SILENT)
+      write(nodeId, (node) =>
+        isNews(node) && liveness.isExpected(nodeId) ? withState(node, 'unknown', message) : undefined,
+      )
+    }
+  }
+
+  /** The clock leaves out the stall itself. But after a long one, workers also need time to connect again. */
+  #makeUpForStall(): void {
+    const { sessions, liveness, heartbeatMs, write, clock, log } = this.#options
+    const { stalls } = clock
+    const news = stalls.slice(this.#stall ? stalls.indexOf(this.#stall) + 1 : 0)
+    this.#stall = stalls.at(-1)
+    const stalledMs = Math.round(news.reduce((sum, { durationMs }) => sum + durationMs, 0))
+    if (stalledMs < heartbeatMs() / 2) return
+    log.warn({ stalledMs }, 'this manager stood still, or its clock jumped: waiting for the nodes')
+    liveness.stalled(clock.nowMs())
+    const readySince = formatTime(clock.wallMs())
+    for (const nodeId of sessions.keys()) write(nodeId, (node) => ({ ...node, readySince }))
+  }
+
+  #down(nodeId: string): void {
+    const { sessions, liveness, write, onDown, clock, log } = this.#options
+    sessions.get(nodeId)?.close(SESSION_CLOSE.expired, 'heartbeat missed')
+    onDown(nodeId)
+    log.warn({ nodeId }, 'node is down')
+    const downSince = formatTime(clock.wallMs())
+    const down: NodeChange = (node) =>
+      sessions.has(nodeId) || node.status.state === 'down'
+        ? undefined
+        : { ...withState(node, 'down', 'heartbeat failure'), downSince }
+    // If the write fails, the node expires again in the next look.
+    write(nodeId, down, () => {
+      if (!sessions.has(nodeId)) liveness.again(nodeId, clock.nowMs())
+    })
+  }
+}
+
+/** One of the managers is probably lost. A schedule waits for the reports of unknown nodes, before it calls a run unfinished. */
+function neverTrusted(view: StoreView): readonly string[] {
+  const runs = view.list('service').flatMap(({ id, schedule }) => (schedule ? view.tasksOfService(id) : []))
+  const withRuns = runs.flatMap((task) => (task.nodeId && !hasEnded(task) ? [task.nodeId] : []))
+  return [...new Set([...view.managers().map(({ id }) => id), ...withRuns])]
+}
+
+function withState(node: Node, state: Node['status']['state'], message: string): Node {
+  return { ...node, status: { ...node.status, state, message } }
+}

@@ -1,0 +1,54 @@
+// Writes the records of nodes in the background. The writes of one node run in order, because each is based on the result of the one before.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { Node } from '../../api/objects.ts'
+import { errorCode } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { Scope } from '../../lib/scope.ts'
+import { updateNode } from '../store/node-writer.ts'
+import type { Proposer, StoreView } from '../store/types.ts'
+
+/** Returns undefined if the node stays as it is. */
+export type NodeChange = (node: Node) => Node | undefined
+
+export interface NodeWritesOptions {
+  readonly view: StoreView
+  readonly proposer: Proposer
+  readonly log: Log
+}
+
+export class NodeWrites {
+  readonly #options: NodeWritesOptions
+  /** the last unfinished write of each node */
+  readonly #last = new Map<string, Promise<void>>()
+
+  constructor(options: NodeWritesOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Writes nothing if the record stays the same. Never rejects.
+   * @param scope of the leadership
+   */
+  add(scope: Scope, nodeId: string, change: NodeChange, failed: () => void): Promise<void> {
+    const { view, proposer, log } = this.#options
+    const before = this.#last.get(nodeId) ?? Promise.resolve()
+    const mine = before.then(async () => {
+      try {
+        // If the leadership has ended while this write waited, what this manager saw may be outdated.
+        if (!scope.signal.aborted)
+          await updateNode(view, proposer, nodeId, (node) => {
+            const next = change(node)
+            return next && !isDeepStrictEqual(node, next) ? next : undefined
+          })
+      } catch (error) {
+        log.warn({ nodeId, code: errorCode(error) }, 'could not write the node record')
+        if (!scope.signal.aborted) failed()
+      }
+      if (this.#last.get(nodeId) === mine) this.#last.delete(nodeId)
+    })
+    this.#last.set(nodeId, mine)
+    scope.spawn('node update', () => mine)
+    return mine
+  }
+}

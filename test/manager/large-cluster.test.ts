@@ -1,0 +1,113 @@
+// What the leader of a large cluster does otherwise: after an election, with heartbeats, and when most nodes fall silent.
+
+import t from 'tap'
+import { OBJECTS } from '../../src/api/resumption.ts'
+import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
+import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
+
+const IDS = Array.from({ length: SMALL_UP_TO + 1 }, (_, at) => `n${at}`)
+const RESUMING = { mayWait: true, holdings: { digests: [[OBJECTS, 1] as const], statuses: 0 } }
+
+async function started(): Promise<{ readonly cluster: Dispatched; readonly workers: readonly FakeWorker[] }> {
+  const cluster = await Dispatched.start(...IDS.map((id) => node(id)))
+  return { cluster, workers: await sessions(cluster, IDS) }
+}
+
+async function sessions(cluster: Dispatched, ids: readonly string[], hello = {}): Promise<readonly FakeWorker[]> {
+  const workers: FakeWorker[] = []
+  for (const id of ids) workers.push(await cluster.session(id, 1, hello))
+  return workers
+}
+
+function states(cluster: Dispatched): Readonly<Record<string, number>> {
+  const counts: Record<string, number> = {}
+  for (const { status } of cluster.store.list('node')) counts[status.state] = (counts[status.state] ?? 0) + 1
+  return counts
+}
+
+t.test(
+  'an election changes no record of a worker that returns, and a missing one becomes unknown, then down',
+  async (t) => {
+    const { cluster } = await started()
+    await cluster.stopLeading()
+    const { index } = cluster.store
+    cluster.lead()
+    const workers = await sessions(cluster, IDS.slice(2), RESUMING)
+    t.ok(workers.every((worker) => worker.heardOf('assignments').length === 1))
+    t.equal(cluster.store.index, index)
+    const { readySince } = cluster.store.get('node', 'n1')!
+    await cluster.session('n1')
+    t.not(cluster.store.get('node', 'n1')!.readySince, readySince, 'a worker that has restarted is ready anew')
+    await cluster.clock.advance(1_500)
+    t.same(states(cluster), { unknown: 1, ready: 100 })
+    await cluster.clock.advance(10_000)
+    t.same(states(cluster), { down: 1, ready: 100 })
+  },
+)
+
+t.test('assignments follow the welcome later only if the worker allows it, and no order overtakes them', async (t) => {
+  const { cluster } = await started()
+  await cluster.stopLeading()
+  cluster.lead()
+  /** What the manager has sent when it has handled `hello` and a heartbeat, and then has given an order. */
+  const sent = async (nodeId: string, mayWait: boolean): Promise<readonly string[]> => {
+    const kinds: string[] = []
+    const connection = cluster.direct(nodeId, ({ kind }) => kinds.push(kind))
+    connection.say({ ...cluster.hello(nodeId), ...RESUMING, mayWait })
+    connection.say({ kind: 'heartbeat', sequence: 1 })
+    cluster.dispatcher.requestStream(nodeId, 'stream', { kind: 'tunnel' }, { nodeId: 'm', address: 'm:2377' })
+    await cluster.clock.advance(10)
+    return kinds
+  }
+  t.same(await sent('n1', true), ['welcome', 'cluster', 'heartbeat-ack', 'assignments', 'open-stream'])
+  t.same(await sent('n2', false), ['welcome', 'cluster', 'assignments', 'heartbeat-ack', 'open-stream'])
+})
+
+t.test('a quiet heartbeat gets no answer, and keeps the pause that the last answer has allowed', async (t) => {
+  const { cluster, workers } = await started()
+  const worker = workers[0]!
+  worker.silence()
+  await cluster.clock.advance(100)
+  worker.say({ kind: 'heartbeat', sequence: 1_000, takesPace: true })
+  for (let sequence = 1_001; sequence <= 1_003; sequence++) {
+    await cluster.clock.advance(2_000)
+    worker.say({ kind: 'heartbeat', sequence, takesPace: true, quiet: true })
+  }
+  await cluster.clock.advance(5_800)
+  t.match(worker.heardOf('heartbeat-ack').at(-1), { sequence: 1_000, quietMs: 2_000 })
+  t.equal(cluster.state('n0'), 'ready')
+  await cluster.clock.advance(400)
+  t.equal(cluster.state('n0'), 'down')
+})
+
+t.test('half of the nodes may fall silent at once, and are down in the usual time', async (t) => {
+  const { cluster, workers } = await started()
+  for (const worker of workers.slice(0, 50)) worker.silence()
+  await cluster.clock.advance(5_200)
+  t.same(states(cluster), { down: 50, ready: 51 })
+})
+
+t.test('if more fall silent, they are unknown, and have two minutes to return', async (t) => {
+  const { cluster, workers } = await started()
+  for (const worker of workers.slice(0, 80)) worker.silence()
+  await cluster.clock.advance(60_000)
+  t.same(states(cluster), { unknown: 80, ready: 21 })
+  t.match(cluster.store.get('node', 'n0')!.status.message, 'most nodes are silent at once')
+  for (const worker of workers.slice(0, 10)) worker.beat(cluster.clock)
+  await cluster.clock.advance(60_000)
+  t.same(states(cluster), { unknown: 70, ready: 31 }, 'a heartbeat on the old connection is enough')
+  await cluster.clock.advance(16_000)
+  t.same(states(cluster), { down: 70, ready: 31 })
+})
+
+t.test('when most have returned, the others are down after the time of a crash', async (t) => {
+  const { cluster, workers } = await started()
+  for (const worker of workers) worker.silence()
+  for (const worker of workers.slice(0, 60)) worker.hangUp()
+  await cluster.clock.advance(30_000)
+  t.same(states(cluster), { unknown: 101 }, 'a broken connection counts like a silent one')
+  for (const worker of workers.slice(60)) worker.beat(cluster.clock)
+  await sessions(cluster, IDS.slice(1, 60))
+  await cluster.clock.advance(12_000)
+  t.same(states(cluster), { down: 1, ready: 100 })
+})
