@@ -105,7 +105,8 @@ function watchForImpossible(cluster: SmallCluster, fail: (what: string) => void)
         if (text) fail(text)
       }
       if (next?.kind !== 'task') continue
-      if (kind === 'create' && !['new', 'pending'].includes(next.status.state))
+      const firstStates = next.placement && next.nodeId ? ['assigned'] : ['new', 'pending']
+      if (kind === 'create' && !firstStates.includes(next.status.state))
         fail(`${next.id} was born ${next.status.state}`)
       if (old?.kind !== 'task') continue
       if (compareTaskStates(next.status.state, old.status.state) < 0) fail(`${next.id}: observed state fell`)
