@@ -1,6 +1,7 @@
 // One manager alone, with a disk in memory: how it manages its own consensus member.
 
 import t from 'tap'
+import type { Cluster } from '../../src/api/objects.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -37,6 +38,31 @@ t.test("snapshots are taken as often as the cluster's spec says, from its change
   await after.write(40, 'c')
   t.ok(after.manager.raft.metrics.snapshotsTaken >= 1, 'a restart keeps to it')
   await after.stop()
+})
+
+t.test('standby connections end when the trusted roots change, and with no other change of the cluster', async (t) => {
+  const clock = new VirtualClock()
+  const { manager, stop } = await startManager(clock, new SimulatedDisk({ clock, random: new SeededRandom(2) }), {})
+  let isOpen = true
+  manager.acceptStandby({
+    ...{ peer: { nodeId: 'w1', clusterId: 'c', role: 'worker' }, remoteAddress: '', bufferedBytes: 0 },
+    ...{ send: () => {}, listen: () => {}, destroy: () => {} },
+    close: () => {
+      isOpen = false
+    },
+  })
+  const staysOpen = async (change: Partial<Cluster['rootCa']>): Promise<boolean> => {
+    const cluster = manager.store.cluster()!
+    const object = { ...cluster, rootCa: { ...cluster.rootCa, ...change } }
+    await clock.wait(
+      manager.proposer.propose([{ kind: 'update', object, expectedVersion: cluster.meta.version }]),
+      1_000,
+    )
+    return isOpen
+  }
+  t.equal(await staysOpen({ joinTokens: { worker: 'new', manager: 'new' } }), true)
+  t.equal(await staysOpen({ certPem: 'another root' }), false)
+  await stop()
 })
 
 t.test('a manager that one member refuses asks the next; a permanent error ends it', async (t) => {

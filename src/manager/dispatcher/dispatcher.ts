@@ -327,7 +327,8 @@ export class Dispatcher {
       connection.close(SESSION_CLOSE.removed, 'the node is not part of the cluster')
       throw new CodedError('NODE_REMOVED', 'the node is not part of the cluster')
     }
-    this.#sessions.get(nodeId)?.close(SESSION_CLOSE.replaced, 'the node opened another session')
+    const before = this.#sessions.get(nodeId)
+    before?.close(SESSION_CLOSE.replaced, 'the node opened another session')
     const session = new Session({
       id: random.id(),
       nodeId,
@@ -344,7 +345,9 @@ export class Dispatcher {
       clock,
     })
     this.#sessions.set(nodeId, session)
-    const isResumed = this.#isLarge && hello.mayWait === true && this.#liveness.isExpected(nodeId) && !node.awayUntil
+    // Until a node is served, withdrawals wait for it only if it had no session.
+    const wasMissing = !before && this.#liveness.isExpected(nodeId) && !node.awayUntil
+    const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
     session.send({
       kind: 'welcome',
