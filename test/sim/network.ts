@@ -318,6 +318,8 @@ class End implements Connection {
   #closing = false
   #closed = false
   #vanished = false
+  /** TCP delivers nothing that was sent after a lost message. */
+  #lostOrder = Infinity
   #closeInfo: CloseInfo | undefined
 
   constructor(
@@ -415,6 +417,7 @@ class End implements Connection {
       return
     }
     if (item.kind === 'message' && this.#network.breaksNow()) {
+      this.#lostOrder = Math.min(this.#lostOrder, item.order)
       this.#clock.setTimer(this.#network.latencyMs(), () => this.#pipe.break())
       return
     }
@@ -429,7 +432,7 @@ class End implements Connection {
         return
       }
       this.#bufferedBytes -= sizeBytes
-      other.receive(item)
+      if (item.order < this.#lostOrder) other.receive(item)
     })
   }
 
