@@ -44,3 +44,16 @@ t.test('a node that is waited for after a restore has its time, and then counts 
   t.same(liveness.expire(599_999), [])
   t.same(liveness.expire(600_000), ['n1'])
 })
+
+t.test('when a silent majority returns, the others have the time of a crash from then on', async (t) => {
+  const liveness = new Liveness(() => 5_000)
+  for (const id of ['n1', 'n2', 'late']) liveness.heard(id, 0)
+  t.equal(liveness.spareMajority(5_000).length, 3)
+  const down: Record<string, number> = {}
+  for (let second = 14; second <= 30; second++) {
+    for (const id of ['n1', 'n2']) liveness.heard(id, 1000 * second)
+    liveness.spareMajority(1000 * second)
+    for (const id of liveness.expire(1000 * second)) down[id] = second
+  }
+  t.same(down, { late: 24 })
+})

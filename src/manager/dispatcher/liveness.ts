@@ -135,7 +135,11 @@ export class Liveness {
    */
   spareMajority(nowMs: number): readonly string[] {
     const half = this.#deadlines.size / 2
-    if (this.#expected.size <= half) this.#sparesSinceMs = undefined
+    if (this.#sparesSinceMs !== undefined && this.#expected.size <= half) {
+      // The cause has probably ended, but the others may be in the midst of a hopeless attempt.
+      this.#sparesSinceMs = undefined
+      this.#prolong(this.expectedNodes(), nowMs)
+    }
     if (nowMs >= (this.#sparesSinceMs ?? Infinity) + SPARED_MS || this.#due(nowMs).length === 0) return []
     const soonMs = nowMs + this.#heartbeatMs() / 2
     const late = [...this.#deadlines].flatMap(([id, deadline]) =>
@@ -143,8 +147,12 @@ export class Liveness {
     )
     if (late.length <= half) return []
     this.#sparesSinceMs ??= nowMs
-    for (const nodeId of late) this.expected(nodeId, nowMs, (this.#deadlines.get(nodeId) ?? 0) - nowMs)
+    this.#prolong(late, nowMs)
     return late
+  }
+
+  #prolong(nodeIds: readonly string[], nowMs: number): void {
+    for (const nodeId of nodeIds) this.expected(nodeId, nowMs, (this.#deadlines.get(nodeId) ?? 0) - nowMs)
   }
 
   /** Nodes whose deadline has passed, sorted. Each is returned once. */
