@@ -47,6 +47,11 @@ export function isAttachment(task: Task): boolean {
   return task.spec.NetworkAttachmentSpec !== undefined
 }
 
+/** Whether the task stops by itself when its node has no leader. */
+export function isFenced(task: Task): boolean {
+  return task.stopAloneAfterMs !== undefined
+}
+
 /** Whether the task has a node but still waits for an address that depends on the node. */
 export function awaitsAddresses(task: Task): boolean {
   return (

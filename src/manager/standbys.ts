@@ -2,6 +2,7 @@
 // session there. So nobody has to look for the leader, and the leader need not make a handshake with all workers at once.
 
 import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
+import { isFenced } from '../api/object-facts.ts'
 import { encode } from '../lib/codec.ts'
 import type { Connection, Gate } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
@@ -50,8 +51,7 @@ export class Standbys {
     const { view } = this.#options
     const others: Connection[] = []
     for (const [nodeId, connection] of this.#connections) {
-      if (view.tasksOfNode(nodeId).some(({ stopAloneAfterMs }) => stopAloneAfterMs !== undefined))
-        this.#call(connection)
+      if (view.tasksOfNode(nodeId).some(isFenced)) this.#call(connection)
       else others.push(connection)
     }
     for (const connection of others) this.#call(connection)

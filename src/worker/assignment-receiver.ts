@@ -1,6 +1,7 @@
 // Acts on the leader's assignments: stores them, hands tasks to the task manager and records to the data plane, and reports the statuses
 // that the leader lacks.
 
+import { isFenced } from '../api/object-facts.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { type Holdings, statusDigest } from '../api/resumption.ts'
 import { compareTaskStates } from '../api/spec.ts'
@@ -73,7 +74,7 @@ export class AssignmentReceiver {
     // `assignments` already contains the secrets, configs and networks to which these tasks refer.
     for (const assigned of change.set) {
       if (assigned.kind !== 'task') continue
-      if (assigned.task.stopAloneAfterMs !== undefined) session.endLongPause()
+      if (isFenced(assigned.task)) session.endLongPause()
       if (isAttachment(assigned.task)) this.#reportAttached(assigned.task)
       else tasks.assign(assigned.task)
     }

@@ -4,6 +4,7 @@
 import type { DataPlaneKey, DataPlaneRecord } from '../api/data-plane.ts'
 import type { Assigned, AssignedKey, ManagerMessage } from '../api/dispatcher.ts'
 import { LIMITS } from '../api/limits.ts'
+import { isFenced } from '../api/object-facts.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import { type Digests, OBJECTS, type UpdateSummary } from '../api/resumption.ts'
 import type { NodeDescription } from '../api/spec.ts'
@@ -163,7 +164,7 @@ export class AssignmentSet {
 
   /** Whether a task stops when the node has no leader. */
   hasFencedTask(): boolean {
-    return this.objects().some((object) => object.kind === 'task' && object.task.stopAloneAfterMs !== undefined)
+    return this.objects().some((object) => object.kind === 'task' && isFenced(object.task))
   }
 
   /**

@@ -10,7 +10,7 @@ import type { Random } from '../lib/random.ts'
 import { DIAL_TIMEOUT_MS, dialManager } from './dial-manager.ts'
 import type { ManagerPicker } from './manager-picker.ts'
 import { type AgentMessage, Session, type SessionEnd, type SessionOptions, type Welcome } from './session.ts'
-import { type ManagerLink, StandbyKeeper } from './standby-keeper.ts'
+import { type ManagerConnection, StandbyKeeper } from './standby-keeper.ts'
 
 export interface SessionKeeperOptions extends Pick<SessionOptions, 'contact' | 'goodbye' | 'isFenced'> {
   readonly dialer: Dialer
@@ -60,8 +60,8 @@ export class SessionKeeper {
   async run(listener: SessionListener, signal: AbortSignal): Promise<void> {
     try {
       while (!signal.aborted) {
-        const link = this.#standbys.take() ?? (await this.#dial(signal))
-        if (link) await this.#ended(await this.#runSession(link, listener, signal), link.manager, signal)
+        const opened = this.#standbys.take() ?? (await this.#dial(signal))
+        if (opened) await this.#ended(await this.#runSession(opened, listener, signal), opened.manager, signal)
       }
     } finally {
       this.#standbys.keep([])
@@ -69,7 +69,7 @@ export class SessionKeeper {
   }
 
   /** @returns undefined if the attempt has failed, or a manager has called in the meantime */
-  async #dial(signal: AbortSignal): Promise<ManagerLink | undefined> {
+  async #dial(signal: AbortSignal): Promise<ManagerConnection | undefined> {
     const { dialer, picker, clock } = this.#options
     const attempt = picker.next(this.#standbys.managers)
     const over = new AbortController()
@@ -114,8 +114,8 @@ export class SessionKeeper {
     }
   }
 
-  async #runSession(link: ManagerLink, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
-    const { manager, connection } = link
+  async #runSession(opened: ManagerConnection, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
+    const { manager, connection } = opened
     const { picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
     const isOther = ({ nodeId }: ManagerAddress): boolean => nodeId !== connection.peer?.nodeId
     let welcome: Welcome | undefined

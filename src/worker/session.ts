@@ -13,10 +13,11 @@ import {
 } from '../api/dispatcher.ts'
 import { expanded } from '../api/record-rows.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
-import { decode, encode } from '../lib/codec.ts'
+import { encode } from '../lib/codec.ts'
 import type { CloseInfo, Connection } from '../lib/connection.ts'
 import { errorMessage } from '../lib/errors.ts'
 import type { LeaderContact } from './leader-contact.ts'
+import { readFrame } from './read-frame.ts'
 
 export type Welcome = Extract<ManagerMessage, { kind: 'welcome' }>
 /** The messages that the agent handles. */
@@ -272,12 +273,6 @@ export class Session {
 
 /** @throws {Error} if it is not a message of this protocol version */
 function parse(bytes: Uint8Array): ManagerMessage {
-  const frame = decode(bytes)
-  if (!Array.isArray(frame) || frame.length !== 2) throw new Error('malformed frame')
-  if (frame[0] !== DISPATCHER_PROTOCOL_VERSION) throw new Error(`unknown protocol version ${String(frame[0])}`)
-  const message: unknown = frame[1]
-  const kind = typeof message === 'object' && message !== null && 'kind' in message ? message.kind : undefined
-  if (typeof kind !== 'string' || !KINDS.has(kind)) throw new Error(`unknown message ${String(kind)}`)
-  const known = message as ManagerMessage
+  const known = readFrame(bytes, KINDS) as ManagerMessage
   return known.kind === 'assignments' ? { ...known, set: known.set.map(expanded) } : known
 }

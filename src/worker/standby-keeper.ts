@@ -1,15 +1,15 @@
 // Keeps an idle connection with each manager that does not lead. A manager that wins an election calls on it (manager/standbys.ts).
 
 import { isDeepStrictEqual } from 'node:util'
-import { DISPATCHER_PROTOCOL_VERSION, type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
+import { type ManagerAddress, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
-import { encode } from '../lib/codec.ts'
 import type { Connection, Dialer } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Random } from '../lib/random.ts'
 import { dialManager } from './dial-manager.ts'
+import { readFrame } from './read-frame.ts'
 
-export interface ManagerLink {
+export interface ManagerConnection {
   readonly manager: ManagerAddress
   readonly connection: Connection
 }
@@ -32,7 +32,7 @@ interface Standby {
 const PAUSE_MS = { least: 1_000, perNode: 20 } as const
 /** The pause doubles after each failure up to this time, unless the cluster's size asks for more. */
 const LONGEST_PAUSE_MS = 30_000
-const CALL = Buffer.from(encode([DISPATCHER_PROTOCOL_VERSION, STANDBY_CALL]))
+const KINDS: ReadonlySet<string> = new Set([STANDBY_CALL.kind])
 
 export class StandbyKeeper {
   readonly #options: StandbyKeeperOptions
@@ -73,7 +73,7 @@ export class StandbyKeeper {
   }
 
   /** The last call, if its connection is still open. The caller then owns the connection, and must listen to it at once. */
-  take(): ManagerLink | undefined {
+  take(): ManagerConnection | undefined {
     const caller = this.#caller
     const connection = caller && this.#release(caller)
     return connection && { manager: caller.manager, connection }
@@ -111,7 +111,7 @@ export class StandbyKeeper {
     return new Promise((resolve) => {
       connection.listen({
         onMessage: (bytes) => {
-          if (!this.#standbys.has(standby) || !CALL.equals(bytes)) return
+          if (!this.#standbys.has(standby) || !isCall(bytes)) return
           // A manager calls only once on a connection, so one whose call is overtaken needs a new one.
           if (this.#caller !== standby) this.#caller?.connection?.close()
           this.#caller = standby
@@ -125,5 +125,15 @@ export class StandbyKeeper {
         },
       })
     })
+  }
+}
+
+/** A later version may send other messages too. */
+function isCall(bytes: Uint8Array): boolean {
+  try {
+    readFrame(bytes, KINDS)
+    return true
+  } catch {
+    return false
   }
 }

@@ -50,6 +50,8 @@ export class FakeManager {
   /** frames of the streams that workers have opened */
   readonly frames: StreamFrame[] = []
   bulk: Connection | undefined
+  /** the last one that a worker has opened */
+  standby: Connection | undefined
   #session: Connection | undefined
   #sequence = 0
 
@@ -61,6 +63,7 @@ export class FakeManager {
       this.address.address,
       (connection, path) => {
         this.connections++
+        if (path === '/standby') this.standby = connection
         if (path === '/session') this.#accept(connection)
         else if (path === '/standby') this.standbys.accept(connection, this.mode.kind === 'leads')
         else this.#acceptBulk(connection)

@@ -1,8 +1,9 @@
 // Both ends of standby connections: a real agent, and managers that the test controls apart from their `Standbys`.
 
 import t from 'tap'
-import type { Assigned } from '../../src/api/dispatcher.ts'
+import { type Assigned, DISPATCHER_PROTOCOL_VERSION, STANDBY_CALL } from '../../src/api/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
+import { encode } from '../../src/lib/codec.ts'
 import { world } from './agent-world.ts'
 import { makeTask } from './task-factory.ts'
 
@@ -39,6 +40,18 @@ t.test('a worker leaves a silent leader as soon as another one calls, and needs 
   await stop()
   await clock.advance(20)
   t.same(held(), [0, 0, 0])
+})
+
+t.test('a worker follows a call with a field of a later version, and ignores other messages', async (t) => {
+  const { m2, agent, clock } = await started()
+  m2.mode = { kind: 'leads' }
+  m2.standby!.send(encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'later' }]))
+  m2.standby!.send(Uint8Array.of(0x92))
+  await clock.advance(20)
+  t.equal(agent.connectedTo?.nodeId, 'm1')
+  m2.standby!.send(encode([DISPATCHER_PROTOCOL_VERSION, { ...STANDBY_CALL, term: 7 }]))
+  await clock.advance(20)
+  t.equal(agent.connectedTo?.nodeId, 'm2')
 })
 
 t.test('a call from a manager that has lost its leadership again leads back to the leader', async (t) => {

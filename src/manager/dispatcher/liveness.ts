@@ -97,8 +97,8 @@ export class Liveness {
    * stalls again and again still finds dead nodes.
    */
   stalled(nowMs: number): void {
-    for (const [nodeId, deadline] of this.#deadlines)
-      if (!this.#expected.has(nodeId)) this.expected(nodeId, nowMs, deadline - nowMs)
+    const heard = [...this.#deadlines.keys()].filter((nodeId) => !this.#expected.has(nodeId))
+    this.#prolong(heard, nowMs)
   }
 
   /** Forgets everything that was observed during an earlier leadership. */
