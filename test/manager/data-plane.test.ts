@@ -10,7 +10,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { networkDetails } from '../../src/manager/control/network-details.ts'
 import { listTasks } from '../../src/manager/control/tasks.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
-import { encodeAssignments } from '../../src/manager/dispatcher/assignments-frame.ts'
+import { encodeAssignments, itemOf } from '../../src/manager/dispatcher/assignments-frame.ts'
 import { Attachments } from '../../src/manager/dispatcher/attachments.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import type { Change } from '../../src/manager/store/types.ts'
@@ -93,7 +93,7 @@ t.test('a message from encoded items equals the encoded message', async (t) => {
     const removed = [{ kind: 'peer', id: 'x' }] as const
     const message = { complete: true, more: false, quiet: true, sequence: 1000, removed }
     const whole = [1, { kind: 'assignments', complete: true, more: false, quiet: true, sequence: 1000, set, removed }]
-    t.strictSame(decode(encodeAssignments({ ...message, set: set.map(encode) })), whole, `${count} items`)
+    t.strictSame(decode(encodeAssignments({ ...message, set: set.map(encode).map(itemOf) })), whole, `${count} items`)
   }
 })
 

@@ -8,7 +8,7 @@ import type { StoreObject, Task } from '../../api/objects.ts'
 import { addressesOfPort } from '../../api/publish-addresses.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import { digestOf, statusDigest, withMember } from '../../api/resumption.ts'
-import { compareTaskStates, isTerminal, isToRun, type PortConfig } from '../../api/spec.ts'
+import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
 import { loginOfTasks } from '../orchestrator/job-runs.ts'
 import type { StoreView } from '../store/types.ts'
@@ -18,6 +18,26 @@ export interface AssignmentDifference {
   /** new and changed objects; a task comes after the objects that it needs */
   readonly set: readonly Assigned[]
   readonly removed: readonly AssignedKey[]
+}
+
+interface DependencyKey {
+  readonly kind: 'secret' | 'config' | 'network' | 'registry-auth'
+  readonly id: string
+}
+
+/** An object that tasks of the node need. */
+interface Dependency {
+  readonly key: DependencyKey
+  users: number
+  /** of the version that the node has; 0 if it has none */
+  digest: number
+}
+
+interface SentTask {
+  readonly version: number
+  readonly desiredState: TaskState
+  readonly digest: number
+  needs: readonly Dependency[]
 }
 
 function keyText(key: AssignedKey): string {
@@ -37,14 +57,14 @@ function needsDependencies(task: Task): boolean {
   return !isTerminal(task.status.state) && isToRun(task.desiredState)
 }
 
-function dependencies(view: StoreView, task: Task, featureLevel: number): readonly AssignedKey[] {
+function dependencies(view: StoreView, task: Task, featureLevel: number): readonly DependencyKey[] {
   if (!needsDependencies(task)) return []
   const container = task.spec.ContainerSpec
   const hasAuth = loginOfTasks(view.get('service', task.serviceId)) !== ''
   return [
     ...(container?.Secrets ?? []).flatMap(({ SecretID: id = '' }) => secretKey(view, task, id, featureLevel)),
-    ...(container?.Configs ?? []).map((reference): AssignedKey => ({ kind: 'config', id: reference.ConfigID ?? '' })),
-    ...task.attachments.map((attachment): AssignedKey => ({ kind: 'network', id: attachment.networkId })),
+    ...(container?.Configs ?? []).map((reference): DependencyKey => ({ kind: 'config', id: reference.ConfigID ?? '' })),
+    ...task.attachments.map((attachment): DependencyKey => ({ kind: 'network', id: attachment.networkId })),
     ...(hasAuth ? [{ kind: 'registry-auth', id: task.serviceId } as const] : []),
   ]
 }
@@ -54,7 +74,7 @@ function dependencies(view: StoreView, task: Task, featureLevel: number): readon
  * not know such secrets and would wait for them for ever. So they get the plain secret, and refuse the task with a
  * reason.
  */
-function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: number): readonly AssignedKey[] {
+function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: number): readonly DependencyKey[] {
   const isDrivers = view.get('secret', secretId)?.spec.Driver !== undefined
   if (!isDrivers || featureLevel < LEVELS.driverSecrets) return [{ kind: 'secret', id: secretId }]
   return awaitsSecrets(task) ? [{ kind: 'secret', id: driverSecretId(secretId, task.id) }] : []
@@ -64,31 +84,27 @@ function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: 
  * Removes host-mode ports that are published only on some addresses of the node, if the worker is so old that it would open them
  * on all addresses.
  */
-function withoutAddressed(assigned: Assigned, featureLevel: number): Assigned {
-  if (assigned.kind !== 'task') return assigned
-  const { task } = assigned
+function withoutAddressed(task: Task, featureLevel: number): Task {
   const { endpoint, serviceLabels } = task
   const keep = (port: PortConfig) =>
     port.PublishMode !== 'host' ||
     featureLevel >= (port.PublishedPort ? LEVELS.publishAddresses : LEVELS.targetAddresses) ||
     addressesOfPort(serviceLabels, port).length === 0
-  if (!endpoint || endpoint.ports.every(keep)) return assigned
-  return { kind: 'task', task: { ...task, endpoint: { ...endpoint, ports: endpoint.ports.filter(keep) } } }
+  if (!endpoint || endpoint.ports.every(keep)) return task
+  return { ...task, endpoint: { ...endpoint, ports: endpoint.ports.filter(keep) } }
 }
 
 /**
  * The scheduler keeps a task from a worker that is too old for it, but the worker may have been downgraded since. Such a task gets a mount
  * that no engine can make, and whose path tells the user why the task is rejected.
  */
-function refusingIfTooOld(assigned: Assigned, featureLevel: number): Assigned {
-  if (assigned.kind !== 'task') return assigned
-  const { task } = assigned
+function refusingIfTooOld(task: Task, featureLevel: number): Task {
   const need = workerNeed(task)
-  if (!need || featureLevel >= need.level) return assigned
+  if (!need || featureLevel >= need.level) return task
   const container = task.spec.ContainerSpec
   const Source = `/proc/upgrade-swarmd-on-this-node-for-${need.what.replaceAll(' ', '-')}`
   const Mounts = [...(container?.Mounts ?? []), { Type: 'bind' as const, Source, Target: '/refused' }]
-  return { kind: 'task', task: { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } } }
+  return { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } }
 }
 
 /** A store that was set back gives the same numbers to other changes, so the number alone is not enough. */
@@ -100,13 +116,9 @@ function versionOf({ meta }: StoreObject): string {
 function load(
   view: StoreView,
   secrets: Pick<DriverSecrets, 'get'>,
-  key: AssignedKey,
+  key: DependencyKey,
 ): { readonly assigned: Assigned; readonly version: string } | undefined {
   switch (key.kind) {
-    case 'task': {
-      const task = view.get('task', key.id)
-      return task && { assigned: { kind: 'task', task }, version: `${task.meta.version} ${task.desiredState}` }
-    }
     case 'secret': {
       const [secretId = '', taskId] = key.id.split('.')
       const secret = taskId === undefined ? view.get('secret', secretId) : secrets.get(secretId, taskId)
@@ -125,11 +137,6 @@ function load(
       const auth = paddedLogin(loginOfTasks(view.get('service', key.id)))
       return auth ? { assigned: { kind: 'registry-auth', serviceId: key.id, auth }, version: auth } : undefined
     }
-    case 'peer':
-    case 'overlay-network':
-    case 'end-point':
-    case 'overlay-service':
-      return undefined // NodeDataPlane sends these
   }
 }
 
@@ -137,12 +144,10 @@ export class AssignmentSet {
   readonly #nodeId: string
   readonly #secrets: Pick<DriverSecrets, 'get'>
   readonly #featureLevel: number
-  /** last sent version, by key */
-  readonly #sent = new Map<string, { readonly version: string; readonly digest: number }>()
+  readonly #tasks = new Map<string, SentTask>()
+  /** by the key's text */
+  readonly #dependencies = new Map<string, Dependency>()
   #sum = 0
-  /** ids of the tasks that need an object, by the object's key */
-  readonly #users = new Map<string, Set<string>>()
-  readonly #needs = new Map<string, readonly AssignedKey[]>()
 
   /**
    * @param secrets provides the values of secrets from drivers. A secret whose value has not arrived yet is left out;
@@ -157,10 +162,9 @@ export class AssignmentSet {
 
   /** The complete set of the node's assignments. */
   complete(view: StoreView): AssignmentDifference {
-    this.#sent.clear()
+    this.#tasks.clear()
+    this.#dependencies.clear()
     this.#sum = 0
-    this.#users.clear()
-    this.#needs.clear()
     return this.difference(
       view,
       view.tasksOfNode(this.#nodeId).map((task) => task.id),
@@ -171,19 +175,23 @@ export class AssignmentSet {
   difference(view: StoreView, taskIds: readonly string[]): AssignmentDifference {
     const set: Assigned[] = []
     const removed: AssignedKey[] = []
-    const released = new Map<string, AssignedKey>()
+    const released: Dependency[] = []
     for (const id of [...new Set(taskIds)].sort()) {
       const task = view.get('task', id)
-      const present = task && isAssigned(task, this.#nodeId) ? task : undefined
-      const needs = present ? dependencies(view, present, this.#featureLevel) : []
-      for (const key of this.#release(id, needs)) released.set(keyText(key), key)
-      for (const key of needs) this.#send(view, key, set)
-      const key: AssignedKey = { kind: 'task', id }
-      if (present) this.#send(view, key, set)
-      else if (this.#takeBack(keyText(key))) removed.push(key)
+      const sent = this.#tasks.get(id)
+      if (sent) released.push(...sent.needs)
+      if (task && isAssigned(task, this.#nodeId)) this.#give(view, task, sent, set)
+      else if (sent) {
+        this.#tasks.delete(id)
+        this.#sum = withMember(this.#sum, 0, sent.digest)
+        removed.push({ kind: 'task', id })
+      }
     }
-    for (const [text, key] of released) {
-      if (!this.#users.has(text) && this.#takeBack(text)) removed.push(key)
+    for (const dependency of released) {
+      if (--dependency.users > 0) continue
+      this.#dependencies.delete(keyText(dependency.key))
+      this.#sum = withMember(this.#sum, 0, dependency.digest)
+      if (dependency.digest !== 0) removed.push(dependency.key)
     }
     return { set, removed }
   }
@@ -197,40 +205,30 @@ export class AssignmentSet {
     return statusDigest(view.tasksOfNode(this.#nodeId).filter((task) => isAssigned(task, this.#nodeId)))
   }
 
-  /** @returns whether the node had the object */
-  #takeBack(text: string): boolean {
-    this.#sum = withMember(this.#sum, 0, this.#sent.get(text)?.digest)
-    return this.#sent.delete(text)
-  }
-
-  #send(view: StoreView, key: AssignedKey, set: Assigned[]): void {
-    const text = keyText(key)
-    const loaded = load(view, this.#secrets, key)
-    if (!loaded || this.#sent.get(text)?.version === loaded.version) return
-    const digest = digestOf(`${text} ${loaded.version}`)
-    this.#sum = withMember(this.#sum, digest, this.#sent.get(text)?.digest)
-    this.#sent.set(text, { version: loaded.version, digest })
-    set.push(refusingIfTooOld(withoutAddressed(loaded.assigned, this.#featureLevel), this.#featureLevel))
-  }
-
-  /** Stores what a task needs now, and returns the keys that it does not need any more. */
-  #release(taskId: string, needs: readonly AssignedKey[]): readonly AssignedKey[] {
-    const before = this.#needs.get(taskId) ?? []
-    if (needs.length > 0) this.#needs.set(taskId, needs)
-    else this.#needs.delete(taskId)
-    const texts = new Set(needs.map(keyText))
-    for (const text of texts) {
-      const users = this.#users.get(text)
-      if (users) users.add(taskId)
-      else this.#users.set(text, new Set([taskId]))
+  #give(view: StoreView, task: Task, sent: SentTask | undefined, set: Assigned[]): void {
+    const { id, desiredState, meta } = task
+    const level = this.#featureLevel
+    const needs = dependencies(view, task, level).map((key) => this.#use(view, key, set))
+    if (sent?.version === meta.version && sent.desiredState === desiredState) {
+      sent.needs = needs
+      return
     }
-    return before.filter((key) => {
-      const text = keyText(key)
-      if (texts.has(text)) return false
-      const users = this.#users.get(text)
-      users?.delete(taskId)
-      if (users?.size === 0) this.#users.delete(text)
-      return true
-    })
+    const digest = digestOf(`task/${id} ${meta.version} ${desiredState}`)
+    this.#sum = withMember(this.#sum, digest, sent?.digest)
+    this.#tasks.set(id, { version: meta.version, desiredState, digest, needs })
+    set.push({ kind: 'task', task: refusingIfTooOld(withoutAddressed(task, level), level) })
+  }
+
+  #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {
+    const text = keyText(key)
+    const dependency = this.#dependencies.get(text) ?? { key, users: 0, digest: 0 }
+    if (dependency.users++ === 0) this.#dependencies.set(text, dependency)
+    const loaded = load(view, this.#secrets, key)
+    const digest = loaded ? digestOf(`${text} ${loaded.version}`) : dependency.digest
+    if (!loaded || digest === dependency.digest) return dependency
+    this.#sum = withMember(this.#sum, digest, dependency.digest)
+    dependency.digest = digest
+    set.push(loaded.assigned)
+    return dependency
   }
 }

@@ -5,13 +5,15 @@ import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatc
 import type { UpdateSummary } from '../../api/resumption.ts'
 import { encodeTransient } from '../../lib/codec.ts'
 
+/** An encoded value, as a text with one character for each byte. A small buffer needs twice the memory, and far longer to allocate. */
+export type Item = string
+
 export interface AssignmentsFrame {
   readonly complete: boolean
   readonly more: boolean
   readonly quiet: boolean
   readonly sequence: number
-  /** items as `encode` returns them */
-  readonly set: readonly Uint8Array[]
+  readonly set: readonly Item[]
   readonly removed: readonly AssignedKey[]
   readonly summary?: UpdateSummary | undefined
 }
@@ -19,6 +21,14 @@ export interface AssignmentsFrame {
 const FIXARRAY = 0x90
 const ARRAY_16 = 0xdc
 const ARRAY_32 = 0xdd
+
+export function itemOf(bytes: Uint8Array): Item {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
+}
+
+export function bytesOf(item: Item): Uint8Array {
+  return Buffer.from(item, 'latin1')
+}
 
 export function encodeAssignments(frame: AssignmentsFrame): Uint8Array {
   const { complete, more, quiet, sequence, set, removed, summary } = frame
@@ -34,14 +44,12 @@ export function encodeAssignments(frame: AssignmentsFrame): Uint8Array {
     set: [],
   }
   const head = encodeTransient([DISPATCHER_PROTOCOL_VERSION, message]).subarray(0, -1)
-  return Buffer.concat([head, arrayHeader(set.length), ...set])
+  return bytesOf(itemOf(head) + arrayHeader(set.length) + set.join(''))
 }
 
-function arrayHeader(length: number): Uint8Array {
-  if (length < 16) return Uint8Array.of(FIXARRAY | length)
-  const header = Buffer.alloc(length < 0x10000 ? 3 : 5)
-  header[0] = length < 0x10000 ? ARRAY_16 : ARRAY_32
-  if (length < 0x10000) header.writeUInt16BE(length, 1)
-  else header.writeUInt32BE(length, 1)
-  return header
+function arrayHeader(length: number): Item {
+  if (length < 16) return String.fromCharCode(FIXARRAY | length)
+  const low = [(length >> 8) & 0xff, length & 0xff]
+  if (length < 0x10000) return String.fromCharCode(ARRAY_16, ...low)
+  return String.fromCharCode(ARRAY_32, length >>> 24, (length >> 16) & 0xff, ...low)
 }

@@ -34,14 +34,20 @@ export interface RecordFollower {
 }
 
 /** The digests of a scope's peer records, and of all its other records. */
-export interface ScopeDigests {
+interface ScopeDigests {
   peers: number
   others: number
 }
 
-interface Scope {
-  readonly name: string
+/** A scope as its followers read it. It changes in place while it has any. */
+export interface FollowedScope {
   /** by the id in the record's key */
+  readonly entries: ReadonlyMap<string, RecordEntry>
+  readonly digests: Readonly<ScopeDigests>
+}
+
+interface Scope extends FollowedScope {
+  readonly name: string
   readonly entries: Map<string, RecordEntry>
   /** number of end points by node */
   readonly nodes: Map<string, number>
@@ -72,30 +78,17 @@ export class DataPlaneIndex {
     return this.#peers.isHub(nodeId)
   }
 
-  /** Returns the records of the scope, and tells the follower of all later changes. */
-  join(name: string, follower: RecordFollower): Iterable<RecordEntry> {
+  /** Returns the scope, and tells the follower of all later changes. */
+  join(name: string, follower: RecordFollower): FollowedScope {
     const scope = this.#scopes.get(name) ?? this.#build(name, follower.nodeId)
     scope.followers.add(follower)
-    return scope.entries.values()
+    return scope
   }
 
   leave(name: string, follower: RecordFollower): void {
     const scope = this.#scopes.get(name)
     scope?.followers.delete(follower)
     if (scope?.followers.size === 0) this.#scopes.delete(name)
-  }
-
-  /** The scope's records; empty if the scope has no followers. */
-  entries(name: string): Iterable<RecordEntry> {
-    return this.#scopes.get(name)?.entries.values() ?? []
-  }
-
-  digests(name: string): Readonly<ScopeDigests> {
-    return this.#scopes.get(name)?.digests ?? { peers: 0, others: 0 }
-  }
-
-  get(name: string, id: string): RecordEntry | undefined {
-    return this.#scopes.get(name)?.entries.get(id)
   }
 
   /** The nodes that follow any of these scopes. */

@@ -8,15 +8,16 @@ import {
   ALL_PEERS,
   type ChangedRecord,
   type DataPlaneIndex,
+  type FollowedScope,
   HUBS,
   ownScope,
   type RecordFollower,
 } from './data-plane-index.ts'
 import { hasEndpoints } from './data-plane-records.ts'
+import type { RecordEntry } from './record-entry.ts'
 
 export interface RecordDifference {
-  /** encoded records */
-  readonly set: readonly Uint8Array[]
+  readonly set: readonly RecordEntry[]
   readonly removed: readonly DataPlaneKey[]
 }
 
@@ -28,7 +29,7 @@ export class NodeDataPlane implements RecordFollower {
   /** `#networks` holds the networks of each task on this node, `#users` the number of tasks that need each network. */
   readonly #networks = new Map<string, readonly string[]>()
   readonly #users = new Map<string, number>()
-  readonly #followed = new Set<string>()
+  readonly #followed = new Map<string, FollowedScope>()
   /** by the id in the record's key, which no other record has */
   readonly #dirty = new Map<string, ChangedRecord>()
   /** whether the node follows ALL_PEERS, so that the peers in other scopes are no news for it */
@@ -59,20 +60,16 @@ export class NodeDataPlane implements RecordFollower {
   begin(): void {
     this.close()
     for (const { id } of this.#view.tasksOfNode(this.nodeId)) this.#count(id)
-    for (const scope of this.#wanted()) {
-      this.#followed.add(scope)
-      this.#index.join(scope, this)
-    }
+    for (const name of this.#wanted()) this.#followed.set(name, this.#index.join(name, this))
     this.#hasAllPeers = this.#followed.has(ALL_PEERS)
   }
 
   /** All records that the node needs, except those in these sections. */
   complete(kept: ReadonlySet<string>): RecordDifference {
-    const set = new Map<string, Uint8Array>()
-    for (const scope of this.#followed) {
-      if (kept.has(PEERS) && (kept.has(scope) || this.#index.digests(scope).others === 0)) continue
-      for (const { key, bytes } of this.#index.entries(scope))
-        if (!kept.has(key.kind === 'peer' ? PEERS : scope)) set.set(key.id, bytes)
+    const set = new Map<string, RecordEntry>()
+    for (const [name, { entries, digests }] of this.#followed) {
+      if (kept.has(PEERS) && (kept.has(name) || digests.others === 0)) continue
+      for (const [id, entry] of entries) if (!kept.has(entry.key.kind === 'peer' ? PEERS : name)) set.set(id, entry)
     }
     return { set: [...set.values()], removed: [] }
   }
@@ -81,10 +78,10 @@ export class NodeDataPlane implements RecordFollower {
   digests(): Map<string, number> {
     const digests = new Map<string, number>()
     let allPeers = 0
-    for (const scope of this.#followed) {
-      const { peers, others } = this.#index.digests(scope)
-      if (others !== 0) digests.set(scope, others)
-      if (!this.#hasAllPeers || scope === ALL_PEERS) allPeers = withMember(allPeers, peers)
+    for (const [name, scope] of this.#followed) {
+      const { peers, others } = scope.digests
+      if (others !== 0) digests.set(name, others)
+      if (!this.#hasAllPeers || name === ALL_PEERS) allPeers = withMember(allPeers, peers)
     }
     return digests.set(PEERS, allPeers)
   }
@@ -99,19 +96,19 @@ export class NodeDataPlane implements RecordFollower {
     const wanted = this.#wanted()
     const hadAllPeers = this.#hasAllPeers
     this.#hasAllPeers = wanted.has(ALL_PEERS)
-    const set = new Map<string, Uint8Array>()
+    const set = new Map<string, RecordEntry>()
     const gone = new Map<string, DataPlaneKey>()
-    for (const scope of this.#followed) {
-      if (wanted.has(scope)) continue
-      for (const { key } of this.#index.entries(scope)) gone.set(key.id, key)
-      this.#index.leave(scope, this)
-      this.#followed.delete(scope)
+    for (const [name, { entries }] of this.#followed) {
+      if (wanted.has(name)) continue
+      for (const [id, { key }] of entries) gone.set(id, key)
+      this.#index.leave(name, this)
+      this.#followed.delete(name)
     }
-    for (const scope of wanted) {
-      if (this.#followed.has(scope)) continue
-      this.#followed.add(scope)
-      for (const { key, bytes } of this.#index.join(scope, this))
-        if (key.kind !== 'peer' || !hadAllPeers) set.set(key.id, bytes)
+    for (const name of wanted) {
+      if (this.#followed.has(name)) continue
+      const scope = this.#index.join(name, this)
+      this.#followed.set(name, scope)
+      for (const [id, entry] of scope.entries) if (!hadAllPeers || entry.key.kind !== 'peer') set.set(id, entry)
     }
     for (const { scope, key } of this.#dirty.values()) {
       const entry = this.#entry(scope, key)
@@ -125,7 +122,7 @@ export class NodeDataPlane implements RecordFollower {
 
   /** Stops following all scopes. */
   close(): void {
-    for (const scope of this.#followed) this.#index.leave(scope, this)
+    for (const name of this.#followed.keys()) this.#index.leave(name, this)
     this.#followed.clear()
     this.#networks.clear()
     this.#users.clear()
@@ -134,15 +131,14 @@ export class NodeDataPlane implements RecordFollower {
   }
 
   /** A peer may have left one scope and still be in another. */
-  #entry(scope: string, { kind, id }: DataPlaneKey): Uint8Array | undefined {
-    const there = this.#followed.has(scope) ? this.#index.get(scope, id)?.bytes : undefined
-    return there ?? (kind === 'peer' ? this.#peer(id) : undefined)
+  #entry(scope: string, { kind, id }: DataPlaneKey): RecordEntry | undefined {
+    return this.#followed.get(scope)?.entries.get(id) ?? (kind === 'peer' ? this.#peer(id) : undefined)
   }
 
-  #peer(nodeId: string): Uint8Array | undefined {
-    for (const scope of this.#followed) {
-      const entry = this.#index.get(scope, nodeId)
-      if (entry) return entry.bytes
+  #peer(nodeId: string): RecordEntry | undefined {
+    for (const { entries } of this.#followed.values()) {
+      const entry = entries.get(nodeId)
+      if (entry) return entry
     }
     return undefined
   }

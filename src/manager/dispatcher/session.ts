@@ -13,12 +13,12 @@ import {
 import { LEVELS } from '../../api/feature-levels.ts'
 import { type Holdings, OBJECTS, type UpdateSummary } from '../../api/resumption.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
-import { encode } from '../../lib/codec.ts'
+import { encode, encodeTransient } from '../../lib/codec.ts'
 import type { Connection } from '../../lib/connection.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
 import { type AssignmentDifference, AssignmentSet } from './assignment-set.ts'
-import { encodeAssignments } from './assignments-frame.ts'
+import { encodeAssignments, type Item, itemOf } from './assignments-frame.ts'
 import type { ChangedRecord, DataPlaneIndex } from './data-plane-index.ts'
 import type { DriverSecrets } from './driver-secrets.ts'
 import { NodeDataPlane, type RecordDifference } from './node-data-plane.ts'
@@ -61,7 +61,7 @@ const UNPAUSED_FOLLOWERS = 10
  * already.
  */
 type Piece = { readonly weight: number; readonly isRecord: boolean } & (
-  | { readonly item: Uint8Array }
+  | { readonly item: Item }
   | { readonly object: Assigned }
   | { readonly key: AssignedKey }
 )
@@ -304,7 +304,7 @@ export class Session {
   ): void {
     const complete = kept !== undefined
     if (records && records.set.length + records.removed.length > 0) this.#recordsSentMs = this.#clock.nowMs()
-    const items = (this.#takesRows ? records?.set : records?.set.map(inLongForm)) ?? []
+    const items = records?.set.map((entry) => (this.#takesRows ? entry.item : inLongForm(entry))) ?? []
     const parts = inParts([
       ...items.map((item): Piece => ({ item, weight: SMALL_WEIGHT, isRecord: true })),
       ...objects.map((object): Piece => ({ object, weight: OBJECT_WEIGHT, isRecord: false })),
@@ -367,10 +367,12 @@ export class Session {
     const { pieces, complete, more, withdraws, summary } = part
     const encoded = pieces.map(
       (piece): Piece =>
-        'object' in piece ? { item: encode(piece.object), weight: piece.weight, isRecord: false } : piece,
+        'object' in piece
+          ? { item: itemOf(encodeTransient(piece.object)), weight: piece.weight, isRecord: false }
+          : piece,
     )
-    const set = encoded.flatMap((piece) => ('item' in piece ? [piece.item] : []))
-    const sizeBytes = set.reduce((sum, item) => sum + item.byteLength, 0)
+    const set = encoded.filter((piece) => 'item' in piece).map(({ item }) => item)
+    const sizeBytes = set.reduce((sum, item) => sum + item.length, 0)
     if (sizeBytes > LARGE_MESSAGE_BYTES && pieces.length > 1) {
       const middle = Math.ceil(pieces.length / 2)
       // The worker answers only after the second half, and its answer confirms both.
@@ -380,7 +382,7 @@ export class Session {
       )
       return
     }
-    const removed = pieces.flatMap((piece) => ('key' in piece ? [piece.key] : []))
+    const removed = pieces.filter((piece) => 'key' in piece).map(({ key }) => key)
     const sequence = ++this.#sequence
     if (isAnswered(part)) this.#answeredSequence = sequence
     if (withdraws.length > 0) this.#awaited = [...this.#awaited, { sequence, taskIds: withdraws }]
