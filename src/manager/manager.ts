@@ -214,7 +214,7 @@ export class Manager {
     })
     this.#standbys = new Standbys({
       view: this.store,
-      gate: (decided) => this.gate.ask(decided),
+      gate: (decided) => this.gate.askToCall(decided),
       acceptSession: (connection, first) => this.acceptSession(connection, first),
     })
     this.#leadership = new Leadership({

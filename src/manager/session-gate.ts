@@ -16,11 +16,16 @@ const LOOK_MS = 5
 const WORKERS_PER_TURN = { least: 8, most: 64 } as const
 /** Each admitted worker costs the leader about 3 ms. So workers get half of its time, however long its other work takes. */
 const TURN_MS_PER_WORKER = 6
+/** A worker that is connected already needs no handshake. */
+const CALLS_PER_WORKER = 8
+
+type Decided = (isAdmitted: boolean) => void
 
 export class SessionGate {
   readonly #clock: Clock
   readonly #standing: () => Standing
-  readonly #waiting: ((isAdmitted: boolean) => void)[] = []
+  readonly #waiting: Decided[] = []
+  readonly #calls: Decided[] = []
   #electionEndsMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
 
@@ -35,8 +40,14 @@ export class SessionGate {
   }
 
   /** Calls `decided` once, in the order of arrival, and never in this turn of the event loop. */
-  ask(decided: (isAdmitted: boolean) => void): void {
+  ask(decided: Decided): void {
     this.#waiting.push(decided)
+    this.#decideAfter(0)
+  }
+
+  /** Like `ask`, for the call on a standby connection. */
+  askToCall(decided: Decided): void {
+    this.#calls.push(decided)
     this.#decideAfter(0)
   }
 
@@ -48,8 +59,9 @@ export class SessionGate {
       const waits = standing === 'busy' || (standing === 'undecided' && this.#clock.nowMs() < this.#electionEndsMs)
       const share = (this.#clock.nowMs() - askedMs) / TURN_MS_PER_WORKER
       const count = Math.min(WORKERS_PER_TURN.most, Math.max(WORKERS_PER_TURN.least, share))
-      if (!waits) for (const decided of this.#waiting.splice(0, count)) decided(standing === 'leads')
-      if (this.#waiting.length > 0) this.#decideAfter(waits ? LOOK_MS : 0)
+      const due = waits ? [] : [...this.#calls.splice(0, count * CALLS_PER_WORKER), ...this.#waiting.splice(0, count)]
+      for (const decided of due) decided(standing === 'leads')
+      if (this.#calls.length + this.#waiting.length > 0) this.#decideAfter(waits ? LOOK_MS : 0)
     })
   }
 }

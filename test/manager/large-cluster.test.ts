@@ -3,6 +3,7 @@
 import t from 'tap'
 import { OBJECTS } from '../../src/api/resumption.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
+import { aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
 const IDS = Array.from({ length: SMALL_UP_TO + 1 }, (_, at) => `n${at}`)
@@ -110,4 +111,24 @@ t.test('when most have returned, the others are down after the time of a crash',
   await sessions(cluster, IDS.slice(1, 60))
   await cluster.clock.advance(12_000)
   t.same(states(cluster), { down: 1, ready: 100 })
+})
+
+t.test('while workers arrive, only one with a changed task gets its assignments', async (t) => {
+  const { cluster } = await started()
+  await cluster.stopLeading()
+  cluster.lead()
+  const served: string[] = []
+  const arrive = async (nodeId: string): Promise<void> => {
+    const connection = cluster.direct(nodeId, ({ kind }) => kind === 'assignments' && served.push(nodeId))
+    connection.say({ ...cluster.hello(nodeId), ...RESUMING })
+    await cluster.clock.advance(50)
+  }
+  for (const nodeId of ['n1', 'n2', 'n3']) await arrive(nodeId)
+  t.same([cluster.dispatcher.areReturning, served], [true, []])
+  await cluster.write([{ kind: 'create', object: aTask('t1', 's1', { nodeId: 'n2', status: statusOf('assigned') }) }])
+  await cluster.clock.advance(1)
+  t.same(served, ['n2'])
+  for (const nodeId of ['n4', 'n5', 'n6', 'n7']) await arrive(nodeId)
+  t.same(served.toSorted(), IDS.slice(1, 8), 'stragglers delay the others by 3 ms for each node at most')
+  t.notOk(cluster.dispatcher.areReturning)
 })

@@ -45,6 +45,18 @@ t.test('other work of the leader runs between the workers of a rush', async (t) 
   t.strictSame([admittedBefore, answers.length], [8, 100])
 })
 
+t.test('a turn admits more calls than handshakes', async (t) => {
+  const { clock, manager, gate, answers } = afterLeaderLoss(0)
+  for (let at = 0; at < 100; at++) gate.askToCall((isAdmitted) => answers.push(isAdmitted))
+  manager.standing = 'leads'
+  let admittedBefore = 0
+  clock.setTimer(0, () => {
+    admittedBefore = answers.length
+  })
+  await clock.advance(1)
+  t.strictSame([admittedBefore, answers.length], [64, 100])
+})
+
 t.test('workers wait as long as the leader is busy with those before them', async (t) => {
   const { clock, manager, answers } = afterLeaderLoss(3)
   manager.standing = 'busy'

@@ -38,6 +38,7 @@ import { Liveness } from './liveness.ts'
 import { NodeWatch } from './node-watch.ts'
 import { type NodeChange, NodeWrites } from './node-writes.ts'
 import { SMALL_UP_TO } from './peer-directory.ts'
+import { ReturningWorkers } from './returning-workers.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
 import { SiteDispatch } from './site-dispatch.ts'
@@ -91,9 +92,7 @@ export class Dispatcher {
   /** connections whose `hello` is not answered yet */
   readonly #nameless = new Set<Connection>()
   readonly #hellos: SlicedQueue
-  /** the rest of the work for each `hello` that has only got its `welcome` */
-  readonly #unserved = new Map<Session, () => void>()
-  readonly #serving: SlicedQueue
+  readonly #returning: ReturningWorkers
   #scope: Scope | undefined
 
   constructor(given: DispatcherOptions) {
@@ -103,7 +102,7 @@ export class Dispatcher {
     this.#clock = options.clock
     this.#log = options.log
     this.#hellos = new SlicedQueue(options.clock, HELLOS.sliceMs)
-    this.#serving = new SlicedQueue(options.clock)
+    this.#returning = new ReturningWorkers(options.clock)
     this.#writes = new NodeWrites(options)
     this.#liveness = new Liveness(() => this.heartbeatMs)
     this.#dataPlane = new DataPlaneDispatch({
@@ -137,7 +136,7 @@ export class Dispatcher {
     this.#secrets = new DriverSecrets({
       ...options,
       drivers: options.secretDrivers,
-      came: (taskId) => this.#tellOf(taskId),
+      came: (taskId) => this.#tell(this.#view.get('task', taskId)?.nodeId ?? '', taskId),
     })
     this.#streams = new StreamBroker(options)
     this.#images = new ImageSupply(options)
@@ -159,6 +158,11 @@ export class Dispatcher {
     return this.#hellos.size > HELLOS.crowdedAbove
   }
 
+  /** Whether the workers of a large cluster still arrive after an election. Work that can wait some seconds should do so. */
+  get areReturning(): boolean {
+    return this.#returning.areArriving
+  }
+
   /** Whether the node has a session with this manager. */
   hasSession(nodeId: string): boolean {
     return this.#sessions.has(nodeId)
@@ -175,7 +179,7 @@ export class Dispatcher {
       const dueInMs = Math.max(SWEEP_MS.least, Math.ceil(this.#liveness.firstDeadlineMs - nowMs))
       sweep = this.#clock.setTimer(Math.min(dueInMs, untilMultipleMs(nowMs, SWEEP_MS.most)), () => {
         this.#watch.look()
-        this.#dataPlane.expire(this.#unserved.size > 0 || this.#liveness.areArriving(this.#clock.nowMs()))
+        this.#dataPlane.expire(this.#returning.areWaiting || this.#liveness.areArriving(this.#clock.nowMs()))
         schedule()
       })
     }
@@ -184,6 +188,7 @@ export class Dispatcher {
       this.#watch.lead()
       this.#dataPlane.lead()
       this.#keptImages.lead()
+      if (this.#isLarge) this.#returning.expect(this.#view.count('node'))
       schedule()
       await untilAborted(scope.signal)
       await scope.wait()
@@ -196,6 +201,7 @@ export class Dispatcher {
       for (const connection of this.#nameless) connection.close(SESSION_CLOSE.leadershipLost, reason)
       this.#sessions.clear()
       this.#nameless.clear()
+      this.#returning.clear()
       this.#departures.clear()
       this.#dataPlane.clear()
       this.#sites.clear()
@@ -316,7 +322,7 @@ export class Dispatcher {
   #reachable(nodeId: string): Session {
     const session = this.#sessions.get(nodeId)
     if (!session) throw new CodedError('NODE_UNREACHABLE', `node ${nodeId} is not available`, { retryable: true })
-    this.#unserved.get(session)?.()
+    this.#returning.serveNow(session)
     return session
   }
 
@@ -362,22 +368,13 @@ export class Dispatcher {
       nodes: this.#view.count('node'),
     })
     this.#sendCluster(session, node)
-    const serve = (): void => this.#serve(session, hello, hostOf(connection.remoteAddress), isResumed)
-    if (isResumed) this.#serveLater(session, serve)
+    const serve = (): void => {
+      if (this.#sessions.get(nodeId) === session)
+        this.#serve(session, hello, hostOf(connection.remoteAddress), isResumed)
+    }
+    if (isResumed) this.#returning.add(session, serve)
     else serve()
     return session
-  }
-
-  /**
-   * A new leader needs several times as long for a worker's assignments as for its welcome. With the welcome, heartbeats and statuses
-   * flow again, so all workers get that first.
-   */
-  #serveLater(session: Session, serve: () => void): void {
-    const once = (): void => {
-      if (this.#unserved.delete(session) && this.#sessions.get(session.nodeId) === session) serve()
-    }
-    this.#unserved.set(session, once)
-    this.#serving.add(once)
   }
 
   /** @param isResumed the worker has only lost its leader, so its record need not change */
@@ -407,7 +404,7 @@ export class Dispatcher {
     const { nodeId } = session
     const nowMs = this.#clock.nowMs()
     this.#watch.heard(nodeId, nowMs)
-    if (message.kind !== 'heartbeat' && message.kind !== 'status') this.#unserved.get(session)?.()
+    if (message.kind !== 'heartbeat' && message.kind !== 'status') this.#returning.serveNow(session)
     switch (message.kind) {
       case 'heartbeat':
         this.#beats(session, message, nowMs)
@@ -505,7 +502,7 @@ export class Dispatcher {
     for (const event of events) {
       for (const object of [event.old, event.new]) {
         if (object?.kind === 'task' && object.nodeId && !this.#dataPlane.holdsBack(object.nodeId, object.id))
-          this.#sessions.get(object.nodeId)?.taskChanged(object.id)
+          this.#tell(object.nodeId, object.id)
       }
       if (event.objectKind === 'task') this.#secrets.taskChanged(event.id)
       if (event.objectKind === 'node') clusterChanged = this.#nodeChanged(event) || clusterChanged
@@ -524,9 +521,11 @@ export class Dispatcher {
     }
   }
 
-  #tellOf(taskId: string): void {
-    const nodeId = this.#view.get('task', taskId)?.nodeId ?? ''
-    this.#sessions.get(nodeId)?.taskChanged(taskId)
+  #tell(nodeId: string, taskId: string): void {
+    const session = this.#sessions.get(nodeId)
+    if (!session) return
+    session.taskChanged(taskId)
+    this.#returning.serveSoon(session)
   }
 
   /** @returns whether the list of managers has changed */
@@ -549,7 +548,7 @@ export class Dispatcher {
     const before = event.old?.kind === 'service' ? loginOfTasks(event.old) : ''
     const after = event.new?.kind === 'service' ? loginOfTasks(event.new) : ''
     if (before === after) return
-    for (const task of this.#view.tasksOfService(event.id)) this.#sessions.get(task.nodeId)?.taskChanged(task.id)
+    for (const task of this.#view.tasksOfService(event.id)) this.#tell(task.nodeId, task.id)
   }
 
   #sendCluster(session: Session, node: Node): void {

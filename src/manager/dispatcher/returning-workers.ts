@@ -1,0 +1,83 @@
+// The workers of a large cluster that have got their welcome from a new leader, and wait for their assignments. The assignments cost the
+// leader several times as much. With the welcome, heartbeats and statuses flow again, so all workers get that first.
+
+import type { Clock, Timer } from '../../lib/clock.ts'
+import { SlicedQueue } from '../../lib/slices.ts'
+import type { Session } from './session.ts'
+
+/** The return is over when no worker has come for this long. */
+const LULL_MS = 300
+/** Stragglers must not keep all others waiting. */
+const LONGEST_MS_PER_NODE = 3
+
+export class ReturningWorkers {
+  readonly #clock: Clock
+  /** the rest of the work for each `hello` */
+  readonly #unserved = new Map<Session, () => void>()
+  readonly #queue: SlicedQueue
+  readonly #urgent: SlicedQueue
+  #lastMs = Number.NEGATIVE_INFINITY
+  #untilMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | undefined
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#queue = new SlicedQueue(clock)
+    this.#urgent = new SlicedQueue(clock)
+  }
+
+  /** Whether welcomes have priority over all work that can wait. */
+  get areArriving(): boolean {
+    return this.#leftMs > 0
+  }
+
+  get areWaiting(): boolean {
+    return this.#unserved.size > 0
+  }
+
+  get #leftMs(): number {
+    return Math.min(this.#untilMs, this.#lastMs + LULL_MS) - this.#clock.nowMs()
+  }
+
+  /** Call this when this manager becomes the leader of so many nodes. */
+  expect(nodes: number): void {
+    this.#lastMs = this.#clock.nowMs()
+    this.#untilMs = this.#lastMs + nodes * LONGEST_MS_PER_NODE
+  }
+
+  /** Calls `serve` once, and not in this turn of the event loop unless `serveNow` asks for it. */
+  add(session: Session, serve: () => void): void {
+    const once = (): void => {
+      if (this.#unserved.delete(session)) serve()
+    }
+    this.#unserved.set(session, once)
+    this.#lastMs = this.#clock.nowMs()
+    if (this.#timer) return
+    if (this.areArriving) this.#release()
+    else this.#queue.add(once)
+  }
+
+  /** Does nothing if the session has its assignments. */
+  serveNow(session: Session): void {
+    this.#unserved.get(session)?.()
+  }
+
+  /** Like `serveNow`, but in the next turn of the event loop. */
+  serveSoon(session: Session): void {
+    const once = this.#unserved.get(session)
+    if (once) this.#urgent.add(once)
+  }
+
+  clear(): void {
+    this.#unserved.clear()
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#untilMs = Number.NEGATIVE_INFINITY
+  }
+
+  #release(): void {
+    const leftMs = this.#leftMs
+    this.#timer = leftMs > 0 ? this.#clock.setTimer(Math.ceil(leftMs), () => this.#release()) : undefined
+    if (!this.#timer) for (const once of this.#unserved.values()) this.#queue.add(once)
+  }
+}
