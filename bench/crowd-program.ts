@@ -1,6 +1,7 @@
 /**
  * Runs many workers in one process, for crowd.ts. Each joins with its own certificate and runs the real agent over its
- * own TLS connection; engine, disk and kernel are simulated. Any message from the parent is answered with a report.
+ * own TLS connection; engine, disk and kernel are simulated, and most records are dropped on arrival.
+ * Any message from the parent is answered with a report.
  */
 import { setMaxListeners } from 'node:events'
 import { type Joined, joinCluster } from '../src/daemon/identity/join-cluster.ts'
@@ -14,6 +15,7 @@ import { Agent } from '../src/worker/agent.ts'
 import { fromRecords, type WorkerStorage } from '../src/worker/worker-storage.ts'
 import { SimulatedEngine } from '../test/sim/simulated-engine.ts'
 import { SimulatedExecutor } from '../test/sim/simulated-executor.ts'
+import { thinningDialer } from './thinning-dialer.ts'
 import { sum } from './usage.ts'
 
 export interface CrowdPlan {
@@ -85,7 +87,7 @@ async function join(number: number): Promise<void> {
   const address = `198.18.${number >> 8}.${number & 255}`
   const agent = new Agent({
     ...{ nodeId: identity.nodeId, managers, address, dataPathAddress: address, clock, random, log: silentLog },
-    dialer: new WsDialer({ credentials: () => identity, clock }),
+    dialer: thinningDialer(new WsDialer({ credentials: () => identity, clock })),
     executor: new CountingExecutor({ engine, clock }),
     storage: NO_DISK,
     featureLevel: OWN_FEATURE_LEVEL,

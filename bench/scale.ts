@@ -23,6 +23,8 @@ const CLIENTS = 16
 /** At most two waves are unfinished. Otherwise the workers, which share a core, would fall behind until they count as down. */
 const SERVICES_PER_WAVE = 200
 const REST_MS = 10_000
+/** The last records go out meanwhile, and V8 collects the garbage of the deployment. */
+const SETTLE_MS = 30_000
 /** Every worker sends a heartbeat within this time. */
 const HEARTBEAT_MS = 2500
 /** A list of all nodes or services is work for the leader too. */
@@ -217,8 +219,8 @@ async function exercise(scene: Scene): Promise<Taken> {
     await allRun(cluster, leader, all, tasks)
   })
 
-  await pause(REST_MS)
   if (workers === CROWDED) await cluster.setHeartbeatPeriod(PERIOD_MS.default)
+  await pause(SETTLE_MS)
   await staying.report() // forgets the heartbeats of the deployment
   const rest = await timed(scene, 'rest', everybody, () => pause(REST_MS))
   const restHeartbeatMs = (await staying.report()).heartbeatMs
