@@ -83,7 +83,7 @@ export interface OverlayEndpoint {
    * is up.
    */
   readonly lost?: boolean
-  /** true: swarmd has stopped on the container's node, which may be shutting down; see `balancedOver` */
+  /** true: swarmd has stopped on the container's node, which may be shutting down, or the node is silent; see `balancedOver` */
   readonly leaving?: boolean
   /**
    * Only true on the ingress network, for a container that is also on an encrypted network. Nodes then encrypt the

@@ -1,4 +1,4 @@
-// What the leader of a large cluster does otherwise: after an election, with heartbeats, and when most nodes fall silent.
+// What the leader of a large cluster does otherwise: after an election, with heartbeats, and when many nodes fall silent.
 
 import t from 'tap'
 import { OBJECTS } from '../../src/api/resumption.ts'
@@ -93,11 +93,13 @@ t.test('if more fall silent, they are unknown, and have two minutes to return', 
   for (const worker of workers.slice(0, 80)) worker.silence()
   await cluster.clock.advance(60_000)
   t.same(states(cluster), { unknown: 80, ready: 21 })
-  t.match(cluster.store.get('node', 'n0')!.status.message, 'most nodes are silent at once')
+  t.match(cluster.store.get('node', 'n0')!.status.message, 'many nodes are silent')
   for (const worker of workers.slice(0, 10)) worker.beat(cluster.clock)
   await cluster.clock.advance(60_000)
   t.same(states(cluster), { unknown: 70, ready: 31 }, 'a heartbeat on the old connection is enough')
-  await cluster.clock.advance(16_000)
+  await cluster.clock.advance(34_000)
+  t.same(states(cluster), { down: 26, unknown: 44, ready: 31 }, 'fifty in a minute')
+  await cluster.clock.advance(56_000)
   t.same(states(cluster), { down: 70, ready: 31 })
 })
 
@@ -105,7 +107,7 @@ t.test('when most have returned, the others are down after the time of a crash',
   const { cluster, workers } = await started()
   for (const worker of workers) worker.silence()
   for (const worker of workers.slice(0, 60)) worker.hangUp()
-  await cluster.clock.advance(30_000)
+  await cluster.clock.advance(70_000)
   t.same(states(cluster), { unknown: 101 }, 'a broken connection counts like a silent one')
   for (const worker of workers.slice(60)) worker.beat(cluster.clock)
   await sessions(cluster, IDS.slice(1, 60))
@@ -131,4 +133,11 @@ t.test('while workers arrive, only one with a changed task gets its assignments'
   for (const nodeId of ['n4', 'n5', 'n6', 'n7']) await arrive(nodeId)
   t.same(served.toSorted(), IDS.slice(1, 8), 'stragglers delay the others by 3 ms for each node at most')
   t.notOk(cluster.dispatcher.areReturning)
+})
+
+t.test('a cluster of 100 nodes spares none', async (t) => {
+  const cluster = await Dispatched.start(...IDS.slice(1).map((id) => node(id)))
+  for (const worker of await sessions(cluster, IDS.slice(1))) worker.silence()
+  await cluster.clock.advance(5_200)
+  t.same(states(cluster), { down: 100 })
 })

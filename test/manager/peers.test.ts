@@ -145,6 +145,37 @@ t.test('a worker is asked for answers only while a withdrawal waits, with an emp
   t.match(three.heardOf('withdrawn'), [{ taskIds: ['far'] }])
 })
 
+t.test('connections bypass a spared node, and a withdrawal waits for it', async (t) => {
+  const { cluster, session, run, write } = await large()
+  const workers: FakeWorker[] = []
+  for (let number = 1; number <= NODES; number++) workers.push(await session(`n${number}`))
+  const last = workers.at(-1)!
+  await run('near', `n${NODES}`, 'front')
+  await run('far', 'n50', 'front')
+  const isLeaving = (): boolean | undefined =>
+    last
+      .heardOf('assignments')
+      .flatMap(({ set }) => set.flatMap((one) => (one.kind === 'end-point' ? one.endpoint : [])))
+      .findLast(({ taskId }) => taskId === 'far')?.leaving
+  for (const worker of workers.slice(0, 20)) worker.silence()
+  await cluster.clock.advance(6_000)
+  for (const worker of workers.slice(20, 55)) worker.hangUp()
+  await cluster.clock.advance(15_000)
+  t.same([cluster.state('n50'), isLeaving()], ['unknown', undefined])
+  await cluster.clock.advance(6_000)
+  t.same([cluster.state('n50'), isLeaving()], ['unknown', true])
+  const near = cluster.store.get('task', 'near')!
+  await write({ kind: 'update', object: { ...near, desiredState: 'shutdown' }, expectedVersion: near.meta.version })
+  last.say({ kind: 'programmed', sequence: last.heardOf('assignments').at(-1)!.sequence })
+  await cluster.clock.advance(20_000)
+  t.same(last.heardOf('withdrawn'), [])
+  const back = await session('n50')
+  back.say({ kind: 'programmed', sequence: back.heardOf('assignments').at(-1)!.sequence })
+  await cluster.clock.advance(500)
+  t.match(last.heardOf('withdrawn'), [{ taskIds: ['near'] }])
+  t.equal(isLeaving(), undefined)
+})
+
 t.test('a worker that takes rows gets the same records as an older one', async (t) => {
   const { cluster, session, run, update } = await large()
   await update('n1', { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: 1 } })

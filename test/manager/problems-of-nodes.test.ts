@@ -2,9 +2,11 @@
 
 import t, { type Test } from 'tap'
 import type { Node, Volume } from '../../src/api/objects.ts'
+import { SPARED } from '../../src/api/spared-node.ts'
 import { overdueCertificate } from '../../src/daemon/identity/renewal.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import type { NodeCertificate } from '../../src/lib/x509-node.ts'
+import { whyNode } from '../../src/manager/control/why-node.ts'
 import { nextFailure, orderPlan } from '../../src/manager/http/order-plan.ts'
 import { routeTable } from '../../src/manager/http/route-table.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
@@ -71,6 +73,14 @@ t.test('a node that stays unknown is listed after ten seconds, with the reason',
   t.same(listed(c, later(c, 11_000)), [
     'warning node-down: node n1 does not answer, and its tasks still count as running',
   ])
+})
+
+t.test('a spared node is listed at once, and `why` says what ends the wait', async (t) => {
+  const c = await started(t)
+  await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'unknown', message: SPARED } }))
+  t.same(listed(c), ['warning node-down: node n1 does not answer, and its tasks still count as running'])
+  const { Now, Because } = whyNode(c.store, c.store.get('node', 'n1')!, { nowMs: 0, limit: 1 })
+  t.match([Now, Because[0]], [/the leader waits before it replaces their tasks/, /until a drain/])
 })
 
 t.test('an unreachable manager is critical when the quorum is at its edge', async (t) => {

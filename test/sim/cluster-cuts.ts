@@ -1,6 +1,8 @@
-// Cuts cables in a cluster without other faults: that of the leader, and those of most workers. Nobody hears a connection close.
+// Cuts cables in a cluster without other faults: that of the leader, and those of most workers, at once or in turn. Nobody hears a connection close.
 
+import { isSpared } from '../../src/api/spared-node.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import type { StoreEvent } from '../../src/manager/store/types.ts'
 import { SIMULATED_SMALL_UP_TO } from './cluster-data-plane.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { ClusterViolation } from './cluster-violation.ts'
@@ -11,6 +13,13 @@ const FOLLOW_MS = 1_000
 const ELECTION_MS = 15_000
 const STANDBYS_MS = 40_000
 const AFTERMATH_MS = 15_000
+/** so many nodes of a simulated large cluster may go down in a minute */
+const LOSSES = Math.floor(SIMULATED_SMALL_UP_TO / 2)
+/** less than a minute, because the leader's clock drifts */
+const WINDOW_MS = 50_000
+/** the heartbeat period, and the time of a crash if the connection breaks in it */
+const NOTICE_MS = 17_000
+const SPARED_MS = 120_000
 
 /** Workers follow the call of the new leader at once, and none counts as down. */
 export async function cutLeader(cluster: SimulatedCluster): Promise<void> {
@@ -50,6 +59,55 @@ export async function cutMostWorkers(cluster: SimulatedCluster, random: SeededRa
   if (!have('ready')) throw new ClusterViolation('a node that returns is ready', `not after ${AFTERMATH_MS} ms`)
 }
 
+/**
+ * The first silent workers of a large cluster are down in the usual time, and the others are spared. The last one returns, and was never
+ * down. The rest go down at a bounded rate, in the time that the manual states.
+ */
+export async function cutWorkersInTurn(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
+  const store = cluster.leader()?.manager?.store
+  const nodeOf = ({ files }: SimMachine) => store?.get('node', files?.nodeId ?? '')
+  const isIn = (state: string) => (machine: SimMachine) => nodeOf(machine)?.status.state === state
+  const managers = members(cluster).filter(({ manager }) => manager)
+  const workers = members(cluster).filter((machine) => !machine.manager && isIn('ready')(machine))
+  const returner = workers.slice(LOSSES).at(-1)
+  if (!store || store.count('node') <= SIMULATED_SMALL_UP_TO || !returner) return
+  cluster.mark('workers are cut off one after another')
+  const observer = lossWatch(cluster)
+  cluster.observers.add(observer)
+  await whileCut(cluster, [], [], [returner], async () => {
+    for (const [at, worker] of workers.entries()) {
+      cluster.trace(worker.host, 'is cut off')
+      for (const { host } of managers) cluster.network.cut(worker.host, host)
+      const isJudged = () => (at < LOSSES ? isIn('down')(worker) : isSpared(nodeOf(worker)!))
+      await cluster.until(isJudged, NOTICE_MS, `${worker.host} is ${at < LOSSES ? 'down' : 'spared'}`)
+      await cluster.advance(random.below(1_000))
+    }
+    cluster.trace(returner.host, 'is connected again')
+    for (const { host } of managers) cluster.network.heal(returner.host, host)
+    await cluster.until(() => isIn('ready')(returner), AFTERMATH_MS, `${returner.host} is ready`)
+    const lost = workers.filter((worker) => worker !== returner)
+    const limitMs = SPARED_MS + (60_000 * lost.length) / LOSSES
+    await cluster.until(() => lost.every(isIn('down')), limitMs, 'all lost workers are down')
+  })
+  cluster.observers.delete(observer)
+}
+
+function lossWatch(cluster: SimulatedCluster): Observer {
+  const lossesMs: number[] = []
+  return (event) => {
+    if (!goesDown(event)) return
+    const nowMs = cluster.clock.nowMs()
+    lossesMs.push(nowMs)
+    const recent = lossesMs.filter((atMs) => nowMs - atMs < WINDOW_MS).length
+    if (recent > LOSSES)
+      throw new ClusterViolation('a large cluster loses nodes slowly', `${recent} are down within ${WINDOW_MS} ms`)
+  }
+}
+
+function goesDown({ old, new: next }: StoreEvent): boolean {
+  return old?.kind === 'node' && next?.kind === 'node' && old.status.state !== 'down' && next.status.state === 'down'
+}
+
 function members({ machines }: SimulatedCluster): readonly SimMachine[] {
   return machines.filter(({ up, files }) => up && files)
 }
@@ -62,10 +120,8 @@ async function whileCut(
   spared: readonly SimMachine[],
   meanwhile: () => Promise<void>,
 ): Promise<void> {
-  const observer: Observer = ({ id, old, new: next }) => {
-    if (old?.kind !== 'node' || next?.kind !== 'node' || old.status.state === 'down' || next.status.state !== 'down')
-      return
-    const machine = spared.find(({ files }) => files?.nodeId === id)
+  const observer: Observer = (event) => {
+    const machine = goesDown(event) && spared.find(({ files }) => files?.nodeId === event.id)
     if (machine) throw new ClusterViolation('a cut elsewhere costs no node', `${machine.host} is down`)
   }
   cluster.observers.add(observer)

@@ -15,6 +15,8 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 const AHEAD_MS = 6_000
 const ALONE_MS = 10_000
 const LIMIT_MS = 120_000
+/** A large cluster spares many lost nodes for two minutes. */
+const DOWN_MS = 180_000
 
 export interface DisasterOptions {
   readonly cluster: SimulatedCluster
@@ -90,7 +92,7 @@ async function removeLost({ cluster, requests }: DisasterOptions, survivor: SimM
   const nodes = store.list('node').filter(({ id }) => !cluster.machineOf(id))
   for (const { id, description } of nodes) {
     if (description.Hostname === undefined) continue
-    await cluster.until(() => store.get('node', id)?.status.state === 'down', LIMIT_MS, `the lost node ${id} is down`)
+    await cluster.until(() => store.get('node', id)?.status.state === 'down', DOWN_MS, `the lost node ${id} is down`)
     await cluster.settled(removeNode(requests.contextOf(survivor), id, true), 'its removal')
   }
 }

@@ -6,7 +6,7 @@ import { renumberMachine } from './cluster-addresses.ts'
 import { AvailabilityWatch } from './cluster-availability.ts'
 import { CauseWatch } from './cluster-causes.ts'
 import { complaints } from './cluster-convergence.ts'
-import { cutLeader, cutMostWorkers } from './cluster-cuts.ts'
+import { cutLeader, cutMostWorkers, cutWorkersInTurn } from './cluster-cuts.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
 import { loseMajority } from './cluster-disaster.ts'
 import { ClusterFaults } from './cluster-faults.ts'
@@ -182,6 +182,7 @@ class ClusterSimulation {
       await stallWorker(cluster, this.#random)
     }
     if (cluster.profile.cutsCables) {
+      await cutWorkersInTurn(cluster, this.#random)
       await cutLeader(cluster)
       await cutMostWorkers(cluster, this.#random)
     }

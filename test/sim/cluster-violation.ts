@@ -28,6 +28,7 @@ export type ClusterProperty =
   | 'a recovery keeps its promises'
   | 'a stall counts against nobody'
   | 'a cut elsewhere costs no node'
+  | 'a large cluster loses nodes slowly'
   | 'silent nodes get no tasks'
   | 'a node that returns is ready'
   | 'a late heartbeat is in time'

@@ -131,6 +131,7 @@ t.test('workers follow a new leader at once, and a leader that hears almost none
   const result = await simulateCluster({ seed: 1, profile: { ...profile, cutsCables: true, losesMajority: false } })
   t.equal(report(result), 'converged')
   for (const mark of [
+    'workers are cut off one after another',
     'the leader is cut off without other faults',
     'a standby connection becomes a session',
     'most nodes are cut off without other faults',

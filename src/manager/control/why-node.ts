@@ -4,6 +4,7 @@
 import { pressureText } from '../../api/disk-pressure.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
+import { isSpared } from '../../api/spared-node.ts'
 import type { WhyEventJson, WhyJson } from '../../api/why.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { hasEnded, isRunning } from '../orchestrator/slots.ts'
@@ -56,6 +57,10 @@ function availability(node: Node, tasks: readonly Task[]): readonly string[] {
   if (state === 'down') {
     const since = node.downSince ? ` since ${node.downSince}` : ''
     lines.push(`it sends no heartbeats${since}: its tasks are replaced elsewhere, and it gets no new ones`)
+  } else if (isSpared(node)) {
+    lines.push(
+      'it is silent like many others: it keeps its tasks for some minutes or until a drain, and gets no new ones',
+    )
   } else if (state !== 'ready') {
     lines.push(`its state is ${state}: it has not connected since the last election, and gets no tasks until it does`)
   }

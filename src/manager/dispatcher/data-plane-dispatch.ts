@@ -158,11 +158,10 @@ export class DataPlaneDispatch {
 
   /**
    * Call this regularly: ends withdrawals that have waited too long for a node.
-   * @param areReturning nodes still return after an election, so the missing ones may only wait for their turn
+   * @param mayRun whether the leader still believes that a node without a session runs, although its usual time is over
    */
-  expire(areReturning: boolean): void {
-    const nowMs = this.#clock.nowMs()
-    if (!areReturning) for (const [nodeId, untilMs] of this.#away) if (untilMs <= nowMs) this.gone(nodeId)
+  expire(nowMs: number, mayRun: (nodeId: string) => boolean): void {
+    for (const [nodeId, untilMs] of this.#away) if (untilMs <= nowMs && !mayRun(nodeId)) this.gone(nodeId)
     this.#bypasses.expire(nowMs)
     const overdue = this.#withdrawals.expire(nowMs)
     if (overdue) this.#log.warn({ ...overdue }, 'stopping tasks although these nodes may still send them connections')

@@ -6,6 +6,7 @@
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
+import { isBypassed } from '../../api/spared-node.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { deriveRecord, networksOfService } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'
@@ -219,8 +220,9 @@ export class DataPlaneIndex {
 }
 
 /** The node's data that its end points contain. */
-function factsOf({ number, status, awayUntil, description: { Hostname, Platform } }: Node): string {
-  return JSON.stringify([number, status.state === 'down', awayUntil !== undefined, Hostname, Platform])
+function factsOf(node: Node): string {
+  const { Hostname, Platform } = node.description
+  return JSON.stringify([node.number, node.status.state === 'down', isBypassed(node), Hostname, Platform])
 }
 
 function attachedTo(object: StoreObject): readonly string[] {

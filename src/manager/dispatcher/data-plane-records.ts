@@ -15,6 +15,7 @@ import { isAttachment, isEncrypted } from '../../api/object-facts.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { addressesOfOpenPort } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
+import { isBypassed } from '../../api/spared-node.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
@@ -137,7 +138,7 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     serving: isServing(task) && !lost,
     ...(isStarting(task) && !lost && { starting: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
-    ...(node.awayUntil !== undefined && { leaving: true }),
+    ...(isBypassed(node) && { leaving: true }),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
   }
   return { kind: 'end-point', endpoint: lost ? { ...endpoint, lost } : endpoint }

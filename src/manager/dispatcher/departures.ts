@@ -4,6 +4,7 @@
 import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/dispatcher.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { hasClientAffinity } from '../../api/service-labels.ts'
+import { isBypassed } from '../../api/spared-node.ts'
 import { PLANNED_STOP_MS, type Testimony } from '../../api/witness.ts'
 import { type Clock, formatTime, type Timer } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'
@@ -151,6 +152,6 @@ function hasStandIn(view: StoreView, task: Task): boolean {
     return false
   return view.tasksOfService(service.id).some((other) => {
     const node = view.get('node', other.nodeId)
-    return isServing(other) && node?.status.state !== 'down' && node?.awayUntil === undefined
+    return isServing(other) && node?.status.state !== 'down' && !(node && isBypassed(node))
   })
 }

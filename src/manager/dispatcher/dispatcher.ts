@@ -125,6 +125,7 @@ export class Dispatcher {
       liveness: this.#liveness,
       heartbeatMs: () => this.heartbeatMs,
       isLarge: () => this.#isLarge,
+      smallUpTo: options.smallUpTo ?? SMALL_UP_TO,
       write: (...what) => void this.#write(...what),
       onDown: (nodeId) => {
         this.#sessions.delete(nodeId)
@@ -178,8 +179,7 @@ export class Dispatcher {
       const nowMs = this.#clock.nowMs()
       const dueInMs = Math.max(SWEEP_MS.least, Math.ceil(this.#liveness.firstDeadlineMs - nowMs))
       sweep = this.#clock.setTimer(Math.min(dueInMs, untilMultipleMs(nowMs, SWEEP_MS.most)), () => {
-        this.#watch.look()
-        this.#dataPlane.expire(this.#returning.areWaiting || this.#liveness.areArriving(this.#clock.nowMs()))
+        this.#sweep()
         schedule()
       })
     }
@@ -208,6 +208,14 @@ export class Dispatcher {
       await this.#secrets.end()
       await scope.close()
     }
+  }
+
+  #sweep(): void {
+    // taken first, so that the watch has judged each node whose time is over by then
+    const nowMs = this.#clock.nowMs()
+    this.#watch.look()
+    const areReturning = this.#returning.areWaiting || this.#liveness.areArriving(nowMs)
+    this.#dataPlane.expire(nowMs, (nodeId) => areReturning || this.#liveness.isSpared(nodeId))
   }
 
   /**
@@ -352,7 +360,8 @@ export class Dispatcher {
     })
     this.#sessions.set(nodeId, session)
     // Until a node is served, withdrawals wait for it only if it had no session.
-    const wasMissing = !before && this.#liveness.isExpected(nodeId) && !node.awayUntil
+    const isAwaited = this.#liveness.isExpected(nodeId) || this.#liveness.isSpared(nodeId)
+    const wasMissing = !before && isAwaited && !node.awayUntil
     const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
     session.send({

@@ -10,29 +10,30 @@
 // - A new leader was elected: as long as after a crash, and longer while other nodes still arrive. The leader of a large
 //   cluster needs a while to accept all nodes, and those at the end of the queue are not down.
 // - The leader stood still for so long that workers may have given up their sessions: as after an election.
-// - Most nodes of a large cluster are silent at once: as after an election, again and again for two minutes. The cause is probably with the
-//   leader or its network, and the other nodes have no room for so many tasks anyway.
+// - Many nodes of a large cluster are silent: as long as `LossBrake` spares it, unless it has announced its stop.
 
 import { returnMs } from '../../api/dispatcher.ts'
 import { PLANNED_STOP_MS } from '../../api/witness.ts'
+import { LossBrake, type Verdict } from './loss-brake.ts'
 
 /**
  * After an election, each node that arrives gives the missing ones this much time from now, for each node of the cluster.
  * It is at most the time after a crash.
  */
 const ARRIVAL_GRACE_MS_PER_NODE = 100
-const SPARED_MS = 120_000
 
 export class Liveness {
   readonly #heartbeatMs: () => number
   readonly #deadlines = new Map<string, number>()
   readonly #restsUntil = new Map<string, number>()
-  /** nodes that were not heard since an election, a stall or the silence of most nodes */
+  /** nodes that were not heard since an election or a stall */
   readonly #expected = new Set<string>()
   /** nodes whose connection has closed without a goodbye */
   readonly #broken = new Set<string>()
+  /** nodes that have announced their stop */
+  readonly #planned = new Set<string>()
+  #brake = new LossBrake()
   #lastArrivalMs = Number.NEGATIVE_INFINITY
-  #sparesSinceMs: number | undefined
 
   constructor(heartbeatMs: () => number) {
     this.#heartbeatMs = heartbeatMs
@@ -45,6 +46,10 @@ export class Liveness {
 
   isExpected(nodeId: string): boolean {
     return this.#expected.has(nodeId)
+  }
+
+  isSpared(nodeId: string): boolean {
+    return this.#brake.spares(nodeId)
   }
 
   expectedNodes(): readonly string[] {
@@ -60,6 +65,8 @@ export class Liveness {
   heard(nodeId: string, nowMs: number): void {
     if (this.#expected.delete(nodeId)) this.#lastArrivalMs = nowMs
     this.#broken.delete(nodeId)
+    this.#planned.delete(nodeId)
+    this.#brake.release(nodeId)
     this.#deadlines.set(nodeId, Math.max(nowMs, this.#restsUntil.get(nodeId) ?? nowMs) + this.#heartbeatMs())
   }
 
@@ -73,6 +80,7 @@ export class Liveness {
   witnessed(nodeId: string, nowMs: number, withinMs: number): void {
     this.#expected.delete(nodeId)
     this.#broken.delete(nodeId)
+    this.#announces(nodeId)
     this.#deadlines.set(nodeId, nowMs + Math.min(withinMs, this.#heartbeatMs()))
   }
 
@@ -82,8 +90,14 @@ export class Liveness {
    */
   closed(nodeId: string, nowMs: number, announcedMs: number | undefined): void {
     if (announcedMs === undefined) this.#broken.add(nodeId)
+    else this.#announces(nodeId)
     const grace = announcedMs === undefined ? returnMs(this.#heartbeatMs()) : Math.min(announcedMs, PLANNED_STOP_MS)
     this.#deadlines.set(nodeId, nowMs + Math.max(grace, 0))
+  }
+
+  #announces(nodeId: string): void {
+    this.#planned.add(nodeId)
+    this.#brake.release(nodeId)
   }
 
   /** A new leader gives the node time to connect: as long as after a crash, but at least `graceMs`. */
@@ -97,8 +111,8 @@ export class Liveness {
    * stalls again and again still finds dead nodes.
    */
   stalled(nowMs: number): void {
-    const heard = [...this.#deadlines.keys()].filter((nodeId) => !this.#expected.has(nodeId))
-    this.#prolong(heard, nowMs)
+    for (const [nodeId, deadline] of this.#deadlines)
+      if (!this.#expected.has(nodeId)) this.expected(nodeId, nowMs, deadline - nowMs)
   }
 
   /** Forgets everything that was observed during an earlier leadership. */
@@ -107,7 +121,8 @@ export class Liveness {
     this.#restsUntil.clear()
     this.#expected.clear()
     this.#broken.clear()
-    this.#sparesSinceMs = undefined
+    this.#planned.clear()
+    this.#brake = new LossBrake()
   }
 
   /** Call this if the record of an expired node could not be written: `expire` returns the node again. */
@@ -120,44 +135,37 @@ export class Liveness {
     this.#restsUntil.delete(nodeId)
     this.#expected.delete(nodeId)
     this.#broken.delete(nodeId)
+    this.#planned.delete(nodeId)
+    this.#brake.release(nodeId)
   }
 
-  /** No node expires earlier; Infinity if there is none. */
+  /** No node expires earlier, except a spared one; Infinity if there is none. */
   get firstDeadlineMs(): number {
     let firstMs = Infinity
-    for (const deadline of this.#deadlines.values()) firstMs = Math.min(firstMs, deadline)
+    for (const [nodeId, deadline] of this.#deadlines)
+      if (deadline < firstMs && !this.isSpared(nodeId)) firstMs = deadline
     return firstMs
   }
 
   /**
-   * Call this before `expire`. If a node is due while more than half are late, gives all of these more time.
-   * @returns the nodes that have got it
+   * Call this before `expire`.
+   * @param leastLosses so many nodes may go down at once; Infinity: all
    */
-  spareMajority(nowMs: number): readonly string[] {
-    const half = this.#deadlines.size / 2
-    if (this.#sparesSinceMs !== undefined && this.#expected.size <= half) {
-      // The cause has probably ended, but the others may be in the midst of a hopeless attempt.
-      this.#sparesSinceMs = undefined
-      this.#prolong(this.expectedNodes(), nowMs)
-    }
-    if (nowMs >= (this.#sparesSinceMs ?? Infinity) + SPARED_MS || this.#due(nowMs).length === 0) return []
-    const soonMs = nowMs + this.#heartbeatMs() / 2
-    const late = [...this.#deadlines].flatMap(([id, deadline]) =>
-      deadline < soonMs || this.#expected.has(id) || this.#broken.has(id) ? id : [],
-    )
-    if (late.length <= half) return []
-    this.#sparesSinceMs ??= nowMs
-    this.#prolong(late, nowMs)
-    return late
-  }
-
-  #prolong(nodeIds: readonly string[], nowMs: number): void {
-    for (const nodeId of nodeIds) this.expected(nodeId, nowMs, (this.#deadlines.get(nodeId) ?? 0) - nowMs)
+  spare(nowMs: number, leastLosses: number): Verdict {
+    const due = this.#due(nowMs).filter((nodeId) => !this.#planned.has(nodeId))
+    if (due.length === 0) return { spared: [], bypassed: [] }
+    const periodMs = this.#heartbeatMs()
+    const late = [...this.#deadlines].flatMap(([id, deadline]) => {
+      const isLate = deadline < nowMs + periodMs / 2 || this.#expected.has(id) || this.#broken.has(id)
+      return isLate && !this.#planned.has(id) ? id : []
+    })
+    const nodes = this.#deadlines.size
+    return this.#brake.judge({ due, late, nodes, leastLosses, returnMs: returnMs(periodMs) }, nowMs)
   }
 
   /** Nodes whose deadline has passed, sorted. Each is returned once. */
   expire(nowMs: number): readonly string[] {
-    const gone = this.#due(nowMs)
+    const gone = this.#due(nowMs).filter((nodeId) => !this.isSpared(nodeId))
     for (const nodeId of gone) this.forget(nodeId)
     return gone.sort()
   }

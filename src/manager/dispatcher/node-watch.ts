@@ -5,6 +5,7 @@
 
 import { SESSION_CLOSE } from '../../api/dispatcher.ts'
 import type { Node } from '../../api/objects.ts'
+import { SPARED, SPARED_AND_BYPASSED } from '../../api/spared-node.ts'
 import type { AwakeClock, Stall } from '../../lib/awake-clock.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
@@ -20,6 +21,7 @@ export interface NodeWatchOptions {
   readonly liveness: Liveness
   readonly heartbeatMs: () => number
   readonly isLarge: () => boolean
+  readonly smallUpTo: number
   /** Without `failed`, a failed write closes the node's session. */
   readonly write: (nodeId: string, change: NodeChange, failed?: () => void) => void
   /** Called before a node is written as down. It must remove the node's session. */
@@ -29,7 +31,6 @@ export interface NodeWatchOptions {
 }
 
 const AFTER_ELECTION = 'Node moved to "unknown" state due to leadership change in cluster'
-const MOST_ARE_SILENT = 'most nodes are silent at once, so the leader waits before it replaces their tasks'
 /** A large cluster's missing workers become unknown when none has arrived for this long. */
 const LULL_MS = { least: 1_000, perNode: 3 } as const
 
@@ -54,15 +55,15 @@ export class NodeWatch {
     for (const { id, awaitedUntil } of nodes)
       liveness.expected(id, nowMs, awaitedUntil ? parseTime(awaitedUntil) - clock.wallMs() : 0)
     this.#trustsSinceMs = isLarge() ? nowMs : undefined
-    this.#doubt(isLarge() ? neverTrusted(view) : nodes.map(({ id }) => id), AFTER_ELECTION)
+    this.#doubt(isLarge() ? neverTrusted(view) : nodes.map(({ id }) => id))
   }
 
   /** Call this for each message of a session after its `hello`. */
   heard(nodeId: string, nowMs: number): void {
     const { liveness, write, clock } = this.#options
-    const wasExpected = liveness.isExpected(nodeId)
+    const wasMissing = liveness.isExpected(nodeId) || liveness.isSpared(nodeId)
     liveness.heard(nodeId, nowMs)
-    if (!wasExpected) return
+    if (!wasMissing) return
     const readySince = formatTime(clock.wallMs())
     write(nodeId, (node) =>
       node.status.state === 'unknown' ? { ...withState(node, 'ready', ''), readySince } : undefined,
@@ -71,29 +72,41 @@ export class NodeWatch {
 
   /** Call this regularly, and at `Liveness.firstDeadlineMs`. */
   look(): void {
-    const { view, liveness, isLarge, clock, log } = this.#options
+    const { view, liveness, clock } = this.#options
     this.#makeUpForStall()
     const nowMs = clock.nowMs()
-    const spared = isLarge() ? liveness.spareMajority(nowMs) : []
-    if (spared.length > 0) log.warn({ nodes: spared.length }, MOST_ARE_SILENT)
-    this.#doubt(spared, MOST_ARE_SILENT)
+    this.#spare(nowMs)
     const lullMs = Math.max(LULL_MS.least, view.count('node') * LULL_MS.perNode)
     if (nowMs >= Math.max(this.#trustsSinceMs ?? Infinity, liveness.lastArrivalMs) + lullMs) {
       this.#trustsSinceMs = undefined
-      this.#doubt(liveness.expectedNodes(), AFTER_ELECTION)
+      this.#doubt(liveness.expectedNodes())
     }
     for (const nodeId of liveness.expire(nowMs)) this.#down(nodeId)
   }
 
-  #doubt(nodeIds: readonly string[], message: string): void {
+  #doubt(nodeIds: readonly string[]): void {
     const { liveness, write } = this.#options
-    for (const nodeId of nodeIds) {
-      const isNews = ({ status }: Node): boolean =>
-        status.state === 'ready' || (status.state === 'unknown' && message === MOST_ARE_SILENT)
+    for (const nodeId of nodeIds)
       write(nodeId, (node) =>
-        isNews(node) && liveness.isExpected(nodeId) ? withState(node, 'unknown', message) : undefined,
+        node.status.state === 'ready' && liveness.isExpected(nodeId)
+          ? withState(node, 'unknown', AFTER_ELECTION)
+          : undefined,
       )
-    }
+  }
+
+  #spare(nowMs: number): void {
+    const { liveness, isLarge, smallUpTo, write, log } = this.#options
+    // Half of the largest small cluster is more than a rack, and less than the majority of any large one.
+    const { spared, bypassed } = liveness.spare(nowMs, isLarge() ? Math.floor(smallUpTo / 2) : Infinity)
+    if (spared.length > 0) log.warn({ nodes: spared.length }, SPARED)
+    const mark = (nodeId: string, message: string): void =>
+      write(nodeId, (node) => {
+        // An earlier leader may have bypassed the node already.
+        const isNews = node.status.state !== 'down' && node.status.message !== SPARED_AND_BYPASSED
+        return isNews && liveness.isSpared(nodeId) ? withState(node, 'unknown', message) : undefined
+      })
+    for (const nodeId of spared) mark(nodeId, SPARED)
+    for (const nodeId of bypassed) mark(nodeId, SPARED_AND_BYPASSED)
   }
 
   /** The clock leaves out the stall itself. But after a long one, workers also need time to connect again. */

@@ -2,6 +2,7 @@
 
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { isSpared } from '../../api/spared-node.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { countText } from '../../lib/count-text.ts'
 import type { StoreView } from '../store/types.ts'
@@ -40,6 +41,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (node.status.state === 'down') return [ofNode(node, 'absent', down(view, node))]
     if (node.status.state !== 'unknown') return []
     if (parseTime(node.awaitedUntil ?? '') > facts.nowMs) return [ofNode(node, 'absent', awaited(view, node))]
+    if (isSpared(node)) return [ofNode(node, 'absent', spared(view, node))]
     // A node that has never connected has no message.
     const isLate = node.status.message !== '' && facts.nowMs - parseTime(node.meta.updatedAt) > UNKNOWN_MS
     return isLate ? [ofNode(node, 'absent', silent(view, node))] : []
@@ -86,6 +88,13 @@ function silent(view: StoreView, node: Node): Finding {
     ...down(view, node),
     Summary: `node ${nodeName(view, node.id)} does not answer, and its tasks still count as running`,
     Since: node.meta.updatedAt,
+  }
+}
+
+function spared(view: StoreView, node: Node): Finding {
+  return {
+    ...silent(view, node),
+    Advice: 'Look for a common cause, such as overload or the network. Drain a lost node to replace its tasks at once.',
   }
 }
 

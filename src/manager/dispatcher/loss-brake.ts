@@ -1,0 +1,95 @@
+// Keeps a large cluster from giving up many nodes in a short time. Pure.
+//
+// If many nodes are silent, the cause is often overload, or the leader's network. To replace their tasks would add load, so that further
+// nodes fall silent. So when more nodes are in trouble than the cluster may lose at once, the silent ones are spared: they keep their
+// tasks for two minutes, and then go down one by one. Kubernetes does the like with --unhealthy-zone-threshold and its eviction rates.
+
+/** The cluster may lose this share of its nodes within WINDOW_MS. */
+const SHARE = 0.1
+const WINDOW_MS = 60_000
+const SPARED_MS = 120_000
+/** More than the time between two calls of `judge`, so that the rate does not depend on it. */
+const CATCH_UP_MS = 1_000
+
+export interface Silence {
+  /** nodes whose time is over, spared or not */
+  readonly due: readonly string[]
+  /** nodes that will probably be due soon */
+  readonly late: readonly string[]
+  /** the number of nodes that are not down */
+  readonly nodes: number
+  /** so many nodes may go down at once, whatever their share is */
+  readonly leastLosses: number
+  /** how long a node may need to connect again */
+  readonly returnMs: number
+}
+
+export interface Verdict {
+  /** nodes that are spared from now on */
+  readonly spared: readonly string[]
+  /** spared nodes that are probably lost indeed, so that new connections should go to others */
+  readonly bypassed: readonly string[]
+}
+
+export class LossBrake {
+  /** the longest silent first */
+  readonly #spared = new Map<string, { readonly sinceMs: number; isFresh: boolean }>()
+  /** When each node was last spared or given up. One that has returned still counts: overloaded nodes come and go. */
+  readonly #troubledMs = new Map<string, number>()
+  /** the size of the cluster before nodes were spared, so that the rate does not fall with each loss */
+  #nodes = 0
+  #holdsUntilMs = Number.NEGATIVE_INFINITY
+  #nextLossMs = Number.NEGATIVE_INFINITY
+
+  spares(nodeId: string): boolean {
+    return this.#spared.has(nodeId)
+  }
+
+  /** The node is back, or no longer watched. */
+  release(nodeId: string): void {
+    this.#spared.delete(nodeId)
+  }
+
+  /** Afterwards, the due nodes that it does not spare are down. */
+  judge({ due, late, nodes, leastLosses, returnMs }: Silence, nowMs: number): Verdict {
+    if (this.#spared.size === 0) this.#nodes = nodes
+    const losses = Math.max(leastLosses, Math.floor(SHARE * this.#nodes))
+    const fresh = due.filter((nodeId) => !this.#spared.has(nodeId)).sort()
+    for (const nodeId of fresh) this.#troubledMs.set(nodeId, nowMs)
+    for (const [nodeId, atMs] of this.#troubledMs) if (nowMs - atMs > WINDOW_MS) this.#troubledMs.delete(nodeId)
+    const troubled = new Set([...this.#troubledMs.keys(), ...this.#spared.keys(), ...late])
+    // When the cause has ended, the last nodes may be in the midst of a hopeless attempt to connect.
+    if (troubled.size > losses) this.#holdsUntilMs = nowMs + returnMs
+    if (nowMs >= this.#holdsUntilMs) {
+      for (const nodeId of due) this.#giveUp(nodeId, nowMs)
+      return { spared: [], bypassed: [] }
+    }
+    for (const nodeId of fresh) this.#spared.set(nodeId, { sinceMs: nowMs, isFresh: true })
+    this.#giveUpOverdue(new Set(due), WINDOW_MS / losses, nowMs)
+    const stale = this.#markStale(nowMs - returnMs)
+    // A minority could not take all connections, and the others probably run.
+    return { spared: fresh, bypassed: 2 * this.#spared.size <= nodes ? stale : [] }
+  }
+
+  #giveUpOverdue(due: ReadonlySet<string>, pauseMs: number, nowMs: number): void {
+    this.#nextLossMs = Math.max(this.#nextLossMs, nowMs - CATCH_UP_MS)
+    for (const [nodeId, { sinceMs }] of this.#spared) {
+      if (nowMs < Math.max(sinceMs + SPARED_MS, this.#nextLossMs)) return
+      if (!due.has(nodeId)) continue
+      this.#nextLossMs += pauseMs
+      this.#giveUp(nodeId, nowMs)
+    }
+  }
+
+  #giveUp(nodeId: string, nowMs: number): void {
+    this.#spared.delete(nodeId)
+    this.#troubledMs.set(nodeId, nowMs)
+  }
+
+  /** The nodes that were spared before this time. Each is returned once. */
+  #markStale(beforeMs: number): readonly string[] {
+    const stale = [...this.#spared].filter(([, { sinceMs, isFresh }]) => isFresh && sinceMs <= beforeMs)
+    for (const [, spared] of stale) spared.isFresh = false
+    return stale.map(([nodeId]) => nodeId)
+  }
+}
