@@ -5,7 +5,7 @@ import { Readable } from 'node:stream'
 import fc from 'fast-check'
 import t from 'tap'
 import { NEWEST_FORMAT, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
-import type { StoreObject } from '../../src/api/objects.ts'
+import type { StoreObject, Task } from '../../src/api/objects.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { decode, encode } from '../../src/lib/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -146,6 +146,30 @@ t.test('an observed state only rises, and changes of other fields do not affect 
   t.equal(refusal(applyOne(store, [desired])), 'applied', 'a status in between does not make the managers’ half stale')
   t.match(store.get('task', 'a'), { status: { state: 'running' }, desiredState: 'shutdown' })
   t.equal(refusal(applyOne(store, [{ kind: 'task-status', taskId: 'gone', status: statusOf('running') }])), 'applied')
+})
+
+t.test('every list shows a new status, and a slot lists only its own tasks', async (t) => {
+  const store = new Store()
+  const attachments = [{ networkId: 'net', addresses: [], aliases: [] }]
+  const ids = Array.from({ length: 300 }, (_, at) => `t${at}`)
+  const status = statusOf('assigned')
+  create(store, ...ids.map((id, slot) => aTask(id, 'web', { slot, nodeId: `n${slot % 2}`, status, attachments })))
+  const lists = () => [
+    store.list('task'),
+    store.tasksOfService('web'),
+    store.tasksOfNode('n1'),
+    store.tasksUsingNetwork('net'),
+    store.tasksOfSlot('web', 17),
+  ]
+  const running = (tasks: readonly Task[]) => tasks.flatMap(({ id, status }) => (status.state === 'running' ? id : []))
+  const before = lists()
+  applyOne(store, [{ kind: 'task-status', taskId: 't17', status: statusOf('running') }])
+  t.same(lists().map(running), Array(5).fill(['t17']))
+  t.same(before.flatMap(running), [])
+  t.same(
+    lists().map(({ length }) => length),
+    [300, 300, 150, 300, 1],
+  )
 })
 
 t.test('secrets, configs and networks in use cannot be removed', async (t) => {

@@ -50,7 +50,8 @@ function addressOnly(cidr: string): string {
 
 function addressClaim(networkId: string, cidr: string): Claim {
   const address = addressOnly(cidr)
-  return { key: `address/${networkId}/${address}`, code: 'ADDRESS_CONFLICT', what: `address ${address}` }
+  // A template would make a tree of its parts, which takes three times the memory of one text.
+  return { key: ['address', networkId, address].join('/'), code: 'ADDRESS_CONFLICT', what: `address ${address}` }
 }
 
 export function serviceClaims(service: Service): readonly Claim[] {
@@ -68,10 +69,9 @@ export function serviceClaims(service: Service): readonly Claim[] {
 }
 
 export function taskClaims(task: Task): readonly Claim[] {
-  const held = holdsAddresses(task) ? task.attachments : []
-  const addresses = held.flatMap((attachment) =>
-    attachment.addresses.map((address) => addressClaim(attachment.networkId, address)),
-  )
+  const addresses: Claim[] = []
+  for (const attachment of holdsAddresses(task) ? task.attachments : [])
+    for (const address of attachment.addresses) addresses.push(addressClaim(attachment.networkId, address))
   if (!occupiesNode(task)) return addresses
   const ports = hostPorts(task).map(
     (port): Claim => ({
@@ -81,6 +81,11 @@ export function taskClaims(task: Task): readonly Claim[] {
     }),
   )
   return [...addresses, ...ports]
+}
+
+/** For two versions of a task that differ only in their status: whether they have the same claims and reservations. */
+export function holdsTheSame(a: Task, b: Task): boolean {
+  return holdsAddresses(a) === holdsAddresses(b) && occupiesNode(a) === occupiesNode(b)
 }
 
 /** the claim that allows only one ingress network */

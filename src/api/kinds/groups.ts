@@ -12,6 +12,8 @@ export const VOLUME_TEMPLATES = 'volume-templates'
 
 export const MANAGERS = 'managers'
 
+const SLOTS_PER_GROUP = 16
+
 /** the index groups of a node: its host name, and the managers if it is one in any sense */
 export function nodeGroups({ description, spec, role, manager }: Node): readonly string[] {
   const name = `name/${description.Hostname ?? ''}`
@@ -45,10 +47,15 @@ export function namedVolumes(spec: ServiceSpec | undefined): readonly MountSpec[
   return mounts.filter(({ Type = 'volume', Source }) => Type === 'volume' && Source)
 }
 
+/** Neighbouring slots share a group, because a group for each slot would take an eighth of a task's memory. */
+export function slotsGroup(serviceId: string, slot: number): string {
+  return `slots/${serviceId}/${slot === 0 ? '' : Math.floor(slot / SLOTS_PER_GROUP)}`
+}
+
 /** the index groups of a task: its service, slot, node and networks */
 export function taskGroups(task: Task): readonly string[] {
   return [
-    ...(task.serviceId ? [`service/${task.serviceId}`, `slot/${task.serviceId}/${task.slot}`] : []),
+    ...(task.serviceId ? [`service/${task.serviceId}`, slotsGroup(task.serviceId, task.slot)] : []),
     ...(task.nodeId ? [`node/${task.nodeId}`] : []),
     ...task.attachments.map((attachment) => `network/${attachment.networkId}`),
   ]

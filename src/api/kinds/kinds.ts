@@ -192,5 +192,6 @@ export function isKnownFormat(format: unknown): format is number {
 
 /** The whole state, for a snapshot or a backup. */
 export function allObjects(view: { list(kind: ObjectKind): readonly StoreObject[] }): readonly StoreObject[] {
-  return OBJECT_KINDS.flatMap((kind) => view.list(kind))
+  // `flatMap` would copy the objects one by one, which takes a large cluster's manager too long without a pause.
+  return ([] as StoreObject[]).concat(...OBJECT_KINDS.map((kind) => view.list(kind)))
 }

@@ -95,9 +95,7 @@ export class ClusterMap {
     if (!task?.nodeId) return
     const info = this.#nodes.get(task.nodeId)
     if (!info) return
-    if (next && occupiesNode(next)) info.put(next)
-    else info.remove(task.id)
-    this.#changed(task.nodeId)
+    if (next && occupiesNode(next) ? info.put(next) : info.remove(task.id)) this.#changed(task.nodeId)
     if (!next || !isFailure(next) || !old || old.status.state === next.status.state) return
     noteFailure(info, next)
     this.#failed(next, view)

@@ -28,6 +28,11 @@ function isActive(task: Task): boolean {
   return isToRun(task.desiredState)
 }
 
+function countsAlike(a: Task, b: Task): boolean {
+  const hasSameNeeds = a.spec === b.spec && a.endpoint === b.endpoint && a.genericResources === b.genericResources
+  return hasSameNeeds && a.desiredState === b.desiredState
+}
+
 function add<K>(counts: Map<K, number>, key: K, by: number): void {
   const sum = (counts.get(key) ?? 0) + by
   if (sum === 0) counts.delete(key)
@@ -76,12 +81,16 @@ export class NodeInfo {
     return free
   }
 
-  /** Adds or replaces a task. */
-  put(task: Task): void {
-    this.remove(task.id)
+  /** Adds or replaces a task. @returns false if all sums are as before, as after a new status */
+  put(task: Task): boolean {
+    const old = this.#tasks.get(task.id)
     this.#tasks.set(task.id, task)
+    if (old && countsAlike(old, task)) return false
+    if (old) this.#count(old, -1)
     this.#count(task, 1)
     if (task.genericResources.length > 0) this.#withGenericResources.set(task.id, task.genericResources)
+    else this.#withGenericResources.delete(task.id)
+    return true
   }
 
   remove(taskId: string): boolean {

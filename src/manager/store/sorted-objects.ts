@@ -5,6 +5,9 @@ interface Identified {
   readonly id: string
 }
 
+/** In a small group, comparing all references is faster than a binary search, which has to fetch objects and ids from memory. */
+const SCANNED_UP_TO = 256
+
 class SortedObjects<T extends Identified> {
   #items: T[] = []
   #shared = false
@@ -20,6 +23,15 @@ class SortedObjects<T extends Identified> {
 
   find(wanted: (item: T) => boolean): T | undefined {
     return this.#items.find(wanted)
+  }
+
+  filter(wanted: (item: T) => boolean): readonly T[] {
+    return this.#items.filter(wanted)
+  }
+
+  swap(old: T, next: T): void {
+    this.#own()
+    this.#items[this.#items.length <= SCANNED_UP_TO ? this.#items.indexOf(old) : search(this.#items, old.id)] = next
   }
 
   /** Adds the object, or replaces the one with the same id. */
@@ -58,17 +70,23 @@ function search(items: readonly Identified[], id: string): number {
   return low
 }
 
-/** Limits the time that one merge takes, and the number of outdated objects that stay in memory until then. */
+/** Limits the time that one merge takes. */
 const MAX_UNMERGED = 1000
 
+/** An object's place in a table, which outlasts its versions. */
+interface Row<T> extends Identified {
+  item: T
+}
+
 /**
- * All objects of a kind. Moving 30,000 references for each change would take longer than the rest of a write, so changes
- * are collected, and merged into a new sorted array when somebody reads it.
+ * All objects of a kind. Moving 150,000 references for each new object would take longer than the rest of a write, so new and deleted ids
+ * are collected, and merged into the sorted rows together. A new version of an object only changes its row.
  */
 export class ObjectTable<T extends Identified> {
-  readonly #byId = new Map<string, T>()
+  readonly #byId = new Map<string, Row<T>>()
   readonly #unmerged = new Set<string>()
-  #sorted: readonly T[] = []
+  #sorted: readonly Row<T>[] = []
+  #all: readonly T[] | undefined
 
   get size(): number {
     return this.#byId.size
@@ -76,37 +94,46 @@ export class ObjectTable<T extends Identified> {
 
   toArray(): readonly T[] {
     if (this.#unmerged.size > 0) this.#merge()
-    return this.#sorted
+    this.#all ??= this.#sorted.map((row) => row.item)
+    return this.#all
   }
 
   get(id: string): T | undefined {
-    return this.#byId.get(id)
+    return this.#byId.get(id)?.item
   }
 
   put(item: T): void {
-    this.#byId.set(item.id, item)
-    this.#changed(item.id)
+    const { id } = item
+    const row = this.#byId.get(id)
+    this.#all = undefined
+    if (row) row.item = item
+    else {
+      this.#byId.set(id, { id, item })
+      this.#moved(id)
+    }
   }
 
   delete(id: string): void {
-    if (this.#byId.delete(id)) this.#changed(id)
+    if (!this.#byId.delete(id)) return
+    this.#all = undefined
+    this.#moved(id)
   }
 
-  #changed(id: string): void {
+  #moved(id: string): void {
     if (this.#unmerged.add(id).size >= MAX_UNMERGED) this.#merge()
   }
 
   #merge(): void {
     const old = this.#sorted
-    const runs: (readonly T[])[] = []
+    const runs: (readonly Row<T>[])[] = []
     let from = 0
     for (const id of [...this.#unmerged].sort()) {
       const at = search(old, id)
-      const item = this.#byId.get(id)
-      runs.push(old.slice(from, at), item ? [item] : [])
+      const row = this.#byId.get(id)
+      runs.push(old.slice(from, at), row ? [row] : [])
       from = old[at]?.id === id ? at + 1 : at
     }
-    this.#sorted = ([] as T[]).concat(...runs, old.slice(from))
+    this.#sorted = ([] as Row<T>[]).concat(...runs, old.slice(from))
     this.#unmerged.clear()
   }
 }
@@ -153,6 +180,16 @@ export class GroupedObjects<T extends Identified> {
   /** Unlike `get`, it does not make the next change copy the group. */
   find(key: string, wanted: (item: T) => boolean): T | undefined {
     return this.#groups.get(key)?.find(wanted)
+  }
+
+  /** Like `find`, for all such objects. */
+  filter(key: string, wanted: (item: T) => boolean): readonly T[] {
+    return this.#groups.get(key)?.filter(wanted) ?? []
+  }
+
+  /** Replaces an object of the group with its next version. */
+  swap(key: string, old: T, next: T): void {
+    this.#groups.get(key)?.swap(old, next)
   }
 
   put(key: string, item: T): void {

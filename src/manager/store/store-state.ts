@@ -17,8 +17,8 @@ type Groups = { readonly [K in ObjectKind]: GroupedObjects<ObjectsByKind[K]> }
 export class StoreState {
   readonly tables = forEachKind((kind) => (KINDS[kind].isLog ? new LogTable() : new ObjectTable())) as Tables
   readonly groups = forEachKind(() => new GroupedObjects()) as Groups
-  /** by the key of a claim: the object that holds it */
-  readonly claims = new Map<string, StoreObject>()
+  /** by the key of a claim: the id of the object that holds it */
+  readonly claims = new Map<string, string>()
   readonly reservations = new Reservations()
   /** the holders are ids of networks */
   readonly subnets = new CidrTree<string>()
@@ -33,13 +33,21 @@ export class StoreState {
     const groups: GroupedObjects<StoreObject> = this.groups[object.kind]
     const keys = kindOf(object).groups(object)
     if (old) this.#release(old, keys, claimed)
-    for (const claim of claimed) this.claims.set(claim.key, object)
+    for (const claim of claimed) this.claims.set(claim.key, object.id)
     if (kindOf(object).isLog) this.hash.add(object.meta.version)
     else this.hash.insert(object)
     table.put(object)
     for (const key of keys) groups.put(key, object)
     if (object.kind === 'task') this.reservations.add(object)
     if (object.kind === 'network') for (const cidr of subnetsOf(object)) this.subnets.add(cidr, object.id)
+  }
+
+  /** A shorter way than `put` for a task whose groups, claims and reservations stay the same, as with most statuses. */
+  swap(old: Task, next: Task): void {
+    this.hash.delete(old)
+    this.hash.insert(next)
+    this.tables.task.put(next)
+    for (const key of KINDS.task.groups(next)) this.groups.task.swap(key, old, next)
   }
 
   delete(object: StoreObject): void {
@@ -59,7 +67,7 @@ export class StoreState {
   #release(object: StoreObject, keptGroups: readonly string[], keptClaims: readonly Claim[]): void {
     const kind = kindOf(object)
     for (const [at, { key }] of kind.claims(object).entries()) {
-      if (key !== keptClaims[at]?.key && this.claims.get(key)?.id === object.id) this.claims.delete(key)
+      if (key !== keptClaims[at]?.key && this.claims.get(key) === object.id) this.claims.delete(key)
     }
     for (const [at, key] of kind.groups(object).entries()) {
       if (key !== keptGroups[at]) this.groups[object.kind].delete(key, object.id)

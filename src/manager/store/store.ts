@@ -2,8 +2,15 @@
 // results on every manager. Invalid changes do not throw errors: they are refused in the results.
 
 import { isDeepStrictEqual } from 'node:util'
-import { INGRESS_NETWORK_KEY, type NamedKind, nameKey, vniKey, volumeKey } from '../../api/kinds/claims.ts'
-import { MANAGERS, VOLUME_TEMPLATES } from '../../api/kinds/groups.ts'
+import {
+  holdsTheSame,
+  INGRESS_NETWORK_KEY,
+  type NamedKind,
+  nameKey,
+  vniKey,
+  volumeKey,
+} from '../../api/kinds/claims.ts'
+import { MANAGERS, slotsGroup, VOLUME_TEMPLATES } from '../../api/kinds/groups.ts'
 import { kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { occupiesNode, portKey, subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task, TaskStatus, Volume } from '../../api/objects.ts'
@@ -64,8 +71,7 @@ export class Store implements StoreView {
   }
 
   byName<K extends NamedKind>(kind: K, name: string): ObjectsByKind[K] | undefined {
-    const holder = this.#state.claims.get(nameKey(kind, name))
-    return holder && this.get(kind, holder.id)
+    return this.#holder(kind, nameKey(kind, name))
   }
 
   cluster(): ObjectsByKind['cluster'] | undefined {
@@ -81,7 +87,7 @@ export class Store implements StoreView {
   }
 
   tasksOfSlot(serviceId: string, slot: number): readonly Task[] {
-    return this.#state.groups.task.get(`slot/${serviceId}/${slot}`)
+    return this.#state.groups.task.filter(slotsGroup(serviceId, slot), (task) => task.slot === slot)
   }
 
   servicesUsingSecret(secretId: string): readonly ObjectsByKind['service'][] {
@@ -138,13 +144,11 @@ export class Store implements StoreView {
   }
 
   ingressNetwork(): ObjectsByKind['network'] | undefined {
-    const holder = this.#state.claims.get(INGRESS_NETWORK_KEY)
-    return holder && this.get('network', holder.id)
+    return this.#holder('network', INGRESS_NETWORK_KEY)
   }
 
   networkWithVni(vni: number): ObjectsByKind['network'] | undefined {
-    const holder = this.#state.claims.get(vniKey(vni))
-    return holder && this.get('network', holder.id)
+    return this.#holder('network', vniKey(vni))
   }
 
   subnets(): ReadonlyCidrTree<string> {
@@ -152,13 +156,11 @@ export class Store implements StoreView {
   }
 
   servicePublishing(protocol: string, publishedPort: number): ObjectsByKind['service'] | undefined {
-    const holder = this.#state.claims.get(`port/${portKey(protocol, publishedPort)}`)
-    return holder && this.get('service', holder.id)
+    return this.#holder('service', `port/${portKey(protocol, publishedPort)}`)
   }
 
   volumeAt(nodeId: string, name: string): Volume | undefined {
-    const holder = this.#state.claims.get(volumeKey(nodeId, name))
-    return holder && this.get('volume', holder.id)
+    return this.#holder('volume', volumeKey(nodeId, name))
   }
 
   volumesNamed(name: string): readonly Volume[] {
@@ -252,6 +254,11 @@ export class Store implements StoreView {
     this.#publish(events)
   }
 
+  #holder<K extends ObjectKind>(kind: K, claimKey: string): ObjectsByKind[K] | undefined {
+    const id = this.#state.claims.get(claimKey)
+    return id === undefined ? undefined : this.get(kind, id)
+  }
+
   #publish(events: readonly StoreEvent[]): void {
     if (events.length === 0) return
     for (const listener of [...this.#listeners]) listener(events)
@@ -326,7 +333,10 @@ export class Store implements StoreView {
     const old = this.get('task', taskId)
     if (!old || !supersedes(status, old.status)) return undefined
     const updated: Task = { ...old, status, statusVersion: index, meta: { ...old.meta, updatedAt: time } }
-    return this.#replace(index, old, updated, events)
+    if (!holdsTheSame(old, updated)) return this.#replace(index, old, updated, events)
+    this.#state.swap(old, updated)
+    events.push({ index, kind: 'update', objectKind: 'task', id: old.id, old, new: updated })
+    return undefined
   }
 
   #expect(kind: ObjectKind, id: string, version: number): Refusal | undefined {
@@ -346,8 +356,10 @@ export class Store implements StoreView {
   #replace(index: number, old: StoreObject | undefined, next: StoreObject, events: StoreEvent[]): Refusal | undefined {
     const claimed = kindOf(next).claims(next)
     for (const claim of claimed) {
-      const holder = this.#state.claims.get(claim.key)
-      if (holder && holder.id !== next.id) {
+      const holderId = this.#state.claims.get(claim.key)
+      if (holderId !== undefined && holderId !== next.id) {
+        // Only addresses are claimed by two kinds.
+        const holder = this.get(next.kind, holderId) ?? this.get('service', holderId) ?? this.get('task', holderId)!
         const message = `${claim.what} is already in use by ${holder.kind} '${nameOf(holder)}' (${holder.id})`
         return { code: claim.code, message, objectKind: next.kind, id: next.id }
       }
