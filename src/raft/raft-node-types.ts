@@ -36,6 +36,8 @@ export interface RaftConfig {
   /** a snapshot is taken after this many entries or after `snapshotLogBytes` (more for a large state), whichever comes first */
   readonly snapshotInterval: number
   readonly snapshotLogBytes: number
+  /** The log stays in memory. So beyond this size, it grows only as large as the last snapshot. */
+  readonly largeLogBytes: number
   /**
    * how many entries before a snapshot stay in the log for slow followers; fewer if they are larger than `keepBytes`
    */
@@ -64,6 +66,7 @@ export const DEFAULT_RAFT_CONFIG: RaftConfig = {
   tickMs: 100,
   snapshotInterval: 10_000,
   snapshotLogBytes: 64 * 1024 * 1024,
+  largeLogBytes: 128 * 1024 * 1024,
   keepEntries: 500,
   keepBytes: 8 * 1024 * 1024,
   applySliceMs: 10,

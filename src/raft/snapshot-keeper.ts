@@ -63,8 +63,9 @@ export class SnapshotKeeper {
    * while the state machine is exactly at `index`.
    */
   takeIfDue(index: number): void {
-    const { snapshotInterval, snapshotLogBytes } = this.#options.config()
-    const logBytes = Math.max(snapshotLogBytes, LOG_PER_SNAPSHOT * this.#snapshotBytes)
+    const { snapshotInterval, snapshotLogBytes, largeLogBytes } = this.#options.config()
+    const wantedBytes = Math.min(largeLogBytes, LOG_PER_SNAPSHOT * this.#snapshotBytes)
+    const logBytes = Math.max(snapshotLogBytes, wantedBytes, this.#snapshotBytes)
     const due = index - this.#lastIndex >= snapshotInterval || this.#bytesSince >= logBytes
     if (!due || this.#taking) return
     const meta = this.#options.snapshotMeta()

@@ -2,7 +2,7 @@ import t, { type Test } from 'tap'
 import type { CodedError } from '../../src/lib/errors.ts'
 import { ApplyQueue } from '../../src/raft/apply-queue.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
-import { MAX_PROPOSAL_BYTES } from '../../src/raft/raft-node-types.ts'
+import { MAX_PROPOSAL_BYTES, type RaftConfig } from '../../src/raft/raft-node-types.ts'
 import { quickOrFull, variants } from '../support/soak.ts'
 import { errorCodeOf, SimulatedCluster } from './simulated-cluster.ts'
 import { chunks } from './storage-conformance.ts'
@@ -300,15 +300,21 @@ t.test('a member that was away for long catches up with a snapshot in small chun
   t.equal(n3.machine.texts.length, 2_100)
 })
 
-t.test('the larger the state, the more log lies between two snapshots', async (t) => {
-  const cluster = new SimulatedCluster(50, { snapshotLogBytes: 200 })
+async function snapshotsOfGrowingState(config: Partial<RaftConfig>): Promise<number> {
+  const cluster = new SimulatedCluster(50, { snapshotLogBytes: 200, ...config })
   const { node } = (await cluster.grow(1))[0]!
   for (let i = 0; i < 40; i++) {
     await cluster.wait(proposeAll(node, texts(50, `${i}-`)))
     await cluster.clock.advance(100)
   }
-  const taken = node.metrics.snapshotsTaken
+  return node.metrics.snapshotsTaken
+}
+
+t.test('the larger the state, the more log lies between two snapshots', async (t) => {
+  const taken = await snapshotsOfGrowingState({})
   t.ok(taken >= 2 && taken <= 5, `${taken} snapshots for 40 times the limit`)
+  const ofLarge = await snapshotsOfGrowingState({ largeLogBytes: 400 })
+  t.ok(ofLarge > taken && ofLarge <= 10, `${ofLarge} snapshots if the log counts as large`)
 })
 
 t.test('a snapshot whose stream breaks is sent again', async (t) => {
