@@ -20,3 +20,27 @@ t.test('the flags are set only on Node.js 24, and V8 knows each', async (t) => {
     t.equal(stderr, '')
   }
 })
+
+// Two empty arrays make a heap of 460 MiB that is quickly collected.
+const GROWING = `
+  import { setImmediate } from 'node:timers/promises'
+  import { cachedDataVersionTag } from 'node:v8'
+  import { tuneV8ForManager } from '${module.href}'
+  const collected = async () => {
+    gc()
+    for (let turn = 0; turn < 3; turn++) await setImmediate()
+    return cachedDataVersionTag()
+  }
+  tuneV8ForManager()
+  const small = await collected()
+  globalThis.kept = [1, 2].map(() => new Array(30_000_000))
+  const large = await collected()
+  globalThis.kept = undefined
+  console.log(JSON.stringify({ follows: large !== small, returns: (await collected()) === small, version: process.versions.node }))
+`
+
+t.test('the growth of the heap follows its size', async (t) => {
+  const { stdout } = await run([productNode, '--expose-gc', '--input-type=module', '--eval', GROWING])
+  const { follows, returns, version } = JSON.parse(stdout) as { follows: boolean; returns: boolean; version: string }
+  t.same({ follows, returns }, { follows: version.startsWith('24.'), returns: true })
+})

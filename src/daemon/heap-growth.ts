@@ -1,0 +1,32 @@
+// V8 would let a manager's heap grow to four times its live data before it collects the garbage. A small heap may still grow by much of its
+// size, because each collection costs time. A large one grows by a fixed amount, because there the memory counts.
+
+import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+
+const GROWTH_BYTES = 256 * 1024 * 1024
+const GROWTH_PERCENT = { least: 20, most: 60 } as const
+
+const collections = new PerformanceObserver((list) => {
+  if (list.getEntries().some(isOfWholeHeap)) setGrowth()
+})
+
+/** Sets the growth now, and again after each collection of the whole heap. May be called again. */
+export function limitHeapGrowth(): void {
+  setGrowth()
+  collections.observe({ entryTypes: ['gc'] })
+}
+
+function isOfWholeHeap(collection: PerformanceEntry): boolean {
+  const { detail } = collection as PerformanceEntry & { readonly detail: NodeGCPerformanceDetail }
+  return detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR
+}
+
+function growthPercent(heapBytes: number): number {
+  const percent = Math.round((100 * GROWTH_BYTES) / heapBytes)
+  return Math.min(GROWTH_PERCENT.most, Math.max(GROWTH_PERCENT.least, percent))
+}
+
+function setGrowth(): void {
+  setFlagsFromString(`--heap-growing-percent=${growthPercent(getHeapStatistics().used_heap_size)}`)
+}
