@@ -29,7 +29,10 @@ function holdings(object: StoreObject | undefined): readonly Holding[] {
 function everGiven(object: StoreObject): readonly Holding[] {
   if (object.kind === 'service') return object.endpoint?.virtualIps ?? NONE
   if (object.kind !== 'task' || object.attachments.length === 0) return NONE
-  return object.attachments.flatMap(({ networkId, addresses }) => addresses.map((address) => ({ networkId, address })))
+  const given: Holding[] = []
+  for (const { networkId, addresses } of object.attachments)
+    for (const address of addresses) given.push({ networkId, address })
+  return given
 }
 
 function isSame(old: StoreObject, next: StoreObject): boolean {
@@ -50,13 +53,15 @@ export class AddressBook {
   *build(view: StoreView): Iterable<undefined> {
     this.#pools.clear()
     this.#reserved.clear()
-    for (const kind of ['service', 'task'] as const) {
-      for (const [at, { id }] of view.list(kind).entries()) {
-        // The object may have changed since the list was read.
-        const object = view.get(kind, id)
-        if (object) this.#load(object, view)
+    for (const { id } of view.list('network')) {
+      const { index } = view
+      for (const [at, listed] of [...view.servicesUsingNetwork(id), ...view.tasksUsingNetwork(id)].entries()) {
+        // The object may have changed during a pause.
+        const object = view.index === index ? listed : view.get(listed.kind, listed.id)
+        if (object) this.#load(object, id, view)
         if (at % 100 === 99) yield undefined
       }
+      yield undefined
     }
   }
 
@@ -139,10 +144,10 @@ export class AddressBook {
     return this.#pool(view, networkId)?.describe(region) ?? ''
   }
 
-  #load(object: StoreObject, view: StoreView): void {
+  #load(object: StoreObject, onlyNetworkId: string, view: StoreView): void {
     const holder = object.kind !== 'task' || holdsAddresses(object) ? object.id : undefined
     for (const { networkId, address } of everGiven(object))
-      this.#pool(view, networkId)?.load(address, holder, object.meta.createdAt)
+      if (networkId === onlyNetworkId) this.#pool(view, networkId)?.load(address, holder, object.meta.createdAt)
   }
 
   #put(object: StoreObject | undefined, view: StoreView): void {

@@ -275,5 +275,6 @@ function blockSegment({ cidr, reserved }: SubnetPool, number: number): Segment |
 
 /** Parses `10.0.0.2/24` or a plain address. */
 function addressOfCidr(text: string): IpAddress | undefined {
-  return parseAddress(text.split('/')[0] ?? '')
+  const slash = text.indexOf('/')
+  return parseAddress(slash < 0 ? text : text.slice(0, slash))
 }
