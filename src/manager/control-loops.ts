@@ -39,6 +39,8 @@ export interface ControlLoopOptions {
   readonly allocator?: Allocator
   /** undefined where no nodes take orders about volumes */
   readonly volumeKeeper?: Controller
+  /** While it returns true, the loops take only a twentieth of the time. */
+  readonly mustYield?: () => boolean
 }
 
 /**
@@ -46,7 +48,7 @@ export interface ControlLoopOptions {
  * leader, with a signal that aborts when the leadership ends. The loops can run again in a later term.
  */
 export function createControlLoops(options: ControlLoopOptions): readonly KeyedLoop[] {
-  const budget = new TurnBudget(options.clock)
+  const budget = new TurnBudget(options.clock, options.mustYield)
   const allocator = options.allocator ?? new Allocator()
   const scheduler = new Scheduler()
   const controllers: readonly Controller[] = [

@@ -119,7 +119,8 @@ export class Leadership {
     const links = new Links({ ...shared, orders })
     const keeper = new VolumeKeeper({ ...shared, orders, links, surveyor })
     this.#volumes = { orders, links, surveyor, keeper }
-    this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper })
+    const mustYield = () => dispatcher.areReturning
+    this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper, mustYield })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...web, surveyor, keeper, ...this.#loops]
     for (const loop of [...loops, ...this.#notifiers(shared)])
       scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))

@@ -265,6 +265,28 @@ t.test('loops with a common budget let the event loop run, and all of them make 
   for (const name of ['a', 'b', 'c']) t.ok(firstHalf.filter((one) => one === name).length >= 6, `${name} had its share`)
 })
 
+t.test('loops take a twentieth of the time while they must yield, and all of it afterwards', async (t) => {
+  const clock = new VirtualClock()
+  const startMs = clock.nowMs()
+  let workedMs = 0
+  const passedMs = () => clock.nowMs() - startMs
+  const budget = new TurnBudget(
+    { nowMs: () => workedMs, wallMs: () => workedMs, setTimer: (delayMs, fire) => clock.setTimer(delayMs, fire) },
+    () => passedMs() < 3_000,
+  )
+  const loop = async () => {
+    while (workedMs < 1_000) {
+      await budget.turn()
+      while (budget.hasTime()) workedMs++
+    }
+  }
+  const done = loop()
+  await clock.advance(2_999)
+  t.equal(workedMs, 160)
+  await clock.wait(done, 1_000)
+  t.ok(passedMs() < 3_200)
+})
+
 t.test('changes that belong together share a transaction, and no transaction exceeds an entry', (t) => {
   const unit = (n: number): readonly Change[] => [
     { kind: 'create', object: aTask(`t${n}`, 's') },

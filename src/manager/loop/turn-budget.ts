@@ -8,14 +8,19 @@ import type { Clock } from '../../lib/clock.ts'
  * milliseconds.
  */
 const SLICE_MS = 8
+/** While other work has priority, the loops get one slice in this time. */
+const YIELDING_MS = 150
 
 export class TurnBudget {
   readonly #clock: Clock
+  readonly #mustYield: () => boolean
   readonly #waiting: (() => void)[] = []
   #openedMs: number | undefined
 
-  constructor(clock: Clock) {
+  /** @param mustYield whether other work has priority now */
+  constructor(clock: Clock, mustYield: () => boolean = () => false) {
     this.#clock = clock
+    this.#mustYield = mustYield
   }
 
   /** Resolves when it is the caller's turn, in the order of the calls. The caller may then work until `hasTime` returns false. */
@@ -27,7 +32,7 @@ export class TurnBudget {
   hasTime(): boolean {
     if (this.#openedMs === undefined) {
       this.#openedMs = this.#clock.nowMs()
-      this.#clock.setTimer(0, () => this.#next())
+      this.#clock.setTimer(this.#mustYield() ? YIELDING_MS : 0, () => this.#next())
     }
     return this.#clock.nowMs() - this.#openedMs < SLICE_MS
   }
