@@ -8,6 +8,7 @@ import type { LogOptions } from '../../src/api/dispatcher.ts'
 import { FrameReader, messageOf } from '../../src/api/logs/log-frames.ts'
 import { LogSearch } from '../../src/api/logs/log-search.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
+import { CodedError } from '../../src/lib/errors.ts'
 import { groupBy } from '../../src/lib/group-by.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { costOf, evictions, type HeldLog, ownerOf, SERVICE_SHARE } from '../../src/worker/logs/eviction.ts'
@@ -15,7 +16,8 @@ import { KeptLines } from '../../src/worker/logs/kept-lines.ts'
 import { LogPacker } from '../../src/worker/logs/log-file.ts'
 import { logFolder } from '../../src/worker/logs/log-folder.ts'
 import { LogShelf } from '../../src/worker/logs/log-shelf.ts'
-import { logLine, memoryFolder } from '../sim/simulated-logs.ts'
+import { taskLogStream } from '../../src/worker/logs/log-streams.ts'
+import { containerOf, logLine, memoryFolder } from '../sim/simulated-logs.ts'
 
 const BOUNDS = { sizeBytes: 2 ** 20, ageMs: 1_000 }
 const ALL: LogOptions = { follow: false, tail: undefined, since: '', until: '', stdout: true, stderr: true }
@@ -156,4 +158,16 @@ t.test('files are for root only; a restart removes those that are cut short or u
   writeFileSync(join(path, 'newer.log'), 'swarmd log 2 00000002\n{}')
   t.same(await read(await opened(), ALL), ['whole'])
   t.same(readdirSync(path), ['whole.log'])
+})
+
+t.test('a container that is being removed has an empty log, and any other refusal is an error', async (t) => {
+  const firstChunk = (status: number): Promise<IteratorResult<Uint8Array>> => {
+    const refusal = new CodedError('ENGINE_ERROR', 'refused', { details: { status } })
+    const executor = { logs: () => ({ [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(refusal) }) }) }
+    const options = { executor, keeper: undefined, search: new LogSearch(new SystemClock()) }
+    const task = { taskId: 't1', container: containerOf('t1', 'exited') }
+    return taskLogStream(options, task, ALL, signal)[Symbol.asyncIterator]().next()
+  }
+  for (const status of [404, 409]) t.match(await firstChunk(status), { done: true })
+  await t.rejects(firstChunk(501), /refused/)
 })

@@ -5,6 +5,7 @@ import { KEPT_LIMITS, KEPT_STREAM, type KeptQuery, selectLogs } from '../../api/
 import { type Frame, joinFrames, withoutDetails } from '../../api/logs/log-frames.ts'
 import type { LogSearch } from '../../api/logs/log-search.ts'
 import { errorCode } from '../../lib/errors.ts'
+import { isEngineError } from '../docker/engine-client.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
 import { KeptLines } from './kept-lines.ts'
 import type { LogKeeper } from './log-keeper.ts'
@@ -33,9 +34,9 @@ export async function* taskLogStream(
       }
       return
     } catch (error) {
-      // The container may be removed at this moment.
       if (hasBegun || errorCode(error) !== 'ENGINE_ERROR') throw error
-      refusal = error as Error
+      // A container that is being removed counts as none. If it has printed nothing, no log is kept either.
+      if (!isEngineError(error, 404) && !isEngineError(error, 409)) refusal = error as Error
     }
   }
   await keeper?.settled((coming) => coming.filter(({ origin }) => origin.taskId === taskId), signal)
