@@ -76,6 +76,10 @@ export class Crowd {
     for (const child of this.#children) child.kill('SIGSTOP')
   }
 
+  resume(): void {
+    for (const child of this.#children) child.kill('SIGCONT')
+  }
+
   async close(): Promise<void> {
     for (const child of this.#children) child.kill('SIGKILL')
     await Promise.all(this.#ends)

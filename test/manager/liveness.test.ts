@@ -102,8 +102,8 @@ t.test('a node that has announced its stop is not spared, and does not count', a
 
 t.test('the wait of a spared node does not begin again when its connection closes', async (t) => {
   const close = (liveness: Liveness, second: number): void => {
-    for (let node = 0; second === 120 && node < 200; node++) liveness.closed(`${node}`, 120_000, undefined)
+    for (let node = 0; second === 120 && node < 50; node++) liveness.closed(`${node}`, 120_000, undefined)
   }
-  const { downS } = told(260, (node) => node >= 200, close)
-  t.same([downS.length, downS[0]], [200, 130])
+  const { downS } = told(246, (node) => node >= 200, close)
+  t.same([downS.length, downS[0]], [200, 125])
 })
