@@ -8,14 +8,17 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { brotliCompressSync, constants } from 'node:zlib'
 import { build, transform } from 'esbuild'
-import { codeCache, start } from './program-loader.mjs'
+import { codeCache, launch, start } from './program-loader.mjs'
 
 /** The highest quality takes seconds in each build. */
 const COMPRESSION = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } }
+/** Without "--", node itself would read the --env-file of "service create", and fail if the file is missing. */
+const FIRST_LINE = '#!/usr/bin/env -S node --'
 
 /**
  * @param options esbuild's options
- * @param isCached whether the program reads a code cache, which it writes when it is run with the argument `__cache`
+ * @param isCached whether the program reads a code cache, which it writes when it is run with the argument `__cache`; such a program
+ *   also gets a launcher, NAME-launcher.mjs
  * @param unpacked source files whose parts are not compressed, like those of the start
  */
 export async function bundleProgram(main, outfile, options, { isCached = false, unpacked = [] } = {}) {
@@ -68,15 +71,18 @@ export async function bundleProgram(main, outfile, options, { isCached = false, 
       }),
   )
   mkdirSync(dirname(outfile), { recursive: true })
-  // Without "--", node itself would read the --env-file of "service create", and fail if the file is missing.
+  const { id, text } = bundleText(parts)
   writeFileSync(
     outfile,
-    `#!/usr/bin/env -S node --
-(${start})(${bundleText(parts)},import.meta${isCached ? `,${codeCache}` : ''})
+    `${FIRST_LINE}
+(${start})(${text},import.meta${isCached ? `,${codeCache}` : ''})
 ${legalText && `/*! For license information please see ${basename(outfile)}.LEGAL.txt */`}
 `,
   )
   if (legalText) writeFileSync(`${outfile}.LEGAL.txt`, legalText)
+  if (!isCached) return
+  const call = `(${launch})('${basename(outfile, '.mjs')}','${id}',import.meta,${start},${codeCache})`
+  writeFileSync(outfile.replace(/\.mjs$/, '-launcher.mjs'), `${FIRST_LINE}\n${call}\n`)
 }
 
 /** The parts stand in the comments of a function, because V8 skips a comment much faster than it reads code or a string. */
@@ -93,7 +99,7 @@ function bundleText(parts) {
     text += written
   }
   const id = createHash('sha256').update(text).digest('hex')
-  return `{id:'${id}',places:'${JSON.stringify(places)}',parts:${text}\n}}`
+  return { id, text: `{id:'${id}',places:'${JSON.stringify(places)}',parts:${text}\n}}` }
 }
 
 /** esbuild would define a getter for each export, in case that it changes. No export of this project does. */

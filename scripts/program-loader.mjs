@@ -47,6 +47,16 @@ export function start({ id, places, parts }, meta, openCache) {
 }
 
 /**
+ * The whole of a launcher beside the program `name`.mjs. Node needs a tenth of a short command's time to read and skip the parts in that
+ * file, and a valid cache has them all.
+ */
+export function launch(name, id, meta, start, openCache) {
+  const cache = openCache(`${meta.dirname}/${name}.cache`, id)
+  if (!cache.isValid || process.argv[2] === '__cache') return import(`./${name}.mjs`)
+  return start({ id }, { ...meta, filename: `${meta.dirname}/${name}.mjs` }, () => cache)
+}
+
+/**
  * A file with the source and V8's bytecode of each part, so that a start neither unpacks nor compiles. No part runs while it is written,
  * so it holds nothing of that process. V8 runs bytecode unchecked: a file is ignored unless it is whole, was made by this program on
  * this Node.js, and can be changed only by root or this user.
@@ -79,6 +89,7 @@ export function codeCache(path, id) {
     // The program is only slower without it.
   }
   return {
+    isValid: './main.cjs' in table,
     read(name) {
       if (!table[name]) return undefined
       const [at, sourceBytes, codeBytes] = table[name]

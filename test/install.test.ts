@@ -35,6 +35,10 @@ t.test('installed programs run', async (t) => {
   t.equal(await must([installed('bin/swarmd'), '--version']), `${version}\n`)
 })
 
+t.test('swarmctl starts with its launcher', async (t) => {
+  t.equal(realpathSync(installed('bin/swarmctl')), realpathSync(installed('libexec/swarmctl/swarmctl-launcher.mjs')))
+})
+
 t.test('man pages describe every command and option', async (t) => {
   const commands = await Promise.all(
     groups.map(async ({ name, load }) => (await load()).map((command) => `${name} ${command.name}`)),

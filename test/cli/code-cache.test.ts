@@ -3,6 +3,7 @@
 import {
   chmodSync,
   chownSync,
+  copyFileSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -20,6 +21,8 @@ import { must, run } from '../../lab/run.ts'
 const folder = mkdtempSync(join(tmpdir(), 'cache-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
 const [program, cache] = [join(folder, 'swarmctl.mjs'), join(folder, 'swarmctl.cache')]
+const launcher = join(folder, 'swarmctl-launcher.mjs')
+copyFileSync(swarmctlProgram.replace('.mjs', '-launcher.mjs'), launcher)
 const source = readFileSync(swarmctlProgram, 'latin1')
 writeFileSync(program, source)
 const swarmctl = (word: string, ...flags: readonly string[]): readonly string[] => [
@@ -39,13 +42,25 @@ function place(bytes: string, path = cache): void {
   writeFileSync(path, bytes, { encoding: 'latin1', mode: 0o644 })
 }
 
-async function whatRuns(...flags: readonly string[]): Promise<string | undefined> {
-  return /Manage (\w+) nodes/.exec(await must(swarmctl('--help', ...flags)))?.[1]
+/** One word if the program and its launcher agree. */
+async function whatRuns(...flags: readonly string[]): Promise<string> {
+  const helps = await Promise.all(
+    [program, launcher].map((file) => must([process.execPath, ...flags, '--', file, '--help'])),
+  )
+  return [...new Set(helps.map((help) => /Manage (\w+) nodes/.exec(help)?.[1]))].join()
 }
 
 t.test('every user can read the cache, and every command loads from it', async (t) => {
   t.equal(statSync(cache).mode & 0o777, 0o644)
   t.equal(await must(swarmctl('__manual')), manual)
+})
+
+t.test('the launcher writes a cache anew, and then runs every command without the program', async (t) => {
+  place(marked)
+  await must([process.execPath, launcher, '__cache'])
+  t.teardown(() => writeFileSync(program, source))
+  rmSync(program)
+  t.equal(await must([process.execPath, launcher, '__manual']), manual)
 })
 
 t.test('V8 accepts its bytecode, and under other flags its source', async (t) => {
