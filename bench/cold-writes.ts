@@ -1,6 +1,7 @@
 /**
  * Measures the first services that a cluster creates: no real cluster is warmed up by thousands of writes. Each turn has a new cluster of
  * three managers, whose daemons have only joined each other. The services have no replicas; Nomad gets jobs with a count of 0.
+ * Node.js alone gets the same requests, and shows which ratio the platform leaves to any product.
  */
 import type { Lab } from '../lab/lab.ts'
 import type { SwarmdOptions } from '../lab/state.ts'
@@ -10,6 +11,7 @@ import { load } from './load.ts'
 import type { LoadResult } from './load-generator.ts'
 import { type Bench, type Figure, type Measure, type Product, rounds, Values } from './measure.ts'
 import { inNewLab } from './new-lab.ts'
+import { NODE_ALONE, startNodeAlone } from './node-alone.ts'
 import { findNomad, NO_NOMAD, NOMAD, Nomad } from './nomad.ts'
 import { serviceSpec } from './services.ts'
 import { cpuMs } from './usage.ts'
@@ -20,6 +22,11 @@ const LOADS = [
   { clients: 32, targetAgainstSwarm: 8 },
 ] as const
 const NAMES = Array.from({ length: 500 }, (_, at) => `w${String(at).padStart(6, '0')}`)
+const REQUESTS = NAMES.map((name) => ({
+  method: 'POST',
+  path: '/services/create',
+  body: serviceSpec(name, { replicas: 0 }),
+}))
 
 interface Started {
   readonly pids: readonly number[]
@@ -36,11 +43,9 @@ function swarmSide({ title, swarmd }: Product): Side {
   const start = async (lab: Lab): Promise<Started> => {
     const cluster = await BenchCluster.form(lab, swarmd ? 'swarmd' : 'engine')
     const socketPath = cluster.socket(await cluster.leader())
-    const bodies = NAMES.map((name) => serviceSpec(name, { replicas: 0 }))
-    const requests = bodies.map((body) => ({ method: 'POST', path: '/services/create', body }))
     return {
       pids: lab.hosts.map((host) => cluster.pid(host)),
-      create: (clients) => load({ socketPath, clients, requests }),
+      create: (clients) => load({ socketPath, clients, requests: REQUESTS }),
     }
   }
   return { title, swarmd, start }
@@ -52,6 +57,15 @@ function nomadSide(program: string): Side {
     return { pids: nomad.pids, create: (clients) => nomad.register(NAMES, 0, clients) }
   }
   return { title: NOMAD, swarmd: false, start }
+}
+
+const nodeAloneSide: Side = {
+  title: NODE_ALONE,
+  swarmd: false,
+  start: async (lab) => {
+    const { pids, socketPath } = await startNodeAlone(lab.hosts)
+    return { pids, create: (clients) => load({ socketPath, clients, requests: REQUESTS }) }
+  },
 }
 
 function turn({ labName }: Bench, side: Side, clients: number): Promise<{ perSecond: number; cpuMs: number }> {
@@ -69,8 +83,10 @@ function sidesOf({ ours, swarmd, peer, say }: Bench): readonly Side[] {
   if (peer?.swarmd !== false) return sides
   const nomad = findNomad()
   if (nomad === undefined) say(NO_NOMAD)
-  return nomad === undefined ? sides : [...sides, nomadSide(nomad)]
+  return [...sides, nodeAloneSide, ...(nomad === undefined ? [] : [nomadSide(nomad)])]
 }
+
+const coldWith = (clients: number): string => `cold, ${clients} client${clients > 1 ? 's' : ''}`
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const sides = sidesOf(bench)
@@ -89,7 +105,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   }
   const beside = (reference: string | undefined, suffix: string, hasTarget: boolean): readonly Figure[] =>
     loads.flatMap(({ clients, targetAgainstSwarm, perSecond, cpu }) => {
-      const who = `cold, ${clients} client${clients > 1 ? 's' : ''}${suffix}`
+      const who = `${coldWith(clients)}${suffix}`
       const target = hasTarget && { target: targetAgainstSwarm }
       return [
         perSecond.figure(
@@ -100,9 +116,15 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
         cpu.figure(bench, { name: `CPU of all managers a write, ${who}`, unit: 'ms', better: 'lower' }, reference),
       ]
     })
+  const has = (wanted: string): boolean => sides.some(({ title }) => title === wanted)
+  const ofNodeAlone = ({ clients, perSecond }: (typeof loads)[number]): Figure => {
+    const name = `${NODE_ALONE} in our place, ${coldWith(clients)}`
+    return perSecond.figure(bench, { name, unit: '/s', better: 'higher' }, bench.peer?.title, NODE_ALONE)
+  }
   return [
     ...beside(bench.peer?.title, '', bench.peer?.swarmd === false),
-    ...(sides.some(({ title }) => title === NOMAD) ? beside(NOMAD, `: ${NOMAD}`, false) : []),
+    ...(has(NOMAD) ? beside(NOMAD, `: ${NOMAD}`, false) : []),
+    ...(has(NODE_ALONE) ? loads.map(ofNodeAlone) : []),
   ]
 }
 

@@ -115,16 +115,17 @@ export class Values {
   }
 
   /**
-   * Makes a figure from the values of our cluster and those of `reference`.
+   * Makes a figure from the values of `subject` and those of `reference`.
    * @param about its `target` is a ratio, and is omitted if there are no values of `reference`
-   * @throws if there are no values of our cluster
+   * @throws if there are no values of `subject`
    */
   figure(
     bench: Bench,
     about: Omit<Figure, 'ours' | 'reference'>,
     reference: string | undefined = bench.theirs?.title,
+    subject: string = bench.ours.title,
   ): Figure {
-    const ours = this.sample(bench.ours.title)
+    const ours = this.sample(subject)
     if (!ours) throw new Error(`there are no measured values for ${about.name}`)
     const sample = reference === undefined ? undefined : this.sample(reference)
     if (reference !== undefined && sample) return { ...about, ours, reference: { what: reference, sample } }
