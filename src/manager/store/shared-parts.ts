@@ -3,7 +3,7 @@
 /** A copy of `object` with the model's value in each field that is equal. Its encoding, and so the state's hash, stays the same. */
 export function withPartsOf<T extends object>(model: T, object: T): T {
   const copy = { ...object }
-  for (const field in copy) if (hasSameEncoding(copy[field], model[field])) copy[field] = model[field]
+  for (const field of Object.keys(copy) as (keyof T)[]) if (hasSameEncoding(copy[field], model[field])) copy[field] = model[field]
   return copy
 }
 
@@ -13,10 +13,12 @@ function hasSameEncoding(a: unknown, b: unknown): boolean {
   if (Array.isArray(a))
     return Array.isArray(b) && a.length === b.length && a.every((x, at) => hasSameEncoding(x, b[at]))
   if (!isRecord(a) || !isRecord(b)) return false
-  const fields = Object.keys(b)
-  let at = 0
-  for (const field in a) if (field !== fields[at++] || !hasSameEncoding(a[field], b[field])) return false
-  return at === fields.length
+  // With `for … in`, V8 learns too little about the fields, and throws this function's machine code away again and again.
+  const [fields, others] = [Object.keys(a), Object.keys(b)]
+  return (
+    fields.length === others.length &&
+    fields.every((field, at) => field === others[at] && hasSameEncoding(a[field], b[field]))
+  )
 }
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
