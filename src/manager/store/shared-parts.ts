@@ -3,7 +3,8 @@
 /** A copy of `object` with the model's value in each field that is equal. Its encoding, and so the state's hash, stays the same. */
 export function withPartsOf<T extends object>(model: T, object: T): T {
   const copy = { ...object }
-  for (const field of Object.keys(copy) as (keyof T)[]) if (hasSameEncoding(copy[field], model[field])) copy[field] = model[field]
+  for (const field of Object.keys(copy) as (keyof T)[])
+    if (hasSameEncoding(copy[field], model[field])) copy[field] = model[field]
   return copy
 }
 

@@ -24,8 +24,13 @@ const SPARE_HASHES = 100
 /** If more objects than this still have to be hashed, the state's hash is not compared. Hashing this many objects takes about 10 ms. */
 const MAX_UNHASHED = 300
 
-/** Maximum number of objects in a chunk of a snapshot. A chunk is encoded without a pause, which takes about 3 ms. */
-const OBJECTS_PER_CHUNK = 100
+/**
+ * Maximum number of objects in a chunk of a snapshot. A chunk is encoded without a pause, which takes about 10 ms. Each needs a sync and
+ * a turn of the event loop, and a busy leader has few turns.
+ */
+const OBJECTS_PER_CHUNK = 300
+/** A manager that loads a snapshot lets other work run after so many objects. */
+const OBJECTS_PER_PAUSE = 100
 /**
  * Maximum size of the objects in a chunk. Raft accepts chunks of up to 1 MiB; half of that leaves room for the
  * encoding.
@@ -85,7 +90,12 @@ export class StoreMachine {
         if (!record.isLast) continue
         objects.push(decodeObject(Buffer.concat(begun)))
         begun = []
-      } else for (const bytes of record as readonly Uint8Array[]) objects.push(decodeObject(bytes))
+      } else {
+        for (const bytes of record as readonly Uint8Array[]) {
+          objects.push(decodeObject(bytes))
+          if (clock && objects.length % OBJECTS_PER_PAUSE === 0) await sleep(clock, 0)
+        }
+      }
     }
     if (index === undefined) throw unknownSnapshot('nothing')
     const steps = this.#store.restoring(index, objects)
@@ -125,7 +135,7 @@ export class StoreMachine {
   }
 }
 
-/** Yields a header and then groups of up to a hundred objects, limited by size. An object that is too large for one chunk is split. */
+/** Yields a header and then groups of objects, limited by number and size. An object that is too large for one chunk is split. */
 async function* chunks(index: number, objects: readonly StoreObject[]): AsyncIterable<Uint8Array> {
   yield encode([formatFor(objects), index])
   let some: Uint8Array[] = []
