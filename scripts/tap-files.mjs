@@ -4,7 +4,8 @@
 //   tap-files.mjs [--jobs=N] [--timeout=SECONDS] FILE...
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { SourceMap } from 'node:module'
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { Parser } from 'tap-parser'
@@ -46,7 +47,7 @@ async function runFile(file) {
   const failures = []
   const parser = new Parser()
   watch(parser, file, failures)
-  const child = spawn(process.execPath, ['--enable-source-maps', file], {
+  const child = spawn(process.execPath, [file], {
     env: { ...process.env, TAP_TIMEOUT: values.timeout },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -77,7 +78,17 @@ async function runFile(file) {
   const tookMs = Math.round(performance.now() - startMs)
   times.push([file, tookMs])
   console.log(`${failures.length === 0 ? 'ok  ' : 'FAIL'} ${file} ${tookMs} ms`)
-  for (const failure of failures) console.log(`\n${failure}`)
+  for (const failure of failures) console.log(`\n${withSourcePlaces(failure)}`)
+}
+
+/** Names places in the sources instead of those in build/. With --enable-source-maps, each test would read hundreds of maps at its start. */
+function withSourcePlaces(text) {
+  return text.replace(/build\/([\w./-]+)\.js:(\d+):(\d+)/g, (place, path, line, column) => {
+    const file = `build/${path}.js.map`
+    if (!existsSync(file)) return place
+    const found = new SourceMap(JSON.parse(readFileSync(file, 'utf8'))).findOrigin(Number(line), Number(column))
+    return found.lineNumber ? `${path}.ts:${found.lineNumber}:${found.columnNumber}` : place
+  })
 }
 
 /** Counts the assertions of a parser and its subtests. */
