@@ -121,6 +121,10 @@ lab_programs() {
     from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
   fi
   if [ -n "$soak" ]; then
+    need mmdebstrap mmdebstrap # a machine made anew: test/soak/fresh-machine.test.ts
+    need restic restic
+    need rpmlint rpmlint
+    have docker-registry || need_unpacked docker-registry docker-registry
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
     from_conda prometheus 2.34.0 "the tests with a running Prometheus are skipped"
@@ -136,21 +140,17 @@ lab_programs() {
   if [ "${1-}" = --tests ]; then
     need getfacl acl
     need getfattr attr
-    need mmdebstrap mmdebstrap # a machine made anew: test/e2e/fresh-machine.test.ts
     need mkfs.xfs xfsprogs
     need pgrep procps
     need ping iputils-ping
     need pkill procps
     need python3 python3
-    need restic restic
     need rpm rpm
-    need rpmlint rpmlint
     need setfacl acl
     need setfattr attr
     need socat socat
     need sysctl procps
     need tcpdump tcpdump
-    have docker-registry || need_unpacked docker-registry docker-registry
     have promtool || need_unpacked promtool promtool
     have pebble || need_unpacked pebble pebble # an ACME server for tests
   fi
@@ -165,7 +165,7 @@ lab_programs() {
   if [ "${1-}" = --tests ] && ! python3 -c 'import docker' 2>/dev/null; then
     packages+=(python3-docker)
   fi
-  if [ "${1-}" = --tests ] && ! compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null; then
+  if [ -n "$soak" ] && ! compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null; then
     packages+=(libfaketime)
   fi
   if [ ! -x $servers/usr/bin/redis-check-rdb ] || ! compgen -G "$servers/usr/lib/postgresql/*/bin/postgres" >/dev/null; then

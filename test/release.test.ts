@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { copyProject } from './support/project-copy.ts'
+import { soakTest } from './support/soak.ts'
 
 t.setTimeout(300_000)
 const project = await copyProject(t, { bare: false })
@@ -32,7 +33,7 @@ t.test('"npm version" updates all versions', async (t) => {
   )
 })
 
-t.test('the npm package installs only the programs', async (t) => {
+soakTest('the npm package installs only the programs', async (t) => {
   const [packed] = JSON.parse(await project.run('npm', 'pack', '--json')) as [{ filename: string; files: object[] }]
   t.ok(packed.files.length < 30, `${packed.files.length} files`)
   const { version, dependencies } = manifest()

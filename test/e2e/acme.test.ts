@@ -18,6 +18,7 @@ import { aConfig, aSecret, aService } from '../support/objects.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { pebbles } from '../support/pebble.ts'
 import { serveApi } from '../support/served-api.ts'
+import { soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -101,7 +102,7 @@ t.test('another server leaves a valid certificate alone, until route renew', asy
   t.not(certificate('a.test')?.certPem, certPem)
 })
 
-t.test('while the cluster tries staging, only new hosts get its certificates, and they give way later', async (t) => {
+soakTest('while the cluster tries staging, only new hosts get its certificates, and they give way later', async (t) => {
   set(`${open.directory}?staging`)
   route('c.test')
   t.match(await swarmctl('route', 'renew', 'a.test'), { code: 0, stdout: '?other' })
@@ -110,7 +111,7 @@ t.test('while the cluster tries staging, only new hosts get its certificates, an
   await until(() => certificate('c.test')?.issuer === open.directory)
 })
 
-t.test('route renew names why an external account fails, and the old certificate stays', async (t) => {
+soakTest('route renew names why an external account fails, and the old certificate stays', async (t) => {
   const { certPem } = certificate('a.test')!
   set(bound.directory)
   t.match(await swarmctl('route', 'renew', 'a.test'), {
@@ -133,7 +134,7 @@ t.test('route renew names why an external account fails, and the old certificate
   await until(() => certificate('a.test')?.issuer === open.directory)
 })
 
-t.test('a service has a server and an external account of its own, which the account needs only once', async (t) => {
+soakTest('a service has a server and an external account of its own, which the account needs only once', async (t) => {
   create('ann', 'secret', `\uFEFFann: ${HMAC_KEY}\r\n`)
   const labels = [`${HTTP}=d.test`, `${HTTP}.acme=${bound.directory}`, `${HTTP}.acme.eab=ann`]
   const flags = ['-d', '--no-resolve-image', '--name=d', ...labels.map((label) => `--label=${label}`)]
@@ -150,7 +151,7 @@ t.test('route renew refuses a host without a route', async (t) => {
 })
 
 const skip = !open.hasRenewalInfo && 'this Pebble has no renewal information'
-t.test('the server moves a renewal, and the order names the certificate that it replaces', { skip }, async (t) => {
+soakTest('the server moves a renewal, and the order names the certificate that it replaces', { skip }, async (t) => {
   const old = certificate('c.test')!
   const suggest = async (startMs: number): Promise<void> => {
     const suggestedWindow = { start: formatTime(startMs), end: formatTime(startMs + 1_000) }

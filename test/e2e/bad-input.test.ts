@@ -8,6 +8,7 @@ import t from 'tap'
 import { callApi } from '../../lab/engine-api.ts'
 import { type LabHost, swarmdProgram } from '../../lab/lab-host.ts'
 import { readState } from '../../lab/state.ts'
+import { soakTest } from '../support/soak.ts'
 import { clusterFiles } from './support/cluster-files.ts'
 import { bareLab } from './support/fresh-cluster.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -129,7 +130,7 @@ t.test('leaving needs --force where it is dangerous', async (t) => {
   t.strictSame(await everything(), before, 'nothing has changed')
 })
 
-t.test('unknown values and conflicting names are refused', async (t) => {
+soakTest('unknown values and conflicting names are refused', async (t) => {
   const before = await everything()
   const on = n1
   const cases: readonly (readonly [string | RegExp, number, ...string[]])[] = [
@@ -176,7 +177,7 @@ t.test('an outdated version is refused', async (t) => {
   t.strictSame(await everything(), before, 'nothing has changed')
 })
 
-t.test('invalid compose files are refused with the position', async (t) => {
+soakTest('invalid compose files are refused with the position', async (t) => {
   const before = await everything()
   const file = join(folder, 'stack.yml')
   const deploy = async (text: string): Promise<{ code: number; stderr: string }> => {
@@ -246,7 +247,7 @@ t.test('swarmd refuses invalid flags', async (t) => {
   t.strictSame(await everything(), before, 'nothing has changed')
 })
 
-t.test('swarmd reports a missing Docker Engine', async (t) => {
+soakTest('swarmd reports a missing Docker Engine', async (t) => {
   const socket = join(folder, 'lonely.sock')
   const data = join(folder, 'lonely')
   const flags = [
@@ -275,7 +276,7 @@ t.test('swarmd reports a missing Docker Engine', async (t) => {
   t.strictSame([clusterFiles(data), existsSync(socket)], [[], false], 'a clean end')
 })
 
-t.test('swarmd refuses an engine in its own Swarm mode', async (t) => {
+soakTest('swarmd refuses an engine in its own Swarm mode', async (t) => {
   const inEngine = await n2.docker(['swarm', 'init', '--advertise-addr', n2.address], { to: 'engine' })
   t.equal(inEngine.code, 0, inEngine.stderr)
   t.teardown(() => n2.docker(['swarm', 'leave', '--force'], { to: 'engine' }))

@@ -11,8 +11,9 @@ import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
 import { ChangedFiles, markOutdated, markTime } from '../../src/worker/volumes/changed-files.ts'
 import { CopyStore } from '../../src/worker/volumes/copy-store.ts'
 import { sendTree } from '../../src/worker/volumes/rsync.ts'
+import { quickOrFull } from '../support/soak.ts'
 
-const { SEED = '1', ROUNDS = '12', DIRECTORY = '/dev/shm' } = process.env
+const { SEED = '1', ROUNDS = quickOrFull('3', '12'), DIRECTORY = '/dev/shm' } = process.env
 const NAMES = ['a', 'b', 'c d\n']
 const SAME_TIME = 499_162_500
 /** A change counts as new for one tick of the kernel's clock, which would hide what a later transfer misses. */

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { run } from '../../lab/run.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
-import { variants } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 
 const WAIT_MS = 120_000
@@ -149,7 +149,7 @@ t.test('options with access to the host need the cluster’s permission', async 
   })
 })
 
-t.test('a container is privileged as its file says, whether or not this machine can run it', async (t) => {
+soakTest('a container is privileged as its file says, whether or not this machine can run it', async (t) => {
   const text = `services: {tool: {image: busybox, privileged: true, restart: on-failure:1, ${HERE}}}`
   const ran = await deploy(text, 'privileged', '-d')
   t.equal(ran.code, 0, ran.stderr)
@@ -157,7 +157,7 @@ t.test('a container is privileged as its file says, whether or not this machine 
   t.match(await containerOf('privileged_tool'), { HostConfig: { Privileged: true } })
 })
 
-t.test('a plugin on the managers gives each task its secret, and its error if it has none', async (t) => {
+soakTest('a plugin on the managers gives each task its secret, and its error if it has none', async (t) => {
   const socket = join(folder, 'vault.sock')
   const plugin = createServer((request, response) => {
     let text = ''

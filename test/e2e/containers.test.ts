@@ -7,6 +7,7 @@ import t from 'tap'
 import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { run } from '../../lab/run.ts'
+import { soakTest } from '../support/soak.ts'
 import { sharedCluster } from './support/cluster.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -97,7 +98,7 @@ t.test('exec, logs, inspect, top, stats and cp work for a taskâ€™s container on 
   }
 })
 
-t.test('docker events, images, volumes, disk use and info include all nodes at one socket', async (t) => {
+soakTest('docker events, images, volumes, disk use and info include all nodes at one socket', async (t) => {
   const names = cluster.lab.hosts.map(({ name }) => name).toSorted()
   const nodesOf = (lines: string) => [...new Set(lines.trim().split('\n'))].toSorted()
   const began = String(Math.floor(Date.now() / 1000))
@@ -165,7 +166,7 @@ t.test('swarmctl exec finds a task by service and slot, and returns the commandâ
   }
 })
 
-t.test(
+soakTest(
   'a terminal has its size and its changes, unmodified keys and the exit code, and is restored at the end',
   async (t) => {
     const other = cluster.lab.hosts.find((each) => each !== follower)!
@@ -217,7 +218,7 @@ t.test(
   },
 )
 
-t.test('exec with a terminal works at the leader too', async (t) => {
+soakTest('exec with a terminal works at the leader too', async (t) => {
   t.match(await leader.swarmctl(['exec', 'seen-one.2', '--', 'sh', '-c', 'exit 3']), { code: 3 })
   const powers = async (...flags: readonly string[]) =>
     (await leader.swarmctl(['exec', ...flags, 'seen-one.2', '--', 'grep', 'CapEff', '/proc/self/status'])).stdout
@@ -229,7 +230,7 @@ t.test('exec with a terminal works at the leader too', async (t) => {
   })
 })
 
-t.test('a container that is killed through another node is replaced like any other', async (t) => {
+soakTest('a container that is killed through another node is replaced like any other', async (t) => {
   const [, name = ''] =
     (await listed(follower)).find(([node, what]) => node !== follower.name && what.startsWith('seen-all.')) ?? []
   t.equal((await docker(follower, ['kill', name])).code, 0)
@@ -245,7 +246,7 @@ t.test('a container that is killed through another node is replaced like any oth
   t.pass()
 })
 
-t.test(
+soakTest(
   'a deployer has exec, logs and stats of his task on another node, and nothing else of the engines',
   async (t) => {
     const own = ['--name', 'seen-shop_web', '--label', 'com.docker.stack.namespace=seen-shop']

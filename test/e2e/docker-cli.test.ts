@@ -10,7 +10,7 @@ import { callApi } from '../../lab/engine-api.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { type RunResult, run } from '../../lab/run.ts'
 import { isModern, NEWEST_DOCKER, OLDEST_DOCKER } from '../support/docker-clients.ts'
-import { variants } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { listingsAgree } from './support/listings.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -247,7 +247,7 @@ configs:
   t.notMatch(await succeeds(NEW, leader, 'secret', 'ls'), 'clistack')
 })
 
-t.test('docker and swarmctl print the same lists and details', async (t) => {
+soakTest('docker and swarmctl print the same lists and details', async (t) => {
   const file = join(folder, 'listed.yml')
   writeFileSync(
     file,

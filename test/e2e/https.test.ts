@@ -8,6 +8,7 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { ANN } from '../support/htpasswd.ts'
+import { IS_SOAK, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { Web } from './support/web.ts'
 
@@ -84,7 +85,7 @@ t.test('only the proxy reaches the tasks of a service that gets a route later', 
   await web.waitFor('the proxy gets an answer there', async () => (await fetch(proxies[0]!)).includes('"app"'))
 })
 
-t.test('prefixes, sizes, time limits and plain HTTP', async (t) => {
+soakTest('prefixes, sizes, time limits and plain HTTP', async (t) => {
   await route('a.test/api', { 'strip-prefix': 'on', 'add-prefix': '/v1', 'max-body': '1k', redirect: 'off' })
   t.has(await web.echo('https://a.test/api/a%2Fb?c'), { url: '/v1/a%2Fb?c', headers: { 'x-forwarded-prefix': '/api' } })
   t.has(await web.echo('http://a.test/api', ['-d', 'x'.repeat(1024)]), { url: '/v1/' })
@@ -93,7 +94,7 @@ t.test('prefixes, sizes, time limits and plain HTTP', async (t) => {
   await web.until(504, 'https://b.test/?wait=60000')
 })
 
-t.test('passwords and addresses restrict access', async (t) => {
+soakTest('passwords and addresses restrict access', async (t) => {
   await web.swarmctl('secret', 'create', 'users', web.file('users', `${ANN}\r\n`))
   await route('c.test', { 'basic-auth': 'users', allow: lab.clientAddress })
   await web.until(200, 'https://c.test', ['-u', 'ann:open'])
@@ -103,14 +104,14 @@ t.test('passwords and addresses restrict access', async (t) => {
   await web.until(403, 'https://d.test', ['-H', 'X-Forwarded-For: 192.0.2.1'])
 })
 
-t.test('a maintenance page stays text', async (t) => {
+soakTest('a maintenance page stays text', async (t) => {
   const page = String.raw`<style>p{color:red}</style>{env.PATH} \{env.PATH\} \\{system.hostname} {{http.vars.brace}} ü}`
   await web.swarmctl('config', 'create', 'page', web.file('page', page))
   await route('e.test', { maintenance: 'on', 'maintenance-page': 'page' })
   t.equal((await web.until(503, 'https://e.test')).body, page)
 })
 
-t.test('a cookie keeps a client on its task, and a canary gets its share', async (t) => {
+soakTest('a cookie keeps a client on its task, and a canary gets its share', async (t) => {
   const answers = async (url: string, flags: readonly string[] = []) =>
     (await web.ask(url, [...flags, ...Array(299).fill(url)])).body
   await route('f.test', { sticky: 'on' })
@@ -122,7 +123,7 @@ t.test('a cookie keeps a client on its task, and a canary gets its share', async
   t.ok(share > 30 && share < 120, `${share} of 300 is within six standard deviations`)
 })
 
-t.test('HTTP/2 with trailers reaches the back end, under a wildcard certificate from a secret', async (t) => {
+soakTest('HTTP/2 with trailers reaches the back end, under a wildcard certificate from a secret', async (t) => {
   const context = { nowMs: Date.now(), random: new SeededRandom(1) }
   const root = newWebRoot('own', context)
   const { certPem, keyPem } = newHostCertificate(root, '*.g.test', context)
@@ -132,7 +133,7 @@ t.test('HTTP/2 with trailers reaches the back end, under a wildcard certificate 
   t.match(body, /HTTP\/2.0\s+grpc-status: 0/)
 })
 
-t.test('the PROXY protocol works, or the route says that this Caddy lacks it', async (t) => {
+soakTest('the PROXY protocol works, or the route says that this Caddy lacks it', async (t) => {
   await route('h.test:8082', { 'proxy-protocol': 'v1' })
   if (/^v?2\.6\./.test(await web.swarmctl('exec', proxies[0]!, 'caddy', 'version'))) {
     await web.until(503, 'https://h.test')
@@ -140,7 +141,7 @@ t.test('the PROXY protocol works, or the route says that this Caddy lacks it', a
   } else t.match((await web.until(200, 'https://h.test')).body, `PROXY TCP4 ${lab.clientAddress} `)
 })
 
-t.test('Traefik labels become routes, also after a restart of swarmd', async (t) => {
+soakTest('Traefik labels become routes, also after a restart of swarmd', async (t) => {
   await label({
     'traefik.http.routers.app.rule': 'Host(`i.test`) && (PathPrefix(`/new`) || PathPrefix(`/old`))',
     'traefik.http.routers.app.entrypoints': 'websecure',
@@ -163,7 +164,7 @@ t.test('Traefik labels become routes, also after a restart of swarmd', async (t)
   })
 })
 
-t.test('an ACME server validates through any node, and every node serves its certificate', async (t) => {
+soakTest('an ACME server validates through any node, and every node serves its certificate', async (t) => {
   await web.swarmctl('stack', 'rm', 'shop')
   await route('acme.test')
   const host = lab.host('n3')
@@ -195,6 +196,7 @@ t.test('an ACME server validates through any node, and every node serves its cer
 
 t.test('no route has restarted a proxy, and the proxy leaves with the last route', async (t) => {
   t.same(await web.tasks('swarmctl_proxy', 2), proxies)
+  if (!IS_SOAK) await web.swarmctl('stack', 'rm', 'shop') // the test of ACME has removed it
   await web.swarmctl('service', 'rm', 'app')
   await web.waitFor('no service is left', async () => (await web.swarmctl('service', 'ls', '-q')) === '')
 })

@@ -7,10 +7,10 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { soakTest } from '../support/soak.ts'
 import { CopyPair, describeTree } from './support/copy-pair.ts'
 
-const { SEED = '1', ROUNDS = quickOrFull('3', '100'), DIRECTORY = '/dev/shm' } = process.env
+const { SEED = '1', ROUNDS = '100', DIRECTORY = '/dev/shm' } = process.env
 const [KIB, MIB, GIB] = [1024, 1024 ** 2, 1024 ** 3]
 /** what rsync and the frames need for a few files */
 const TALK_BYTES = 2 * KIB
@@ -164,7 +164,7 @@ t.test('no link is followed, neither in the volume nor in the copy', async (t) =
   t.strictSame(describeTree(outside), before)
 })
 
-t.test(`random changes of contents, sizes, names and attributes, seed ${SEED}`, { timeout: 600_000 }, async (t) => {
+soakTest(`random changes of contents, sizes, names and attributes, seed ${SEED}`, { timeout: 600_000 }, async (t) => {
   const random = new SeededRandom(Number(SEED))
   const pick = <T>(list: readonly T[]): T => list[random.below(list.length)]!
   const pair = new CopyPair(t, DIRECTORY)

@@ -117,9 +117,9 @@ const CALLS = `
   process.on('exit', () => console.log(JSON.stringify(result)))
 `
 
-t.test('a rolling update of a service without a virtual address loses no request by name', async (t) => {
+soakTest('a rolling update of a service without a virtual address loses no request by name', async (t) => {
   await cluster.docker(n1, 'network', 'create', '-d', 'overlay', 'mesh-names')
-  const replicas = quickOrFull(2, 4)
+  const replicas = 4
   const update = ['--update-delay', '0s', '--update-monitor', '1s', '--replicas', String(replicas)]
   const network = ['--network', 'mesh-names']
   await create('mesh-direct', '--endpoint-mode', 'dnsrr', ...network, ...HEALTH, ...update, 'hello:1')
@@ -167,7 +167,7 @@ const SLOW_SERVER = `
   }).listen(8080)
 `
 
-t.test('a task that stops finishes a slow request first', async (t) => {
+soakTest('a task that stops finishes a slow request first', async (t) => {
   await create('mesh-slow', '--publish', '8083:8080', '--entrypoint', 'node', 'hello:1', '-e', SLOW_SERVER)
   const get = (path: string) => lab.client(['curl', '-sS', '--max-time', '60', `http://${n1.address}:8083${path}`])
   await cluster.waitFor('the task answers', async () => (await get('/')).stdout === '0', WAIT_MS)
@@ -178,7 +178,7 @@ t.test('a task that stops finishes a slow request first', async (t) => {
   await remove('mesh-slow')
 })
 
-t.test(
+soakTest(
   'a port that the host itself uses is not published there, and the node reports which program has it',
   async (t) => {
     const [command = '', ...args] = n2.execArgv([
@@ -307,7 +307,7 @@ async function updated(service: string, image?: string, replicas = 4): Promise<b
   return isDone && run.length === replicas && tasks.length === replicas
 }
 
-t.test('draining a node loses no request', async (t) => {
+soakTest('draining a node loses no request', async (t) => {
   const load = startLoad(
     lab,
     RATE,
@@ -429,7 +429,7 @@ async function steadyConnection(host: LabHost): Promise<SteadyConnection> {
   return { host, answers: () => answers, isOpen: () => child.exitCode === null && child.signalCode === null }
 }
 
-t.test('prefer-local keeps traffic on its first node; affinity sends a client to one task', async (t) => {
+soakTest('prefer-local keeps traffic on its first node; affinity sends a client to one task', async (t) => {
   await remove('mesh-four')
   await create(
     'mesh-local',

@@ -11,6 +11,7 @@ import t from 'tap'
 import { firstOutput } from '../../lab/first-output.ts'
 import { inNetns } from '../../lab/network.ts'
 import type { NetworkCheckJson } from '../../src/api/network-check.ts'
+import { IS_SOAK, soakTest } from '../support/soak.ts'
 import { Cluster } from './support/cluster.ts'
 import { bareLab } from './support/fresh-cluster.ts'
 import { fetchFrom, insideOf } from './support/inside.ts'
@@ -37,12 +38,17 @@ async function ingressOf(...flags: readonly string[]): Promise<string> {
   await two!.swarmctl(['swarm', 'leave', '--force'])
   return `${stdout.trim()}, then ${update.stderr.trim()}`
 }
-await two.exec(['ip', 'route', 'add', '100.80.0.0/16', 'via', one.address])
-const chosen = await ingressOf()
-const overRoute = await ingressOf('--label-add', `${LABEL}=100.64.0.0/11`)
-const overOwn = await ingressOf('--label-add', `${LABEL}=100.96.0.0/16`)
-const given = await ingressOf('--label-add', `${LABEL}=10.2.0.0/16`)
-await two.exec(['ip', 'route', 'del', '100.80.0.0/16'])
+/** The results of four choices on a host that has a route into the default range. */
+async function ingressChoices(): Promise<readonly string[]> {
+  await two!.exec(['ip', 'route', 'add', '100.80.0.0/16', 'via', one!.address])
+  const results = [await ingressOf()]
+  for (const subnet of ['100.64.0.0/11', '100.96.0.0/16', '10.2.0.0/16'])
+    results.push(await ingressOf('--label-add', `${LABEL}=${subnet}`))
+  await two!.exec(['ip', 'route', 'del', '100.80.0.0/16'])
+  return results
+}
+
+const [chosen, overRoute, overOwn, given] = IS_SOAK ? await ingressChoices() : []
 
 const cluster = await Cluster.form(lab, 'swarmd')
 const directory = mkdtempSync(join(tmpdir(), 'network-check-'))
@@ -72,7 +78,7 @@ for (const { service } of NETWORK_PORTS)
   await cluster.waitFor(`${service} runs on every node`, () => everywhere(service), DEADLINE_MS)
 t.teardown(() => cluster.reset('check-'))
 
-t.test('the ingress network avoids routes of the first host, or is the requested one', async (t) => {
+soakTest('the ingress network avoids routes of the first host, or is the requested one', async (t) => {
   t.match(chosen, /^100\.112\.0\.0\/12, then .*label io\.swarmctl\.ingress-subnet: only swarm init accepts it/)
   t.match(overRoute, `label ${LABEL}: 100.64.0.0/11 overlaps with the route 100.80.0.0/16 of this host`)
   t.match(overOwn, /must be an IPv4 subnet .* outside of 100\.96\.0\.0\/15/)
@@ -123,7 +129,7 @@ t.test(
   },
 )
 
-t.test('a key rotation under traffic loses no request', async (t) => {
+soakTest('a key rotation under traffic loses no request', async (t) => {
   const urls = cluster.lab.hosts.map(({ address }) => `http://${address}:8481/`)
   const load = startLoad(cluster.lab, 50, urls)
   const generations = () =>
@@ -173,7 +179,7 @@ t.test('without problems the check reports each pair of nodes on each network as
   t.equal((await one!.swarmctl(['network', 'check', 'nope'])).code, 1)
 })
 
-t.test('the check names the port that a firewall blocks', async (t) => {
+soakTest('the check names the port that a firewall blocks', async (t) => {
   const nft = async (...commands: string[]) => {
     for (const command of commands) {
       const { code, stderr } = await two!.exec(['nft', command])

@@ -4,19 +4,23 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { callApi } from '../../lab/engine-api.ts'
-import { projectRoot } from '../../lab/layout.ts'
+import { Lab } from '../../lab/lab.ts'
+import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must, run } from '../../lab/run.ts'
-import { bareLab } from './support/fresh-cluster.ts'
+import { soakTest } from '../support/soak.ts'
+import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
 
 const WAIT_MS = 60_000
 const PORT = 9323
 const MARKERS = ['marker-of-a-variable', 'marker-of-a-secret', 'marker-of-an-argument']
 
-const lab = await bareLab(t)
+const own = { name: 'e2emetrics', dir: defaultLabDir('e2emetrics') }
+t.setTimeout(FILE_TIMEOUT_MS)
+t.teardown(() => Lab.down(own))
+const swarmd = { args: [`--metrics-addr=127.0.0.1:${PORT}`, '--log-format=text'] }
+const lab = await Lab.up({ ...own, managers: 1, workers: 0, swarmd, log: (line) => t.comment(line) })
 const host = lab.host('n1')
-await host.restartSwarmd({ args: [`--metrics-addr=127.0.0.1:${PORT}`, '--log-format=text'] })
-t.teardown(() => host.restartSwarmd({}))
 
 const fetch = async (path: string) => {
   const argv = ['curl', '-s', '-m', '10', '-w', '\n%{http_code}', `http://127.0.0.1:${PORT}${path}`]
@@ -119,7 +123,7 @@ t.test('an interface that somebody disables is enabled again, and counted', asyn
   await waitFor('the repair is counted', async () => (await metric('swarmctl_data_plane_repairs_total')) ?? 0, WAIT_MS)
 })
 
-t.test('a node is not ready while its engine is stopped, and ready again afterwards', async (t) => {
+soakTest('a node is not ready while its engine is stopped, and ready again afterwards', async (t) => {
   await host.killEngine()
   const said = await ready()
   t.equal(said.status, 503)

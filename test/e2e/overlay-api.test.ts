@@ -3,7 +3,7 @@
 
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { IS_SOAK, quickOrFull } from '../support/soak.ts'
+import { IS_SOAK, quickOrFull, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
 import { ask, askOn } from './support/outside.ts'
@@ -133,7 +133,7 @@ t.test('tasks, networks and events are shown as Docker shows them in a swarm', a
     )
 })
 
-t.test("a task's resolv.conf and hosts are those of its networks", async (t) => {
+soakTest("a task's resolv.conf and hosts are those of its networks", async (t) => {
   await network('oa-names')
   await network('oa-inner', '--internal')
   const dns = ['--dns', '9.9.9.9', '--dns-search', 'lan.example', '--dns-option', 'timeout:3', '--host', 'db:10.9.9.9']
@@ -157,7 +157,7 @@ t.test("a task's resolv.conf and hosts are those of its networks", async (t) => 
   await removeService('oa-named', 'oa-hidden')
 })
 
-t.test('host-mode ports are published beside overlay networks', async (t) => {
+soakTest('host-mode ports are published beside overlay networks', async (t) => {
   await network('oa-ports')
   const port = 'published=7402,target=8080,mode=host'
   const tasks = await global('oa-hosted', '--network', 'oa-ports', '--publish', port, 'hello:1')
@@ -192,7 +192,7 @@ t.test('host-mode ports are published beside overlay networks', async (t) => {
   await removeService('oa-both')
 })
 
-t.test(
+soakTest(
   'ports are open on the addresses that they are published on, and a service has the address that it asks for',
   async (t) => {
     const create = (name: string, ...flags: string[]) =>
@@ -291,7 +291,7 @@ t.test(
   },
 )
 
-t.test("an engine's own network may have the name of a cluster network, and stays", async (t) => {
+soakTest("an engine's own network may have the name of a cluster network, and stays", async (t) => {
   const own = (await n2.docker(['network', 'create', 'oa-same'], { to: 'engine' })).stdout.trim()
   await network('oa-same')
   const tasks = await global('oa-there', '--network', 'oa-same', 'hello:1')
@@ -303,7 +303,7 @@ t.test("an engine's own network may have the name of a cluster network, and stay
   await n2.docker(['network', 'rm', own], { to: 'engine' })
 })
 
-t.test("services use the engine's own networks by name", async (t) => {
+soakTest("services use the engine's own networks by name", async (t) => {
   const host = await global('oa-host', '--network', 'host', 'hello:1')
   t.equal((await inspect(n2, on(n2, host).containerId)).HostConfig.NetworkMode, 'host')
   await removeService('oa-host')
@@ -365,7 +365,7 @@ t.test('plain containers get attachments to attachable networks, and release the
   )
 })
 
-t.test('a network that is removed and created again with its name works at once', async (t) => {
+soakTest('a network that is removed and created again with its name works at once', async (t) => {
   const run = (...args: string[]) => cluster.docker(n1, 'run', ...args, '--network', 'oa-twice', 'hello:1')
   const made = async (...flags: string[]) => (await network('oa-twice', '--attachable', ...flags)).trim()
   const removed = () => cluster.docker(n1, 'network', 'rm', 'oa-twice')
@@ -398,7 +398,7 @@ t.test('a network that is removed and created again with its name works at once'
   await removed()
 })
 
-t.test('a stopped container does not prevent the removal of its network, and cannot start afterwards', async (t) => {
+soakTest('a stopped container does not prevent the removal of its network, and cannot start afterwards', async (t) => {
   const made = () => network('oa-left', '--attachable', '--subnet', '10.47.0.0/24')
   const run = (name: string, ...args: string[]) =>
     cluster.docker(n2, 'run', '--name', name, '--network', 'oa-left', ...args)
@@ -417,22 +417,25 @@ t.test('a stopped container does not prevent the removal of its network, and can
   await cluster.docker(n2, 'rm', 'oa-ended', 'oa-runs', 'oa-next')
 })
 
-t.test('a later connect sets the aliases of a created container, and a node that leaves disconnects it', async (t) => {
-  const n3 = lab.host('n3')
-  await cluster.docker(n1, 'node', 'update', '--availability', 'active', 'n3')
-  await network('oa-last', '--attachable')
-  await cluster.docker(n1, 'network', 'create', '-d', 'bridge', '--scope', 'swarm', '--attachable', 'oa-bridge')
-  await cluster.docker(n3, 'create', '--name', 'oa-kept', '--network', 'oa-last', 'busybox')
-  await cluster.docker(n3, 'network', 'connect', '--alias', 'oa-later', 'oa-last', 'oa-kept')
-  await cluster.docker(n3, 'network', 'connect', 'oa-bridge', 'oa-kept')
-  await cluster.docker(n3, 'start', 'oa-kept')
-  const networks = async () => (await inspect(n3, 'oa-kept')).NetworkSettings.Networks
-  t.match(await networks(), { 'oa-last': { Aliases: ['oa-later'] }, 'oa-bridge': { IPAddress: /^\d/ } })
-  await cluster.docker(n3, 'swarm', 'leave')
-  t.strictSame(await networks(), {})
-  t.strictSame(await parts(n3), [])
-  await cluster.docker(n3, 'rm', '-f', 'oa-kept')
-})
+soakTest(
+  'a later connect sets the aliases of a created container, and a node that leaves disconnects it',
+  async (t) => {
+    const n3 = lab.host('n3')
+    await cluster.docker(n1, 'node', 'update', '--availability', 'active', 'n3')
+    await network('oa-last', '--attachable')
+    await cluster.docker(n1, 'network', 'create', '-d', 'bridge', '--scope', 'swarm', '--attachable', 'oa-bridge')
+    await cluster.docker(n3, 'create', '--name', 'oa-kept', '--network', 'oa-last', 'busybox')
+    await cluster.docker(n3, 'network', 'connect', '--alias', 'oa-later', 'oa-last', 'oa-kept')
+    await cluster.docker(n3, 'network', 'connect', 'oa-bridge', 'oa-kept')
+    await cluster.docker(n3, 'start', 'oa-kept')
+    const networks = async () => (await inspect(n3, 'oa-kept')).NetworkSettings.Networks
+    t.match(await networks(), { 'oa-last': { Aliases: ['oa-later'] }, 'oa-bridge': { IPAddress: /^\d/ } })
+    await cluster.docker(n3, 'swarm', 'leave')
+    t.strictSame(await networks(), {})
+    t.strictSame(await parts(n3), [])
+    await cluster.docker(n3, 'rm', '-f', 'oa-kept')
+  },
+)
 
 const OWN_PORTS = ['published=7404,target=8080,mode=host', 'target=8080,mode=host'].flatMap((port) => [
   '--publish',

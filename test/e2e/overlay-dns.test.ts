@@ -10,6 +10,7 @@ import { firstOutput } from '../../lab/first-output.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { parseAddress } from '../../src/lib/cidr.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
+import { soakTest } from '../support/soak.ts'
 import { differingLines, unexplained } from '../twin/differences.ts'
 import { observe, UPSTREAM } from '../twin/observe.ts'
 import { RECORDED_SUBJECTS, readRecording, withoutInspection } from '../twin/recording.ts'
@@ -224,7 +225,7 @@ t.test('a container sees the names of its own networks, and an internal network 
   t.not(typeof (await askOne(asker, 'A', 'dns-db')), 'object')
 })
 
-t.test('IPv4 and IPv6', async (t) => {
+soakTest('IPv4 and IPv6', async (t) => {
   const [dual] = await create('dual', 1, '--network', 'dns-dual', '--replicas', '1', 'hello:1')
   if (!dual) throw new Error('no task')
   const own = await addressesOf(dual)
@@ -239,7 +240,7 @@ t.test('IPv4 and IPv6', async (t) => {
   t.match(all?.[0], /^fd00:201:3:/)
 })
 
-t.test('plain containers on an attachable network', async (t) => {
+soakTest('plain containers on an attachable network', async (t) => {
   await network('open', '--subnet', '10.201.4.0/24', '--attachable')
   const hosts = [n1, n1, lab.host('n2')]
   const names = ['dns-tool', 'dns-twin', 'dns-far']
@@ -279,7 +280,7 @@ t.test('plain containers on an attachable network', async (t) => {
   t.not(typeof (await askOne(tool, 'A', 'dns-far')), 'object', 'the old name of a running container')
 })
 
-t.test('a new task is found at once, a removed one no longer', async (t) => {
+soakTest('a new task is found at once, a removed one no longer', async (t) => {
   const WATCH = `
     const resolver = new (require('dns').promises.Resolver)()
     const end = Date.now() + 20000
@@ -305,7 +306,7 @@ t.test('a new task is found at once, a removed one no longer', async (t) => {
   t.equal((await gone).code, 0, 'the third is gone')
 })
 
-t.test("containers see what they see on Docker's Swarm, apart from the documented differences", async (t) => {
+soakTest("containers see what they see on Docker's Swarm, apart from the documented differences", async (t) => {
   const before = (await n1.exec(['cat', '/etc/resolv.conf'])).stdout
   t.teardown(() => setResolvConf(n1, before))
   await setResolvConf(n1, `nameserver ${lab.clientAddress}\nsearch ${UPSTREAM.search}\noptions ${UPSTREAM.option}\n`)

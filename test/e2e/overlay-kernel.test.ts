@@ -8,7 +8,7 @@ import { bridgePort, containerPort, dataPlaneConfig, peerMark } from '../../src/
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import { BALANCED_TABLE } from '../../src/overlay/rules/balanced-replies.ts'
 import { endpoint, INGRESS, localOf, network, peer } from '../overlay/support/records.ts'
-import { soakTest } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { inNamespace, ip, type KernelHost, KernelLab, pings } from './support/kernel-hosts.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -60,7 +60,7 @@ t.test('containers on two nodes reach each other over an overlay with IPv4 and I
   )
 })
 
-t.test("the two ends of a container's link never have the same index, which would delay its carrier", async (t) => {
+soakTest("the two ends of a container's link never have the same index, which would delay its carrier", async (t) => {
   const lab = new KernelLab('i', [1])
   t.teardown(() => lab.down())
   const [one] = await lab.overlay(front, addresses)
@@ -82,7 +82,7 @@ t.test("the two ends of a container's link never have the same index, which woul
   t.not(own, other)
 })
 
-t.test('a node behind a 1:1 NAT reaches the others', async (t) => {
+soakTest('a node behind a 1:1 NAT reaches the others', async (t) => {
   const lab = new KernelLab('n', [1, 2])
   t.teardown(() => lab.down())
   const [one, two] = await lab.overlay(front, addresses)
@@ -102,7 +102,7 @@ t.test('a node behind a 1:1 NAT reaches the others', async (t) => {
   t.equal(tunnel(), before, 'a restart keeps the tunnels')
 })
 
-t.test('a node with a smaller MTU changes the MTU everywhere, also in running containers', async (t) => {
+soakTest('a node with a smaller MTU changes the MTU everywhere, also in running containers', async (t) => {
   const lab = new KernelLab('m', [1, 2])
   t.teardown(() => lab.down())
   const running = await lab.overlay(front, addresses)
@@ -169,7 +169,7 @@ t.test('damage by other programs is repaired at once', async (t) => {
       void inNamespace(one.host.namespace, 'nft', 'delete', 'table', 'inet', one.host.config.hostTable),
     'the namespace has lost its name': () => void ip('netns', 'del', dataPlane),
   }
-  for (const [what, breakIt] of Object.entries(breaks)) {
+  for (const [what, breakIt] of variants(Object.entries(breaks))) {
     one.drift.length = 0
     const { repairs } = one.dataPlane
     breakIt()
@@ -189,7 +189,7 @@ t.test('damage by other programs is repaired at once', async (t) => {
   t.same(await one.dataPlane.audit(), [])
 })
 
-t.test('after the monitor of the rules was killed, changes by other programs are still repaired', async (t) => {
+soakTest('after the monitor of the rules was killed, changes by other programs are still repaired', async (t) => {
   const lab = new KernelLab('w', [1])
   t.teardown(() => lab.down())
   const [one] = await lab.overlay(front, addresses)
@@ -251,7 +251,7 @@ t.test('a restart takes over the existing links and rules without losing a packe
   )
 })
 
-t.test('after its complete removal the data plane comes back, with the links of running containers', async (t) => {
+soakTest('after its complete removal the data plane comes back, with the links of running containers', async (t) => {
   const lab = new KernelLab('g', [1, 2])
   t.teardown(() => lab.down())
   const [one] = await lab.overlay(front, addresses)
@@ -308,7 +308,7 @@ t.test(
   },
 )
 
-t.test(
+soakTest(
   'a network that the kernel refuses is reported, does not affect others, and works as soon as possible',
   async (t) => {
     const lab = new KernelLab('c', [1, 2])
@@ -343,7 +343,7 @@ t.test(
   },
 )
 
-t.test('nothing remains of a container whose link the kernel refused', async (t) => {
+soakTest('nothing remains of a container whose link the kernel refused', async (t) => {
   const lab = new KernelLab('l', [1])
   t.teardown(() => lab.down())
   const [one] = await lab.overlay(front, addresses)
@@ -428,7 +428,7 @@ soakTest("1,000 nodes and 10,000 end points, with node numbers around the kernel
   t.comment(`everything compared and loaded anew: ${Math.round(performance.now() - auditMs)} ms`)
 })
 
-t.test('two nodes in one host namespace share a network, each with its own data plane and port', async (t) => {
+soakTest('two nodes in one host namespace share a network, each with its own data plane and port', async (t) => {
   const lab = new KernelLab('t', [1])
   t.teardown(async () => {
     for (const { config } of nodes) ip('netns', 'del', config.namespace)

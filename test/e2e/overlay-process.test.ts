@@ -5,22 +5,21 @@
 import { spawn } from 'node:child_process'
 import { existsSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
+import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import type { DataPlaneRecord } from '../../src/api/data-plane.ts'
 import { callControl } from '../../src/overlay/control/control-client.ts'
 import type { DesiredChange } from '../../src/overlay/records/desired-state.ts'
 import { NETWORK_ID_KEY } from '../../src/overlay/records/driver-options.ts'
-import { soakTest, variants } from '../support/soak.ts'
+import { soakTest } from '../support/soak.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
 
 const name = 'e2enet'
 const dir = defaultLabDir(name)
 const WAIT_MS = 60_000
-const program = fileURLToPath(new URL('../../src/overlay/main.js', import.meta.url))
+const program = join(projectRoot, 'dist/swarmd-net.mjs')
 
 t.setTimeout(FILE_TIMEOUT_MS)
 const lab = await Lab.up({ name, dir, managers: 1, workers: 0, swarmd: false })
@@ -192,7 +191,7 @@ t.test('networks that are not the cluster’s, or unknown to this node, are refu
   await docker('network', 'rm', 'ghost')
 })
 
-t.test('an address can be reused after its container ended, even if the engine did not report that', async (t) => {
+soakTest('an address can be reused after its container ended, even if the engine did not report that', async (t) => {
   for (const round of [1, 2]) {
     await run(`short${round}`, 'busybox', [['front', '--ip', '10.0.1.30']])
     t.equal((await host.docker(['exec', 'client', 'ping', '-c', '1', '-W', '2', '10.0.1.30'])).code, 0)
@@ -209,6 +208,7 @@ t.test('an address can be reused after its container ended, even if the engine d
   ])
   await run('client', 'hello:1', [['front', '--ip', '10.0.1.20'], ['swarmctl_egress']])
   await docker('exec', 'client', 'ping', '-c', '1', '-W', '2', '10.0.1.31')
+  await docker('rm', '-f', 'found')
 })
 
 /** Resolves names and opens connections to them until /tmp/stop exists; one connection stays open all the time. */
@@ -284,8 +284,8 @@ t.test('a container starts while the server is being replaced', async (t) => {
   t.match(await docker('exec', 'client', 'ping', '-c', '1', '-W', '2', '10.0.1.40'), ' 0% packet loss')
 })
 
-t.test('after server and holder were both killed, ports stay open and another swarmd-net can start', async (t) => {
-  for (const pause of variants(['0', '0.02'])) {
+soakTest('after server and holder were both killed, ports stay open and another swarmd-net can start', async (t) => {
+  for (const pause of ['0', '0.02']) {
     const { pid, holderPid } = await version()
     await host.exec(['sh', '-c', `kill -9 ${holderPid}; sleep ${pause}; kill -9 ${pid}`])
     t.match(await curl('127.0.0.1:8080'), 'hello version=1', 'the kernel continues')
@@ -335,7 +335,7 @@ t.test('a published port is reserved; one that another program has is reported a
   t.equal((await host.exec(['node', '-e', listen(8080)])).stdout, 'listens\n', 'the port is free again')
 })
 
-t.test('a network that the kernel refuses is reported until it can be created', async (t) => {
+soakTest('a network that the kernel refuses is reported until it can be created', async (t) => {
   const foreign = ['type', 'vxlan', 'id', '4200', 'local', host.address, 'dstport', '4789']
   t.equal((await host.exec(['ip', 'link', 'add', 'foreign', ...foreign])).code, 0)
   const subnets = [{ subnet: '10.0.9.0/24', gateway: '10.0.9.1' }]
@@ -366,7 +366,7 @@ t.test('it starts from its saved state, without swarmd', async (t) => {
   t.match(await fetchIn('client', 'web'), 'hello')
 })
 
-const processes = async () => (await host.exec(['pgrep', '-f', 'overlay/main.js'])).stdout.trim()
+const processes = async () => (await host.exec(['pgrep', '-f', 'swarmd-net.mjs'])).stdout.trim()
 
 t.test('a second swarmd-net on the same state directory is refused', async (t) => {
   const second = await host.exec([process.execPath, program, 'start', ...flags])
@@ -452,7 +452,7 @@ soakTest('two nodes share the host’s network namespace, one overlay and one pu
 })
 
 t.test('after leaving the cluster it removes everything from the kernel; `remove` deletes the rest', async (t) => {
-  for (const container of ['web', 'client', 'meanwhile', 'found']) await docker('rm', '-f', container)
+  for (const container of ['web', 'client', 'meanwhile']) await docker('rm', '-f', container)
   for (const each of ['front', 'ingress', 'swarmctl_egress']) await docker('network', 'rm', each)
   const nothing = { self: undefined, revision: ++revision, complete: true, set: [], removed: [] }
   await callControl(control, 'Apply', nothing)

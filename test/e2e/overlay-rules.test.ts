@@ -15,6 +15,7 @@ import {
   hasConnections,
 } from '../../src/overlay/rules/draining.ts'
 import { NO_HOST_LINKS } from '../../src/overlay/rules/host-link-rules.ts'
+import { soakTest } from '../support/soak.ts'
 import { CONTROL_PORT, endpoint, ingress, type Place, service } from './support/plain-node.ts'
 import {
   back,
@@ -239,7 +240,7 @@ t.test('connections stay with their task, and new ones avoid a task that is abou
   t.same(count(await asker.place.answerers('10.0.1.2', 80, 12)), evenly)
 })
 
-t.test('connections to a task on a dead node are reset when the node is down or the task is removed', async (t) => {
+soakTest('connections to a task on a dead node are reset when the node is down or the task is removed', async (t) => {
   const ways = [
     { who: asker.place, host: '10.0.1.2', port: 80 },
     { who: asker.place, host: 'fd00:1::2', port: 80 },
@@ -296,7 +297,7 @@ async function noConnectionFails(t: Test, during: () => Promise<void>): Promise<
   }
 }
 
-t.test('no connection fails while tasks come and go, even if its first packet is inside the rules', async (t) => {
+soakTest('no connection fails while tasks come and go, even if its first packet is inside the rules', async (t) => {
   // With these rules a first packet needs about a millisecond instead of a microsecond, so that changes meet packets.
   one.dataPlane.nft(`table inet swarmctl {
     chain idle { ${'meta mark 77; '.repeat(300)} }
@@ -315,7 +316,7 @@ t.test('no connection fails while tasks come and go, even if its first packet is
   })
 })
 
-t.test('no connection fails while all rules are loaded again', async (t) => {
+soakTest('no connection fails while all rules are loaded again', async (t) => {
   // On one core, no packet is inside the old tables at the instant at which they go. Such a packet can fail, see docs/overlay.md.
   t.teardown(world.keepToOneCore())
   await noConnectionFails(t, async () => {
@@ -685,7 +686,7 @@ t.test('the answer to a request through a virtual address may take longer than s
   t.match(await answer, /^web/)
 })
 
-t.test('a connection through a virtual address survives the loss of all rules', async (t) => {
+soakTest('a connection through a virtual address survives the loss of all rules', async (t) => {
   const losses = [
     () => one.load(),
     () => one.dataPlane.exec('nft', 'flush', 'ruleset'),
@@ -708,7 +709,7 @@ t.test('a connection through a virtual address survives the loss of all rules', 
   }
 })
 
-t.test("the administrator's firewall rules close published ports, whichever were inserted last", async (t) => {
+soakTest("the administrator's firewall rules close published ports, whichever were inserted last", async (t) => {
   const { host, config } = three
   const link = new HostLink(new Commands({ dataPlane: config.namespace, host: `/run/netns/${host.namespace}` }), config)
   const tools = ['iptables', 'ip6tables'] as const

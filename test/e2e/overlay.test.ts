@@ -2,7 +2,7 @@
 // networks, large transfers, interrupted links, and reused addresses.
 
 import t from 'tap'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { addressesOf, fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
 
@@ -80,7 +80,7 @@ t.test('a virtual address balances connections over all tasks, including the cli
   t.ok(answer)
 })
 
-t.test('containers of different networks cannot reach each other, nor the control port of the host', async (t) => {
+soakTest('containers of different networks cannot reach each other, nor the control port of the host', async (t) => {
   await network('ov-other')
   const other = first(
     await create('ov-lonely', 1, '--network', 'ov-other', '--constraint', 'node.hostname==n1', 'hello:1'),
@@ -106,7 +106,7 @@ t.test('containers of different networks cannot reach each other, nor the contro
   }
 })
 
-t.test('a megabyte passes between nodes', async (t) => {
+soakTest('a megabyte passes between nodes', async (t) => {
   const web = await insideOf(cluster, 'ov-web')
   const [one, two] = [web.find(({ host }) => host === n1), web.find(({ host }) => host === n2)]
   if (!one || !two) throw new Error('no two nodes')
@@ -136,7 +136,7 @@ t.test('a megabyte passes between nodes', async (t) => {
   await receive
 })
 
-t.test('a container on three networks has an address on each, and reaches each', async (t) => {
+soakTest('a container on three networks has an address on each, and reaches each', async (t) => {
   await network('ov-third', '--subnet', '10.77.99.0/24')
   const all = ['--network', 'ov-front', '--network', 'ov-other', '--network', 'ov-third']
   const three = first(await create('ov-three', 1, ...all, '--constraint', 'node.hostname==n2', 'hello:1'))
@@ -154,7 +154,7 @@ t.test('a container on three networks has an address on each, and reaches each',
   await remove('ov-three', 'ov-only')
 })
 
-t.test('dual stack: names, virtual addresses and tasks of both families', async (t) => {
+soakTest('dual stack: names, virtual addresses and tasks of both families', async (t) => {
   await network('ov-dual', '--ipv6', '--subnet', '10.77.98.0/24', '--subnet', 'fd00:98::/64')
   const dual = await create('ov-six', 3, '--network', 'ov-dual', '--mode', 'global', 'hello:1')
   for (const family of [4, 6] as const) {
@@ -168,7 +168,7 @@ t.test('dual stack: names, virtual addresses and tasks of both families', async 
   await remove('ov-six')
 })
 
-t.test('containers on an internal network cannot reach the outside', async (t) => {
+soakTest('containers on an internal network cannot reach the outside', async (t) => {
   await network('ov-inner', '--internal')
   const inner = await create('ov-in', 2, '--network', 'ov-inner', '--replicas', '2', 'hello:1')
   const { stdout: routes } = await first(inner).exec('ip', 'route')
@@ -181,7 +181,7 @@ t.test('containers on an internal network cannot reach the outside', async (t) =
   await remove('ov-in')
 })
 
-t.test('traffic continues after an interrupted link is restored', async (t) => {
+soakTest('traffic continues after an interrupted link is restored', async (t) => {
   const web = await insideOf(cluster, 'ov-web')
   const [one, two] = [web.find(({ host }) => host === n2), web.find(({ host }) => host === n3)]
   if (!one || !two) throw new Error('no two nodes')
@@ -193,10 +193,9 @@ t.test('traffic continues after an interrupted link is restored', async (t) => {
   await cluster.waitFor('it passes again', () => pings(one, address), WAIT_MS)
 })
 
-const ROUNDS = quickOrFull(3, 5)
+const ROUNDS = 5
 
-t.test(`${10 * ROUNDS} tasks start and stop on one /27, and addresses are reused`, async (t) => {
-  await remove('ov-web', 'ov-lonely')
+soakTest(`${10 * ROUNDS} tasks start and stop on one /27, and addresses are reused`, async (t) => {
   await network('ov-small', '--subnet', '10.77.97.0/27')
   await cluster.docker(
     n1,
@@ -240,7 +239,8 @@ t.test(`${10 * ROUNDS} tasks start and stop on one /27, and addresses are reused
 })
 
 t.test('after their last service, networks can be removed, and nothing of them remains on the nodes', async (t) => {
-  await removeNetwork('ov-front', 'ov-other', 'ov-third', 'ov-dual', 'ov-inner', 'ov-small')
+  await remove('ov-web', ...quickOrFull([], ['ov-lonely']))
+  await removeNetwork('ov-front', ...quickOrFull([], ['ov-other', 'ov-third', 'ov-dual', 'ov-inner', 'ov-small']))
   await cluster.waitFor(
     'no engine has them',
     async () => {

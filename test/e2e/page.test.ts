@@ -4,6 +4,7 @@ import t from 'tap'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { Browser, violations } from '../support/browser.ts'
 import { openStream } from '../support/page-stream.ts'
+import { soakTest } from '../support/soak.ts'
 import { startUi } from '../support/start-ui.ts'
 import { sharedCluster } from './support/cluster.ts'
 import { running } from './support/workload.ts'
@@ -80,7 +81,7 @@ t.test('the terminal runs a shell in a task of another node', async (t) => {
   await dialog.getByRole('button', { name: 'Close the dialog' }).click()
 })
 
-t.test('a shell follows the size of its terminal, and ends with its socket', async (t) => {
+soakTest('a shell follows the size of its terminal, and ends with its socket', async (t) => {
   const [task] = await running(cluster, manager, 'page_web', 1, WAIT_MS)
   const open = () => openStream(address, { kind: 'terminal', taskId: task?.ID, size: { rows: 30, columns: 91 } })
   const first = await open()
@@ -95,7 +96,7 @@ t.test('a shell follows the size of its terminal, and ends with its socket', asy
   t.match(await second.ended, { exitCode: 7 })
 })
 
-t.test('a viewer sees his stack, and is offered no act', async (t) => {
+soakTest('a viewer sees his stack, and is offered no act', async (t) => {
   await cluster.swarmctl(manager, 'user', 'create', '--role', 'viewer', '--stack', 'page', 'pagevera')
   t.teardown(() => cluster.api(manager, 'DELETE', '/swarmd/users/pagevera'))
   const viewer = await startUi(t, [...host, '--as', 'pagevera'])

@@ -11,6 +11,7 @@ import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
 import { TASK_PORT } from '../support/recording-tasks.ts'
+import { soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 
@@ -125,7 +126,7 @@ t.test('an entry counts in each usual form, and an unreadable one hides all befo
   }
 })
 
-t.test('another header names the client, and only a trusted proxy sets it', { skip }, async (t) => {
+soakTest('another header names the client, and only a trusted proxy sets it', { skip }, async (t) => {
   await behind({ [`${HTTP}.trusted-proxies`]: FRONT, [`${HTTP}.trusted-proxies.header`]: 'CF-Connecting-IP' })
   const headers = { 'x-forwarded-for': ADMIN, 'cf-connecting-ip': CLIENT, cf_connecting_ip: ADMIN }
   for (const [from, client] of [
@@ -138,7 +139,7 @@ t.test('another header names the client, and only a trusted proxy sets it', { sk
   }
 })
 
-t.test('an ACME server that the front has redirected to HTTPS gets its answer', { skip }, async (t) => {
+soakTest('an ACME server that the front has redirected to HTTPS gets its answer', { skip }, async (t) => {
   const { sites, store } = labelSites(
     { web: { [HTTP]: 'a.test' } },
     { cluster: { [`${HTTP}.trusted-proxies`]: FRONT } },
@@ -165,7 +166,7 @@ async function withProxyLine(url: string, localAddress: string, client: string):
   )
 }
 
-t.test('the PROXY protocol counts from listed ranges only, on both ports', { skip }, async (t) => {
+soakTest('the PROXY protocol counts from listed ranges only, on both ports', { skip }, async (t) => {
   await behind({ [`${HTTP}.proxy-protocol.from`]: FRONT })
   t.equal(await withProxyLine('https://a.test', FRONT, CLIENT), '200')
   t.equal(told(), `${CLIENT} ${CLIENT} https 443 a.test`)

@@ -15,6 +15,7 @@ import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
 import { aConfig, aSecret } from '../support/objects.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
+import { soakTest } from '../support/soak.ts'
 import { authServer, login, routed } from './support/label-cases.ts'
 
 enterOwnNetwork()
@@ -89,7 +90,7 @@ t.test('forward auth decides, and only its headers reach the task', current, asy
   sockets.close()
 })
 
-t.test('a route is closed while its auth server is missing or broken', current, async (t) => {
+soakTest('a route is closed while its auth server is missing or broken', current, async (t) => {
   await tasks.start('broken', ({ socket }) => socket.destroy())
   for (const [url, status] of [
     ['http://missing', 503],
@@ -101,7 +102,7 @@ t.test('a route is closed while its auth server is missing or broken', current, 
   t.notOk(tasks.received.some(({ url }) => url === '/secret'))
 })
 
-t.test('an auth server can be a host of the proxy, or one outside', current, async (t) => {
+soakTest('an auth server can be a host of the proxy, or one outside', current, async (t) => {
   tasks.addresses.set('sso.example', tasks.addresses.get('auth')!)
   for (const url of ['https://sso.test/verify', 'http://sso.example:8080/verify']) {
     await serve({ web: own('a.test', { 'forward-auth': url }), auth: own('sso.test', {}) })
@@ -149,7 +150,7 @@ t.test('headers, HSTS and CORS also reach refusals, and a preflight needs no pas
   )
 })
 
-t.test('the proxy verifies a task that speaks HTTPS, unless a label says otherwise', current, async (t) => {
+soakTest('the proxy verifies a task that speaks HTTPS, unless a label says otherwise', current, async (t) => {
   const { certPem: cert, keyPem: key } = newHostCertificate(WEB_ROOT, 'inner.test', {
     nowMs: Date.now(),
     random: new SeededRandom(2),
@@ -180,7 +181,7 @@ t.test('the proxy verifies a task that speaks HTTPS, unless a label says otherwi
     t.has(await ask(`https://${url}`), { status, ...(status === 200 && { body: url.split('/')[0] }) }, url)
 })
 
-t.test('a condition also limits the redirect to HTTPS, and no spelling leads around it', current, async (t) => {
+soakTest('a condition also limits the redirect to HTTPS, and no spelling leads around it', current, async (t) => {
   const rule = 'HostRegexp(`^[a-z]+\\.b\\.test$`) && PathRegexp(`^/admin`)'
   const labels = { ...routed('a', { 'basicauth.users': ANN }), 'traefik.http.routers.a-plain.rule': rule }
   const others = {
@@ -199,7 +200,7 @@ t.test('a condition also limits the redirect to HTTPS, and no spelling leads aro
     t.equal((await ask(`http://${url}`, { method })).status, status, url)
 })
 
-t.test('Caddy compiles every regular expression that labels may have', current, async (t) => {
+soakTest('Caddy compiles every regular expression that labels may have', current, async (t) => {
   const unit = fc.constantFrom(
     ...String.raw`( ) (?: (?i) (?P<a> [ [^ ] - a z 0 \d \. \b \ * + ? | ^ $ {2} {40,} {3,1} { } , : .`.split(' '),
   )

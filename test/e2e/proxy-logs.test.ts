@@ -25,6 +25,7 @@ import { aNode, aSecret, aService, aTask, statusOf } from '../support/objects.ts
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
 import { serveApi } from '../support/served-api.ts'
+import { soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -140,7 +141,7 @@ t.test('each request has a line with its client, route and service, and no crede
   t.notMatch(written().join(), new RegExp(`hush|${btoa('ann:open')}`))
 })
 
-t.test('filters, and the last requests of all proxies by time', { skip }, async (t) => {
+soakTest('filters, and the last requests of all proxies by time', { skip }, async (t) => {
   const statuses = async (...args: string[]) => (await entries(...args)).map(({ Status }) => Status)
   t.same(await statuses('A.test', '--status=4xx', '--status=300-308'), [401, 404, 308])
   t.same(await statuses('api', '--tail=1'), [401])
@@ -175,7 +176,7 @@ t.test('the metrics have a series for each route, whatever the host', { skip }, 
   await until(() => counter.counts.length === 2)
 })
 
-t.test(
+soakTest(
   'a follower gets new requests as text, also after the files roll, and they stay bounded',
   { skip },
   async (t) => {
@@ -198,7 +199,7 @@ t.test(
   },
 )
 
-t.test('a proxy that does not answer is named, and the setting turns the log off', { skip }, async (t) => {
+soakTest('a proxy that does not answer is named, and the setting turns the log off', { skip }, async (t) => {
   addProxy('lost-and-ended', { desiredState: 'shutdown', status: statusOf('orphaned', { container }) })
   t.match(await logs('--tail=1'), { code: 0 })
   addProxy('lost-and-down', { desiredState: 'shutdown' })

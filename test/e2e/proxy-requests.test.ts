@@ -9,6 +9,7 @@ import type { Labels } from '../../src/api/spec.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, open, realProxy } from '../support/real-proxy.ts'
 import { type Application, echo, type Received, type RecordingTask, TASK_PORT } from '../support/recording-tasks.ts'
+import { variants } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -217,11 +218,11 @@ t.test('a client stays on its task of each sticky service of a host', async (t) 
   )
 })
 
-for (const [main, canary] of [
+for (const [main, canary] of variants([
   ['on', 'on'],
   ['on', 'off'],
   ['off', 'on'],
-] as const) {
+])) {
   t.test(
     `with sticky ${main} and a canary with sticky ${canary}, each client stays until the canary has all`,
     async (t) => {

@@ -24,6 +24,7 @@ import { labelSites, type Services, WEB_ROOT } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, isOldCaddy, type RealProxy, realProxy } from '../support/real-proxy.ts'
 import { TASK_PORT } from '../support/recording-tasks.ts'
+import { soakTest, variants } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
@@ -127,7 +128,7 @@ async function randomRun({ tasks, load }: RealProxy): Promise<readonly string[]>
   return seen
 }
 
-t.test(`the table answers as a configuration with all routes does, with the seed ${SEED}`, withTable, async (t) => {
+soakTest(`the table answers as a configuration with all routes does, with the seed ${SEED}`, withTable, async (t) => {
   const runs: (readonly string[])[] = []
   for (const hasTable of [false, true])
     await t.test(hasTable ? 'with the table' : 'in a container of an older worker', async (t) => {
@@ -147,7 +148,7 @@ t.test('without the table, routes of one kind share their handlers', async (t) =
   t.equal(proxies(sites), proxies(sites.slice(0, 1)))
 })
 
-for (const hasTable of [false, true])
+for (const hasTable of variants([true, false]))
   t.test(
     `a certificate also serves its names that have no route, ${hasTable ? 'with' : 'without'} the table`,
     async (t) => {

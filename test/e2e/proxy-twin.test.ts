@@ -8,6 +8,7 @@ import { observe, readRecording } from '../proxy-twin/observe.ts'
 import { APPLICATION, SERVICES } from '../proxy-twin/services.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { realProxy } from '../support/real-proxy.ts'
+import { soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(300_000)
@@ -15,7 +16,7 @@ t.setTimeout(300_000)
 /** After this timeout the proxy asks for the body by itself, so on a busy machine "Expect refused" would get a 100. */
 const withPatience = (config: string): string => config.replace(/(?<="expect_continue_timeout":")[1-9]\w+/g, '1h')
 
-t.test('the proxy differs from Traefik only in the known ways', { timeout: 300_000 }, async (t) => {
+soakTest('the proxy differs from Traefik only in the known ways', { timeout: 300_000 }, async (t) => {
   const { tasks, serve, isOld } = await realProxy(t, undefined, { edit: withPatience })
   for (const name of Object.keys(SERVICES)) tasks.addresses.set(name, [APPLICATION.address])
   t.same(await serve(SERVICES), [], 'all labels are translated')

@@ -9,6 +9,7 @@ import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import type { RunResult } from '../../lab/run.ts'
 import type { SwarmdOptions } from '../../lab/state.ts'
+import { soakTest } from '../support/soak.ts'
 import { sharedCluster } from './support/cluster.ts'
 import { startSshServer } from './support/ssh-server.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -60,7 +61,7 @@ t.test('both clients reach swarmd over ssh, each command with one login', async 
   t.same(dockers.stdout.trim().split('\n').toSorted(), names, dockers.stderr)
 })
 
-t.test('streams go both ways over ssh, and each side ends its half alone', async (t) => {
+soakTest('streams go both ways over ssh, and each side ends its half alone', async (t) => {
   const input = randomBytes(INPUT_BYTES).toString('base64')
   const clients = {
     docker: ['docker', '-H', url, 'exec', '-i', CONTAINER, 'cat'],
@@ -91,52 +92,56 @@ t.test('what ssh says of a refusal reaches the user', async (t) => {
   t.match(closed.stderr, /has exited with exit status 255, .*Connection refused/)
 })
 
-t.test('a context that was handed out works at every manager until it is revoked, open connections too', async (t) => {
-  const tls = { args: ['--tlsverify', '--host=tcp://0.0.0.0:2376'], env: { DOCKER_CERT_PATH: '/nonexistent' } }
-  // one after the other: two of three are a majority
-  const restart = async (options: SwarmdOptions) => {
-    for (const host of [near, other]) await host.restartSwarmd(options)
-  }
-  await restart(tls)
-  t.teardown(() => restart({}))
-  const file = join(folder, 'alice.dockercontext')
-  const exported = await near.swarmctl(['context', 'export', 'alice', file])
-  t.equal(exported.code, 0, exported.stderr)
-  await far(['docker', 'context', 'import', 'prod', file])
-  const listed = await far(['docker', '--context', 'prod', 'node', 'ls', '-q'])
-  t.equal(listed.stdout.trim().split('\n').length, cluster.lab.hosts.length, listed.stderr)
-  t.match(await far(swarmctl('--context', 'prod', 'node', 'ls', '-q')), { code: 0 })
-  const input = randomBytes(INPUT_BYTES).toString('base64')
-  const echoed = await far(['docker', '--context', 'prod', 'exec', '-i', CONTAINER, 'cat'], input)
-  t.ok(echoed.code === 0 && echoed.stdout === input, `${echoed.stdout.length} characters ${echoed.stderr}`)
+soakTest(
+  'a context that was handed out works at every manager until it is revoked, open connections too',
+  async (t) => {
+    const tls = { args: ['--tlsverify', '--host=tcp://0.0.0.0:2376'], env: { DOCKER_CERT_PATH: '/nonexistent' } }
+    // one after the other: two of three are a majority
+    const restart = async (options: SwarmdOptions) => {
+      for (const host of [near, other]) await host.restartSwarmd(options)
+    }
+    await restart(tls)
+    t.teardown(() => restart({}))
+    const file = join(folder, 'alice.dockercontext')
+    const exported = await near.swarmctl(['context', 'export', 'alice', file])
+    t.equal(exported.code, 0, exported.stderr)
+    await far(['docker', 'context', 'import', 'prod', file])
+    const listed = await far(['docker', '--context', 'prod', 'node', 'ls', '-q'])
+    t.equal(listed.stdout.trim().split('\n').length, cluster.lab.hosts.length, listed.stderr)
+    t.match(await far(swarmctl('--context', 'prod', 'node', 'ls', '-q')), { code: 0 })
+    const input = randomBytes(INPUT_BYTES).toString('base64')
+    const echoed = await far(['docker', '--context', 'prod', 'exec', '-i', CONTAINER, 'cat'], input)
+    t.ok(echoed.code === 0 && echoed.stdout === input, `${echoed.stdout.length} characters ${echoed.stderr}`)
 
-  // the same certificate at the other manager, on a connection that goes on
-  const [folderOfTls = ''] = (await far(['find', join(folder, 'docker/contexts/tls'), '-name', 'docker'])).stdout.split(
-    '\n',
-  )
-  const elsewhere = ['docker', '-H', `tcp://${other.address}:2376`, '--tlsverify']
-  const [program = '', ...args] = laptop.execArgv(at([...elsewhere, 'events'], { DOCKER_CERT_PATH: folderOfTls }))
-  const events = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-  let shown = ''
-  for (const stream of [events.stdout, events.stderr]) stream.on('data', (chunk: Buffer) => (shown += chunk.toString()))
-  const ended = new Promise<void>((resolve) => events.once('close', () => resolve()))
-  await waitFor(
-    'an event comes through the other manager',
-    async () => {
-      await other.docker(['volume', 'create', 'remote-event'])
-      await other.docker(['volume', 'rm', 'remote-event'])
-      return shown.includes('remote-event')
-    },
-    DEADLINE_MS,
-    socket,
-  )
-  t.match(await near.swarmctl(['context', 'revoke', 'alice']), { code: 0, stdout: 'alice\n', stderr: '' })
-  await ended
-  const refused = await laptop.exec(at([...elsewhere, 'node', 'ls'], { DOCKER_CERT_PATH: folderOfTls }))
-  t.match(refused, { code: 1, stderr: /the access of "alice" was revoked/ })
-})
+    // the same certificate at the other manager, on a connection that goes on
+    const [folderOfTls = ''] = (
+      await far(['find', join(folder, 'docker/contexts/tls'), '-name', 'docker'])
+    ).stdout.split('\n')
+    const elsewhere = ['docker', '-H', `tcp://${other.address}:2376`, '--tlsverify']
+    const [program = '', ...args] = laptop.execArgv(at([...elsewhere, 'events'], { DOCKER_CERT_PATH: folderOfTls }))
+    const events = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+    let shown = ''
+    for (const stream of [events.stdout, events.stderr])
+      stream.on('data', (chunk: Buffer) => (shown += chunk.toString()))
+    const ended = new Promise<void>((resolve) => events.once('close', () => resolve()))
+    await waitFor(
+      'an event comes through the other manager',
+      async () => {
+        await other.docker(['volume', 'create', 'remote-event'])
+        await other.docker(['volume', 'rm', 'remote-event'])
+        return shown.includes('remote-event')
+      },
+      DEADLINE_MS,
+      socket,
+    )
+    t.match(await near.swarmctl(['context', 'revoke', 'alice']), { code: 0, stdout: 'alice\n', stderr: '' })
+    await ended
+    const refused = await laptop.exec(at([...elsewhere, 'node', 'ls'], { DOCKER_CERT_PATH: folderOfTls }))
+    t.match(refused, { code: 1, stderr: /the access of "alice" was revoked/ })
+  },
+)
 
-t.test('an engine that enters a swarm of its own is noticed', async (t) => {
+soakTest('an engine that enters a swarm of its own is noticed', async (t) => {
   const address = ['--advertise-addr', laptop.address, '--listen-addr', `${laptop.address}:3377`]
   const begun = await laptop.docker(['swarm', 'init', ...address, '--data-path-port', '7789'])
   t.equal(begun.code, 0, begun.stderr)

@@ -8,6 +8,7 @@ import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import type { RunResult } from '../../lab/run.ts'
 import { type AuditRecord, isRead } from '../../src/api/people/audit.ts'
+import { soakTest } from '../support/soak.ts'
 import { sharedCluster } from './support/cluster.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -111,7 +112,7 @@ t.test('cases 7, 8 and 34: a viewer sees his stack, without its passwords and wi
   t.match(await docker('viewer', 'service scale -d shop_web=2'), { code: 1, stderr: /operator/ })
 })
 
-t.test('an operator reads logs, scales, restarts and rolls back, and the environment stays', async (t) => {
+soakTest('an operator reads logs, scales, restarts and rolls back, and the environment stays', async (t) => {
   t.match(await docker('operator', 'service logs shop_web'), { code: 0, stdout: /shop_web\.1.*started/ })
   t.match(await docker('operator', 'service scale shop_web=2'), { code: 0, stdout: /converged/ })
   t.match(await docker('operator', 'service rollback -d shop_web'), { code: 0 })

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import { soakTest } from '../support/soak.ts'
 import { clusterFiles } from './support/cluster-files.ts'
 import { bareLab } from './support/fresh-cluster.ts'
 import { waitFor } from './support/wait-for.ts'
@@ -62,7 +63,7 @@ t.test('a restart of swarmd restarts no container and loses no state', async (t)
   t.equal(await containers(), before)
 })
 
-t.test('swarmd stops and starts while its engine hangs', async (t) => {
+soakTest('swarmd stops and starts while its engine hangs', async (t) => {
   const before = await containers()
   host.pause('engine')
   try {

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
+import { soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { settled, taskContainers } from './support/workload.ts'
 
@@ -80,29 +81,36 @@ t.test('a restarted manager is locked until it gets the key, and its containers 
   t.match(await cluster.tryDocker(n2, ['swarm', 'unlock']), { code: 1, stderr: /swarm is not locked/ })
   await reachable(n2)
   t.same(await taskContainers(n2), before, 'the same containers')
+})
 
-  // A new key: a manager that was locked in the meantime opens with the old one, and then uses the new one.
-  await n3.restartSwarmd()
-  const rotated = (await cluster.docker(n1, 'swarm', 'unlock-key', '-q', '--rotate')).trim()
-  t.match(rotated, /^SWMKEY-1-/)
-  t.not(rotated, key)
-  const texts = [n1, n2].map((host) => fileOf(host, 'identity.json'))
-  t.match(await unlock(n3, rotated), { code: 1, stderr: /invalid key provided/ })
-  t.match(await unlock(n3, key), { code: 0 })
-  await reachable(n3)
-  await cluster.waitFor(
-    'the key has reached every manager',
-    async () => {
-      await n3.restartSwarmd()
-      const { code } = await unlock(n3, rotated)
-      if (code !== 0) await unlock(n3, key) // a locked manager does not get a new key
-      return code === 0
-    },
-    WAIT_MS,
-    n1,
-  )
-  t.ok(texts.every((text) => text.includes('sealedKey')))
+soakTest(
+  'a manager that is locked while the key changes opens with the old one, and then uses the new one',
+  async (t) => {
+    const key = (await cluster.docker(n1, 'swarm', 'unlock-key', '-q')).trim()
+    await n3.restartSwarmd()
+    const rotated = (await cluster.docker(n1, 'swarm', 'unlock-key', '-q', '--rotate')).trim()
+    t.match(rotated, /^SWMKEY-1-/)
+    t.not(rotated, key)
+    const texts = [n1, n2].map((host) => fileOf(host, 'identity.json'))
+    t.match(await unlock(n3, rotated), { code: 1, stderr: /invalid key provided/ })
+    t.match(await unlock(n3, key), { code: 0 })
+    await reachable(n3)
+    await cluster.waitFor(
+      'the key has reached every manager',
+      async () => {
+        await n3.restartSwarmd()
+        const { code } = await unlock(n3, rotated)
+        if (code !== 0) await unlock(n3, key) // a locked manager does not get a new key
+        return code === 0
+      },
+      WAIT_MS,
+      n1,
+    )
+    t.ok(texts.every((text) => text.includes('sealedKey')))
+  },
+)
 
+soakTest('a worker is never locked, and a manager without the key can only leave the cluster', async (t) => {
   // A worker has no cluster state on its disk.
   await cluster.docker(n1, 'node', 'demote', 'n3')
   await cluster.waitFor(
@@ -121,7 +129,6 @@ t.test('a restarted manager is locked until it gets the key, and its containers 
     n1,
   )
 
-  // Without the key, the machine can only leave the cluster.
   const lost = (await cluster.swarmState(n3)).NodeID
   await n3.restartSwarmd()
   t.equal(await stateOf(n3), 'locked')
@@ -139,7 +146,9 @@ t.test('a restarted manager is locked until it gets the key, and its containers 
   await cluster.docker(n3, 'swarm', 'join', '--token', token, `${n1.address}:2377`)
   await sealed([n3], true)
   await settled(cluster, n1, SERVICE, 3, WAIT_MS)
+})
 
+t.test('without autolock a restarted manager needs no key', async (t) => {
   t.equal(await cluster.docker(n1, 'swarm', 'update', '--autolock=false'), 'Swarm updated.\n')
   await sealed(lab.hosts, false)
   await n2.restartSwarmd()
@@ -154,73 +163,74 @@ interface SwarmJson {
   readonly RootRotationInProgress: boolean
 }
 
-t.test(
-  'the root is rotated while tasks run, under any leader, and the rotation waits for a node that is down',
-  async (t) => {
-    await cluster.docker(n1, 'node', 'demote', 'n3')
-    await reachable(n1)
-    const swarm = (host = n1) => cluster.api<SwarmJson>(host, 'GET', '/swarm')
-    const before = await swarm()
-    const containers = await Promise.all(lab.hosts.map(taskContainers))
-    t.equal((await cluster.docker(n1, 'swarm', 'ca')).trim(), before.TLSInfo.TrustRoot.trim())
+const swarm = (host = n1) => cluster.api<SwarmJson>(host, 'GET', '/swarm')
 
-    const printed = await n1.swarmctl(['swarm', 'ca', '--rotate'])
-    const after = await swarm(n2)
-    t.equal(printed.code, 0, printed.stderr)
-    t.match(printed.stdout, /desired root digest: sha256:[0-9a-f]{64}/)
-    t.ok(printed.stdout.includes(after.TLSInfo.TrustRoot.trim()))
-    t.not(after.TLSInfo.TrustRoot, before.TLSInfo.TrustRoot)
-    t.equal(after.RootRotationInProgress, false)
-    t.not(after.JoinTokens.Worker, before.JoinTokens.Worker)
-    t.equal(await cluster.docker(n2, 'node', 'ls', '--format', '{{.TLSStatus}}'), 'Ready\nReady\nReady\n')
-    t.same(await Promise.all(lab.hosts.map(taskContainers)), containers)
+t.test('the root is rotated while tasks run', async (t) => {
+  await cluster.docker(n1, 'node', 'demote', 'n3')
+  await reachable(n1)
+  const before = await swarm()
+  const containers = await Promise.all(lab.hosts.map(taskContainers))
+  t.equal((await cluster.docker(n1, 'swarm', 'ca')).trim(), before.TLSInfo.TrustRoot.trim())
 
-    await n3.stopSwarmd()
-    await cluster.docker(n1, 'swarm', 'ca', '--rotate', '-d', '-q')
-    const leader = await cluster.leader()
-    const other = leader === n1 ? n2 : n1
-    const statuses = () => cluster.docker(other, 'node', 'ls', '--format', '{{.Hostname}} {{.TLSStatus}}')
-    await cluster.waitFor(
-      'those that are there have changed',
-      async () => /n1 Ready\nn2 Ready\nn3 Needs Rotation/.test(await statuses()),
-      WAIT_MS,
-      other,
-    )
-    t.match(await swarm(other), { RootRotationInProgress: true, JoinTokens: { Worker: after.JoinTokens.Worker } })
-    await leader.restartSwarmd()
-    await reachableManagers(other)
-    await n3.startSwarmd()
-    await cluster.waitFor('it is over', async () => !(await swarm(other)).RootRotationInProgress, WAIT_MS, other)
-    const last = await swarm(other)
-    t.not(last.TLSInfo.TrustRoot, after.TLSInfo.TrustRoot)
-    await cluster.waitFor(
-      'every node trusts the new root alone',
-      async () => {
-        const nodes = await cluster.api<{ Description: { TLSInfo: { TrustRoot: string } } }[]>(other, 'GET', '/nodes')
-        return nodes.every(({ Description }) => Description.TLSInfo.TrustRoot === last.TLSInfo.TrustRoot)
-      },
-      WAIT_MS,
-      other,
-    )
-    t.equal(JSON.parse(fileOf(n3, 'identity.json')).rootsPem.length, 1)
-    t.same(await Promise.all(lab.hosts.map(taskContainers)), containers, 'no container was touched')
+  const printed = await n1.swarmctl(['swarm', 'ca', '--rotate'])
+  const after = await swarm(n2)
+  t.equal(printed.code, 0, printed.stderr)
+  t.match(printed.stdout, /desired root digest: sha256:[0-9a-f]{64}/)
+  t.ok(printed.stdout.includes(after.TLSInfo.TrustRoot.trim()))
+  t.not(after.TLSInfo.TrustRoot, before.TLSInfo.TrustRoot)
+  t.equal(after.RootRotationInProgress, false)
+  t.not(after.JoinTokens.Worker, before.JoinTokens.Worker)
+  t.equal(await cluster.docker(n2, 'node', 'ls', '--format', '{{.TLSStatus}}'), 'Ready\nReady\nReady\n')
+  t.same(await Promise.all(lab.hosts.map(taskContainers)), containers)
+})
 
-    await n3.swarmctl(['swarm', 'leave'])
-    const join = (token: string) => n3.swarmctl(['swarm', 'join', '--token', token, `${n1.address}:2377`])
-    t.match(await join(after.JoinTokens.Worker), { code: 1, stderr: /remote CA does not match fingerprint/ })
-    t.match(await join(last.JoinTokens.Worker), { code: 0 })
-    await n3.swarmctl(['swarm', 'leave'])
-    await cluster.waitFor(
-      'it is down',
-      async () => (await cluster.docker(n1, 'node', 'ls')).includes('Down'),
-      WAIT_MS,
-      n1,
-    )
-  },
-)
+soakTest('a rotation continues under another leader, and waits for a node that is down', async (t) => {
+  const after = await swarm(n2)
+  const containers = await Promise.all(lab.hosts.map(taskContainers))
+  await n3.stopSwarmd()
+  await cluster.docker(n1, 'swarm', 'ca', '--rotate', '-d', '-q')
+  const leader = await cluster.leader()
+  const other = leader === n1 ? n2 : n1
+  const statuses = () => cluster.docker(other, 'node', 'ls', '--format', '{{.Hostname}} {{.TLSStatus}}')
+  await cluster.waitFor(
+    'those that are there have changed',
+    async () => /n1 Ready\nn2 Ready\nn3 Needs Rotation/.test(await statuses()),
+    WAIT_MS,
+    other,
+  )
+  t.match(await swarm(other), { RootRotationInProgress: true, JoinTokens: { Worker: after.JoinTokens.Worker } })
+  await leader.restartSwarmd()
+  await reachableManagers(other)
+  await n3.startSwarmd()
+  await cluster.waitFor('it is over', async () => !(await swarm(other)).RootRotationInProgress, WAIT_MS, other)
+  const last = await swarm(other)
+  t.not(last.TLSInfo.TrustRoot, after.TLSInfo.TrustRoot)
+  await cluster.waitFor(
+    'every node trusts the new root alone',
+    async () => {
+      const nodes = await cluster.api<{ Description: { TLSInfo: { TrustRoot: string } } }[]>(other, 'GET', '/nodes')
+      return nodes.every(({ Description }) => Description.TLSInfo.TrustRoot === last.TLSInfo.TrustRoot)
+    },
+    WAIT_MS,
+    other,
+  )
+  t.equal(JSON.parse(fileOf(n3, 'identity.json')).rootsPem.length, 1)
+  t.same(await Promise.all(lab.hosts.map(taskContainers)), containers, 'no container was touched')
+
+  await n3.swarmctl(['swarm', 'leave'])
+  const join = (token: string) => n3.swarmctl(['swarm', 'join', '--token', token, `${n1.address}:2377`])
+  t.match(await join(after.JoinTokens.Worker), { code: 1, stderr: /remote CA does not match fingerprint/ })
+  t.match(await join(last.JoinTokens.Worker), { code: 0 })
+})
 
 t.test('a manager whose majority is lost continues alone, and the others return as workers', async (t) => {
-  // n3 has been out of the swarm since the rotation.
+  await n3.swarmctl(['swarm', 'leave'])
+  await cluster.waitFor(
+    'it is down',
+    async () => (await cluster.docker(n1, 'node', 'ls')).includes('Down'),
+    WAIT_MS,
+    n1,
+  )
   await cluster.docker(n1, 'swarm', 'update', '--task-history-limit', '3')
   const { JoinTokens } = await cluster.api<{ JoinTokens: { Manager: string } }>(n1, 'GET', '/swarm')
   await cluster.docker(n3, 'swarm', 'join', '--token', JoinTokens.Manager, `${n1.address}:2377`)
@@ -262,7 +272,7 @@ t.test('a manager whose majority is lost continues alone, and the others return 
   t.equal(await cluster.docker(n2, 'config', 'ls', '-q'), kept)
 })
 
-t.test('a kept earlier state can be listed and restored', async (t) => {
+soakTest('a kept earlier state can be listed and restored', async (t) => {
   await cluster.docker(n1, 'swarm', 'update', '--max-snapshots', '3', '--snapshot-interval', '8')
   const write = async (count: number) => {
     for (let i = 0; i < count; i++) await cluster.docker(n1, 'swarm', 'update', '--task-history-limit', String(i + 1))

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
+import { soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from './support/volume-lab.ts'
 
@@ -58,7 +59,7 @@ t.test('a new service goes to the node that has its volume, and stays there thro
   t.match(await lab.refusal(`volume rm --force ${NAME}`), 'remove keep_data: volume is in use')
 })
 
-t.test('a move to a full disk fails with the reason, and the task runs on', async (t) => {
+soakTest('a move to a full disk fails with the reason, and the task runs on', async (t) => {
   const copies = join(n2.paths.engineData, 'swarmd-volumes/1/copies')
   const task = await lab.runningOn('keep', n3)
   await shell(n2, `mkdir -p ${copies}; mount -t tmpfs -o size=1m tmpfs ${copies}`)
@@ -71,7 +72,7 @@ t.test('a move to a full disk fails with the reason, and the task runs on', asyn
   t.equal(await shell(n2, `find ${copies} -size +10k`), '', 'the space is free again')
 })
 
-t.test('a move that a plain container would spoil fails before it stops the task', async (t) => {
+soakTest('a move that a plain container would spoil fails before it stops the task', async (t) => {
   const task = await lab.runningOn('keep', n3)
   await n3.docker(['run', '-d', '--name=keep-side', '--network=none', '-v', `${NAME}:/data`, 'busybox'])
   t.match(await lab.refusal(`volume move ${NAME} n2`), 'the container keep-side writes to the volume')
@@ -173,7 +174,7 @@ t.test('a backup of a volume in use is restored whole, and a damaged one changes
   t.match(again.stdout, /Its previous data is kept as keep_other\.replaced-/)
 })
 
-t.test('a volume that was removed by hand is not replaced by an empty one', async (t) => {
+soakTest('a volume that was removed by hand is not replaced by an empty one', async (t) => {
   const before = await inVolume(n2, DESCRIBE)
   await lab.swarmctl('service scale --detach keep=0')
   await lab.until('the volume is removed', async () => (await n2.docker(['volume', 'rm', NAME])).code === 0)
@@ -187,7 +188,7 @@ t.test('a volume that was removed by hand is not replaced by an empty one', asyn
   t.equal(await inVolume(n3, DESCRIBE), before)
 })
 
-t.test('kept data becomes the volume again, and what it replaces is kept in turn', async (t) => {
+soakTest('kept data becomes the volume again, and what it replaces is kept in turn', async (t) => {
   const lost = await lab.volume(/^keep_data\.lost-/, ({ Node }) => Node === 'n3')
   t.match(await lab.refusal(`volume use ${lost.Name}`), 'the service keep runs on n3/keep_data: scale it to 0 first')
   await lab.swarmctl('service scale --detach keep=0')
@@ -199,7 +200,7 @@ t.test('kept data becomes the volume again, and what it replaces is kept in turn
   t.equal(await inVolume(n3, 'cat late; ls later || true'), 'late\n')
 })
 
-t.test('prune spares writes that nothing else has, and rm leaves nothing on the nodes', async (t) => {
+soakTest('prune spares writes that nothing else has', async (t) => {
   await lab.volume(NAME, ({ Copies }) => Copies[0]?.Node === 'n2')
   await cluster.reset('keep')
   await lab.swarmctl(`volume rm ${NAME} keep_other`)
@@ -213,8 +214,12 @@ t.test('prune spares writes that nothing else has, and rm leaves nothing on the 
     "neither our prune nor the engine's deletes the last writes",
   )
   t.match(await lab.refusal(`volume rm ${lost.Name}`), 'it may have writes that no volume on a node that answers has')
-  const kept = await lab.swarmctl('volume ls --quiet --filter state=kept --filter name=keep')
-  await lab.swarmctl('volume rm --force', ...kept.trim().split('\n'))
+})
+
+t.test('rm leaves nothing on the nodes', async (t) => {
+  await cluster.reset('keep')
+  const left = await lab.swarmctl('volume ls --quiet --filter name=keep')
+  await lab.swarmctl('volume rm --force', ...left.trim().split('\n'))
   for (const host of [n2, n3])
     t.equal(await shell(host, `cd ${host.paths.engineData}; find volumes swarmd-volumes -name big`), '')
 })

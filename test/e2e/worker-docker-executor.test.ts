@@ -19,6 +19,7 @@ import { EngineClient, type EngineRequest } from '../../src/worker/docker/engine
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
+import { soakTest } from '../support/soak.ts'
 import {
   executorConformance,
   FIXTURE_MEMORY_BYTES,
@@ -377,7 +378,7 @@ t.test('a host-mode port without a number gets a free one, which is reported', a
   await executor.remove(refused, never)
 })
 
-t.test(
+soakTest(
   "the engine's own networks can be used by name, and a task without cluster networks uses the default bridge",
   async (t) => {
     for (const name of ['host', 'none', 'bridge']) {
@@ -421,7 +422,7 @@ t.test('an option that the engine does not support, or an invalid spec, fails th
   t.match(await failure(executor.prepare(makeOrder(onOverlay), never)), /this node has no data plane/)
 })
 
-t.test('a container whose creation was interrupted is created again, or removed if nobody needs it', async (t) => {
+soakTest('a container whose creation was interrupted is created again, or removed if nobody needs it', async (t) => {
   const task = bench.task('steady')
   const labels = Object.entries({
     'com.docker.swarm.task.id': task.id,
@@ -467,7 +468,7 @@ t.test('an image by id, or an existing one by digest, is not pulled', async (t) 
   t.equal(await runToEnd(taskOf(shell('echo by id', { Image: id }))), 'by id\n')
 })
 
-t.test('containers of another node on the same engine are ignored', async (t) => {
+soakTest('containers of another node on the same engine are ignored', async (t) => {
   const other = new DockerExecutor({
     nodeId: 'node2',
     engine: engine.socket,
@@ -497,7 +498,7 @@ t.test('the engine’s description becomes that of the node', async (t) => {
   t.ok(description.Engine?.Plugins?.some(({ Type, Name }) => Type === 'Network' && Name === 'bridge'))
 })
 
-t.test(
+soakTest(
   'a task that ends just before its copy hook or its pause interrupts the copy, and does not fail it',
   async (t) => {
     class StoppingClient extends EngineClient {
@@ -522,7 +523,7 @@ t.test(
   },
 )
 
-t.test('an aborted copy hook ends although the engine hangs', async (t) => {
+soakTest('an aborted copy hook ends although the engine hangs', async (t) => {
   const abort = new AbortController()
   class HangingClient extends EngineClient {
     override async json<T>(request: EngineRequest): Promise<T> {

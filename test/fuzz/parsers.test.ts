@@ -7,7 +7,7 @@ import { PARSERS } from './parsers.ts'
 
 for (const parser of Object.keys(PARSERS)) {
   t.equal(
-    fuzz(parser, { firstSeed: 1, count: quickOrFull(100, 400), size: 128 * 1024, heapMiB: 256, cpuSeconds: 120 }),
+    fuzz(parser, { firstSeed: 1, count: quickOrFull(40, 400), size: 128 * 1024, heapMiB: 256, cpuSeconds: 120 }),
     '',
     parser,
   )

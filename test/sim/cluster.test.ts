@@ -1,4 +1,4 @@
-// The whole cluster in the simulator: fixed seeds, and one seed twice. `make soak` adds new seeds, which are printed.
+// The whole cluster in the simulator: fixed seeds. `make soak` adds new seeds, which are printed, and one seed twice.
 
 import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
@@ -139,13 +139,13 @@ t.test('workers follow a new leader at once, and a leader that hears almost none
     t.ok(result.marks[mark], mark)
 })
 
-t.test('a seed repeats its run exactly', async (t) => {
+soakTest('a seed repeats its run exactly', async (t) => {
   const profile = { ...SHORT, stormMs: 10_000, volumeOperationShare: 0.4 }
   const first = await simulateCluster({ seed: 7, profile })
   const second = await simulateCluster({ seed: 7, profile })
   t.equal(second.digest, first.digest)
   t.equal(second.virtualMs, first.virtualMs)
-  for (const seed of quickOrFull([], [8])) t.not((await simulateCluster({ seed, profile })).digest, first.digest)
+  t.not((await simulateCluster({ seed: 8, profile })).digest, first.digest)
 })
 
 t.test('the checkers detect the errors that they are for', async (t) => {

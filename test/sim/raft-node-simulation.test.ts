@@ -3,7 +3,7 @@
 
 import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
-import { soakTest, variants } from '../support/soak.ts'
+import { IS_SOAK, soakTest, variants } from '../support/soak.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 
 const FIXED_SEEDS = variants([1, 4, 7])
@@ -17,7 +17,7 @@ t.test('complete nodes keep all guarantees with faults and recover, and a seed r
     const result = await simulateNodes({ seed })
     t.equal(result.failure, undefined, `seed ${seed}`)
     t.ok(result.acknowledged > 0, `seed ${seed} does something`)
-    t.same(await simulateNodes({ seed }), result, `seed ${seed} again`)
+    if (IS_SOAK) t.same(await simulateNodes({ seed }), result, `seed ${seed} again`)
   }
 })
 

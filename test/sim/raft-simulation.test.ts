@@ -5,14 +5,14 @@ import t from 'tap'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { SAFETY_RULES } from '../../src/raft/rules.ts'
 import { ScriptCluster } from '../raft/script-cluster.ts'
-import { quickOrFull, variants } from '../support/soak.ts'
+import { quickOrFull, soakTest, variants } from '../support/soak.ts'
 import { type Property, Violation } from './raft-checkers.ts'
 import { BROKEN_RULES, type BrokenRule, breakRule, provoke } from './raft-faults.ts'
 import { simulate } from './raft-simulation.ts'
 
 const FIXED_SEEDS = quickOrFull(1, 20)
 /** New seeds run until this many events have passed. */
-const FRESH_EVENTS = quickOrFull(30_000, 250_000)
+const FRESH_EVENTS = 250_000
 
 t.setTimeout(0) // limited by events, because a busy machine is no failure
 
@@ -24,7 +24,7 @@ t.test('fixed seeds keep all guarantees and recover', async (t) => {
   }
 })
 
-t.test('new seeds keep all guarantees and recover', async (t) => {
+soakTest('new seeds keep all guarantees and recover', async (t) => {
   const random = new SystemRandom()
   const first = random.below(2 ** 31)
   let seed = first

@@ -13,7 +13,7 @@ t.test('no test of ACME is skipped with a current server', async (t) => {
   const options = { timeoutMs: TIMEOUT_MS }
   await must(['bash', join(projectRoot, 'lab/unpack-release.sh'), 'sid', folder, 'usr/bin/pebble', 'pebble'], options)
   const file = join(import.meta.dirname, '../e2e/acme.test.js')
-  const output = await must(['env', `PEBBLE=${folder}/usr/bin/pebble`, process.execPath, file], options)
+  const output = await must(['env', 'SOAK=1', `PEBBLE=${folder}/usr/bin/pebble`, process.execPath, file], options)
   t.match(output, /^ok \d+ - the server moves a renewal/m)
   t.notMatch(output, '# SKIP')
 })

@@ -1,5 +1,5 @@
 // Types the commands of docs/tutorial.md on three hosts, and compares what they print with the page. The hosts have swarmd already;
-// e2e/fresh-machine and soak/systemd show the installation.
+// soak/fresh-machine and soak/systemd show the installation.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -3,6 +3,13 @@
 
 import t, { type Test } from 'tap'
 
+type Body = (t: Test) => Promise<void>
+
+interface Options {
+  readonly skip?: string | boolean
+  readonly timeout?: number
+}
+
 export const IS_SOAK = process.env.SOAK === '1'
 
 /** `quick` in `make test`, `full` in `make soak`. */
@@ -16,6 +23,7 @@ export function variants<const T extends readonly unknown[]>(all: T): readonly T
 }
 
 /** A test that only `make soak` runs. */
-export function soakTest(name: string, body: (t: Test) => Promise<void>): void {
-  if (IS_SOAK) t.test(name, body)
+export function soakTest(name: string, ...rest: readonly [Body] | readonly [Options, Body]): void {
+  const [options, body] = rest.length === 1 ? [{}, ...rest] : rest
+  if (IS_SOAK) t.test(name, options, body)
 }

@@ -1,7 +1,6 @@
 /**
- * Runs the end-to-end tests, several files at a time, because a file leaves its core idle about a third of the time. Two rows begin with
- * the files that share a lab, and have one lab each. The third begins with the files that start their own hosts or engines. After its first
- * file, which keeps a core busy, a fourth row joins it.
+ * Runs the end-to-end tests, four files at a time, because a file leaves its core idle about a third of the time. Three rows begin with the
+ * files that share a lab, and have one lab each. The fourth runs the files that start their own hosts or engines, and the others join it.
  *   run.js [NAME...]    only the files whose path contains a NAME
  */
 import { spawn } from 'node:child_process'
@@ -24,27 +23,24 @@ interface Counts {
 
 /** These files start first, in this order, so that none of them runs alone at the end. */
 const LONGEST: readonly string[] = [
-  'fresh-machine',
+  'https',
   'volumes',
-  'mesh',
-  'faults',
-  'docker-cli',
-  'overlay-process',
-  'overlay',
-  'voting-app',
-  'overlay-life',
   'versions',
+  'faults',
   'swarm-security',
+  'mesh',
+  'docker-cli',
+  'overlay-dns',
+  'containers',
+  'page',
+  'roles',
   'overlay-rules',
-  'overlay-kernel',
-  'overlay-api',
+  'worker-docker-executor',
+  'overlay-process',
 ]
 
-/** Only this file downloads anything. The others run without the machine's extra certificates, which Node.js reads at each start. */
-const DOWNLOADING = 'fresh-machine'
-
 /** This file has its own lab, and runs all programs on the machine's Node.js, as a user of the npm package does. */
-const ON_MACHINE_NODE = 'voting-app'
+const ON_MACHINE_NODE = 'observability'
 
 /** for scripts/test.mjs, which adds up its runs */
 const countsFile = process.env.SWARMCTL_TEST_COUNTS
@@ -53,6 +49,8 @@ let lastLab: Promise<unknown> = Promise.resolve()
 
 // An engine starts its own program again for each container. With this setting, that short run ends before Go collects garbage.
 process.env.GOGC ??= '400'
+// Node.js reads these certificates at each start, and no test downloads anything.
+delete process.env.NODE_EXTRA_CA_CERTS
 
 process.exitCode = await contained(() => main(process.argv.slice(2)), takeDownTestLabs)
 
@@ -72,14 +70,12 @@ async function main(words: readonly string[]): Promise<number> {
   const own = files.filter((file) => !sharesLab(file))
   const shared = files.filter(sharesLab)
   const labFirst = async (name: string) => [...(await runInLab(name, shared)), ...(await runAll(own))]
-  const ownFirst = async (name: string) => [...(await runAll(own)), ...(await runInLab(name, shared))]
-  const longest = runAll(own.splice(0, 1))
   const counts = await Promise.all([
-    longest,
     labFirst(LAB_NAME),
     labFirst(`${LAB_NAME}2`),
-    longest.then(() => ownFirst(`${LAB_NAME}3`)),
-    longest.then(() => runAll(own)),
+    // The third lab would only wait for the other two to start.
+    runAll(own.splice(0, 1)).then(async (first) => [...first, ...(await labFirst(`${LAB_NAME}3`))]),
+    runAll(own),
   ])
   const total = sum(counts.flat())
   if (countsFile) writeFileSync(countsFile, JSON.stringify(total))
@@ -125,13 +121,12 @@ async function runInLab(name: string, files: string[]): Promise<readonly Counts[
 function runFile(file: string, env: NodeJS.ProcessEnv): Promise<Counts> {
   const argv = ['scripts/tap-files.mjs', `--timeout=${FILE_TIMEOUT_MS / 1_000}`, file]
   const counts = join(tmpdir(), `counts-${basename(file)}`)
-  const certificates = file.includes(DOWNLOADING) ? {} : { NODE_EXTRA_CA_CERTS: undefined }
   const node = file.includes(ON_MACHINE_NODE) ? machineNode : productNode
   return new Promise((resolve, reject) => {
     const runner = spawn(node, argv, {
       cwd: projectRoot,
       stdio: 'inherit',
-      env: { ...process.env, ...certificates, ...env, SWARMCTL_NODE: node, SWARMCTL_TEST_COUNTS: counts },
+      env: { ...process.env, ...env, SWARMCTL_NODE: node, SWARMCTL_TEST_COUNTS: counts },
     })
     runner.once('error', reject)
     runner.once('exit', () => {

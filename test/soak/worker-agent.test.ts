@@ -15,10 +15,10 @@ import { Agent } from '../../src/worker/agent.ts'
 import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import { LevelWorkerStorage } from '../../src/worker/level-worker-storage.ts'
+import { BOX_IMAGE, WorkerEngine } from '../e2e/worker-engine.ts'
 import { SimulatedNetwork } from '../sim/network.ts'
 import { FakeManager } from '../worker/fake-manager.ts'
 import { makeOrder, makeSecret, makeTask } from '../worker/task-factory.ts'
-import { BOX_IMAGE, WorkerEngine } from './worker-engine.ts'
 
 const clock = new SystemClock()
 const random = new SystemRandom()

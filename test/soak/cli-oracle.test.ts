@@ -8,9 +8,9 @@ import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import { run } from '../../src/cli/run.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
+import { OracleEngine } from '../e2e/support/oracle-engine.ts'
+import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 import { isModern, NEWEST_DOCKER } from '../support/docker-clients.ts'
-import { OracleEngine } from './support/oracle-engine.ts'
-import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 
 t.setTimeout(FILE_TIMEOUT_MS)
 

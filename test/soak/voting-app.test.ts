@@ -7,10 +7,9 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot, SUBNET_PREFIX_LENGTH } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import { soakTest } from '../support/soak.ts'
-import { Browser } from './support/browser.ts'
-import { Cluster } from './support/cluster.ts'
-import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
+import { Browser } from '../e2e/support/browser.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 
 const WAIT_MS = 120_000
 const STACK = 'voting'
@@ -203,14 +202,14 @@ t.test('a service can resolve only names on its own networks', async (t) => {
   t.match(await inTask(`${STACK}_worker`, 'nslookup', 'db'), /Address.*10\./)
 })
 
-soakTest('votes wait while no worker runs, and are counted when one starts', async () => {
+t.test('votes wait while no worker runs, and are counted when one starts', async () => {
   await cluster.swarmctl(first, 'service', 'scale', `${STACK}_worker=0`)
   for (const host of lab.hosts) await vote(host, 'b')
   await cluster.swarmctl(first, 'service', 'scale', '--detach', `${STACK}_worker=1`)
   await counted(7, 6)
 })
 
-soakTest(
+t.test(
   'the database stays with its data: its task is replaced on the same node, and the counts are the same',
   async () => {
     await cluster.swarmctl(first, 'service', 'update', '--force', '--update-monitor', '1s', `${STACK}_db`)

@@ -7,8 +7,8 @@ import t from 'tap'
 import { debianMirror } from '../../lab/engine-releases.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import { ARCHITECTURE, machineRoot, tryPackages } from './support/package-machine.ts'
-import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
+import { ARCHITECTURE, machineRoot, tryPackages } from '../e2e/support/package-machine.ts'
+import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 
 t.setTimeout(FILE_TIMEOUT_MS)
 

@@ -17,10 +17,10 @@ import type { RecordOperation } from '../../src/raft/record-store.ts'
 import { CleanUp } from '../../src/worker/docker/clean-up.ts'
 import { TASK_ID_LABEL } from '../../src/worker/docker/container-body.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
-import { Cluster } from './support/cluster.ts'
-import { bareLab } from './support/fresh-cluster.ts'
-import { tasksOf, wantedTasks } from './support/workload.ts'
-import { startWriters, storedSecrets } from './support/writers.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { bareLab } from '../e2e/support/fresh-cluster.ts'
+import { tasksOf, wantedTasks } from '../e2e/support/workload.ts'
+import { startWriters, storedSecrets } from '../e2e/support/writers.ts'
 
 const WAIT_MS = 60_000
 const MIB = 2 ** 20

@@ -15,7 +15,7 @@ import { SystemClock } from '../../src/lib/clock.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { EMPTY_STATE } from '../../src/overlay/records/desired-state.ts'
 import { Encryption } from '../../src/overlay/wireguard/encryption.ts'
-import { waitFor } from './support/wait-for.ts'
+import { waitFor } from '../e2e/support/wait-for.ts'
 
 const MARKER = 'SECRET-OF-THE-OVERLAY'
 const VXLAN_PORT = 5789

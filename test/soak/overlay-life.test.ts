@@ -9,12 +9,11 @@ import { Lab } from '../../lab/lab.ts'
 import { swarmdProgram } from '../../lab/lab-host.ts'
 import { defaultLabDir, switchNetns } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import { soakTest, variants } from '../support/soak.ts'
-import { Cluster } from './support/cluster.ts'
-import { addressesOf, fetchFrom, type Inside, insideOf, pings } from './support/inside.ts'
-import { ask } from './support/outside.ts'
-import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
-import { beside, steady } from './support/steady.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { addressesOf, fetchFrom, type Inside, insideOf, pings } from '../e2e/support/inside.ts'
+import { ask } from '../e2e/support/outside.ts'
+import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
+import { beside, steady } from '../e2e/support/steady.ts'
 
 const WAIT_MS = 120_000
 const PORT = 8080
@@ -55,7 +54,7 @@ await cluster.docker(
 )
 await running('life-web', 2)
 
-for (const [how, act] of variants([
+for (const [how, act] of [
   [
     'a kill',
     async () => {
@@ -65,7 +64,7 @@ for (const [how, act] of variants([
     },
   ],
   ['a restart', () => n2.restartEngine()],
-])) {
+] as const) {
   t.test(`with live-restore, ${how} of the engine breaks no connection, and new tasks start afterwards`, async (t) => {
     const web = await running('life-web', 2)
     const before = on(web, n2).containerId
@@ -96,7 +95,7 @@ for (const [how, act] of variants([
   })
 }
 
-soakTest('an overlay follows the MTU of the links below it', async (t) => {
+t.test('an overlay follows the MTU of the links below it', async (t) => {
   for (const mtu of [1400, 9001]) {
     for (const host of [n1, n2]) {
       await must(['ip', '-n', switchNetns(name), 'link', 'set', `p${host.plan.number}`, 'mtu', String(mtu)])
@@ -137,7 +136,7 @@ const TRANSFER = `
   socket.resume().on('error', (e) => { console.error(e.code); process.exit(1) })
 `
 
-for (const [order, boot] of variants([
+for (const [order, boot] of [
   [
     'swarmd first, then the engine',
     async () => {
@@ -160,7 +159,7 @@ for (const [order, boot] of variants([
       return performance.now() - began
     },
   ],
-])) {
+] as const) {
   t.test(`a cold boot, ${order}: names, overlays and ports work again`, async (t) => {
     await n2.powerOff()
     t.comment(`the engine was ready after ${Math.round(await boot())} ms`)
@@ -179,7 +178,7 @@ for (const [order, boot] of variants([
   })
 }
 
-soakTest('two nodes in one network namespace share an overlay, and each published port has one owner', async (t) => {
+t.test('two nodes in one network namespace share an overlay, and each published port has one owner', async (t) => {
   const own = join(n2.paths.dir, 'second')
   mkdirSync(own, { recursive: true })
   const [engineSocket, swarmdSocket] = [join(own, 'docker.sock'), join(own, 'swarmd.sock')]

@@ -16,10 +16,9 @@ import { createRootCa } from '../../src/lib/x509-node.ts'
 import { templates } from '../cli/format-cases.ts'
 import { createCases, refusals, updateCases } from '../cli/service-cases.ts'
 import { comparableSpec } from '../cli/spec-compare.ts'
+import { DockerRecorder, type Recorded } from '../e2e/support/docker-recorder.ts'
+import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
 import { DOCKER_CLIENTS, isModern } from '../support/docker-clients.ts'
-import { variants } from '../support/soak.ts'
-import { DockerRecorder, type Recorded } from './support/docker-recorder.ts'
-import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 
 const RECORDING = process.env.RECORD_DOCKER_CLI === '1'
 const golden = join(process.cwd(), 'test/cli/golden')
@@ -82,7 +81,7 @@ const asDocker = (text: string) => text.replaceAll('swarmctl', 'docker')
 /** 20.10 does not know these, or has other texts for them. */
 const LATER = /oom-score-adj|start-interval|bind-recursive|host-gateway|volume-subpath|b=::1|image-subpath/
 
-for (const program of variants(DOCKER_CLIENTS)) {
+for (const program of DOCKER_CLIENTS) {
   const modern = isModern(program)
   const cases = (list: readonly (readonly string[])[]) => list.filter((words) => modern || !LATER.test(words.join(' ')))
   const recorded = { create: {} as Record<string, unknown>, update: {} as Record<string, unknown> }
