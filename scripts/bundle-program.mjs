@@ -18,7 +18,7 @@ const FIRST_LINE = '#!/usr/bin/env -S node --'
 /**
  * @param options esbuild's options
  * @param isCached whether the program reads a code cache, which it writes when it is run with the argument `__cache`; such a program
- *   also gets a launcher, NAME-launcher.mjs
+ *   also gets a launcher, NAME-launcher.cjs
  * @param unpacked source files whose parts are not compressed, like those of the start
  */
 export async function bundleProgram(main, outfile, options, { isCached = false, unpacked = [] } = {}) {
@@ -81,8 +81,8 @@ ${legalText && `/*! For license information please see ${basename(outfile)}.LEGA
   )
   if (legalText) writeFileSync(`${outfile}.LEGAL.txt`, legalText)
   if (!isCached) return
-  const call = `(${launch})('${basename(outfile, '.mjs')}','${id}',import.meta,${start},${codeCache})`
-  writeFileSync(outfile.replace(/\.mjs$/, '-launcher.mjs'), `${FIRST_LINE}\n${call}\n`)
+  const call = `(${launch})('${basename(outfile, '.mjs')}','${id}',__dirname,${start},${codeCache})`
+  writeFileSync(outfile.replace(/\.mjs$/, '-launcher.cjs'), `${FIRST_LINE}\n${call}\n`)
 }
 
 /** The parts stand in the comments of a function, because V8 skips a comment much faster than it reads code or a string. */

@@ -20,7 +20,7 @@ fail() {
   echo "install: $1" >&2
   exit 1
 }
-for file in swarmctl.mjs swarmctl-launcher.mjs swarmd.mjs swarmd-net.mjs; do
+for file in swarmctl.mjs swarmctl-launcher.cjs swarmd.mjs swarmd-net.mjs; do
   [ -f "dist/$file" ] || fail "dist/$file is missing: run \"make build\" first"
 done
 if [ -z "$dest" ] && [ "$(id -u)" != 0 ] && ! [ -w "$prefix" ]; then
@@ -82,8 +82,8 @@ for program in swarmctl swarmd swarmd-net; do
   sed "1s|.*|#!$node --|" "dist/$program.mjs" | place_program "$program.mjs"
   [ ! -f "dist/$program.mjs.LEGAL.txt" ] || place 644 "$libexec/$program.mjs.LEGAL.txt" <"dist/$program.mjs.LEGAL.txt"
 done
-sed "1s|.*|#!$node --|" dist/swarmctl-launcher.mjs | place 755 "$libexec/swarmctl-launcher.mjs"
-link ../libexec/swarmctl/swarmctl-launcher.mjs "$prefix/bin/swarmctl"
+sed "1s|.*|#!$node --|" dist/swarmctl-launcher.cjs | place 755 "$libexec/swarmctl-launcher.cjs"
+link ../libexec/swarmctl/swarmctl-launcher.cjs "$prefix/bin/swarmctl"
 for program in swarmd swarmd-net; do link "../libexec/swarmctl/$program.mjs" "$prefix/bin/$program"; done
 rm -f "$dest$lib"/classic-level-*.node "$dest$lib"/*.LEGAL.txt # of a released version
 if [ -z "$dest" ]; then # a package makes it when it is installed

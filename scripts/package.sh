@@ -48,7 +48,7 @@ build() {
   tree=$work/tree-$arch
 
   mkdir -p "$stage/dist" "$stage/scripts"
-  cp dist/*.mjs dist/*.LEGAL.txt "dist/${addon[$arch]}" "$stage/dist"
+  cp dist/*.mjs dist/*.cjs dist/*.LEGAL.txt "dist/${addon[$arch]}" "$stage/dist"
   cp "$node/bin/node" "$stage/dist/node"
   cp "$node/LICENSE" "$stage/dist/node.LICENSE"
   cp -r packaging "$stage/packaging"

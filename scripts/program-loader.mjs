@@ -48,12 +48,19 @@ export function start({ id, places, parts }, meta, openCache) {
 
 /**
  * The whole of a launcher beside the program `name`.mjs. Node needs a tenth of a short command's time to read and skip the parts in that
- * file, and a valid cache has them all.
+ * file, and a valid cache has them all. A launcher is CommonJS, which Node starts faster than a module.
  */
-export function launch(name, id, meta, start, openCache) {
-  const cache = openCache(`${meta.dirname}/${name}.cache`, id)
+export function launch(name, id, dirname, start, openCache) {
+  const cache = openCache(`${dirname}/${name}.cache`, id)
   if (!cache.isValid || process.argv[2] === '__cache') return import(`./${name}.mjs`)
-  return start({ id }, { ...meta, filename: `${meta.dirname}/${name}.mjs` }, () => cache)
+  const meta = {
+    dirname,
+    filename: `${dirname}/${name}.mjs`,
+    get url() {
+      return process.getBuiltinModule('node:url').pathToFileURL(this.filename).href
+    },
+  }
+  return start({ id }, meta, () => cache)
 }
 
 /**

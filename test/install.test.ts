@@ -36,7 +36,7 @@ t.test('installed programs run', async (t) => {
 })
 
 t.test('swarmctl starts with its launcher', async (t) => {
-  t.equal(realpathSync(installed('bin/swarmctl')), realpathSync(installed('libexec/swarmctl/swarmctl-launcher.mjs')))
+  t.equal(realpathSync(installed('bin/swarmctl')), realpathSync(installed('libexec/swarmctl/swarmctl-launcher.cjs')))
 })
 
 t.test('man pages describe every command and option', async (t) => {

@@ -21,8 +21,8 @@ import { must, run } from '../../lab/run.ts'
 const folder = mkdtempSync(join(tmpdir(), 'cache-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
 const [program, cache] = [join(folder, 'swarmctl.mjs'), join(folder, 'swarmctl.cache')]
-const launcher = join(folder, 'swarmctl-launcher.mjs')
-copyFileSync(swarmctlProgram.replace('.mjs', '-launcher.mjs'), launcher)
+const launcher = join(folder, 'swarmctl-launcher.cjs')
+copyFileSync(swarmctlProgram.replace('.mjs', '-launcher.cjs'), launcher)
 const source = readFileSync(swarmctlProgram, 'latin1')
 writeFileSync(program, source)
 const swarmctl = (word: string, ...flags: readonly string[]): readonly string[] => [
