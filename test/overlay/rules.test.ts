@@ -461,6 +461,15 @@ t.test('the rules contain tunnel address, port and MAC of each node', async (t) 
   t.same([...node.kernel.set('host inet swarmctl tunnels').keys()], ['4789'])
 })
 
+t.test('two nodes on one host share its address until the last of them goes', async (t) => {
+  const node = new Node([...base, peer(3, { address: '192.0.2.2' })])
+  const accepted = () => [...node.kernel.set('host inet swarmctl nodes4').keys()].toSorted()
+  node.change([], [peer(2)])
+  t.same(accepted(), ['192.0.2.1', '192.0.2.2'])
+  node.change([], [peer(3)])
+  t.same(accepted(), ['192.0.2.1'])
+})
+
 t.test("the rules contain the bridges of the engine's own networks", async (t) => {
   const node = new Node(base)
   const bridges = () => [...node.kernel.set('host inet swarmctl engine_bridges').keys()]

@@ -29,10 +29,20 @@ export interface PeersView {
   readonly controlPorts: readonly number[]
 }
 
-/**
- * Creates one fragment for all peers together. If each peer had its own, removing a peer would also remove the ports
- * that other peers share with it.
- */
+/** The elements that only this peer needs. They have a fragment of their own, because a manager may have thousands of peers. */
+export function peerFragment(
+  { config, self, gateway }: Omit<PeersView, 'peers' | 'controlPorts'>,
+  peer: Peer,
+): Fragment {
+  const address = parseAddress(peer.address)
+  const block = gateway && peer.number !== self?.number ? gatewayBlock(config, gateway, peer.number) : undefined
+  const accepted: readonly SetElement[] = address
+    ? [{ table: 'host', set: `nodes${address.family}`, key: formatAddress(address), value: '' }]
+    : []
+  return elementFragment([...accepted, ...(block ? entryElements(block.mac, peer.number) : [])])
+}
+
+/** The ports of all peers, and this node's own addresses. */
 export function peersFragment(view: PeersView): Fragment {
   const { config, self, gateway } = view
   const elements: SetElement[] = []
@@ -45,12 +55,6 @@ export function peersFragment(view: PeersView): Fragment {
     tunnels.add(peer.port)
     sealed.add(encryptedPortOf(peer.port))
     if (peer.controlPort !== undefined) control.add(peer.controlPort)
-    const address = parseAddress(peer.address)
-    if (address) {
-      elements.push({ table: 'host', set: `nodes${address.family}`, key: formatAddress(address), value: '' })
-    }
-    const block = gateway && peer.number !== self?.number ? gatewayBlock(config, gateway, peer.number) : undefined
-    if (block) elements.push(...entryElements(block.mac, peer.number))
   }
   for (const port of tunnels) elements.push({ table: 'host', set: 'tunnels', key: String(port), value: '' })
   for (const port of sealed) elements.push({ table: 'host', set: 'tunnels_sealed', key: String(port), value: '' })

@@ -16,7 +16,7 @@ import { hostPortsFragment } from './host-ports.ts'
 import { hostTable } from './host-table.ts'
 import { MemberNumbers } from './members.ts'
 import { confinedFragment, networksFragment } from './network-rules.ts'
-import { peersFragment, sealedFragment } from './peer-rules.ts'
+import { peerFragment, peersFragment, sealedFragment } from './peer-rules.ts'
 import { portSecurityFragment } from './port-security.ts'
 import { proxyFragment } from './proxy-rules.ts'
 import { ALL_PORTS_SERVED, publishedUdpPort, type ServedPorts } from './published-ports.ts'
@@ -56,6 +56,7 @@ export class RuleSet {
   readonly #numbers = new MemberNumbers()
   #served: ServedPorts
   #hostLinks = NO_HOST_LINKS
+  #gateway: OverlayNetwork | undefined
   /** The records as of the last call. When a record was removed, its old version shows which fragments depended on it. */
   readonly #endpoints = new Map<string, OverlayEndpoint>()
   readonly #services = new Map<string, OverlayService>()
@@ -83,7 +84,8 @@ export class RuleSet {
     this.#reset(locals)
     for (const [key, endpoint] of state.endpoints) this.#indexEndpoint(state, key, endpoint)
     for (const [key, service] of state.services) this.#indexService(key, service)
-    const ids = new Set(['peers', 'networks', 'links'])
+    this.#gateway = gatewayNetwork(state.networks.values())
+    const ids = new Set(['peers', 'networks', 'links', ...[...state.peers.keys()].map(peerId)])
     for (const key of state.services.keys()) ids.add(serviceId(key))
     for (const key of state.endpoints.keys()) for (const id of this.#idsOfEndpoint(state, key)) ids.add(id)
     for (const key of this.#locals.keys()) ids.add(localId(key))
@@ -233,10 +235,10 @@ export class RuleSet {
   #concerned(state: DesiredState, key: DataPlaneKey): readonly FragmentId[] {
     switch (key.kind) {
       case 'peer':
-        return ['peers']
+        return ['peers', peerId(key.id)]
       case 'overlay-network':
         return [
-          'peers',
+          ...this.#followGateway(state),
           'networks',
           ...[...this.#servicesOfNetwork.of(key.id)].map(serviceId),
           ...[...this.#endpoints].flatMap(([id, { networkId }]) =>
@@ -255,6 +257,13 @@ export class RuleSet {
         this.#indexService(key.id, state.services.get(key.id))
         return [serviceId(key.id)]
     }
+  }
+
+  /** Returns the ids of the fragments that depend on the gateway network, if that has changed. */
+  #followGateway({ networks, peers }: DesiredState): readonly FragmentId[] {
+    const before = this.#gateway
+    this.#gateway = gatewayNetwork(networks.values())
+    return before === this.#gateway ? [] : ['peers', ...[...peers.keys()].map(peerId)]
   }
 
   #idsOfEndpoint({ self }: DesiredState, key: string): readonly FragmentId[] {
@@ -298,9 +307,14 @@ export class RuleSet {
           config: this.#options.config,
           self: state.self,
           peers: state.peers.values(),
-          gateway: gatewayNetwork(state.networks.values()),
+          gateway: this.#gateway,
           controlPorts: this.#options.controlPorts,
         })
+      case 'peer': {
+        const peer = state.peers.get(key)
+        const view = { config: this.#options.config, self: state.self, gateway: this.#gateway }
+        return peer ? peerFragment(view, peer) : EMPTY_FRAGMENT
+      }
       case 'networks':
         return networksFragment(this.#options.config, state.networks.values())
       case 'links':
@@ -367,6 +381,7 @@ export class RuleSet {
 
 const endpointKey = ({ taskId, networkId }: OverlayEndpoint): string => `${taskId}/${networkId}`
 const serviceKey = ({ serviceId, networkId }: OverlayEndpoint): string => `${serviceId}/${networkId}`
+const peerId = (nodeId: string): FragmentId => `peer ${nodeId}`
 const serviceId = (key: string): FragmentId => `service ${key}`
 const localId = (endpointId: string): FragmentId => `local ${endpointId}`
 const drainId = (taskId: string): FragmentId => `drain ${taskId}`
