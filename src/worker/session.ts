@@ -12,6 +12,7 @@ import {
   type WorkerMessage,
 } from '../api/dispatcher.ts'
 import { expanded } from '../api/record-rows.ts'
+import { realClock } from '../lib/awake-clock.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import { encode } from '../lib/codec.ts'
 import type { CloseInfo, Connection } from '../lib/connection.ts'
@@ -227,7 +228,8 @@ export class Session {
 
   #beat(pauseMs: number = Math.min(OWN_PACE_MS, this.#periodMs / HEARTBEATS_PER_PERIOD)): void {
     this.#heartbeat?.cancel()
-    this.#heartbeat = this.#options.clock.setTimer(pauseMs, () => {
+    // The leader's time goes on while this process stands still.
+    this.#heartbeat = realClock(this.#options.clock).setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
       if (this.#quiet.left-- > 0 && this.#options.wouldBeCalled()) {
         this.send({ kind: 'heartbeat', sequence, takesPace: true, quiet: true })

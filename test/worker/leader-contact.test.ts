@@ -91,6 +91,22 @@ t.test('a stall of the worker counts', async (t) => {
   t.same(signalled, ['db'])
 })
 
+t.test('a heartbeat that became due during a stall goes out as soon as the worker runs again', async (t) => {
+  const { clock, machine, manager, stop, start } = await world(makeTask({ id: 'db' }))
+  manager.periodMs = 30_000
+  manager.pace = { nextMs: 12_000 }
+  await stop()
+  start()
+  await clock.advance(3_000)
+  const beats = (): number => manager.heardOf('heartbeat').length
+  const before = beats()
+  machine.stall()
+  await clock.advance(20_000)
+  machine.resume()
+  await clock.advance(100)
+  t.equal(beats(), before + 1)
+})
+
 t.test('after a restart, or a jump of the wall clock, the worker has a few seconds to reach a leader', async (t) => {
   for (const event of ['restart', 'jump'])
     for (const isCut of [false, true]) {
