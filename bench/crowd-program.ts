@@ -5,6 +5,7 @@
  */
 import { setMaxListeners } from 'node:events'
 import { type Joined, joinCluster } from '../src/daemon/identity/join-cluster.ts'
+import { tuneV8ForManager } from '../src/daemon/tune-v8.ts'
 import { SystemClock } from '../src/lib/clock.ts'
 import { errorCode } from '../src/lib/errors.ts'
 import { silentLog } from '../src/lib/log.ts'
@@ -106,6 +107,7 @@ function report(): CrowdReport {
   return { ...counts, sessions, runningContainers: sum(running), heartbeatMs }
 }
 
+tuneV8ForManager() // the heap gets as large as a manager's
 setMaxListeners(0, signal)
 process.on('message', () => process.send?.(report()))
 process.on('disconnect', () => process.exit())

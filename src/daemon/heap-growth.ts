@@ -1,10 +1,14 @@
 // V8 would let a manager's heap grow to four times its live data before it collects the garbage. A small heap may still grow by much of its
 // size, because each collection costs time. A large one grows by a fixed amount, because there the memory counts.
+//
+// V8 also collects the whole heap for each 64 MiB of new buffers, and then works on that for milliseconds in the allocation of each further
+// buffer. With a large heap, a snapshot stopped the leader for six seconds in this way. So there, buffers count as part of the heap.
 
 import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 const GROWTH_BYTES = 256 * 1024 * 1024
+const LARGE_BYTES = 128 * 1024 * 1024
 const GROWTH_PERCENT = { least: 20, most: 60 } as const
 
 const collections = new PerformanceObserver((list) => {
@@ -28,5 +32,7 @@ function growthPercent(heapBytes: number): number {
 }
 
 function setGrowth(): void {
-  setFlagsFromString(`--heap-growing-percent=${growthPercent(getHeapStatistics().used_heap_size)}`)
+  const heapBytes = getHeapStatistics().used_heap_size
+  setFlagsFromString(`--heap-growing-percent=${growthPercent(heapBytes)}`)
+  setFlagsFromString(`--${heapBytes > LARGE_BYTES ? '' : 'no-'}external-memory-accounted-in-global-limit`)
 }

@@ -44,3 +44,21 @@ t.test('the growth of the heap follows its size', async (t) => {
   const { follows, returns, version } = JSON.parse(stdout) as { follows: boolean; returns: boolean; version: string }
   t.same({ follows, returns }, { follows: version.startsWith('24.'), returns: true })
 })
+
+const WITH_BUFFERS = `
+  import { tuneV8ForManager } from '${module.href}'
+  globalThis.kept = [1, 2].map(() => new Array(30_000_000))
+  if (process.argv[1] === 'tuned') tuneV8ForManager()
+  gc()
+  globalThis.buffers = Array.from({ length: 100 }, () => new ArrayBuffer(1 << 20))
+`
+
+t.test('new buffers alone start no collection of a large heap', async (t) => {
+  const collects = async (how: string): Promise<boolean> => {
+    const flags = ['--expose-gc', '--trace-incremental-marking', '--input-type=module']
+    const { stdout } = await run([productNode, ...flags, '--eval', WITH_BUFFERS, how])
+    return stdout.includes('external memory pressure')
+  }
+  const { stdout: version } = await run([productNode, '--version'])
+  t.same([await collects('plain'), await collects('tuned')], [true, !version.startsWith('v24.')])
+})
