@@ -13,11 +13,11 @@ import { SystemRandom } from '../src/lib/random.ts'
 import { WsDialer } from '../src/lib/ws-connection.ts'
 import { OWN_FEATURE_LEVEL } from '../src/manager/membership/feature-level.ts'
 import { Agent } from '../src/worker/agent.ts'
+import type { ObservedContainer } from '../src/worker/executor.ts'
 import { fromRecords, type WorkerStorage } from '../src/worker/worker-storage.ts'
 import { SimulatedEngine } from '../test/sim/simulated-engine.ts'
 import { SimulatedExecutor } from '../test/sim/simulated-executor.ts'
 import { thinningDialer } from './thinning-dialer.ts'
-import { sum } from './usage.ts'
 
 export interface CrowdPlan {
   /** host:port of a manager */
@@ -48,15 +48,33 @@ const plan = JSON.parse(process.argv[2] ?? '') as CrowdPlan
 const clock = new SystemClock()
 const random = new SystemRandom()
 const { signal } = new AbortController()
-const workers: { readonly agent: Agent; readonly engine: SimulatedEngine }[] = []
+const agents: Agent[] = []
 
 const counts = { completeSets: 0 }
+/** To ask all engines four times a second would take a tenth of this process's time. */
+const running = new Set<string>()
 
 /** An agent sweeps the files of tasks each time that its assignments are complete. */
 class CountingExecutor extends SimulatedExecutor {
   override sweep(exists: (taskId: string) => boolean): Promise<void> {
     counts.completeSets++
     return super.sweep(exists)
+  }
+
+  override async start(container: ObservedContainer): Promise<ObservedContainer> {
+    const started = await super.start(container)
+    running.add(container.taskId)
+    return started
+  }
+
+  override stop(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+    running.delete(container.taskId)
+    return super.stop(container, signal)
+  }
+
+  override remove(container: ObservedContainer): Promise<void> {
+    running.delete(container.taskId)
+    return super.remove(container)
   }
 }
 
@@ -95,16 +113,15 @@ async function join(number: number): Promise<void> {
     describe: (described) => described,
     onClusterChange: () => {},
   })
-  workers.push({ agent, engine })
+  agents.push(agent)
   void agent.run({ signal }) // a failure ends this process, which the parent reports
 }
 
 function report(): CrowdReport {
-  const heartbeatMs = Math.max(0, ...workers.map(({ agent }) => agent.heartbeats.maxMs))
-  for (const { agent } of workers) agent.heartbeats.maxMs = 0
-  const running = workers.map(({ engine }) => engine.containers().filter(({ state }) => state === 'running').length)
-  const sessions = workers.flatMap(({ agent }) => agent.connectedTo?.address ?? [])
-  return { ...counts, sessions, runningContainers: sum(running), heartbeatMs }
+  const heartbeatMs = Math.max(0, ...agents.map(({ heartbeats }) => heartbeats.maxMs))
+  for (const { heartbeats } of agents) heartbeats.maxMs = 0
+  const sessions = agents.flatMap(({ connectedTo }) => connectedTo?.address ?? [])
+  return { ...counts, sessions, runningContainers: running.size, heartbeatMs }
 }
 
 tuneV8ForManager() // the heap gets as large as a manager's
