@@ -7,6 +7,7 @@ import { aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
 const IDS = Array.from({ length: SMALL_UP_TO + 1 }, (_, at) => `n${at}`)
+const READY = { state: 'ready', message: '', address: '' } as const
 const RESUMING = { mayWait: true, holdings: { digests: [[OBJECTS, 1] as const], statuses: 0 } }
 
 async function started(): Promise<{ readonly cluster: Dispatched; readonly workers: readonly FakeWorker[] }> {
@@ -140,4 +141,12 @@ t.test('a cluster of 100 nodes spares none', async (t) => {
   for (const worker of await sessions(cluster, IDS.slice(1))) worker.silence()
   await cluster.clock.advance(5_200)
   t.same(states(cluster), { down: 100 })
+})
+
+t.test('the first worker after an election gets the pace of the whole cluster', async (t) => {
+  const cluster = await Dispatched.start(...Array.from({ length: 600 }, (_, at) => node(`n${at}`, { status: READY })))
+  const worker = await cluster.session('n0')
+  worker.say({ kind: 'heartbeat', sequence: 1_000, takesPace: true })
+  await cluster.clock.advance(100)
+  t.match(worker.heardOf('heartbeat-ack').at(-1), { sequence: 1_000, quietMs: 2_500 })
 })

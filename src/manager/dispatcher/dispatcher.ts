@@ -463,7 +463,7 @@ export class Dispatcher {
   #beats(session: Session, { sequence, takesPace, quiet }: Heartbeat, nowMs: number): void {
     const isAnswered = !quiet || !session.pace?.quietMs
     if (isAnswered) {
-      session.pace = takesPace ? heartbeatPace(nowMs, this.heartbeatMs, this.#sessions.size, this.#isLarge) : undefined
+      session.pace = takesPace ? heartbeatPace(nowMs, this.heartbeatMs, this.#liveness.size, this.#isLarge) : undefined
       session.send({ kind: 'heartbeat-ack', sequence, ...session.pace })
     }
     const pauseMs = isAnswered ? session.pace?.nextMs : session.pace?.quietMs

@@ -39,6 +39,11 @@ export class Liveness {
     this.#heartbeatMs = heartbeatMs
   }
 
+  /** The number of nodes that are not down, with or without a session. */
+  get size(): number {
+    return this.#deadlines.size
+  }
+
   /** When the last expected node was heard. */
   get lastArrivalMs(): number {
     return this.#lastArrivalMs
