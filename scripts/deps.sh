@@ -124,7 +124,6 @@ lab_programs() {
     need mmdebstrap mmdebstrap # a machine made anew: test/soak/fresh-machine.test.ts
     need restic restic
     need rpmlint rpmlint
-    have docker-registry || need_unpacked docker-registry docker-registry
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"
     from_conda traefik 3.7.1 "the comparison with a running Traefik is skipped"
     from_conda prometheus 2.34.0 "the tests with a running Prometheus are skipped"
@@ -151,6 +150,7 @@ lab_programs() {
     need socat socat
     need sysctl procps
     need tcpdump tcpdump
+    have docker-registry || need_unpacked docker-registry docker-registry
     have promtool || need_unpacked promtool promtool
     have pebble || need_unpacked pebble pebble # an ACME server for tests
   fi

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
-import { Cluster } from '../e2e/support/cluster.ts'
-import { Registry, trustRegistry } from '../e2e/support/registry.ts'
-import { FILE_TIMEOUT_MS } from '../e2e/support/shared-lab.ts'
+import { Cluster } from './support/cluster.ts'
+import { Registry, trustRegistry } from './support/registry.ts'
+import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 
 const WAIT_MS = 180_000
 const name = 'e2eengines'
