@@ -97,6 +97,22 @@ t.test('a message from encoded items equals the encoded message', async (t) => {
   }
 })
 
+t.test('new connections bypass a node that a restore still awaits after ten seconds, until it returns', async (t) => {
+  const awaited = numbered(2, { awaitedUntil: '2999-01-01T00:00:00.000000000Z' })
+  const cluster = await Dispatched.start(numbered(1), awaited)
+  const tasks = [attached('t1', 'n1', { net: ['10.0.1.3/24'] }), attached('t2', 'n2', { net: ['10.0.1.4/24'] })]
+  await cluster.write(creation(overlay('net', '10.0.1.0/24'), aService('s1'), ...tasks))
+  const worker = await cluster.session('n1', LEVELS.dataPlane)
+  const bypassed = () => [...held(worker).state.endpoints.values()].flatMap((one) => (one.leaving ? one.taskId : []))
+  await cluster.clock.advance(9_000)
+  t.same(bypassed(), [])
+  await cluster.clock.advance(2_000)
+  t.same([bypassed(), cluster.state('n2')], [['t2'], 'unknown'])
+  await cluster.session('n2', LEVELS.dataPlane)
+  await cluster.clock.advance(1_000)
+  t.same([bypassed(), cluster.state('n2')], [[], 'ready'])
+})
+
 t.test("records for many nodes are gathered, but a node's own task does not wait", async (t) => {
   const hub = (number: number): Node => numbered(number, { role: 'manager' })
   const nodes = Array.from({ length: 110 }, (_, at) => hub(at + 1))

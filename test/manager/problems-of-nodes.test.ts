@@ -1,8 +1,8 @@
 // The problems of nodes, managers, volumes and certificates.
 
 import t, { type Test } from 'tap'
+import { SPARED } from '../../src/api/missing-node.ts'
 import type { Node, Volume } from '../../src/api/objects.ts'
-import { SPARED } from '../../src/api/spared-node.ts'
 import { overdueCertificate } from '../../src/daemon/identity/renewal.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import type { NodeCertificate } from '../../src/lib/x509-node.ts'

@@ -1,6 +1,6 @@
 // Cuts cables in a cluster without other faults: that of the leader, and those of most workers, at once or in turn. Nobody hears a connection close.
 
-import { isSpared } from '../../src/api/spared-node.ts'
+import { isSpared } from '../../src/api/missing-node.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 import type { StoreEvent } from '../../src/manager/store/types.ts'
 import { SIMULATED_SMALL_UP_TO } from './cluster-data-plane.ts'

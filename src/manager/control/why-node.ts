@@ -2,9 +2,9 @@
 // tasks were last placed on it or left it.
 
 import { pressureText } from '../../api/disk-pressure.ts'
+import { isSpared } from '../../api/missing-node.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { isSpared } from '../../api/spared-node.ts'
 import type { WhyEventJson, WhyJson } from '../../api/why.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { hasEnded, isRunning } from '../orchestrator/slots.ts'

@@ -4,9 +4,9 @@
 // the nodes that it concerns.
 
 import type { DataPlaneKey } from '../../api/data-plane.ts'
+import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
 import { withMember } from '../../api/resumption.ts'
-import { isBypassed } from '../../api/spared-node.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { deriveRecord, networksOfService } from './data-plane-records.ts'
 import { PeerDirectory } from './peer-directory.ts'

@@ -10,12 +10,12 @@ import type {
   PublishedPort,
 } from '../../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import { isBypassed } from '../../api/missing-node.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import { isAttachment, isEncrypted } from '../../api/object-facts.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { addressesOfOpenPort } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
-import { isBypassed } from '../../api/spared-node.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'

@@ -2,9 +2,9 @@
 // others can take them. The node's witness (api/witness.ts) then says whether the containers go on running.
 
 import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/dispatcher.ts'
+import { isBypassed } from '../../api/missing-node.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { hasClientAffinity } from '../../api/service-labels.ts'
-import { isBypassed } from '../../api/spared-node.ts'
 import { PLANNED_STOP_MS, type Testimony } from '../../api/witness.ts'
 import { type Clock, formatTime, type Timer } from '../../lib/clock.ts'
 import { encode } from '../../lib/codec.ts'

@@ -3,9 +3,9 @@
 // After an election, a small cluster's nodes are unknown until they connect. In a large cluster, two writes for each node would delay
 // their return, and new tasks would crowd on the first ones. So its workers stay ready while they keep arriving.
 
-import { SESSION_CLOSE } from '../../api/dispatcher.ts'
+import { returnMs, SESSION_CLOSE } from '../../api/dispatcher.ts'
+import { AWAITED_AND_BYPASSED, SPARED, SPARED_AND_BYPASSED } from '../../api/missing-node.ts'
 import type { Node } from '../../api/objects.ts'
-import { SPARED, SPARED_AND_BYPASSED } from '../../api/spared-node.ts'
 import type { AwakeClock, Stall } from '../../lib/awake-clock.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
@@ -40,6 +40,8 @@ export class NodeWatch {
   #stall: Stall | undefined
   /** since when this manager leads, while some nodes count as ready that it has not heard yet */
   #trustsSinceMs: number | undefined
+  /** when the nodes that a restore awaits would be down otherwise */
+  #bypassAtMs = Infinity
 
   constructor(options: NodeWatchOptions) {
     this.#options = options
@@ -47,9 +49,10 @@ export class NodeWatch {
 
   /** Call this when this manager becomes the leader. */
   lead(): void {
-    const { view, liveness, isLarge, clock } = this.#options
+    const { view, liveness, heartbeatMs, isLarge, clock } = this.#options
     const nowMs = clock.nowMs()
     liveness.clear()
+    this.#bypassAtMs = nowMs + returnMs(heartbeatMs())
     this.#stall = clock.stalls.at(-1)
     const nodes = view.list('node').filter(({ status }) => status.state !== 'down')
     for (const { id, awaitedUntil } of nodes)
@@ -82,6 +85,19 @@ export class NodeWatch {
       this.#doubt(liveness.expectedNodes())
     }
     for (const nodeId of liveness.expire(nowMs)) this.#down(nodeId)
+    if (nowMs >= this.#bypassAtMs) this.#bypassAwaited()
+  }
+
+  /** A restore waits minutes for its nodes, and often some of them are lost. Clients must not wait as long. */
+  #bypassAwaited(): void {
+    const { liveness, write, clock } = this.#options
+    this.#bypassAtMs = Infinity
+    for (const nodeId of liveness.expectedNodes())
+      write(nodeId, (node) =>
+        liveness.isExpected(nodeId) && parseTime(node.awaitedUntil ?? '') > clock.wallMs()
+          ? withState(node, 'unknown', AWAITED_AND_BYPASSED)
+          : undefined,
+      )
   }
 
   #doubt(nodeIds: readonly string[]): void {

@@ -1,8 +1,8 @@
 // Nodes that are absent, and what that means for the managers' quorum.
 
+import { isSpared } from '../../api/missing-node.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { isSpared } from '../../api/spared-node.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { countText } from '../../lib/count-text.ts'
 import type { StoreView } from '../store/types.ts'

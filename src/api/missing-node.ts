@@ -1,0 +1,17 @@
+// How a node's record says that the leader waits for it: because many nodes are silent (manager/dispatcher/loss-brake.ts), or after a
+// restore. The status message carries it, because a manager of any version replaces that when the node returns or goes down.
+
+import type { Node } from './objects.ts'
+
+export const SPARED = 'many nodes are silent, so the leader waits before it replaces their tasks'
+export const SPARED_AND_BYPASSED = `${SPARED}; new connections bypass this node`
+export const AWAITED_AND_BYPASSED = 'the node has not returned since the restore; new connections bypass this node'
+
+export function isSpared({ status }: Node): boolean {
+  return status.message === SPARED || status.message === SPARED_AND_BYPASSED
+}
+
+/** Whether new connections prefer the tasks of other nodes. */
+export function isBypassed({ status, awayUntil }: Node): boolean {
+  return awayUntil !== undefined || status.message === SPARED_AND_BYPASSED || status.message === AWAITED_AND_BYPASSED
+}
