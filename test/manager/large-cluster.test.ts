@@ -150,3 +150,17 @@ t.test('the first worker after an election gets the pace of the whole cluster', 
   await cluster.clock.advance(100)
   t.match(worker.heardOf('heartbeat-ack').at(-1), { sequence: 1_000, quietMs: 2_500 })
 })
+
+t.test('a drain ends the wait for its node, and the removal of other nodes ends none', async (t) => {
+  const { cluster, workers } = await started()
+  for (const worker of workers.slice(0, 60)) worker.silence()
+  await cluster.clock.advance(20_000)
+  const [drained, removed] = [cluster.store.get('node', 'n0')!, cluster.store.get('node', 'n100')!]
+  const spec = { ...drained.spec, Availability: 'drain' } as const
+  await cluster.write([{ kind: 'update', object: { ...drained, spec }, expectedVersion: drained.meta.version }])
+  await cluster.clock.advance(1_000)
+  t.same([cluster.state('n0'), states(cluster)], ['down', { down: 1, unknown: 59, ready: 41 }])
+  await cluster.write([{ kind: 'remove', objectKind: 'node', id: 'n100', expectedVersion: removed.meta.version }])
+  await cluster.clock.advance(30_000)
+  t.same(states(cluster), { down: 1, unknown: 59, ready: 40 })
+})

@@ -57,7 +57,7 @@ function told(seconds: number, isHeard: Story, also = (_liveness: Liveness, _sec
   for (let second = 0; second <= seconds; second++) {
     for (const [id, node] of living) if (second === 0 || isHeard(node, second)) liveness.heard(id, 1000 * second)
     also(liveness, second)
-    bypassed += liveness.spare(1000 * second, 50).bypassed.length
+    bypassed += liveness.spare(1000 * second, 50, () => false).bypassed.length
     for (const id of liveness.expire(1000 * second)) if (living.delete(id)) downS.push(second)
   }
   return { downS, bypassed }

@@ -42,7 +42,7 @@ export async function cutLeader(cluster: SimulatedCluster): Promise<void> {
 
 /** The leader of a large cluster gives up no node while most are silent, and they are ready again when they return. */
 export async function cutMostWorkers(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
-  const workers = members(cluster).filter(({ manager }) => !manager)
+  const workers = undrainedWorkers(cluster)
   const store = cluster.leader()?.manager?.store
   if (!store || store.count('node') <= SIMULATED_SMALL_UP_TO) return
   if (2 * workers.length <= store.count('node')) return
@@ -68,7 +68,7 @@ export async function cutWorkersInTurn(cluster: SimulatedCluster, random: Seeded
   const nodeOf = ({ files }: SimMachine) => store?.get('node', files?.nodeId ?? '')
   const isIn = (state: string) => (machine: SimMachine) => nodeOf(machine)?.status.state === state
   const managers = members(cluster).filter(({ manager }) => manager)
-  const workers = members(cluster).filter((machine) => !machine.manager && isIn('ready')(machine))
+  const workers = undrainedWorkers(cluster).filter(isIn('ready'))
   const returner = workers.slice(LOSSES).at(-1)
   if (!store || store.count('node') <= SIMULATED_SMALL_UP_TO || !returner) return
   cluster.mark('workers are cut off one after another')
@@ -110,6 +110,14 @@ function goesDown({ old, new: next }: StoreEvent): boolean {
 
 function members({ machines }: SimulatedCluster): readonly SimMachine[] {
   return machines.filter(({ up, files }) => up && files)
+}
+
+/** The leader spares no drained node. */
+function undrainedWorkers(cluster: SimulatedCluster): readonly SimMachine[] {
+  const store = cluster.leader()?.manager?.store
+  return members(cluster).filter(
+    ({ manager, files }) => !manager && store?.get('node', files?.nodeId ?? '')?.spec.Availability !== 'drain',
+  )
 }
 
 /** @param spared must not count as down, neither meanwhile nor afterwards */

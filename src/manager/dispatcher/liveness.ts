@@ -57,6 +57,10 @@ export class Liveness {
     return this.#brake.spares(nodeId)
   }
 
+  get sparesAny(): boolean {
+    return this.#brake.sparesAny
+  }
+
   expectedNodes(): readonly string[] {
     return [...this.#expected]
   }
@@ -155,9 +159,12 @@ export class Liveness {
   /**
    * Call this before `expire`.
    * @param leastLosses so many nodes may go down at once; Infinity: all
+   * @param isDrained such a node is never spared, because its tasks are replaced anyway
    */
-  spare(nowMs: number, leastLosses: number): Verdict {
-    const due = this.#due(nowMs).filter((nodeId) => !this.#planned.has(nodeId))
+  spare(nowMs: number, leastLosses: number, isDrained: (nodeId: string) => boolean): Verdict {
+    const silent = this.#due(nowMs).filter((nodeId) => !this.#planned.has(nodeId))
+    for (const nodeId of silent.filter(isDrained)) this.#brake.release(nodeId)
+    const due = silent.filter((nodeId) => !isDrained(nodeId))
     if (due.length === 0) return { spared: [], bypassed: [] }
     const periodMs = this.#heartbeatMs()
     const late = [...this.#deadlines].flatMap(([id, deadline]) => {

@@ -41,6 +41,10 @@ export class LossBrake {
   #holdsUntilMs = Number.NEGATIVE_INFINITY
   #nextLossMs = Number.NEGATIVE_INFINITY
 
+  get sparesAny(): boolean {
+    return this.#spared.size > 0
+  }
+
   spares(nodeId: string): boolean {
     return this.#spared.has(nodeId)
   }

@@ -111,9 +111,12 @@ export class NodeWatch {
   }
 
   #spare(nowMs: number): void {
-    const { liveness, isLarge, smallUpTo, write, log } = this.#options
+    const { view, liveness, isLarge, smallUpTo, write, log } = this.#options
     // Half of the largest small cluster is more than a rack, and less than the majority of any large one.
-    const { spared, bypassed } = liveness.spare(nowMs, isLarge() ? Math.floor(smallUpTo / 2) : Infinity)
+    // A wait that has begun goes on if the removal of nodes makes the cluster small.
+    const leastLosses = isLarge() || liveness.sparesAny ? Math.floor(smallUpTo / 2) : Infinity
+    const isDrained = (nodeId: string): boolean => view.get('node', nodeId)?.spec.Availability === 'drain'
+    const { spared, bypassed } = liveness.spare(nowMs, leastLosses, isDrained)
     if (spared.length > 0) log.warn({ nodes: spared.length }, SPARED)
     const mark = (nodeId: string, message: string): void =>
       write(nodeId, (node) => {
