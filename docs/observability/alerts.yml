@@ -61,6 +61,11 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} is down
           description: Its tasks move to other nodes. Drain it if it stays off, or remove it if it is gone for good.
+      - alert: SwarmManyNodesSilent
+        expr: max by (object, stack, severity) (swarmctl_problem{kind="nodes-silent"})
+        annotations:
+          summary: Many nodes are silent, and the leader waits before it replaces their tasks
+          description: "`swarmctl node ls` shows them as Unknown."
       - alert: SwarmTasksPending
         expr: max(swarm_manager_tasks_total{state="pending"}) > 0
         for: 10m

@@ -84,6 +84,7 @@ const CASES: Readonly<Record<string, Case>> = {
   SwarmManagerUnreachable: simple('swarmctl_raft_peer_reachable', 'node_id="c"', 0, 1),
   SwarmQuorumAtRisk: { fires: voters(2), rests: voters(3), labels: CRITICAL },
   SwarmLeaderChangesOften: { ...ofNode('swarmctl_raft_leader_changes_total', '0+2x24', '0x22 1 1'), labels: WARNING },
+  SwarmManyNodesSilent: problem('nodes-silent'),
   SwarmNodeDown: {
     fires: { [node('down', 'active')]: 1 },
     rests: { [node('down', 'drain')]: 1, [node('ready', 'active')]: 1 },

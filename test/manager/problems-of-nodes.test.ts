@@ -78,7 +78,10 @@ t.test('a node that stays unknown is listed after ten seconds, with the reason',
 t.test('a spared node is listed at once, and `why` says what ends the wait', async (t) => {
   const c = await started(t)
   await c.changeNode('n1', ({ status }) => ({ status: { ...status, state: 'unknown', message: SPARED } }))
-  t.same(listed(c), ['warning node-down: node n1 does not answer, and its tasks still count as running'])
+  t.same(listed(c), [
+    'critical nodes-silent: the tasks of 1 silent node still count as running',
+    'warning node-down: node n1 does not answer, and its tasks still count as running',
+  ])
   const { Now, Because } = whyNode(c.store, c.store.get('node', 'n1')!, { nowMs: 0, limit: 1 })
   t.match([Now, Because[0]], [/the leader waits before it replaces their tasks/, /until a drain/])
 })

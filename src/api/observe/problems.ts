@@ -3,6 +3,7 @@
 export type ProblemKind =
   | 'no-leader'
   | 'manager-unreachable'
+  | 'nodes-silent'
   | 'node-down'
   | 'node-fault'
   | 'disk-full'

@@ -10,7 +10,7 @@ import { userCertificateProblems, webCertificateProblems } from './certificates.
 import { channelProblems } from './channels.ts'
 import { jobProblem } from './jobs.ts'
 import { nodeFaults } from './node-faults.ts'
-import { absentNodes, noLeader } from './nodes.ts'
+import { absentNodes, noLeader, silentNodes } from './nodes.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { releaseProblems } from './releases.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
@@ -88,6 +88,7 @@ function problemsOf(
 ): readonly ProblemJson[] {
   const { nowMs } = facts
   return [
+    ...silentNodes(view),
     ...absentNodes(view, facts),
     ...nodeFaults(view, nowMs),
     ...ofReplicas,

@@ -1,6 +1,6 @@
 // Nodes that are absent, and what that means for the managers' quorum.
 
-import { isSpared } from '../../api/missing-node.ts'
+import { isSpared, SPARED } from '../../api/missing-node.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
@@ -16,9 +16,7 @@ export function noLeader(view: StoreView): ProblemJson {
   const managers = view.managers().filter(({ manager }) => manager)
   const names = managers.map(({ id }) => nodeName(view, id)).sort()
   return {
-    Key: 'cluster/leader',
-    Object: { Type: 'cluster', ID: view.cluster()?.id ?? '', Name: view.cluster()?.spec.Name ?? '' },
-    Stack: '',
+    ...ofCluster(view, 'leader'),
     Kind: 'no-leader',
     Severity: 'critical',
     Summary: 'the cluster has no leader: containers keep running, but nothing is changed or replaced',
@@ -27,6 +25,28 @@ export function noLeader(view: StoreView): ProblemJson {
     Command: '',
     Since: '',
   }
+}
+
+/** One line for all spared nodes, because the lines of single nodes hide that much of the cluster is missing. */
+export function silentNodes(view: StoreView): readonly ProblemJson[] {
+  const spared = view.list('node').filter(isSpared)
+  if (spared.length === 0) return []
+  const problem: ProblemJson = {
+    ...ofCluster(view, 'silent-nodes'),
+    Kind: 'nodes-silent',
+    Severity: 'critical',
+    Summary: `the tasks of ${countText(spared.length, 'silent node')} still count as running`,
+    Cause: SPARED,
+    Advice: 'Look for a common cause, such as overload or the network. Drain a lost node to replace its tasks at once.',
+    Command: command('node', 'ls'),
+    Since: spared.map(({ meta }) => meta.updatedAt).sort()[0] ?? '',
+  }
+  return [problem]
+}
+
+function ofCluster(view: StoreView, part: string): Pick<ProblemJson, 'Key' | 'Object' | 'Stack'> {
+  const { id = '', spec } = view.cluster() ?? {}
+  return { Key: `cluster/${part}`, Object: { Type: 'cluster', ID: id, Name: spec?.Name ?? '' }, Stack: '' }
 }
 
 export function absentNodes(view: StoreView, facts: ProblemFacts): readonly ProblemJson[] {
@@ -41,7 +61,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (node.status.state === 'down') return [ofNode(node, 'absent', down(view, node))]
     if (node.status.state !== 'unknown') return []
     if (parseTime(node.awaitedUntil ?? '') > facts.nowMs) return [ofNode(node, 'absent', awaited(view, node))]
-    if (isSpared(node)) return [ofNode(node, 'absent', spared(view, node))]
+    if (isSpared(node)) return [ofNode(node, 'absent', silent(view, node))]
     // A node that has never connected has no message.
     const isLate = node.status.message !== '' && facts.nowMs - parseTime(node.meta.updatedAt) > UNKNOWN_MS
     return isLate ? [ofNode(node, 'absent', silent(view, node))] : []
@@ -88,13 +108,6 @@ function silent(view: StoreView, node: Node): Finding {
     ...down(view, node),
     Summary: `node ${nodeName(view, node.id)} does not answer, and its tasks still count as running`,
     Since: node.meta.updatedAt,
-  }
-}
-
-function spared(view: StoreView, node: Node): Finding {
-  return {
-    ...silent(view, node),
-    Advice: 'Look for a common cause, such as overload or the network. Drain a lost node to replace its tasks at once.',
   }
 }
 
