@@ -23,8 +23,8 @@ const CLIENTS = 16
 /** At most two waves are unfinished. Otherwise the workers, which share a core, would fall behind until they count as down. */
 const SERVICES_PER_WAVE = 200
 const REST_MS = 10_000
-/** The last records go out meanwhile, and V8 collects the garbage of the deployment. */
-const SETTLE_MS = 30_000
+/** The median counts: at first the last records go out, and at some time V8 collects the garbage of the deployment. */
+const RESTS = 5
 /** Every worker sends a heartbeat within this time. */
 const HEARTBEAT_MS = 2500
 /** A list of all nodes or services is work for the leader too. */
@@ -220,9 +220,13 @@ async function exercise(scene: Scene): Promise<Taken> {
   })
 
   if (workers === CROWDED) await cluster.setHeartbeatPeriod(PERIOD_MS.default)
-  await pause(SETTLE_MS)
+  await pause(REST_MS)
   await staying.report() // forgets the heartbeats of the deployment
-  const rest = await timed(scene, 'rest', everybody, () => pause(REST_MS))
+  const restCpus: number[] = []
+  while (restCpus.length < RESTS) {
+    const rest = await timed(scene, 'rest', everybody, () => pause(REST_MS))
+    restCpus.push((100 * rest.leader) / rest.elapsed)
+  }
   const restHeartbeatMs = (await staying.report()).heartbeatMs
   const memoryMiB = residentMiB(pids)
 
@@ -256,7 +260,7 @@ async function exercise(scene: Scene): Promise<Taken> {
     ...{ joinS: join.elapsed, joinCpuS: join.leader, overlaysS: networks.elapsed },
     ...{ deployS: deploy.elapsed, rate: tasks / deploy.elapsed, deployCpuS: deploy.leader },
     ...{ followersCpuS: deploy.followers, crowdCpuS: deploy.workers },
-    ...{ restCpu: (100 * rest.leader) / rest.elapsed, restHeartbeatMs, memoryMiB },
+    ...{ restCpu: sampleOf(restCpus).median, restHeartbeatMs, memoryMiB },
     ...{ listS: list.elapsed, listHeartbeatMs, replaceS: replace.elapsed, afterDownS },
     ...{ failoverS, resumedS: failover.elapsed, failoverCpuS: failover.one + failover.other },
     needless: await stoppedOnLiving(cluster, losses),
