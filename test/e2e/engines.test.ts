@@ -47,7 +47,7 @@ t.test('a task has its secrets, names and gateway on an engine with user namespa
   await cluster.swarmctl(n1, 'network', 'create', '-d', 'overlay', 'eng-net')
   await cluster.swarmctl(n1, 'secret', 'create', 'eng-s', join(projectRoot, 'package.json'))
   const script =
-    'while ! grep -q 192.0.2.7 /etc/hosts; do sleep 0.1; done; cat /proc/self/uid_map /run/secrets/eng-s /etc/hosts; nslookup eng-a; echo; echo over; sleep 1000'
+    'while ! grep -q 192.0.2.7 /etc/hosts; do sleep 0.1; done; cat /proc/self/uid_map /run/secrets/eng-s /etc/hosts; nslookup eng-a; echo; echo THE-END; sleep 1000'
   const flags = [
     '--user',
     '1000',
@@ -58,7 +58,7 @@ t.test('a task has its secrets, names and gateway on an engine with user namespa
     '--network',
     'eng-net',
   ]
-  const text = await said('eng-a', 'over', flags, ['sh', '-c', script])
+  const text = await said('eng-a', 'THE-END', flags, ['sh', '-c', script])
   t.match(text, /^ +0 +[1-9]\d* +\d+\n/, 'its root is another on the machine')
   t.match(text, '"name": "swarmctl"')
   t.match(text, '192.0.2.7\th\n', 'as the engine is told')
