@@ -40,7 +40,7 @@ interface ScopeDigests {
   others: number
 }
 
-/** A scope as its followers read it. It changes in place while it has any. */
+/** A scope as its followers read it. The index keeps it up to date until its last follower leaves. */
 export interface FollowedScope {
   /** by the id in the record's key */
   readonly entries: ReadonlyMap<string, RecordEntry>

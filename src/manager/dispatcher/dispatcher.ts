@@ -360,8 +360,7 @@ export class Dispatcher {
     })
     this.#sessions.set(nodeId, session)
     // Until a node is served, withdrawals wait for it only if it had no session.
-    const isAwaited = this.#liveness.isExpected(nodeId) || this.#liveness.isSpared(nodeId)
-    const wasMissing = !before && isAwaited && !node.awayUntil
+    const wasMissing = !before && this.#liveness.isMissing(nodeId) && !node.awayUntil
     const isResumed = this.#isLarge && hello.mayWait === true && wasMissing
     this.#liveness.heard(nodeId, clock.nowMs())
     session.send({

@@ -57,6 +57,11 @@ export class Liveness {
     return this.#brake.spares(nodeId)
   }
 
+  /** Whether the leader waits for the node beyond its usual time. */
+  isMissing(nodeId: string): boolean {
+    return this.isExpected(nodeId) || this.isSpared(nodeId)
+  }
+
   get sparesAny(): boolean {
     return this.#brake.sparesAny
   }

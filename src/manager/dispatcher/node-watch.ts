@@ -64,7 +64,7 @@ export class NodeWatch {
   /** Call this for each message of a session after its `hello`. */
   heard(nodeId: string, nowMs: number): void {
     const { liveness, write, clock } = this.#options
-    const wasMissing = liveness.isExpected(nodeId) || liveness.isSpared(nodeId)
+    const wasMissing = liveness.isMissing(nodeId)
     liveness.heard(nodeId, nowMs)
     if (!wasMissing) return
     const readySince = formatTime(clock.wallMs())
