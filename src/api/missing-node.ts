@@ -11,7 +11,11 @@ export function isSpared({ status }: Node): boolean {
   return status.message === SPARED || status.message === SPARED_AND_BYPASSED
 }
 
+export function isBypassedAsMissing({ status }: Node): boolean {
+  return status.message === SPARED_AND_BYPASSED || status.message === AWAITED_AND_BYPASSED
+}
+
 /** Whether new connections prefer the tasks of other nodes. */
-export function isBypassed({ status, awayUntil }: Node): boolean {
-  return awayUntil !== undefined || status.message === SPARED_AND_BYPASSED || status.message === AWAITED_AND_BYPASSED
+export function isBypassed(node: Node): boolean {
+  return node.awayUntil !== undefined || isBypassedAsMissing(node)
 }

@@ -1,7 +1,10 @@
 // What the leader of a large cluster does otherwise: after an election, with heartbeats, and when many nodes fall silent.
 
 import t from 'tap'
+import { isBypassed, isSpared } from '../../src/api/missing-node.ts'
+import type { Node } from '../../src/api/objects.ts'
 import { OBJECTS } from '../../src/api/resumption.ts'
+import { formatTime } from '../../src/lib/clock.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
@@ -163,4 +166,21 @@ t.test('a drain ends the wait for its node, and the removal of other nodes ends 
   await cluster.write([{ kind: 'remove', objectKind: 'node', id: 'n100', expectedVersion: removed.meta.version }])
   await cluster.clock.advance(30_000)
   t.same(states(cluster), { down: 1, unknown: 59, ready: 40 })
+})
+
+t.test('nodes that a restore has awaited in vain stay bypassed when they are spared', async (t) => {
+  const cluster = await Dispatched.start(...IDS.map((id) => node(id)))
+  await cluster.stopLeading()
+  const awaitedUntil = formatTime(cluster.clock.wallMs() + 30_000)
+  const missing = IDS.slice(0, 60).map((id) => cluster.store.get('node', id)!)
+  await cluster.write(
+    missing.map((one) => ({ kind: 'update', object: { ...one, awaitedUntil }, expectedVersion: one.meta.version })),
+  )
+  cluster.lead()
+  await sessions(cluster, IDS.slice(60))
+  const count = (is: (one: Node) => boolean): number => cluster.store.list('node').filter(is).length
+  await cluster.clock.advance(20_000)
+  t.same([count(isSpared), count(isBypassed)], [0, 60])
+  await cluster.clock.advance(12_000)
+  t.same([count(isSpared), count(isBypassed)], [60, 60])
 })

@@ -90,6 +90,15 @@ t.test('a silent majority is not bypassed; when it returns, the others have the 
   )
 })
 
+t.test(
+  'a zone that stays silent after a silent majority is bypassed, ten seconds after the others return',
+  async (t) => {
+    const story: Story = (node, second) => node >= 300 && second >= 40
+    t.equal(told(48, story).bypassed, 0)
+    t.equal(told(50, story).bypassed, 300)
+  },
+)
+
 t.test('a node that has announced its stop is not spared, and does not count', async (t) => {
   const stop = (liveness: Liveness, second: number): void => {
     for (let node = 0; second === 0 && node < 300; node++)

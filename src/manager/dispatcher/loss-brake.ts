@@ -40,6 +40,8 @@ export class LossBrake {
   #nodes = 0
   #holdsUntilMs = Number.NEGATIVE_INFINITY
   #nextLossMs = Number.NEGATIVE_INFINITY
+  /** when most nodes were last spared */
+  #outnumberedMs = Number.NEGATIVE_INFINITY
 
   get sparesAny(): boolean {
     return this.#spared.size > 0
@@ -70,9 +72,10 @@ export class LossBrake {
     }
     for (const nodeId of fresh) this.#spared.set(nodeId, { sinceMs: nowMs, isFresh: true })
     this.#giveUpOverdue(new Set(due), WINDOW_MS / losses, nowMs)
-    const stale = this.#markStale(nowMs - returnMs)
-    // A minority could not take all connections, and the others probably run.
-    return { spared: fresh, bypassed: 2 * this.#spared.size <= nodes ? stale : [] }
+    // A minority could not take all connections, and the others probably run. When these return, the rest may follow soon.
+    if (2 * this.#spared.size > nodes) this.#outnumberedMs = nowMs
+    const staleMs = nowMs - returnMs
+    return { spared: fresh, bypassed: this.#outnumberedMs <= staleMs ? this.#markStale(staleMs) : [] }
   }
 
   #giveUpOverdue(due: ReadonlySet<string>, pauseMs: number, nowMs: number): void {

@@ -4,7 +4,7 @@
 // their return, and new tasks would crowd on the first ones. So its workers stay ready while they keep arriving.
 
 import { returnMs, SESSION_CLOSE } from '../../api/dispatcher.ts'
-import { AWAITED_AND_BYPASSED, SPARED, SPARED_AND_BYPASSED } from '../../api/missing-node.ts'
+import { AWAITED_AND_BYPASSED, isBypassedAsMissing, SPARED, SPARED_AND_BYPASSED } from '../../api/missing-node.ts'
 import type { Node } from '../../api/objects.ts'
 import type { AwakeClock, Stall } from '../../lib/awake-clock.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
@@ -120,9 +120,10 @@ export class NodeWatch {
     if (spared.length > 0) log.warn({ nodes: spared.length }, SPARED)
     const mark = (nodeId: string, message: string): void =>
       write(nodeId, (node) => {
-        // An earlier leader may have bypassed the node already.
-        const isNews = node.status.state !== 'down' && node.status.message !== SPARED_AND_BYPASSED
-        return isNews && liveness.isSpared(nodeId) ? withState(node, 'unknown', message) : undefined
+        // An earlier leader, or the wait after a restore, may have bypassed the node already.
+        const next = isBypassedAsMissing(node) ? SPARED_AND_BYPASSED : message
+        const isNews = node.status.state !== 'down' && node.status.message !== next
+        return isNews && liveness.isSpared(nodeId) ? withState(node, 'unknown', next) : undefined
       })
     for (const nodeId of spared) mark(nodeId, SPARED)
     for (const nodeId of bypassed) mark(nodeId, SPARED_AND_BYPASSED)
