@@ -1,5 +1,6 @@
 // Checks every manager's store after each entry: conditions on each state, and on each step to the next.
 
+import { isBypassed, isBypassedAsMissing } from '../../src/api/missing-node.ts'
 import { isNodeLocal } from '../../src/api/node-local-network.ts'
 import type { Node, Service, Task } from '../../src/api/objects.ts'
 import { compareTaskStates, isTerminal } from '../../src/api/spec.ts'
@@ -104,9 +105,15 @@ export class ClusterCheckers {
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'move') checkMove(next, store)
     if (next?.kind === 'task') checkExitCode(next)
     if (next?.kind === 'node') checkNode(next, store)
+    if (next?.kind === 'node' && old?.kind === 'node') checkBypass(old, next)
     if (next?.kind !== 'task' || next.nodeId === '') return
     if (old?.kind === 'task' ? old.nodeId === '' : next.placement) checkAssignment(next, store)
   }
+}
+
+function checkBypass(old: Node, next: Node): void {
+  if (!isBypassedAsMissing(old) || isBypassed(next) || next.status.state !== 'unknown') return
+  throw new ClusterViolation('a bypass lasts while its node is missing', `${next.id}: ${next.status.message}`)
 }
 
 function checkExitCode({ id, status }: Task): void {

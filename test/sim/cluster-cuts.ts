@@ -1,10 +1,14 @@
 // Cuts cables in a cluster without other faults: that of the leader, and those of most workers, at once or in turn. Nobody hears a connection close.
 
 import { isSpared } from '../../src/api/missing-node.ts'
+import type { Node } from '../../src/api/objects.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import { updateNode } from '../../src/manager/control/nodes.ts'
 import type { StoreEvent } from '../../src/manager/store/types.ts'
 import { SIMULATED_SMALL_UP_TO } from './cluster-data-plane.ts'
+import type { Formation } from './cluster-formation.ts'
 import type { SimMachine } from './cluster-machine.ts'
+import type { Requests } from './cluster-requests.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 import type { Observer, SimulatedCluster } from './simulated-cluster.ts'
 
@@ -20,6 +24,7 @@ const WINDOW_MS = 50_000
 /** the heartbeat period, and the time of a crash if the connection breaks in it */
 const NOTICE_MS = 17_000
 const SPARED_MS = 120_000
+const DRAIN_MS = 2_000
 
 /** Workers follow the call of the new leader at once, and none counts as down. */
 export async function cutLeader(cluster: SimulatedCluster): Promise<void> {
@@ -61,9 +66,9 @@ export async function cutMostWorkers(cluster: SimulatedCluster, random: SeededRa
 
 /**
  * The first silent workers of a large cluster are down in the usual time, and the others are spared. The last one returns, and was never
- * down. The rest go down at a bounded rate, in the time that the manual states.
+ * down. The rest go down at a bounded rate, in the time that the manual states, or at once if they are drained.
  */
-export async function cutWorkersInTurn(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
+export async function cutWorkersInTurn({ cluster, requests }: Formation, random: SeededRandom): Promise<void> {
   const store = cluster.leader()?.manager?.store
   const nodeOf = ({ files }: SimMachine) => store?.get('node', files?.nodeId ?? '')
   const isIn = (state: string) => (machine: SimMachine) => nodeOf(machine)?.status.state === state
@@ -86,16 +91,31 @@ export async function cutWorkersInTurn(cluster: SimulatedCluster, random: Seeded
     for (const { host } of managers) cluster.network.heal(returner.host, host)
     await cluster.until(() => isIn('ready')(returner), AFTERMATH_MS, `${returner.host} is ready`)
     const lost = workers.filter((worker) => worker !== returner)
+    const spared = lost.flatMap((worker) => (isSpared(nodeOf(worker)!) ? nodeOf(worker)!.id : []))
+    if (spared.length > 1) await drainSpared(cluster, requests, spared[0]!)
     const limitMs = SPARED_MS + (60_000 * lost.length) / LOSSES
     await cluster.until(() => lost.every(isIn('down')), limitMs, 'all lost workers are down')
   })
   cluster.observers.delete(observer)
 }
 
+/** A drain tells the leader that a spared node is lost, so it is down at once. */
+async function drainSpared(cluster: SimulatedCluster, requests: Requests, nodeId: string): Promise<void> {
+  const context = requests.contextOf(cluster.leader()!)
+  const node = (): Node => context.view.get('node', nodeId)!
+  const { spec } = node()
+  const update = (next: Node['spec']): Promise<void> =>
+    cluster.settled(updateNode(context, context.sight, nodeId, node().meta.version, next), 'the update of a node')
+  cluster.mark('a spared node is drained')
+  await update({ ...spec, Availability: 'drain' })
+  await cluster.until(() => node().status.state === 'down', DRAIN_MS, 'a spared node is down after its drain')
+  await update(spec)
+}
+
 function lossWatch(cluster: SimulatedCluster): Observer {
   const lossesMs: number[] = []
   return (event) => {
-    if (!goesDown(event)) return
+    if (!goesDown(event) || (event.new?.kind === 'node' && event.new.spec.Availability === 'drain')) return
     const nowMs = cluster.clock.nowMs()
     lossesMs.push(nowMs)
     const recent = lossesMs.filter((atMs) => nowMs - atMs < WINDOW_MS).length

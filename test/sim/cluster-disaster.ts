@@ -86,6 +86,22 @@ export async function loseMajority(options: DisasterOptions): Promise<void> {
   }
 }
 
+/** A node that was removed so that a rotation could end trusts no manager, and never learns of its removal. Its operator makes it leave. */
+export function resetEstranged(cluster: SimulatedCluster): void {
+  const store = cluster.leader()?.manager?.store
+  if (!store) return
+  const managers = issueCertificate(store.cluster()!)
+  for (const machine of cluster.machines) {
+    const { up, files } = machine
+    if (!up || !files || store.get('node', files.nodeId) || verifies(files.certificate, managers)) continue
+    cluster.trace(machine.host, 'leaves, since it was removed and has missed a rotation')
+    cluster.mark('a removed node has missed a rotation')
+    machine.powerOff()
+    machine.loseState()
+    machine.powerOn()
+  }
+}
+
 /** Also removes nodes that had left according to the lost entries. */
 async function removeLost({ cluster, requests }: DisasterOptions, survivor: SimMachine): Promise<void> {
   const store = survivor.manager!.store

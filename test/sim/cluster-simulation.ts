@@ -8,7 +8,7 @@ import { CauseWatch } from './cluster-causes.ts'
 import { complaints } from './cluster-convergence.ts'
 import { cutLeader, cutMostWorkers, cutWorkersInTurn } from './cluster-cuts.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
-import { loseMajority } from './cluster-disaster.ts'
+import { loseMajority, resetEstranged } from './cluster-disaster.ts'
 import { ClusterFaults } from './cluster-faults.ts'
 import { admit, type Formation, formCluster } from './cluster-formation.ts'
 import { GuestOperator } from './cluster-guests.ts'
@@ -182,7 +182,7 @@ class ClusterSimulation {
       await stallWorker(cluster, this.#random)
     }
     if (cluster.profile.cutsCables) {
-      await cutWorkersInTurn(cluster, this.#random)
+      await cutWorkersInTurn(this.#formation, this.#random)
       await cutLeader(cluster)
       await cutMostWorkers(cluster, this.#random)
     }
@@ -219,6 +219,7 @@ class ClusterSimulation {
     let wellSinceMs = startMs
     for (let looks = 0; looks < STABLE_LOOKS; ) {
       await cluster.advance(LOOK_MS)
+      resetEstranged(cluster)
       const open = [
         ...(cluster.profile.volumeOperationShare > 0 ? this.#advice.follow() : []),
         ...complaints(machines, orphans),

@@ -30,6 +30,7 @@ export type ClusterProperty =
   | 'a cut elsewhere costs no node'
   | 'a large cluster loses nodes slowly'
   | 'silent nodes get no tasks'
+  | 'a bypass lasts while its node is missing'
   | 'a node that returns is ready'
   | 'a late heartbeat is in time'
   | 'a planned stop costs no task'

@@ -127,16 +127,23 @@ t.test('a restart of swarmd costs no task, and a shutdown is noticed at once', a
 })
 
 t.test('workers follow a new leader at once, and a leader that hears almost none gives up none', async (t) => {
-  const profile = { ...SHORT, workers: 4, lateWorkers: 0, calmMs: 3_000, stormMs: 0, nodeOperationShare: 0 }
-  const result = await simulateCluster({ seed: 1, profile: { ...profile, cutsCables: true, losesMajority: false } })
+  const profile = { ...SHORT, workers: 5, lateWorkers: 0, calmMs: 3_000, stormMs: 0, nodeOperationShare: 0 }
+  const result = await simulateCluster({ seed: 2, profile: { ...profile, cutsCables: true, losesMajority: false } })
   t.equal(report(result), 'converged')
   for (const mark of [
     'workers are cut off one after another',
+    'a spared node is drained',
     'the leader is cut off without other faults',
     'a standby connection becomes a session',
     'most nodes are cut off without other faults',
   ])
     t.ok(result.marks[mark], mark)
+})
+
+soakTest('a node that was removed during a rotation of the root leaves, and the cluster converges', async (t) => {
+  const result = await simulateCluster({ seed: 104, profile: { ...SHORT, workers: 5, stormMs: 25_000 } })
+  t.equal(report(result), 'converged')
+  t.ok(result.marks['a removed node has missed a rotation'])
 })
 
 soakTest('a seed repeats its run exactly', async (t) => {
