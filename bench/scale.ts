@@ -20,8 +20,6 @@ const SERVICES_PER_OVERLAY = 3
 const REPLICAS = 10
 const LOST_PART = 0.01
 const CLIENTS = 16
-/** At most two waves are unfinished. Otherwise the workers, which share a core, would fall behind until they count as down. */
-const SERVICES_PER_WAVE = 200
 const REST_MS = 10_000
 /** The median counts: at first the last records go out, and at some time V8 collects the garbage of the deployment. */
 const RESTS = 5
@@ -84,13 +82,9 @@ async function drainManagers(cluster: BenchCluster, leader: LabHost): Promise<vo
   })
 }
 
-async function containersRun(crowds: readonly Crowd[], count: number): Promise<void> {
-  await until('the containers run', async () => (await running(crowds)) >= count, COUNT_PAUSE_MS, STEP_LIMIT_MS)
-}
-
 /** Waits for the containers first, because asking the leader often would add to its work. */
 async function allRun(cluster: BenchCluster, leader: LabHost, crowds: readonly Crowd[], tasks: number): Promise<void> {
-  await containersRun(crowds, tasks)
+  await until('the containers run', async () => (await running(crowds)) >= tasks, COUNT_PAUSE_MS, STEP_LIMIT_MS)
   const areKnown = async () => {
     const path = '/services?status=true'
     const services = await cluster.api<{ ServiceStatus: { RunningTasks: number } }[]>(leader, 'GET', path)
@@ -212,10 +206,7 @@ async function exercise(scene: Scene): Promise<Taken> {
   )
   const tasks = services.length * REPLICAS
   const deploy = await timed(scene, 'deploy', everybody, async () => {
-    for (let at = 0; at < services.length; at += SERVICES_PER_WAVE) {
-      await containersRun(all, (at - SERVICES_PER_WAVE) * REPLICAS)
-      await create('/services/create', CLIENTS, services.slice(at, at + SERVICES_PER_WAVE))
-    }
+    await create('/services/create', CLIENTS, services)
     await allRun(cluster, leader, all, tasks)
   })
 
