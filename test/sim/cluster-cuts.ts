@@ -21,6 +21,8 @@ const AFTERMATH_MS = 15_000
 const LOSSES = Math.floor(SIMULATED_SMALL_UP_TO / 2)
 /** less than a minute, because the leader's clock drifts */
 const WINDOW_MS = 50_000
+/** After this time, the nodes that an earlier fault has cost no longer count among these. */
+const FORGOTTEN_MS = 70_000
 /** the heartbeat period, and the time of a crash if the connection breaks in it */
 const NOTICE_MS = 17_000
 const SPARED_MS = 120_000
@@ -77,6 +79,7 @@ export async function cutWorkersInTurn({ cluster, requests }: Formation, random:
   const returner = workers.slice(LOSSES).at(-1)
   if (!store || store.count('node') <= SIMULATED_SMALL_UP_TO || !returner) return
   cluster.mark('workers are cut off one after another')
+  await cluster.advance(FORGOTTEN_MS)
   const observer = lossWatch(cluster)
   cluster.observers.add(observer)
   await whileCut(cluster, [], [], [returner], async () => {

@@ -128,7 +128,7 @@ t.test('a restart of swarmd costs no task, and a shutdown is noticed at once', a
 
 t.test('workers follow a new leader at once, and a leader that hears almost none gives up none', async (t) => {
   const profile = { ...SHORT, workers: 5, lateWorkers: 0, calmMs: 3_000, stormMs: 0, nodeOperationShare: 0 }
-  const result = await simulateCluster({ seed: 2, profile: { ...profile, cutsCables: true, losesMajority: false } })
+  const result = await simulateCluster({ seed: 1, profile: { ...profile, cutsCables: true, losesMajority: false } })
   t.equal(report(result), 'converged')
   for (const mark of [
     'workers are cut off one after another',
