@@ -37,10 +37,10 @@ async function manager(t: Test, behaviour: Behaviour) {
       ...(self.behaviour === 'leaderless' && { [NO_LEADER_HEADER]: '1' }),
       ...(!self.keepsAlive && { Connection: 'close' }),
     })
-    if (self.behaviour === 'cuts streams' && request.url?.includes('audit')) {
+    if (self.behaviour === 'cuts streams' && /audit|logs/.test(request.url ?? '')) {
       response.flushHeaders()
       response.socket?.end()
-    } else response.end(self.host)
+    } else response.end(self.behaviour === 'cuts streams' ? '{"ID":"web","Spec":{}}' : self.host)
   }
   const server = createServer(answer).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -208,6 +208,10 @@ t.test('a stream that is cut ends with one line', async (t) => {
   t.match(await run([process.execPath, swarmctlProgram, '-H', host, 'audit', '-f']), {
     code: 1,
     stderr: /^the connection to the daemon was lost, or your rights have changed\n$/,
+  })
+  t.match(await run([process.execPath, swarmctlProgram, '-H', host, 'service', 'logs', '-f', 'web']), {
+    code: 1,
+    stderr: /^the connection to the daemon was lost, .*, or the leader has changed: run the command again\n$/,
   })
 })
 

@@ -206,3 +206,15 @@ t.test('nodes that are old, silent or wrong cost only their own part, and a boun
   })
   t.equal(mostOpen, NODES_AT_ONCE)
 })
+
+t.test('of many missing nodes, the command names ten and counts all', async (t) => {
+  for (let at = 10; at < 22; at++) await cluster.addNode(`n${at}`)
+  served.access.usage = async function* (nodeId, query, signal) {
+    if (nodeId !== 'n1') throw new CodedError('NODE_UNREACHABLE', 'no session')
+    yield* open(nodeId, query, signal)
+  }
+  const { exitCode, stderr } = await served.swarmctl(['stats', '--since', '1m'])
+  const lines = stderr.trimEnd().split('\n')
+  t.same([exitCode, lines.length, lines.at(-1)], [1, 11, 'the usage on 12 nodes is missing in all'])
+  t.match(lines[0], /^the usage on node n10 is missing: /)
+})

@@ -5,6 +5,7 @@ import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { GREP_HEADER, KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
 import { parseTime } from '../../../lib/clock.ts'
+import { errorCode } from '../../../lib/errors.ts'
 import { cut, parseInt64 } from '../../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../../lib/go-text/units.ts'
 import type { ApiClient } from '../../docker/client.ts'
@@ -27,6 +28,10 @@ interface Target {
   /** the message if no node has such logs */
   readonly unknown?: string
 }
+
+/** A follower gets the logs from the leader, and cuts its client's stream when the leader's ends early. */
+const LOGS_CUT =
+  'the connection to the daemon was lost, or your rights have changed, or the leader has changed: run the command again'
 
 export async function logs(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   if (flags.on('ignore-case') && !flags.changed('grep')) throw new CliError('--ignore-case needs --grep')
@@ -70,7 +75,7 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
     }
   } catch (error) {
     if (flags.on('follow') && context.interrupted().aborted) return
-    throw error
+    throw errorCode(error) === 'ECONNRESET' ? new CliError(LOGS_CUT) : error
   }
 }
 

@@ -18,6 +18,9 @@ import { usageTable } from './usage-table.ts'
 const ORDERS = ['name', 'cpu', 'memory', 'net'] as const
 type Order = (typeof ORDERS)[number]
 
+/** In an outage of a large cluster, a line for each node would push the table off the screen. */
+const MAX_NAMED_NODES = 10
+
 /** Rows with more come first. */
 const WEIGHTS: Readonly<Record<Order, (row: UsageRowJson) => number>> = {
   name: () => 0,
@@ -41,10 +44,14 @@ async function run(context: Context, flags: Flags, services: readonly string[]):
   const weight = WEIGHTS[wordOf(flags.text('sort') || 'name', ...ORDERS) as Order]
   const rows = [...Rows].sort((a, b) => weight(b) - weight(a) || compareNatural(a.Name, b.Name))
   context.stdout.write(usageTable(rows, { by, hasHistory: since !== '', format: flags.text('format') }))
-  if (Missing.length > 0)
-    throw new CliError(
-      Missing.map(({ Node, Reason }) => printable(`the usage on node ${Node} is missing: ${Reason}`)).join('\n'),
-    )
+  if (Missing.length > 0) throw new CliError(missingLines(Missing).join('\n'))
+}
+
+function missingLines(missing: UsageJson['Missing']): readonly string[] {
+  const lines = missing
+    .slice(0, MAX_NAMED_NODES)
+    .map(({ Node, Reason }) => printable(`the usage on node ${Node} is missing: ${Reason}`))
+  return missing.length > lines.length ? [...lines, `the usage on ${missing.length} nodes is missing in all`] : lines
 }
 
 /** To users who are no admins, an older swarmd answers an unknown path as one that they may not use. */
