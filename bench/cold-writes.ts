@@ -1,7 +1,8 @@
 /**
  * Measures the first services that a cluster creates: no real cluster is warmed up by thousands of writes. Each turn has a new cluster of
  * three managers, whose daemons have only joined each other. The services have no replicas; Nomad gets jobs with a count of 0.
- * Node.js alone gets the same requests, and shows which ratio the platform leaves to any product.
+ * Node.js alone gets the same requests, and shows which ratio the platform leaves to any product. One manager alone shows which
+ * ratio we would have if replication cost nothing.
  */
 import type { Lab } from '../lab/lab.ts'
 import type { SwarmdOptions } from '../lab/state.ts'
@@ -21,6 +22,7 @@ const LOADS = [
   { clients: 8, targetAgainstSwarm: 4 },
   { clients: 32, targetAgainstSwarm: 8 },
 ] as const
+const ONE_MANAGER = 'one manager alone'
 const NAMES = Array.from({ length: 500 }, (_, at) => `w${String(at).padStart(6, '0')}`)
 const REQUESTS = NAMES.map((name) => ({
   method: 'POST',
@@ -36,6 +38,8 @@ interface Started {
 interface Side {
   readonly title: string
   readonly swarmd: SwarmdOptions | false
+  /** default: 3 */
+  readonly managers?: number
   readonly start: (lab: Lab) => Promise<Started>
 }
 
@@ -69,13 +73,14 @@ const nodeAloneSide: Side = {
 }
 
 function turn({ labName }: Bench, side: Side, clients: number): Promise<{ perSecond: number; cpuMs: number }> {
-  return inNewLab(labName, side.swarmd, async (lab) => {
+  const measure = async (lab: Lab) => {
     const { pids, create } = await side.start(lab)
     await atRest(pids)
     const beforeMs = cpuMs(pids)
     const { elapsedMs } = await create(clients)
     return { perSecond: (1000 * NAMES.length) / elapsedMs, cpuMs: (cpuMs(pids) - beforeMs) / NAMES.length }
-  })
+  }
+  return inNewLab(labName, side.swarmd, measure, side.managers)
 }
 
 function sidesOf({ ours, swarmd, peer, say }: Bench): readonly Side[] {
@@ -83,7 +88,8 @@ function sidesOf({ ours, swarmd, peer, say }: Bench): readonly Side[] {
   if (peer?.swarmd !== false) return sides
   const nomad = findNomad()
   if (nomad === undefined) say(NO_NOMAD)
-  return [...sides, nodeAloneSide, ...(nomad === undefined ? [] : [nomadSide(nomad)])]
+  const oneManager = { ...swarmSide({ title: ONE_MANAGER, swarmd }), managers: 1 }
+  return [...sides, oneManager, nodeAloneSide, ...(nomad === undefined ? [] : [nomadSide(nomad)])]
 }
 
 const coldWith = (clients: number): string => `cold, ${clients} client${clients > 1 ? 's' : ''}`
@@ -117,14 +123,15 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
       ]
     })
   const has = (wanted: string): boolean => sides.some(({ title }) => title === wanted)
-  const ofNodeAlone = ({ clients, perSecond }: (typeof loads)[number]): Figure => {
-    const name = `${NODE_ALONE} in our place, ${coldWith(clients)}`
-    return perSecond.figure(bench, { name, unit: '/s', better: 'higher' }, bench.peer?.title, NODE_ALONE)
-  }
+  const inOurPlace = (title: string): readonly Figure[] =>
+    loads.map(({ clients, perSecond }) => {
+      const name = `${title} in our place, ${coldWith(clients)}`
+      return perSecond.figure(bench, { name, unit: '/s', better: 'higher' }, bench.peer?.title, title)
+    })
   return [
     ...beside(bench.peer?.title, '', bench.peer?.swarmd === false),
     ...(has(NOMAD) ? beside(NOMAD, `: ${NOMAD}`, false) : []),
-    ...(has(NODE_ALONE) ? loads.map(ofNodeAlone) : []),
+    ...[ONE_MANAGER, NODE_ALONE].filter(has).flatMap(inOurPlace),
   ]
 }
 
