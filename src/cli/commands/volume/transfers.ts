@@ -105,8 +105,9 @@ async function follow(
 
 export function transferText(transfer: TransferJson): string {
   const { Detour } = transfer
-  if (Detour === undefined) return progressText(transfer)
-  return `${progressText(transfer)}, ${Detour === '' ? 'direct' : `through the leader (${Detour})`}`
+  const way = Detour === undefined ? [] : [Detour === '' ? 'direct' : `through the leader (${Detour})`]
+  // Each pass counts from zero, and the last one often finds nothing to send.
+  return [transfer.Bytes === 0 ? 'looking for changes' : progressText(transfer), ...way].join(', ')
 }
 
 function progressText({ Bytes, Percent, ElapsedMs }: TransferJson): string {
