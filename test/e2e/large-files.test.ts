@@ -4,6 +4,7 @@
 import { execFileSync } from 'node:child_process'
 import { createCipheriv } from 'node:crypto'
 import * as fs from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -65,6 +66,45 @@ t.test('a pass while the file changes sends only its changed blocks, whatever it
   t.ok(inPauseBytes < 2 * 4 * KIB + TALK_BYTES, `${inPauseBytes} bytes`)
   await pair.finish()
   t.strictSame(describeTree(pair.copy), describeTree(pair.volume))
+})
+
+t.test('a new large file is sent for one copy, and the next one takes it from there', async (t) => {
+  const pair = new CopyPair(t, DIRECTORY)
+  await pair.finish()
+  pair.write('table', 0, noise(8 * MIB))
+  pair.write('sparse', 5 * MIB, noise(KIB))
+  pair.write('shrinks', 0, noise(6 * MIB))
+  await pair.finish()
+  const [first, moment] = [pair.copy, describeTree(pair.volume)]
+  pair.write('table', MIB, noise(KIB))
+  fs.truncateSync(pair.path('shrinks'), 5 * MIB)
+  const passes = [await pair.live(), await pair.finish()]
+  const sentBytes = passes.reduce((sum, one) => sum + one.inPauseBytes + one.laterBytes, 0)
+  t.equal(Math.floor(sentBytes / (64 * KIB)), 1)
+  t.strictSame(describeTree(pair.copy), describeTree(pair.volume))
+  t.equal(usedBytes(join(pair.copy, 'sparse')), 4 * KIB)
+  t.strictSame(describeTree(first), moment)
+})
+
+t.test('a copy follows the attributes of `rsync --fake-super`', async (t) => {
+  // tmpfs has no attributes of users before Linux 6.6.
+  const pair = new CopyPair(t, tmpdir())
+  pair.write('large', 0, noise(4 * MIB))
+  pair.write('small', 0, noise(1))
+  fs.mkdirSync(pair.path('folder'))
+  for (const change of [
+    ['-n', 'user.rsync.%stat', '-v', '100600 0,0 33:33'],
+    ['-n', 'user.rsync.%aacl', '-v', 'longer than what rsync sends without a request'],
+    ['-n', 'user.rsync.%stat', '-v', '100600 0,0 70:70'],
+    ['-x', 'user.rsync.%aacl'],
+    ['-x', 'user.rsync.%stat'],
+  ]) {
+    await pair.live()
+    for (const name of ['large', 'small', 'folder']) runOn(pair.path(name), 'setfattr', ...change)
+    pair.write('large', 0, noise(1))
+    await pair.finish()
+    t.strictSame(describeTree(pair.copy), describeTree(pair.volume), change.join(' '))
+  }
 })
 
 t.test('holes are neither read nor sent, in a copy and in a move', async (t) => {

@@ -17,7 +17,8 @@ const archive = join(n1.paths.dir, 'keep.tar')
 
 const FILL = `head -c 3000000 /dev/urandom >big; ln big linked; ln -s /etc/shadow away; mkfifo fifo; truncate -s 64M holes; echo x >>holes
   mkdir -m 2750 sub; echo a >$'sub/Z\\xfcrich\\nline'; echo one >same; chown -R 70:71 . sub; chmod 750 .
-  setfacl -m u:1234:r big; setfacl -d -m g:99:rx sub; setfattr -n user.note -v kept big; setfattr -n trusted.mark -v 1 sub`
+  setfacl -m u:1234:r big; setfacl -d -m g:99:rx sub; setfattr -n user.note -v kept big; setfattr -n trusted.mark -v 1 sub
+  setfattr -n user.rsync.%stat -v '100600 0,0 33:33' big`
 
 const DESCRIBE = `find . -printf '%p %y %m %U:%G %T@ %l\\n' | sort | cat -v; find . -type f -printf '%n ' -exec cksum {} \\; | cat -v | sort
   getfacl -n big sub; getfattr -d -m '^(user|trusted)' big sub; echo "sparse $(($(stat -c %b holes) < 1000))"`

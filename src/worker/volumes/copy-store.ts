@@ -77,7 +77,8 @@ export class CopyStore {
       const { paths, seesRenames, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs)
       if (paths) await markOutdated(files, paths)
       const options = { comparesAll: !paths, isLive, onProgress }
-      const ofBlocks = { directory: files, digests, attributesFile: join(incoming, 'attributes') }
+      const lastCopy = isLive ? this.filesOf(volume.id, keep) : undefined
+      const ofBlocks = { directory: files, lastCopy, digests, attributesFile: join(incoming, 'attributes') }
       await sparingDisk(this.#root, this.#clock, signal, (sparing) =>
         blocksFormat === BLOCKS_FORMAT
           ? new BlockReceiver(sender.bytes, { ...options, ...ofBlocks, signal: sparing }).run()

@@ -13,9 +13,12 @@ const OLDEST_VERSION = '3.1.3'
 const FILES_VANISHED = 24
 const PARTIAL_TRANSFER = 23
 
-/** Not `--inplace`, which would write through hard links that the source no longer has. */
+/**
+ * Not `--inplace`, which would write through hard links that the source no longer has. Without the second `--xattrs`, rsync leaves out the
+ * attributes in which `rsync --fake-super` stores owners and modes.
+ */
 const FLAGS =
-  '--archive --hard-links --acls --xattrs --sparse --numeric-ids --delete --partial --modify-window=-1 --no-inc-recursive --info=progress2 --no-human-readable --outbuf=N --blocking-io'.split(
+  '--archive --hard-links --acls --xattrs --xattrs --sparse --numeric-ids --delete --partial --modify-window=-1 --no-inc-recursive --info=progress2 --no-human-readable --outbuf=N --blocking-io'.split(
     ' ',
   )
 

@@ -1,5 +1,6 @@
 // The receiver's side of a transfer with large files: see frames.ts. Only this process changes the unfinished copy, and one step at a time.
 
+import { constants } from 'node:fs'
 import { type FileHandle, lstat, mkdir, open, rm } from 'node:fs/promises'
 import type { Duplex } from 'node:stream'
 import { CodedError } from '../../../lib/errors.ts'
@@ -10,8 +11,8 @@ import { type ReceiveOptions, receiveTree } from '../rsync.ts'
 import type { CopyDigests } from './copy-digests.ts'
 import { BLOCK_BYTES, type Block, readBlocks } from './digests.ts'
 import { type FrameKind, Frames, frameOf, malformed } from './frames.ts'
-import { pathBelow } from './open-inside.ts'
-import { Checksum, type LargeFile, MAX_LARGE_FILES, parseFile, parseRun } from './patch.ts'
+import { openInside, pathBelow } from './open-inside.ts'
+import { Checksum, type LargeFile, MAX_LARGE_FILES, parseFile, parseRun, runsOf } from './patch.ts'
 import { PatchedFile } from './patched-file.ts'
 
 const PROGRESS_STEP_BYTES = 32 * 1024 * 1024
@@ -21,6 +22,8 @@ const XARGS_COMMAND_FAILED = 123
 
 export interface BlockReceiverOptions extends ReceiveOptions {
   readonly directory: string
+  /** the files of the last whole copy, if there is time to take blocks from them */
+  readonly lastCopy: string | undefined
   readonly digests: CopyDigests
   /** a path outside of `directory`, on its file system */
   readonly attributesFile: string
@@ -91,16 +94,34 @@ export class BlockReceiver {
   }
 
   async #begin(large: LargeFile): Promise<void> {
-    const { directory, digests, signal } = this.#options
+    const { directory, lastCopy, digests, signal } = this.#options
     if (this.#files.push(large) > MAX_LARGE_FILES) throw malformed('too many large files')
     this.#bytes.all += large.sizeBytes
     const file = await makeFile(directory, large.path)
     const show = (blocks: readonly Block[]): void => this.#show('digests', large, positionOf(blocks))
     try {
+      if (lastCopy && (await file.stat()).size === 0) await this.#fill(file, large, lastCopy)
       await this.#frames.write(frameOf('digests', [await digests.of(large.path, file, show, signal)]))
       if ((await file.stat()).size !== large.sizeBytes) await file.truncate(large.sizeBytes)
     } finally {
       await file.close()
+    }
+  }
+
+  /** The unfinished copy is older than the last whole one, so it would get each new file from the sender a second time. */
+  async #fill(file: FileHandle, large: LargeFile, lastCopy: string): Promise<void> {
+    const { digests, signal } = this.#options
+    const known = await openInside(lastCopy, large.path, constants.O_RDONLY).catch(() => undefined)
+    if (!known) return
+    try {
+      const sizeBytes = Math.min(large.sizeBytes, (await known.stat()).size)
+      const filled = new PatchedFile(file, sizeBytes, undefined, signal)
+      for await (const blocks of readBlocks(known, sizeBytes, digests.key, signal)) {
+        for (const run of runsOf(blocks)) await filled.write(run)
+        this.#show('digests', large, positionOf(blocks))
+      }
+    } finally {
+      await known.close()
     }
   }
 

@@ -119,27 +119,26 @@ export class Comparison {
   }
 }
 
-function runFrames(blocks: readonly Changed[]): readonly Buffer[] {
-  const runs: Changed[][] = []
-  for (const block of blocks) {
-    const run = runs.at(-1)
-    if (run && run.length < MAX_RUN_BLOCKS && run.at(-1)!.index + 1 === block.index) run.push(block)
-    else runs.push([block])
-  }
-  return runs.flatMap(runFrame)
-}
-
-function runFrame(run: readonly Changed[]): readonly Buffer[] {
-  const head = Buffer.alloc(RUN_HEAD_BYTES + run.length * PAGES_PER_BLOCK)
-  let at = head.writeUInt8(run.length, head.writeUInt32BE(run[0]!.index))
-  const body: Buffer[] = [head]
-  for (const { data } of run) {
-    for (let start = 0; start < BLOCK_BYTES; start += PAGE_BYTES, at++) {
+/** The runs refer to the blocks' data. */
+export function runsOf(blocks: readonly Changed[]): readonly Run[] {
+  const runs: { readonly position: number; readonly pages: (Buffer | undefined)[] }[] = []
+  for (const [at, { index, data }] of blocks.entries()) {
+    const continues =
+      blocks[at - 1]?.index === index - 1 && runs.at(-1)!.pages.length < MAX_RUN_BLOCKS * PAGES_PER_BLOCK
+    if (!continues) runs.push({ position: index * BLOCK_BYTES, pages: [] })
+    for (let start = 0; start < BLOCK_BYTES; start += PAGE_BYTES) {
       const page = data.subarray(start, start + PAGE_BYTES)
-      if (isZero(page)) continue
-      head[at] = 1
-      body.push(page)
+      runs.at(-1)!.pages.push(isZero(page) ? undefined : page)
     }
   }
-  return frameOf('pages', body)
+  return runs
+}
+
+function runFrames(blocks: readonly Changed[]): readonly Buffer[] {
+  return runsOf(blocks).flatMap(({ position, pages }) => {
+    const head = Buffer.alloc(RUN_HEAD_BYTES)
+    head.writeUInt8(pages.length / PAGES_PER_BLOCK, head.writeUInt32BE(position / BLOCK_BYTES))
+    const hasData = Buffer.from(pages.map((page) => (page ? 1 : 0)))
+    return frameOf('pages', [head, hasData, ...pages.filter((page) => page !== undefined)])
+  })
 }

@@ -21,7 +21,7 @@ export class PatchedFile {
   #isWritten = false
   #hasNewZeros = false
 
-  private constructor(file: FileHandle, sizeBytes: number, attributesFile: string | undefined, signal: AbortSignal) {
+  constructor(file: FileHandle, sizeBytes: number, attributesFile: string | undefined, signal: AbortSignal) {
     this.file = file
     this.#sizeBytes = sizeBytes
     this.#attributesFile = attributesFile
