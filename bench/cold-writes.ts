@@ -135,4 +135,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   ]
 }
 
-export const coldWrites: Measure = { name: 'cold', partOf: 'writes', minutes: 2, hasOwnLab: true, run }
+export const coldWrites: Measure = { name: 'cold', partOf: 'writes', minutes: 3.5, hasOwnLab: true, run }
