@@ -4,19 +4,25 @@ import { errorCode, errorMessage } from '../lib/errors.ts'
 import { lazyOutput } from './line/lazy-output.ts'
 import { run, type Streams } from './run.ts'
 
-function endAtOutputError(error: Error): void {
-  // the reader of a pipe may close it early: `swarmctl node ls | head -1`
-  if (errorCode(error) === 'EPIPE') process.exit(0)
-  process.stderr.write(`swarmctl: cannot write the output: ${errorMessage(error)}\n`)
-  process.exit(1)
+let exitCodeWithoutReader: number | undefined
+
+function onOutputError(error: Error): void {
+  if (errorCode(error) !== 'EPIPE') {
+    process.stderr.write(`swarmctl: cannot write the output: ${errorMessage(error)}\n`)
+    process.exit(1)
+  }
+  if (exitCodeWithoutReader !== undefined) process.exit(exitCodeWithoutReader)
 }
 
 const streams: Streams = {
   get stdin() {
     return process.stdin
   },
-  stdout: lazyOutput(1, () => process.stdout.on('error', endAtOutputError)),
-  stderr: lazyOutput(2, () => process.stderr),
+  stdout: lazyOutput(1, () => process.stdout.on('error', onOutputError)),
+  stderr: lazyOutput(2, () => process.stderr.on('error', onOutputError)),
+  endWithReader: (exitCode) => {
+    exitCodeWithoutReader = exitCode
+  },
 }
 
 // Node exits with 0 when nothing is left to wait for, even if the command has not ended.

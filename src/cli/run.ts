@@ -24,6 +24,8 @@ export interface Streams {
   readonly stdin: Context['stdin']
   readonly stdout: Context['stdout']
   readonly stderr: Context['stderr']
+  /** only for streams that a reader can close */
+  readonly endWithReader?: Context['endWithReader']
   /** default: the machine's clock */
   readonly clock?: Clock
 }
@@ -273,6 +275,7 @@ function makeContext(
     contextName: address.contextName,
     clock: streams.clock ?? new SystemClock(),
     interrupted: () => interruption.signal(),
+    endWithReader: (exitCode) => streams.endWithReader?.(exitCode),
     client: () => {
       client ??= connect(address)
       return client

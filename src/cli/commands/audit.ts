@@ -36,6 +36,7 @@ async function run(context: Context, flags: Flags, objects: readonly string[]): 
   const options = follow ? { signal: context.interrupted(), lasts: 'endless' as const } : {}
   const body = await (await context.client()).stream('GET', `/swarmd/audit?${query.toString()}`, options)
   const isJson = flags.text('format').toLowerCase() === 'json'
+  context.endWithReader(0)
   const rows = [HEADER]
   const print = async (line: string): Promise<void> => {
     if (!context.stdout.write(`${line}\n`)) await once(context.stdout, 'drain')

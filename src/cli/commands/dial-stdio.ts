@@ -10,6 +10,7 @@ async function dialStdio(context: Context): Promise<void> {
   const connection = await context.dial()
   // Without a listener, swarmctl would crash on input that arrives after the daemon has closed the connection.
   connection.on('error', () => {})
+  context.endWithReader(0)
   context.stdin.pipe(connection)
   connection.pipe(context.stdout, { end: false })
   try {

@@ -5,7 +5,7 @@ import type { Duplex, Readable } from 'node:stream'
 import { sleep } from '../../lib/clock.ts'
 import type { ApiClient } from '../docker/client.ts'
 import { CLUSTER_VIEW } from '../docker/cluster-view.ts'
-import { CliError } from '../line/cli-error.ts'
+import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { environmentType, type Flags, switchType, textType } from '../line/flags.ts'
 import { frames, STDERR } from '../output/frames.ts'
@@ -50,6 +50,7 @@ async function exec(context: Context, flags: Flags, operands: readonly string[])
     body: { Detach: false, Tty: isTerminal },
     lasts: 'endless',
   })
+  context.endWithReader(BROKEN_PIPE)
   const restore = isTerminal ? followTerminal(context, client, path, isInteractive) : undefined
   try {
     if (isInteractive) sendInput(context.stdin, connection)

@@ -70,6 +70,7 @@ async function logs(context: Context, flags: Flags, [job = '', wanted]: readonly
   if (!found && wanted === undefined) throw new CliError(`job ${job} has not run yet`)
   if (!found) throw new CliError(`job ${job} has no run ${wanted}: \`${PROGRAM} job history ${job}\` lists them`)
   const { Number: number, State, Started, Reason, Iteration, Logs = [] } = found
+  context.endWithReader(0)
   if (State === 'running' && flags.on('follow')) await followRun(context, job, number)
   else if (Logs.length > 0 || State === 'running') await printOutput(context, Logs)
   else if (!Started) throw new CliError(`run ${number} of ${job} was ${State}: ${Reason}`)

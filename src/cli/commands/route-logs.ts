@@ -23,6 +23,7 @@ async function run(context: Context, flags: Flags, [of = '']: readonly string[])
   const options = { query, ...(follow && { signal: context.interrupted(), lasts: 'endless' as const }) }
   const body = await (await context.client()).stream('GET', '/swarmd/routes/logs', options)
   const format = flags.text('format').toLowerCase() === 'json' ? JSON.stringify : textLine
+  context.endWithReader(0)
   let isWhole = true
   try {
     for await (const text of createInterface({ input: body })) {

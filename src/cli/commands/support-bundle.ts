@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises'
 import { formatTime } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { CliError } from '../line/cli-error.ts'
+import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
 import { type Flags, textType } from '../line/flags.ts'
 
@@ -17,6 +17,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
   for await (const chunk of await client.stream('GET', '/swarmd/support-bundle')) chunks.push(chunk as Buffer)
   const archive = Buffer.concat(chunks)
   if (path === '-') {
+    context.endWithReader(BROKEN_PIPE)
     context.stdout.write(archive)
     return
   }

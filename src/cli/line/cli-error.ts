@@ -1,3 +1,6 @@
+/** The exit code of a program that SIGPIPE has ended, such as docker. */
+export const BROKEN_PIPE = 141
+
 /** Ends the command: `message` is printed to stderr unchanged, and the process exits with `exitCode`. */
 export class CliError extends Error {
   readonly exitCode: number

@@ -5,6 +5,7 @@ import type { Duplex, Readable, Writable } from 'node:stream'
 import type { Clock } from '../../lib/clock.ts'
 import type { ApiClient } from '../docker/client.ts'
 import type { DockerConfig } from '../docker/docker-config.ts'
+import type { BROKEN_PIPE } from './cli-error.ts'
 import type { Environment, Flag, ObjectKind } from './flag.ts'
 import type { Flags } from './flags.ts'
 
@@ -52,6 +53,11 @@ export interface Context {
    * After the first call, Ctrl-C aborts this signal instead of ending the process; a second Ctrl-C ends the process.
    */
   interrupted(): AbortSignal
+  /**
+   * If the reader of its output leaves, as in `stack deploy | head -1`, a command finishes its work, and its exit code tells the result.
+   * After this call it ends with the given code instead. A command needs that if it streams, or waits until its output has drained.
+   */
+  endWithReader(exitCode: 0 | typeof BROKEN_PIPE): void
   /** Connects on the first call. */
   client(): Promise<ApiClient>
   /** Opens a raw connection to the daemon. Nothing has been sent on it yet. */

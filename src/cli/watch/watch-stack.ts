@@ -13,7 +13,7 @@ import { checkStackName, orUndefined, stackServices } from '../commands/stack/st
 import { scopedName } from '../compose/names.ts'
 import { DEVELOP_REASON } from '../compose/service-keys.ts'
 import type { ApiClient } from '../docker/client.ts'
-import { CliError } from '../line/cli-error.ts'
+import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 import { Flags } from '../line/flags.ts'
 import { type FileChange, FileWatcher } from './file-watcher.ts'
@@ -46,6 +46,7 @@ interface Setup {
 }
 
 export async function watchStack(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
+  context.endWithReader(BROKEN_PIPE)
   const setup = await prepare(context, flags, operands)
   const { rules, output } = setup
   // The watch begins before the first build, so that no change falls between the two.

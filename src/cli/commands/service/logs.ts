@@ -38,6 +38,7 @@ export async function logs(context: Context, flags: Flags, operands: readonly st
   if (flags.on('earlier') && flags.on('no-kept')) throw new CliError('--earlier and --no-kept exclude each other')
   const client = await context.client()
   const target = await findTarget(client, operands[0]!)
+  context.endWithReader(0)
   const { tty, width } = target
   const raw = flags.on('raw')
   if (tty && !raw) throw new CliError('tty service logs only supported with --raw')

@@ -11,7 +11,7 @@ import { writeFileDurably } from '../../../lib/durable-file.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
 import { type Flags, switchType, textType, uintType } from '../../line/flags.ts'
 import { openBackup, openFlags, passphrase } from '../backup-file.ts'
@@ -76,6 +76,7 @@ async function unlockKey(client: ApiClient): Promise<string> {
 async function write(context: Context, output: string, sealed: Uint8Array): Promise<void> {
   try {
     if (output !== '') return await writeFileDurably(output, sealed, 0o600)
+    context.endWithReader(BROKEN_PIPE)
     const { stdout } = context
     if (!stdout.write(sealed)) await once(stdout, 'drain')
     if ('fd' in stdout && typeof stdout.fd === 'number') syncFile(stdout.fd)

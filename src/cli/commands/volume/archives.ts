@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -20,6 +20,7 @@ export async function backUp(context: Context, flags: Flags, [volume = '']: read
     throw new CliError('cowardly refusing to write an archive to a terminal: use -o FILE, or redirect')
   const client = await context.client()
   const archive = await client.stream('GET', `${volumePath(volume)}/archive`, { lasts: 'long' })
+  if (path === '-') context.endWithReader(BROKEN_PIPE)
   try {
     if (path === '-') await pipeline(archive, context.stdout, { end: false })
     else await save(archive, path)
