@@ -9,7 +9,7 @@ import type { Engine } from './engine.ts'
 import { type EngineImage, engineImage, hasContainerdStore } from './engine-image.ts'
 import { asList, asObject, asText, parseJson } from './engine-json.ts'
 
-/** The code of the error if the engine got the whole archive and made no image of it. */
+/** The code of the error if the engine has answered, and has made no image of the archive. */
 export const NOT_LOADED = 'IMAGE_NOT_LOADED'
 
 /** Maximum number of an engine's images that are searched for common layers. */
@@ -66,15 +66,32 @@ export async function loadImage(engine: Engine, archive: Readable): Promise<read
     path: await engine.versionedPath(41, '/images/load?quiet=1'),
     headers: { host: 'docker', 'content-type': 'application/x-tar', 'transfer-encoding': 'chunked' },
   })
-  const answered = once(outgoing, 'response') as Promise<[IncomingMessage]>
-  answered.catch(() => {}) // prevents an unhandled rejection if `pipeline` fails first
-  await pipeline(archive, outgoing)
-  const [incoming] = await answered
+  const sent = pipeline(archive, outgoing)
+  const loaded = once(outgoing, 'response').then(
+    ([incoming]) => loadedNames(incoming as IncomingMessage),
+    // A broken archive breaks the request too, and is the cause.
+    (error: unknown) => sent.then(() => Promise.reject(error)),
+  )
+  try {
+    // After a failure, the engine or the swarmd in front of it answers without reading the rest.
+    const [names] = await Promise.all([loaded, sent])
+    return names
+  } catch (error) {
+    outgoing.destroy()
+    archive.destroy()
+    throw error
+  }
+}
+
+async function loadedNames(incoming: IncomingMessage): Promise<readonly string[]> {
   const text = await textOf(incoming)
   const lines = text.split('\n').map((line) => asObject(parseJson(line)))
   const problem = lines
     // containerd's store reports a layer that it could not unpack, on a full disk for example, only as progress.
-    .map(({ error, stream }) => asText(error) || (/^Error unpacking .*/.exec(asText(stream))?.[0] ?? ''))
+    .map(
+      ({ error, message, stream }) =>
+        asText(error ?? message) || (/^Error unpacking .*/.exec(asText(stream))?.[0] ?? ''),
+    )
     .find((error) => error !== '')
   if (incoming.statusCode === 200 && problem === undefined) {
     return lines.flatMap(({ stream }) => /^Loaded image(?: ID)?: (\S+)/.exec(asText(stream))?.[1] ?? [])

@@ -4,7 +4,7 @@
 import type { Duplex } from 'node:stream'
 import type { Node } from '../../../api/objects.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
-import { CodedError } from '../../../lib/errors.ts'
+import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { Engine } from './engine.ts'
 
@@ -29,7 +29,14 @@ export function nodeEngine({ id, description }: Node, { view, dial, clock, signa
     tunnel.destroy(new CodedError('NODE_UNREACHABLE', signal.aborted ? 'the transfer was ended' : `${name} is down`))
   }
   const watched = async (): Promise<Duplex> => {
-    const tunnel = await dial()
+    const tunnel = await dial().catch((error: unknown) => {
+      if (errorCode(error) !== 'STREAM_TIMEOUT') throw error
+      throw new CodedError(
+        'STREAM_TIMEOUT',
+        `${name} did not connect to this manager: the way between them may be cut`,
+        { retryable: true },
+      )
+    })
     void watch(tunnel)
     return tunnel
   }
