@@ -84,7 +84,10 @@ export class SessionKeeper {
     const { manager } = attempt
     if (connection instanceof CodedError) {
       const kind = connection.code === 'NODE_REMOVED' ? 'removed' : 'lost'
-      if (!over.signal.aborted) await this.#ended({ kind, reason: connection.message }, manager, signal)
+      // A follower turns such an attempt away like a closed port.
+      const mayFollow = attempt.leaderOnly && connection.details.refused === true
+      const reason = mayFollow ? `${manager.address} is not the leader, or does not run` : connection.message
+      if (!over.signal.aborted) await this.#ended({ kind, reason }, manager, signal)
     } else if (over.signal.aborted) connection.destroy()
     else return { manager, connection }
     return undefined

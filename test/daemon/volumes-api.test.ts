@@ -71,6 +71,8 @@ t.test('a move is stored, blocks other changes, and can be stopped', async (t) =
   t.match(await swarmctl('volume rm --force data'), 'volume is being moved')
   t.match(await swarmctl('volume copy --detach data'), 'it is moving to node b')
   t.equal(await swarmctl('volume move --stop data'), '0 data\n')
+  t.notMatch(await swarmctl('volume ls'), 'has failed')
+  t.equal(cluster.store.get('volume', 'v3')?.problem, undefined)
   t.equal(await swarmctl('volume copy --detach data'), '0 data\n')
   t.same(cluster.store.get('volume', 'v3')?.copyRequests, ['b'])
 })

@@ -122,7 +122,9 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
         group,
         'its last copy would be lost. Wait until the recovery has ended, then move the volume',
       )
-    return abandonMove(view, group, move, 'a user has stopped it', context.clock.wallMs())
+    // A drain, a rebalancing or a recovery has not reached its aim, but a user has only changed their mind.
+    const reason = move.cause === 'user' ? undefined : 'a user has stopped it'
+    return abandonMove(view, group, move, reason, context.clock.wallMs())
   })
 }
 

@@ -97,7 +97,8 @@ function down(view: StoreView, node: Node): Finding {
     Severity: 'warning',
     Summary: `node ${nodeName(view, node.id)} is down`,
     Cause: node.status.message,
-    Advice: 'Start its machine, Docker and swarmd; drain it if it stays off, or remove it if it is gone for good.',
+    Advice:
+      'Start its machine, Docker and swarmd, and let it reach the leader; drain it if it stays off, or remove it if it is gone for good.',
     Command: whyNode(view, node),
     Since: node.downSince,
   }

@@ -86,22 +86,18 @@ export function completeMove(
   })
 }
 
-/** Ends a move without its result. */
+/** Ends a move without its result. @param reason undefined if that is no failure */
 export function abandonMove(
   view: StoreView,
   group: VolumeGroup,
   move: VolumeMove,
-  reason: string,
+  reason: string | undefined,
   nowMs: number,
 ): Transaction {
   const { id: stamp, toNodeId: nodeId, phase } = move
   const at = formatTime(nowMs)
-  const problem: VolumeProblem = {
-    action: 'move',
-    nodeId,
-    at,
-    message: `the move to node ${nodeName(view, nodeId)} has failed: ${reason}`,
-  }
+  const message = `the move to node ${nodeName(view, nodeId)} has failed: ${reason}`
+  const problem: VolumeProblem | undefined = reason === undefined ? undefined : { action: 'move', nodeId, at, message }
   return group.map((volume) => {
     if (phase !== 'installing') return updated(volume, { move: undefined, problem })
     // The target may have turned the copy into a volume already.
