@@ -140,7 +140,7 @@ export class CfsslSigner implements ExternalSigner {
             else reject(failed(url, `unexpected status code ${response.statusCode}: ${text.slice(0, 200)}`))
           }, reject)
         })
-        sent.once('error', (error) => reject(limit.signal.aborted ? failed(url, 'it does not answer') : error))
+        sent.on('error', (error) => reject(limit.signal.aborted ? failed(url, 'it does not answer') : error))
         sent.end(body)
       })
     } finally {

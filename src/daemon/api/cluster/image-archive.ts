@@ -2,7 +2,7 @@
 // store reads manifest.json and skips the layers that it has. containerd's store does that only for an archive with an index.json.
 
 import { createHash } from 'node:crypto'
-import type { Readable } from 'node:stream'
+import { PassThrough, type Readable } from 'node:stream'
 import { extract, pack } from 'tar-stream'
 import { blobPath, type ImageContents, type ImageVariant } from './image-contents.ts'
 
@@ -84,7 +84,9 @@ export function rewriteArchive(archive: Readable, { paths, isBare, added }: Omit
   const isOmitted = (path: string): boolean => paths.includes(path) !== isBare
   const entries = extract()
   const rest = pack()
-  const fail = (error: Error): void => void rest.destroy(error)
+  // A stream of tar-stream does not remember an error, so the caller would have to listen from the first moment to the last.
+  const result = rest.pipe(new PassThrough()).on('error', () => {})
+  const fail = (error: Error): void => void result.destroy(error)
   entries.on('entry', (header, body, next) => {
     // manifest.json names the files themselves, and a link to an omitted layer would fail the load.
     if (header.type === 'symlink' || isOmitted(header.name) || added.has(header.name)) {
@@ -100,7 +102,8 @@ export function rewriteArchive(archive: Readable, { paths, isBare, added }: Omit
   })
   entries.on('error', fail)
   archive.on('error', fail)
-  rest.on('close', () => archive.destroy())
+  rest.on('error', fail)
+  result.on('close', () => archive.destroy())
   archive.pipe(entries)
-  return rest
+  return result
 }

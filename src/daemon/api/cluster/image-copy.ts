@@ -31,7 +31,7 @@ export function imageSource(engine: Engine, image: EngineImage, name: string): I
     return read
   }
   const send: ImageSource['send'] = async (plan, to, onBytes) => {
-    const archive = rewriteArchive(await saveImage(engine, saved), plan)
+    const archive = rewriteArchive(await saveImage(engine, saved), plan).pause()
     archive.on('data', (chunk: Buffer) => onBytes(chunk.length))
     return loadImage(to, archive)
   }

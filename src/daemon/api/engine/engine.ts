@@ -67,6 +67,11 @@ export class Engine {
   }
 
   request(options: RequestOptions): ClientRequest {
+    // If the connection breaks during the response, the request reports that too, and its caller may listen only to the response by then.
+    return this.#open(options).on('error', () => {})
+  }
+
+  #open(options: RequestOptions): ClientRequest {
     // Each request has its own connection: opening a unix socket takes 0.1 ms, and a new connection is never stale. The header still says
     // `keep-alive`, because with `close` an engine that refuses a request closes the connection before it has read the body.
     const headers = { ...options.headers, connection: 'keep-alive' }
