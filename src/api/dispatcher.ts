@@ -81,6 +81,8 @@ export interface AttachmentRequest {
    * manager refuses the request with NO_ADDRESS.
    */
   readonly renames?: string
+  /** With `renames`: the container has stopped, so its names do not resolve. An older manager ignores that. */
+  readonly isStopped?: boolean
 }
 
 export type AttachmentAnswer =

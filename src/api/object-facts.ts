@@ -47,6 +47,13 @@ export function isAttachment(task: Task): boolean {
   return task.spec.NetworkAttachmentSpec !== undefined
 }
 
+/** The attachment of a stopped container stays in the state `running`, because states never go back and the container may start again. */
+export const ATTACHMENT_MESSAGES = { runs: 'attached', stopped: 'container has stopped' } as const
+
+export function isStoppedAttachment(task: Task): boolean {
+  return isAttachment(task) && task.status.message === ATTACHMENT_MESSAGES.stopped
+}
+
 /** Whether the task stops by itself when its node has no leader. */
 export function isFenced(task: Task): boolean {
   return task.stopAloneAfterMs !== undefined

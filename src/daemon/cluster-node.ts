@@ -213,6 +213,7 @@ export class ClusterNode {
       localApi: async () => options.localApi(),
       onClusterChange: (message) => this.#onCluster(message),
       attachmentsInUse: () => this.attachments.inUse(),
+      onAssigned: () => this.attachments.tellAgain(),
     })
     this.#builtImages = new BuiltImageSweep({
       engine: new EngineClient(engine),

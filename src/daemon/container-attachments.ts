@@ -1,6 +1,6 @@
 // Attaches plain containers (`docker run --network`) to the cluster's attachable networks. The agent asks the managers for an attachment,
 // and the executor creates the network on the engine. When the container is gone, `tidy` releases the attachment and its addresses.
-// Until then, it keeps the attachment's names equal to the container's.
+// Until then, it keeps the attachment's names equal to the container's, and tells the leader whether the container has stopped.
 
 import type { AttachmentRequest } from '../api/dispatcher.ts'
 import type { Network, Task } from '../api/objects.ts'
@@ -40,6 +40,10 @@ export class ContainerAttachments implements AttachmentAccess {
   readonly #pending = new Set<string>()
   /** by id of the attachment: the name that an older leader has refused */
   readonly #refused = new Map<string, string>()
+  /** by id of the attachment: whether the leader has it as stopped, if that is certain */
+  readonly #told = new Map<string, boolean>()
+  /** ids of containers that the engine is about to start */
+  readonly #starting = new Set<string>()
   #sweeping: Promise<void> | undefined
   #again = false
 
@@ -64,6 +68,7 @@ export class ContainerAttachments implements AttachmentAccess {
   async detach(attachmentId: string): Promise<void> {
     this.#pending.delete(attachmentId)
     this.#refused.delete(attachmentId)
+    this.#told.delete(attachmentId)
     await this.#options.agent.detach(attachmentId).catch((error: unknown) => {
       this.#options.log.debug(
         { attachmentId, reason: errorMessage(error) },
@@ -81,6 +86,9 @@ export class ContainerAttachments implements AttachmentAccess {
   }
 
   async prepareStart(containerId: string): Promise<void> {
+    // The program may look up its own names at once.
+    this.#starting.add(containerId)
+    void this.tidy()
     await this.#options.keeper?.prepare(containerId)
   }
 
@@ -88,10 +96,10 @@ export class ContainerAttachments implements AttachmentAccess {
   async inUse(): Promise<ReadonlySet<string>> {
     const attachments = this.#options.agent.attachments()
     const used = await this.#containersOf(attachments)
-    // a container may have been renamed while no manager answered
+    // a request may have failed
     const isStale = (attachment: Task) => {
       const container = used.get(attachment.id)
-      return container && renaming(attachment, container)
+      return container && this.#isStale(attachment, container)
     }
     if (attachments.some(isStale)) void this.tidy()
     return new Set([...used.keys(), ...this.#pending])
@@ -100,6 +108,12 @@ export class ContainerAttachments implements AttachmentAccess {
   /** Until `signal` aborts: releases attachments as soon as their containers are gone. */
   run(signal: AbortSignal): Promise<void> {
     return this.#options.executor.watchDepartures(() => void this.tidy(), signal)
+  }
+
+  /** Call this in each new session: containers may have changed while no manager answered, and an older leader notes no stop. */
+  tellAgain(): void {
+    this.#told.clear()
+    void this.tidy()
   }
 
   tidy(): Promise<void> {
@@ -118,6 +132,8 @@ export class ContainerAttachments implements AttachmentAccess {
   async #releaseUnused(): Promise<void> {
     while (this.#again) {
       this.#again = false
+      const starting = new Set(this.#starting)
+      this.#starting.clear()
       const attachments = this.#options.agent.attachments()
       if (attachments.length === 0) continue
       const pending = new Set(this.#pending)
@@ -127,40 +143,48 @@ export class ContainerAttachments implements AttachmentAccess {
         // Before its own container exists, a stopped one with the same address would pass for it.
         if (pending.has(attachment.id) || this.#pending.has(attachment.id)) continue
         const container = used?.get(attachment.id)
-        if (container) await this.#rename(attachment, container)
-        else await this.detach(attachment.id)
+        if (!container) await this.detach(attachment.id)
+        else await this.#tell(attachment, starting.has(container.id) ? { ...container, isStopped: false } : container)
       }
     }
   }
 
-  async #rename(attachment: Task, container: AttachedContainer): Promise<void> {
-    const request = renaming(attachment, container)
-    if (!request || this.#refused.get(attachment.id) === container.name) return
+  #isStale({ id, spec, attachments: [given] }: Task, container: AttachedContainer): boolean {
+    if (!given || container.name === '' || this.#refused.get(id) === container.name) return false
+    const hasNames =
+      spec.NetworkAttachmentSpec?.ContainerID === container.name && given.aliases.includes(shortIdOf(container))
+    return !hasNames || this.#told.get(id) !== container.isStopped
+  }
+
+  async #tell(attachment: Task, container: AttachedContainer): Promise<void> {
+    if (!this.#isStale(attachment, container)) return
+    this.#told.delete(attachment.id)
     try {
-      await this.#options.agent.attach(request)
+      await this.#options.agent.attach(renaming(attachment, container))
+      this.#told.set(attachment.id, container.isStopped)
     } catch (error) {
       if (errorCode(error) === 'NO_ADDRESS') this.#refused.set(attachment.id, container.name)
       this.#options.log.debug(
         { attachmentId: attachment.id, reason: errorMessage(error) },
-        'could not rename a network attachment',
+        'could not update a network attachment',
       )
     }
   }
 }
 
-/** The request that gives an attachment the name and the short id of its container; undefined if it has both. */
-function renaming(
-  { id, spec, attachments: [given] }: Task,
-  container: AttachedContainer,
-): AttachmentRequest | undefined {
-  const shortId = container.id.slice(0, SHORT_ID_LENGTH)
-  if (!given || container.name === '') return undefined
-  if (spec.NetworkAttachmentSpec?.ContainerID === container.name && given.aliases.includes(shortId)) return undefined
+function shortIdOf({ id }: AttachedContainer): string {
+  return id.slice(0, SHORT_ID_LENGTH)
+}
+
+/** The request that gives an attachment the name, the short id and the state of its container. */
+function renaming({ id, attachments }: Task, container: AttachedContainer): AttachmentRequest {
+  const given = attachments[0]!
   return {
     network: given.networkId,
     containerName: container.name,
-    aliases: [...new Set([...given.aliases, shortId])],
+    aliases: [...new Set([...given.aliases, shortIdOf(container)])],
     addresses: given.addresses.map((address) => address.split('/')[0] ?? ''),
     renames: id,
+    isStopped: container.isStopped,
   }
 }

@@ -87,6 +87,8 @@ export interface AgentOptions {
    * releases all other attachments. Without this function, it releases none.
    */
   readonly attachmentsInUse?: () => Promise<ReadonlySet<string>>
+  /** Called when a new session has brought all assignments. */
+  readonly onAssigned?: () => void
   /** connects to this node's own Docker API, so that managers can use it; undefined if there is none */
   readonly localApi?: () => Promise<Duplex>
   /** Called when managers, role, availability or labels have changed. The worker has already stored the new managers. */
@@ -314,7 +316,10 @@ export class Agent {
       clock,
       log,
       sendsRecords: () => this.#managerKnowsDataPlane,
-      onComplete: () => scope.spawn('sweep', () => removeTaskFiles(this.#options, (id) => tasks.taskIds().has(id))),
+      onComplete: () => {
+        scope.spawn('sweep', () => removeTaskFiles(this.#options, (id) => tasks.taskIds().has(id)))
+        this.#options.onAssigned?.()
+      },
     })
     const streams = new StreamServer({
       dialer,

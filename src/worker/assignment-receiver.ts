@@ -1,7 +1,7 @@
 // Acts on the leader's assignments: stores them, hands tasks to the task manager and records to the data plane, and reports the statuses
 // that the leader lacks.
 
-import { isFenced } from '../api/object-facts.ts'
+import { ATTACHMENT_MESSAGES, isFenced } from '../api/object-facts.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
 import { type Holdings, statusDigest } from '../api/resumption.ts'
 import { compareTaskStates } from '../api/spec.ts'
@@ -96,7 +96,12 @@ export class AssignmentReceiver {
   #reportAttached({ id, status, desiredState }: Task): void {
     const { statuses, clock } = this.#options
     if (compareTaskStates(status.state, 'running') >= 0 || compareTaskStates(desiredState, 'running') > 0) return
-    statuses.add(id, { ...status, state: 'running', message: 'attached', timestamp: formatTime(clock.wallMs()) })
+    statuses.add(id, {
+      ...status,
+      state: 'running',
+      message: ATTACHMENT_MESSAGES.runs,
+      timestamp: formatTime(clock.wallMs()),
+    })
   }
 
   /** A new leader may lack even statuses that an earlier leader has acknowledged. */

@@ -746,15 +746,24 @@ t.test('a plain container can be attached to an attachable network and detached 
     Services: { '': { VIP: /^$/, Tasks: [{ Name: 'probe', EndpointIP: '10.0.1.2' }] } },
   })
 
-  const rename = (nodeId: string) => {
+  const rename = (nodeId: string, isStopped = false) => {
     const request = { network: 'front', containerName: 'other', aliases: ['short'], addresses: [], renames: id }
-    return cluster.clock.wait(attachments.attach(nodeId, request), 30_000, 'an answer')
+    return cluster.clock.wait(attachments.attach(nodeId, { ...request, isStopped }), 30_000, 'an answer')
   }
   t.match(await rename('n2'), { kind: 'refused', code: 'NO_SUCH_OBJECT' }, 'only its node renames it')
   t.match(await rename('n1'), { kind: 'attached', attachmentId: id })
   t.match(deriveRecord(cluster.store, { kind: 'end-point', id: `${id}/front` }), {
     endpoint: { name: 'other', aliases: ['short'], addresses: ['10.0.1.2', 'fd00:1::2'], serving: true },
   })
+  for (const isStopped of [true, false]) {
+    await rename('n1', isStopped)
+    t.match(deriveRecord(cluster.store, { kind: 'end-point', id: `${id}/front` }), {
+      endpoint: { serving: !isStopped },
+    })
+    const stored = cluster.store.get('task', id)
+    await rename('n1', isStopped)
+    t.equal(cluster.store.get('task', id), stored, 'a node repeats this in each session, which writes nothing')
+  }
 
   t.match(await attach('front', ['10.0.1.77']), { kind: 'attached', addresses: ['10.0.1.77/24', 'fd00:1::3/64'] })
   t.match(await attach('front', ['10.0.1.77']), {

@@ -108,6 +108,7 @@ export class Daemon {
       }),
       onClusterChange: (message) => this.#onCluster(message),
       attachmentsInUse: () => this.attachments.inUse(),
+      onAssigned: () => this.attachments.tellAgain(),
     })
     this.attachments = new ContainerAttachments({ agent: this.#agent, executor: options.guests, log })
   }

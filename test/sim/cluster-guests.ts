@@ -1,5 +1,5 @@
-// Users run, rename and remove plain containers on an attachable network, also while swarmd or the managers are away. In the end each
-// container has its address under its present name and no other, and no attachment is left without a container.
+// Users run, stop, start, rename and remove plain containers on an attachable network, also while swarmd or the managers are away. In the
+// end each running container has its address under its present name and no other, and no attachment is left without a container.
 
 import { isAttachment } from '../../src/api/object-facts.ts'
 import { isTerminal } from '../../src/api/spec.ts'
@@ -39,7 +39,13 @@ export class GuestOperator {
     }
     const { machine, guest } = chosen
     if (!machine.on || machine.isStalled) return
-    const stays = this.#random.float() < 0.7
+    const choice = this.#random.float()
+    if (choice < 0.3) {
+      cluster.trace(machine.host, `${guest.name} ${guest.isStopped ? 'starts' : 'stops'}`)
+      machine.guests.put({ ...guest, isStopped: !guest.isStopped })
+      return
+    }
+    const stays = choice < 0.7
     cluster.trace(machine.host, `${guest.name} is ${stays ? `renamed to ${name}` : 'removed'}`)
     this.#formerNames.add(guest.name)
     if (stays) {
@@ -65,12 +71,12 @@ export class GuestOperator {
     return [...wrong, ...[...unused].map((id) => `attachment ${id} has no container`)]
   }
 
-  #wrongNames(machine: SimMachine, { id, name, networkId, address }: Guest): readonly string[] {
+  #wrongNames(machine: SimMachine, { id, name, networkId, address, isStopped }: Guest): readonly string[] {
     const resolve = resolverOf(machine)
     return [
       ...[name, id.slice(0, 12)]
-        .filter((one) => resolve(networkId, one).join() !== address)
-        .map((one) => `${one} does not resolve to ${address}`),
+        .filter((one) => resolve(networkId, one).join() !== (isStopped ? '' : address))
+        .map((one) => (isStopped ? `${one} has stopped and resolves` : `${one} does not resolve to ${address}`)),
       ...[...this.#formerNames]
         .filter((one) => resolve(networkId, one).length > 0)
         .map((one) => `the former name ${one} resolves`),
@@ -100,6 +106,7 @@ export class GuestOperator {
         attachmentId,
         networkId: network.id,
         address,
+        isStopped: false,
       })
       attachments.settled(attachmentId)
     } catch (error) {

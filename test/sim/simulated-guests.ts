@@ -11,6 +11,7 @@ export interface Guest {
   readonly attachmentId: string
   readonly networkId: string
   readonly address: string
+  readonly isStopped: boolean
 }
 
 type Executor = ContainerAttachmentsOptions['executor']
@@ -24,7 +25,7 @@ export class SimulatedGuests implements Executor {
     return [...this.#guests.values()]
   }
 
-  /** Starts or renames a container. */
+  /** Starts, stops or renames a container. */
   put(guest: Guest): void {
     this.#guests.set(guest.attachmentId, guest)
     for (const listener of this.#listeners) listener()

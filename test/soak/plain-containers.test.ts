@@ -168,6 +168,24 @@ for (const host of lab.hosts) {
     }
   })
 
+  scenario('the names of a container resolve only until it stops', async (t) => {
+    t.teardown(() => host.docker(['rm', '-f', 'twin']))
+    for (const one of ['box', 'twin'])
+      await docker(`run -d --name ${one} --network shared --network-alias pool hello:1`)
+    const found = async (wanted: string) =>
+      (await inside(`nslookup -type=a ${wanted}.`)).match(/^Address: 10\.63\./gm) ?? []
+    for (const [change, count] of [
+      [() => docker('stop -t 0 twin'), 1],
+      [() => docker('start twin'), 2],
+      [() => engine('kill twin'), 1],
+      [() => engine('start twin'), 2],
+    ] as const) {
+      await change()
+      await cluster.waitFor(`pool has ${count} addresses`, async () => (await found('pool')).length === count, 20_000)
+      t.equal((await found('twin')).length, count - 1)
+    }
+  })
+
   scenario("a restart policy continues after the engine's prune", async (t) => {
     await docker('run -d --name box --restart always --network shared -p 9060:80 busybox false')
     const state = (format: string) => engine(`inspect -f ${format} box`)

@@ -4,7 +4,7 @@
 
 import type { AttachmentAnswer, AttachmentRequest } from '../../api/dispatcher.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
-import { isAttachment } from '../../api/object-facts.ts'
+import { ATTACHMENT_MESSAGES, isAttachment, isStoppedAttachment } from '../../api/object-facts.ts'
 import type { Network, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
@@ -13,7 +13,7 @@ import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { find } from '../control/lookup.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
+import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 
 export interface AttachmentsOptions {
   readonly view: StoreView
@@ -98,22 +98,16 @@ export class Attachments {
     return { kind: 'refused', code: 'NO_ADDRESS', message }
   }
 
-  async #rename(
-    nodeId: string,
-    attachmentId: string,
-    { containerName, aliases }: AttachmentRequest,
-  ): Promise<AttachmentAnswer> {
-    const { view, proposer } = this.#options
+  async #rename(nodeId: string, attachmentId: string, request: AttachmentRequest): Promise<AttachmentAnswer> {
+    const { view, proposer, clock } = this.#options
     for (let attempt = 1; ; attempt++) {
       const task = view.get('task', attachmentId)
       const given = task && isAttachment(task) && task.nodeId === nodeId ? task.attachments[0] : undefined
       const network = given && view.get('network', given.networkId)
       if (!task || !given || !network) throw new CodedError('NO_SUCH_OBJECT', `attachment ${attachmentId} not found`)
-      const Networks = (task.spec.Networks ?? []).map((wanted) => ({ ...wanted, Aliases: aliases }))
-      const spec = { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerName }, Networks }
-      const object = { ...task, spec, attachments: [{ ...given, aliases }] }
+      const changes = [...newNames(task, request), ...newStatus(task, request, clock.wallMs())]
       try {
-        await proposer.propose([{ kind: 'update', object, expectedVersion: task.meta.version }])
+        if (changes.length > 0) await proposer.propose(changes)
         return { kind: 'attached', attachmentId, network, addresses: given.addresses }
       } catch (error) {
         if (errorCode(error) !== 'OUT_OF_SEQUENCE' || attempt === ATTEMPTS) throw error
@@ -160,6 +154,22 @@ export class Attachments {
       }
     }
   }
+}
+
+function newNames(task: Task, { containerName, aliases }: AttachmentRequest): readonly Change[] {
+  const given = task.attachments[0]!
+  if (task.spec.NetworkAttachmentSpec?.ContainerID === containerName && given.aliases.join() === aliases.join())
+    return []
+  const Networks = (task.spec.Networks ?? []).map((wanted) => ({ ...wanted, Aliases: aliases }))
+  const spec = { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerName }, Networks }
+  const object = { ...task, spec, attachments: [{ ...given, aliases }] }
+  return [{ kind: 'update', object, expectedVersion: task.meta.version }]
+}
+
+function newStatus(task: Task, { isStopped = false }: AttachmentRequest, nowMs: number): readonly Change[] {
+  if (isStopped === isStoppedAttachment(task)) return []
+  const next = { state: 'running', message: ATTACHMENT_MESSAGES[isStopped ? 'stopped' : 'runs'] } as const
+  return [{ kind: 'task-status', taskId: task.id, status: statusAfter(task, next, nowMs) }]
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS, PERMISSION_DENIED, INVALID_PARAMETER */

@@ -12,7 +12,7 @@ import type {
 import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
 import { isBypassed } from '../../api/missing-node.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
-import { isAttachment, isEncrypted } from '../../api/object-facts.ts'
+import { isAttachment, isEncrypted, isStoppedAttachment } from '../../api/object-facts.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { addressesOfOpenPort } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
@@ -135,7 +135,7 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     name: task.spec.NetworkAttachmentSpec?.ContainerID ?? taskName(task),
     hostname: hostnameOf(task, node),
     aliases: isAttachment(task) ? attachment.aliases : [],
-    serving: isServing(task) && !lost,
+    serving: isServing(task) && !lost && !isStoppedAttachment(task),
     ...(isStarting(task) && !lost && { starting: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
     ...(isBypassed(node) && { leaving: true }),

@@ -220,6 +220,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
           aliases: texts(request.aliases, 'aliases'),
           addresses: texts(request.addresses, 'addresses'),
           ...(request.renames !== undefined && { renames: text(request.renames, 'renames') }),
+          ...(request.isStopped === true && { isStopped: true }),
         },
       }
     }

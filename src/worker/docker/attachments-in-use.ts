@@ -9,6 +9,8 @@ import { belongsTo } from './stranded.ts'
 export interface AttachedContainer {
   readonly id: string
   readonly name: string
+  /** not if it was only created, or waits for its restart: it is about to run */
+  readonly isStopped: boolean
 }
 
 /** The fields that are read from GET /containers/json. */
@@ -16,6 +18,7 @@ interface ConnectedContainer {
   readonly Id: string
   /** `/NAME`, and `/OTHER/ALIAS` for each link to the container */
   readonly Names: readonly string[] | null
+  readonly State: string
   readonly NetworkSettings: {
     readonly Networks: Readonly<
       Record<string, { readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null }>
@@ -38,13 +41,14 @@ export async function attachmentsInUse(
     query: { all: true },
   })
   const byKey = new Map<string, readonly AttachedContainer[]>()
-  for (const { Id: id, Names, NetworkSettings: settings } of containers) {
+  for (const { Id: id, Names, State, NetworkSettings: settings } of containers) {
     const name = Names?.find((path) => path.lastIndexOf('/') === 0)?.slice(1) ?? ''
+    const isStopped = State === 'exited' || State === 'dead'
     for (const [network, { IPAMConfig: given }] of Object.entries(settings?.Networks ?? {})) {
       for (const address of [given?.IPv4Address, given?.IPv6Address, `/${name}`]) {
         if (address === undefined) continue
         const key = `${networkIds.get(network)}/${address}`
-        byKey.set(key, [...(byKey.get(key) ?? []), { id, name }])
+        byKey.set(key, [...(byKey.get(key) ?? []), { id, name, isStopped }])
       }
     }
   }
@@ -71,9 +75,9 @@ export function idsByPartName(networks: ReadonlyMap<string, Network>): ReadonlyM
 }
 
 /** @param line an event of the engine */
-export function isStartOfTask(line: string): boolean {
+export function isStartOrEndOfTask(line: string): boolean {
   const { Action, Actor } = JSON.parse(line) as { Action: string; Actor: { Attributes: object | null } }
-  return Action === 'start' && TASK_ID_LABEL in (Actor.Attributes ?? {})
+  return (Action === 'start' || Action === 'die') && TASK_ID_LABEL in (Actor.Attributes ?? {})
 }
 
 /** What shows the container of an attachment: `NETWORK/ADDRESS`, or `NETWORK//NAME` on a node-local network, which has no addresses. */

@@ -27,7 +27,7 @@ import { holdConnections } from '../proxy/hold-connections.ts'
 import { PasswordSockets } from '../proxy/password-sockets.ts'
 import type { ProxyAccess } from '../proxy/proxy-loader.ts'
 import { TableFolder, tableMount } from '../proxy/table-folder.ts'
-import { type AttachedContainer, attachmentsInUse, idsByPartName, isStartOfTask } from './attachments-in-use.ts'
+import { type AttachedContainer, attachmentsInUse, idsByPartName, isStartOrEndOfTask } from './attachments-in-use.ts'
 import {
   bindsEngineSocket,
   type ContainerBody,
@@ -482,12 +482,12 @@ export class DockerExecutor implements Executor {
    * aborts.
    */
   async watchDepartures(listener: () => void, signal: AbortSignal): Promise<void> {
-    const filters = { type: ['container', 'network'], event: ['destroy', 'disconnect', 'rename', 'start'] }
+    const filters = { type: ['container', 'network'], event: ['destroy', 'disconnect', 'rename', 'start', 'die'] }
     while (!signal.aborted) {
       try {
         const events = await this.#engine.stream({ method: 'GET', path: '/events', query: { filters }, signal })
         this.#departed(listener)
-        for await (const line of lines(events)) if (!isStartOfTask(line)) this.#departed(listener)
+        for await (const line of lines(events)) if (!isStartOrEndOfTask(line)) this.#departed(listener)
       } catch (error) {
         if (!signal.aborted)
           this.#options.log.debug({ reason: errorMessage(error) }, 'could not follow the removal of containers')
