@@ -242,8 +242,8 @@ export class TaskManager implements ContainerWatcher {
     const seen = new Map(containers.map((container) => [container.taskId, container]))
     for (const container of containers) this.#observe(container)
     for (const entry of this.#sorted()) {
-      // Ignore a missing container while a step is running: the step's result may be newer than the list.
-      if (!seen.has(entry.taskId) && !entry.performing) entry.container = 'absent'
+      // The result of a running step may be newer than the list. But a step that fails has no result, and no other list follows.
+      if (!seen.has(entry.taskId) && (!entry.performing || entry.container === 'unknown')) entry.container = 'absent'
       this.#changed(entry)
     }
     this.#wake(ANY)

@@ -395,6 +395,22 @@ t.test('a task waits for its secrets, whose payload and credentials never reach 
   await second.stop()
 })
 
+t.test('a task can be stopped although its pull has outlasted a restart of the engine', async (t) => {
+  const { manager, startAgent, until, engine, clock } = world({ behaviour: () => ({ pullMs: 600_000 }) })
+  const m1 = manager('m1')
+  m1.assigned = [assigned(makeTask({ id: 'a' }))]
+  const { stop } = startAgent([m1])
+  await until(() => m1.state('a') === 'preparing', 'the pull')
+  engine.goDown()
+  await clock.advance(5_000)
+  engine.goUp()
+  await clock.advance(5_000)
+  m1.assign([assigned(makeTask({ id: 'a', desiredState: 'shutdown' }))])
+  await clock.advance(5_000)
+  t.equal(m1.state('a'), 'shutdown')
+  await stop()
+})
+
 t.test('a pull that a restart interrupts waits for its login', async (t) => {
   const { manager, startAgent, until, network, clock, engine } = world({ behaviour: () => ({ pullMs: 2_000 }) })
   const m1 = manager('m1')
