@@ -62,6 +62,8 @@ export interface NetworkCheckJson {
   readonly Probes: readonly NetworkProbeJson[]
   /** texts for users: what does not work, and what to do about it; empty if everything works */
   readonly Problems: readonly string[]
+  /** hostnames of the nodes that were left out because they are not ready; absent with an older leader */
+  readonly Untested?: readonly string[]
 }
 
 export interface NetworkProbeJson {

@@ -212,7 +212,8 @@ t.test('working connections are shown by network and node, without nodes that ar
       },
     },
   ]
-  const { Nodes, Probes, Problems } = checkResult(store, checked)
+  const { Nodes, Probes, Problems, Untested } = checkResult(store, checked)
+  t.same(Untested, ['n3'])
   t.same(
     Nodes.map((node) => [node.Hostname, node.Error]),
     [

@@ -7,6 +7,8 @@ import type { Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
 import { renderListing, row } from '../output/listing.ts'
 
+const MAX_NAMED = 10
+
 /**
  * If a connection fails, the exit code is 1 and the reasons go to stderr, so that stdout has only the rows of the table
  * or template.
@@ -37,7 +39,13 @@ export async function check(context: Context, flags: Flags, operands: readonly s
       rows: probes.map((probe) => row('*network.checkContext', fieldsOf(probe))),
     }),
   )
+  if (answer.Untested?.length) context.stderr.write(untestedText(answer.Untested))
   if (answer.Problems.length > 0) throw new CliError(answer.Problems.join('\n'))
+}
+
+function untestedText(names: readonly string[]): string {
+  const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : ''
+  return `Not tested, because not ready: ${names.slice(0, MAX_NAMED).join(', ')}${more}. If such a node runs, check that it reaches the leader's control port.\n`
 }
 
 function fieldsOf(probe: NetworkProbeJson): Record<string, string> {

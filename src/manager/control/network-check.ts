@@ -68,6 +68,11 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
     })),
     Probes: probes,
     Problems: problems,
+    Untested: view
+      .list('node')
+      .filter(({ status }) => status.state !== 'ready')
+      .map(nameOf)
+      .sort(compareText),
   }
 }
 

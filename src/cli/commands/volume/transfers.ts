@@ -89,10 +89,9 @@ async function follow(
   const standstill = new Standstill()
   let volume = begun
   for (let action = actionOf(volume); action; action = actionOf(volume)) {
-    display.update({
-      id: begun.Name,
-      action: `${action}${volume.Transfer ? `: ${transferText(volume.Transfer)}` : ''}`,
-    })
+    // The transfer after a move is that of the next copy.
+    const transfer = begun.Move && !volume.Move ? undefined : volume.Transfer
+    display.update({ id: begun.Name, action: `${action}${transfer ? `: ${transferText(transfer)}` : ''}` })
     if (standstill.lastedMs(`${action} ${volume.Transfer?.Bytes}`, context.clock.nowMs()) >= STANDSTILL_MS) {
       throw new CliError(`${begun.Name} is still ${action}, but ${standstillText(STANDSTILL_MS)}`)
     }
