@@ -37,6 +37,8 @@ process.once('beforeExit', reportUnfinished)
 void run(process.argv.slice(2), process.env, streams).then((exitCode) => {
   process.off('beforeExit', reportUnfinished)
   process.exitCode = exitCode
+  // The message of the failure may have no reader either.
+  if (exitCode !== 0) exitCodeWithoutReader = exitCode
   // Node would otherwise free its heap piece by piece.
   process.once('beforeExit', () => process.exit())
 })

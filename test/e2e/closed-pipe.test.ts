@@ -41,6 +41,7 @@ t.test('a command finishes its work, and its exit code tells the result', async 
 t.test('a command that follows a log ends', async (t) => {
   t.equal(await unread('service logs --follow unread-talks'), 0)
   t.equal(await unread('audit --follow'), 0)
+  t.equal(await unread('service logs --follow unread-absent'), 1)
 })
 
 t.test('output that is the purpose of a command does not count as delivered', async (t) => {
