@@ -171,11 +171,12 @@ for (const host of lab.hosts) {
   scenario('the names of a container resolve only until it stops', async (t) => {
     t.teardown(() => host.docker(['rm', '-f', 'twin']))
     for (const one of ['box', 'twin'])
-      await docker(`run -d --name ${one} --network shared --network-alias pool hello:1`)
+      await docker(`run -d --init --name ${one} --network shared --network-alias pool busybox sleep 999`)
+    // Not `inside`: the start of another container would make swarmd look at all of them.
     const found = async (wanted: string) =>
-      (await inside(`nslookup -type=a ${wanted}.`)).match(/^Address: 10\.63\./gm) ?? []
+      (await engine(`exec box nslookup -type=a ${wanted}.`)).match(/^Address: 10\.63\./gm) ?? []
     for (const [change, count] of [
-      [() => docker('stop -t 0 twin'), 1],
+      [() => docker('stop twin'), 1],
       [() => docker('start twin'), 2],
       [() => engine('kill twin'), 1],
       [() => engine('start twin'), 2],

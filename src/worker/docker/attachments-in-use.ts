@@ -74,10 +74,17 @@ export function idsByPartName(networks: ReadonlyMap<string, Network>): ReadonlyM
   )
 }
 
-/** @param line an event of the engine */
-export function isStartOrEndOfTask(line: string): boolean {
-  const { Action, Actor } = JSON.parse(line) as { Action: string; Actor: { Attributes: object | null } }
-  return (Action === 'start' || Action === 'die') && TASK_ID_LABEL in (Actor.Attributes ?? {})
+/**
+ * Whether an event of the engine may concern a plain container. Resolves when the engine's list of containers shows the change.
+ * Never throws for a failure of the engine.
+ */
+export async function concernsPlainContainer(engine: EngineClient, line: string): Promise<boolean> {
+  const { Action, Actor } = JSON.parse(line) as { Action: string; Actor: { ID: string; Attributes: object | null } }
+  if (Action !== 'start' && Action !== 'die') return true
+  if (TASK_ID_LABEL in (Actor.Attributes ?? {})) return false
+  // The engine sends the event before it updates the list, but an inspection waits for that.
+  await engine.json({ method: 'GET', path: `/containers/${Actor.ID}/json` }).catch(() => {})
+  return true
 }
 
 /** What shows the container of an attachment: `NETWORK/ADDRESS`, or `NETWORK//NAME` on a node-local network, which has no addresses. */

@@ -27,7 +27,12 @@ import { holdConnections } from '../proxy/hold-connections.ts'
 import { PasswordSockets } from '../proxy/password-sockets.ts'
 import type { ProxyAccess } from '../proxy/proxy-loader.ts'
 import { TableFolder, tableMount } from '../proxy/table-folder.ts'
-import { type AttachedContainer, attachmentsInUse, idsByPartName, isStartOrEndOfTask } from './attachments-in-use.ts'
+import {
+  type AttachedContainer,
+  attachmentsInUse,
+  concernsPlainContainer,
+  idsByPartName,
+} from './attachments-in-use.ts'
 import {
   bindsEngineSocket,
   type ContainerBody,
@@ -487,7 +492,13 @@ export class DockerExecutor implements Executor {
       try {
         const events = await this.#engine.stream({ method: 'GET', path: '/events', query: { filters }, signal })
         this.#departed(listener)
-        for await (const line of lines(events)) if (!isStartOrEndOfTask(line)) this.#departed(listener)
+        for await (const line of lines(events)) {
+          // One container that hangs must not hold up the events of others.
+          concernsPlainContainer(this.#engine, line).then(
+            (concerns) => concerns && !signal.aborted && this.#departed(listener),
+            (error: Error) => events.destroy(error),
+          )
+        }
       } catch (error) {
         if (!signal.aborted)
           this.#options.log.debug({ reason: errorMessage(error) }, 'could not follow the removal of containers')
