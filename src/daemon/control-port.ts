@@ -3,7 +3,7 @@
 // role, its connections that require the role are closed.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { isIP } from 'node:net'
+import { isIP, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Clock } from '../lib/clock.ts'
@@ -85,7 +85,8 @@ export class ControlPort {
   readonly #acceptor: WsAcceptor
   readonly #connections = new Map<string, { readonly access: Access; readonly handler: ConnectionHandler }>()
   readonly #requests = new Map<string, Route>()
-  readonly #sockets = new Set<TLSSocket>()
+  /** from the moment of their arrival, because `close` must also end those that have not finished their handshake */
+  readonly #sockets = new Set<Socket>()
   readonly #live = new Map<string, Live>()
   readonly #clients = new WeakMap<TLSSocket, Client>()
   #credentials: TlsCredentials
@@ -98,6 +99,10 @@ export class ControlPort {
     this.#credentials = options.credentials
     this.#server = createTlsServer(options.credentials, options.gate)
     const { server } = this.#server
+    server.on('connection', (socket: Socket) => {
+      this.#sockets.add(socket)
+      socket.once('close', () => this.#sockets.delete(socket))
+    })
     server.on('secureConnection', (socket) => this.#onSocket(socket))
     server.on('tlsClientError', (error, socket) => {
       this.#log.debug({ remoteAddress: socket.remoteAddress, reason: error.message }, 'TLS handshake failed')
@@ -188,11 +193,9 @@ export class ControlPort {
   }
 
   #onSocket(socket: TLSSocket): void {
-    this.#sockets.add(socket)
     const client = clientOf(socket, this.#credentials.clusterId)
     this.#clients.set(socket, client)
     socket.once('close', () => {
-      this.#sockets.delete(socket)
       if (client.kind === 'node') this.#forget(client.identity.nodeId, (live) => live.sockets.delete(socket))
     })
   }

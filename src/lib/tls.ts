@@ -52,7 +52,7 @@ export interface SecureSocket {
 const TLS_VERSION = 'TLSv1.3'
 const SERVER_NAME = 'swarm-manager'
 /** A client that wants only the leader asks for this name in its first message, so that a follower can refuse it at little cost. */
-const LEADER_NAME = 'swarm-leader'
+export const LEADER_NAME = 'swarm-leader'
 /**
  * The key exchanges that a client offers; `*` sends a key at once. OpenSSL knows the post-quantum one since 3.5. With the default of
  * Node.js 24, which agrees on the same exchange, a handshake costs the client twice as much.

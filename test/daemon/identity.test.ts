@@ -1,8 +1,10 @@
 // Nodes of a cluster over real TLS on loopback: joins with a token, access to the control port, and renewal during a connection.
 
+import { EventEmitter, once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { connect as connectSecurely } from 'node:tls'
 import t from 'tap'
 import { remoteAddress } from '../../src/daemon/addresses.ts'
 import { ControlPort } from '../../src/daemon/control-port.ts'
@@ -16,6 +18,7 @@ import type { CloseInfo, Connection } from '../../src/lib/connection.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { createLog, silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
+import { LEADER_NAME } from '../../src/lib/tls.ts'
 import { PeerClient, type PeerRequest, readBody } from '../../src/lib/tls-request.ts'
 import { WsDialer } from '../../src/lib/ws-connection.ts'
 import { createKey, createRequest, readRequest } from '../../src/lib/x509.ts'
@@ -397,6 +400,30 @@ t.test('the error for a used port contains the port', async (t) => {
     code: 'LISTEN_FAILED',
     message: `listen tcp ${address}: bind: address already in use`,
   })
+})
+
+t.test('a port that closes also ends a connection in the middle of its handshake', async (t) => {
+  const credentials = new TestAuthority().credentials({ role: 'manager' })
+  const atGate = new EventEmitter()
+  const port = new ControlPort({
+    credentials,
+    authorize: () => undefined,
+    gate: (decided) => atGate.emit('waits', decided),
+    clock: systemClock,
+    log: silentLog,
+  })
+  const address = await port.listen({ host: '127.0.0.1', port: 0 })
+  const client = connectSecurely({ ...address, servername: LEADER_NAME, rejectUnauthorized: false })
+  t.teardown(() => client.destroy())
+  const outcome = new Promise((resolve) => {
+    client.on('secureConnect', () => resolve('connected')).on('error', () => resolve('ended'))
+  })
+  const [admit] = (await once(atGate, 'waits')) as [(isAdmitted: boolean) => void]
+  const closed = port.close()
+  admit(true)
+  t.equal(await outcome, 'ended')
+  client.destroy()
+  await closed
 })
 
 t.test('the identity on disk is complete, private, and never silently replaced', async (t) => {
