@@ -7,6 +7,7 @@ import { AwakeClock, LOOKS } from '../lib/awake-clock.ts'
 import { type Clock, SystemClock, sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { createLog, type Log } from '../lib/log.ts'
+import { nameThisProcess } from '../lib/process-name.ts'
 import { SystemRandom } from '../lib/random.ts'
 import { VERSION } from '../lib/version.ts'
 import { CONTROL_FILE } from '../overlay/control/control-protocol.ts'
@@ -288,6 +289,7 @@ async function refuseSwarmWhereReachable(engine: Engine, log: Log): Promise<void
 }
 
 async function main(): Promise<void> {
+  nameThisProcess('swarmd')
   let log = createLog({ level: 'info' })
   try {
     const options = await parseOptions(process.argv.slice(2), VERSION)

@@ -10,6 +10,7 @@ import { AwakeClock, LOOKS } from '../lib/awake-clock.ts'
 import { SystemClock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { createLog, type Log } from '../lib/log.ts'
+import { nameThisProcess } from '../lib/process-name.ts'
 import { SystemRandom } from '../lib/random.ts'
 import { VERSION } from '../lib/version.ts'
 import { CONTROL_FILE } from './control/control-protocol.ts'
@@ -26,6 +27,7 @@ import { inheritedSockets } from './process/systemd-sockets.ts'
 const program = fileURLToPath(import.meta.url)
 
 async function main(argv: readonly string[]): Promise<void> {
+  nameThisProcess('swarmd-net')
   const command = parseNetCommand(argv)
   switch (command.kind) {
     case 'help':

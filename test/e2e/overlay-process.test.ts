@@ -440,7 +440,7 @@ soakTest('two nodes share the host’s network namespace, one overlay and one pu
   t.equal(new Set(answers.map((text) => / hostname=(\S+)/.exec(text)?.[1])).size, 2, 'tasks on both nodes answer')
 
   t.match((await callControl(secondControl, 'Report', {})).report.problems, [
-    { code: 'PORT_IN_USE', subject: '8080/tcp', message: /by .*swarmd-net|by node \(process \d+\)/ },
+    { code: 'PORT_IN_USE', subject: '8080/tcp', message: /by swarmd-net \(process \d+\)/ },
   ])
   t.match(await curl('127.0.0.1:8080'), 'hello version=1', 'the first node serves it')
 

@@ -6,6 +6,7 @@ import { networkInterfaces } from 'node:os'
 import { MAX_REPORTED } from '../../api/data-plane.ts'
 import type { NodeAddress } from '../../api/publish-addresses.ts'
 import { parseCidr } from '../../lib/cidr.ts'
+import { programName } from '../../lib/process-name.ts'
 import { type Command, hostCommand } from '../kernel/host-command.ts'
 import type { HostPort } from '../ports/reserved-ports.ts'
 import { TAILSCALE_LINK } from '../records/data-plane-config.ts'
@@ -119,6 +120,6 @@ export async function ownerOfPort({ protocol, port }: HostPort, address: string)
   const lines = listed.split('\n')
   const line =
     bindings.length === 0 ? listed : (lines.find((one) => bindings.some((binding) => one.includes(binding))) ?? '')
-  const match = /users:\(\("([^"]+)",pid=(\d+)/.exec(line)
-  return match ? `${match[1]} (process ${match[2]})` : ''
+  const [, name, pid] = /users:\(\("([^"]+)",pid=(\d+)/.exec(line) ?? []
+  return name === undefined ? '' : `${await programName(name, Number(pid))} (process ${pid})`
 }
