@@ -1,6 +1,7 @@
 // Finds the places where a guard of one service does not cover what its author expects of another service.
 
 import { groupBy } from '../../lib/group-by.ts'
+import { someOf } from '../../lib/some-of.ts'
 import { checksClient, type Route, routeUrl } from './route.ts'
 import { includesHost } from './traefik-rule.ts'
 
@@ -77,8 +78,7 @@ function hostGaps(wide: NamedRoute, byHost: ReadonlyMap<string, readonly NamedRo
   )
   if (missed.length === 0) return []
   const names = [...new Set(missed.map(({ service, route }) => `${route.host} of ${service}`))].sort()
-  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : ''
-  const text = `the guard of ${wide.service} on ${routeUrl(wide.route)} does not cover ${names.slice(0, MAX_NAMES).join(', ')}${more}, whatever its priority: name each host in its rule`
+  const text = `the guard of ${wide.service} on ${routeUrl(wide.route)} does not cover ${someOf(names, MAX_NAMES)}, whatever its priority: name each host in its rule`
   return [{ routes: [wide, ...missed], text }]
 }
 

@@ -2,6 +2,7 @@
 
 import type { NetworkCheckJson, NetworkProbeJson } from '../../api/network-check.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { someOf } from '../../lib/some-of.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 import type { Flags } from '../line/flags.ts'
@@ -44,8 +45,7 @@ export async function check(context: Context, flags: Flags, operands: readonly s
 }
 
 function untestedText(names: readonly string[]): string {
-  const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : ''
-  return `Not tested, because not ready: ${names.slice(0, MAX_NAMED).join(', ')}${more}. If such a node runs, check that it reaches the leader's control port.\n`
+  return `Not tested, because not ready: ${someOf(names, MAX_NAMED)}. If such a node runs, check that it reaches a manager's control port.\n`
 }
 
 function fieldsOf(probe: NetworkProbeJson): Record<string, string> {

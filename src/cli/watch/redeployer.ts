@@ -7,7 +7,7 @@ import type { Scope } from '../../lib/scope.ts'
 import { stackServices } from '../commands/stack/stack-objects.ts'
 import { scopedName } from '../compose/names.ts'
 import type { ApiClient } from '../docker/client.ts'
-import { problemOf, someOf, type WatchOutput } from './watch-output.ts'
+import { fewOf, problemOf, type WatchOutput } from './watch-output.ts'
 
 /** `restart` also replaces tasks whose spec stays the same. */
 export type Deploy = 'deploy' | 'rebuild' | 'restart'
@@ -100,7 +100,7 @@ export class Redeployer {
     const { client, stack, required, output } = this.#options
     const present = await stackServices(client, stack).catch(() => [])
     this.#missing = required.filter((service) => !present.some(({ Spec }) => Spec.Name === scopedName(stack, service)))
-    output.warn(`${problem}\nThe deployment of ${someOf(services)} has failed. Still watching.`)
+    output.warn(`${problem}\nThe deployment of ${fewOf(services)} has failed. Still watching.`)
   }
 }
 

@@ -8,7 +8,7 @@ import type { StartedTask } from './stack-tasks.ts'
 import { readBatch, requireSyncSize, type SyncBatch } from './sync-batch.ts'
 import { SyncJournal } from './sync-journal.ts'
 import { type ContainerAccess, TaskContainer } from './task-container.ts'
-import { lineStream, localPaths, problemOf, someOf, type WatchOutput } from './watch-output.ts'
+import { fewOf, lineStream, localPaths, problemOf, type WatchOutput } from './watch-output.ts'
 import type { Copy } from './watch-rule.ts'
 
 export interface ServiceSyncOptions {
@@ -123,7 +123,7 @@ export class ServiceSync {
       const names = group.filter((_, at) => results[at]).map(({ task }) => task.name)
       const what = batch && batchText(batch)
       if (!what || names.length === 0) return
-      output.say(`${this.#service}: ${what} in ${someOf(names.sort())} (${Math.round(clock.nowMs() - startMs)} ms)`)
+      output.say(`${this.#service}: ${what} in ${fewOf(names.sort())} (${Math.round(clock.nowMs() - startMs)} ms)`)
     }
     const finish = async (receiver: Receiver, at: number): Promise<void> => {
       try {
@@ -147,7 +147,7 @@ export class ServiceSync {
     if (problem === undefined) return true
     const wrote = batchText({ ...batch, deleted: [] })
     this.#options.output.warn(
-      `${this.#service}: ${wrote && `${wrote}, but `}cannot delete ${someOf(batch.deleted)} in ${task.name}: ${problem}`,
+      `${this.#service}: ${wrote && `${wrote}, but `}cannot delete ${fewOf(batch.deleted)} in ${task.name}: ${problem}`,
     )
     return false
   }
@@ -197,7 +197,7 @@ export class ServiceSync {
 
 function batchText({ written, deleted }: SyncBatch): string {
   return [
-    ...(written.length > 0 ? [`wrote ${someOf(written.map(({ target }) => target))}`] : []),
-    ...(deleted.length > 0 ? [`deleted ${someOf(deleted)}`] : []),
+    ...(written.length > 0 ? [`wrote ${fewOf(written.map(({ target }) => target))}`] : []),
+    ...(deleted.length > 0 ? [`deleted ${fewOf(deleted)}`] : []),
   ].join('; ')
 }

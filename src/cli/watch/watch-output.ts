@@ -5,6 +5,7 @@ import { Writable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { printable } from '../../lib/escape-units.ts'
+import { someOf } from '../../lib/some-of.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 
@@ -40,13 +41,12 @@ export function lineStream(onLine: (line: string) => void): Writable {
 }
 
 /** "a, b, c, d and 3 more" */
-export function someOf(names: readonly string[]): string {
-  const more = names.length - MOST_NAMES
-  return `${names.slice(0, MOST_NAMES).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+export function fewOf(names: readonly string[]): string {
+  return someOf(names, MOST_NAMES)
 }
 
 export function localPaths(paths: readonly string[]): string {
-  return someOf(paths.map((path) => relative('.', path) || '.'))
+  return fewOf(paths.map((path) => relative('.', path) || '.'))
 }
 
 /** The text of an error of operation. Any other error is thrown again. */

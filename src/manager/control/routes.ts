@@ -8,6 +8,7 @@ import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl } from '../../api/http
 import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
 import type { Service } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
+import { someOf } from '../../lib/some-of.ts'
 import { isServing } from '../dispatcher/data-plane-records.ts'
 import { acmeObjectProblems } from '../http/acme-client.ts'
 import { orderPlan } from '../http/order-plan.ts'
@@ -112,10 +113,7 @@ function proxyProblems(view: StoreView, telling: Telling): readonly string[] {
 function lostProxies(view: StoreView): readonly string[] {
   const names = lostProxyNodes(view).map(({ id, description }) => description.Hostname ?? id)
   if (names.length === 0) return []
-  const more = names.length > MAX_LINES ? ` and ${names.length - MAX_LINES} more` : ''
-  return [
-    `down, but a proxy there may still serve old routes without newer guards: ${names.sort().slice(0, MAX_LINES).join(', ')}${more}`,
-  ]
+  return [`down, but a proxy there may still serve old routes without newer guards: ${someOf(names.sort(), MAX_LINES)}`]
 }
 
 /** Where proxies know only the first steps, as the end of a sentence. */

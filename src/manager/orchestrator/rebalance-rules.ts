@@ -3,6 +3,7 @@
 
 import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
+import { someOf } from '../../lib/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { isHeldByData } from './rebalance-volumes.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
@@ -76,8 +77,8 @@ export function moveOrder({ spec }: Service): 'start-first' | 'stop-first' {
 /** Describes the first two mounts of local disks for a message; empty if the service has no such mounts. */
 function localData({ spec }: Service): string {
   const local = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(isLocal)
-  const names = local.slice(0, 2).map((mount) => `${mount.Type ?? 'volume'} ${mount.Source || mount.Target || ''}`)
-  return local.length > 2 ? `${names.join(', ')} and ${local.length - 2} more` : names.join(', ')
+  const names = local.map((mount) => `${mount.Type ?? 'volume'} ${mount.Source || mount.Target || ''}`)
+  return someOf(names, 2)
 }
 
 function isLocal({ Type, VolumeOptions }: MountSpec): boolean {

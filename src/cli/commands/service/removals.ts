@@ -6,6 +6,7 @@
 import { posix } from 'node:path'
 import type { PortConfig } from '../../../api/spec.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
+import { someOf } from '../../../lib/some-of.ts'
 import type { Flags } from '../../line/flags.ts'
 import { parsePorts, targetKey } from './ports.ts'
 import { normalizeIp } from './values.ts'
@@ -46,8 +47,7 @@ export class Removals {
   /** A value that matches nothing is no error, because scripts remove objects that may already be gone. */
   warnings(): readonly string[] {
     return this.#unmatched.map(({ flag, value, present }) => {
-      const more = present.length > MOST_LISTED ? ` and ${present.length - MOST_LISTED} more` : ''
-      const has = present.length > 0 ? `${present.slice(0, MOST_LISTED).join(', ')}${more}` : 'none'
+      const has = present.length > 0 ? someOf(present, MOST_LISTED) : 'none'
       return `--${flag} ${value} matches nothing: the service has ${has}`
     })
   }
