@@ -187,6 +187,15 @@ for (const host of lab.hosts) {
     }
   })
 
+  scenario('a container whose start has failed does not resolve', async (t) => {
+    t.teardown(() => host.docker(['rm', '-f', 'twin']))
+    const flags = '--network shared -p 9400:80 busybox'
+    await docker(`run --name twin ${flags} true`, `run -d --name box ${flags}`)
+    t.not((await host.docker(['start', 'twin'])).code, 0, 'its port is taken')
+    const isGone = async () => !/^Address: 10\.63\./m.test(await engine('exec box nslookup -type=a twin.'))
+    await t.resolves(cluster.waitFor('its name is gone', isGone, 20_000))
+  })
+
   scenario("a restart policy continues after the engine's prune", async (t) => {
     await docker('run -d --name box --restart always --network shared -p 9060:80 busybox false')
     const state = (format: string) => engine(`inspect -f ${format} box`)

@@ -169,6 +169,8 @@ async function start(server: Server, ways: WaysOut, call: Call): Promise<void> {
   const answer = rejoins ? await connectToCluster(server, ways, mode, { Container: call.id }) : undefined
   if (answer && answer.status !== 200) passOn(call, answer)
   else await passThrough(server.engine, call.request, call.response, call.body)
+  // The names of the container resolve since `prepareStart`, and the engine has no event for a start that fails.
+  if (call.response.statusCode >= 400) void attachments?.tidy()
 }
 
 /** undefined: the cluster has no such network, or the engine no such container */
