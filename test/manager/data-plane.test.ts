@@ -606,6 +606,16 @@ t.test('an older worker gets no message that it does not know', async (t) => {
   t.same([...new Set(again.heard.map(({ kind }) => kind))].sort(), ['assignments', 'cluster', 'welcome'])
 })
 
+t.test('a removed network takes the end points of its stopping tasks with it', async (t) => {
+  const cluster = await Dispatched.start(numbered(1))
+  await cluster.write(creation(overlay('front', '10.0.1.0/24'), attached('t1', 'n1', { front: ['10.0.1.3/24'] })))
+  const worker = await cluster.session('n1', LEVELS.dataPlane)
+  t.same(keys(worker), ['end-point t1/front', 'overlay-network front', 'peer n1'])
+  await cluster.write([{ kind: 'remove', objectKind: 'network', id: 'front' }])
+  await cluster.clock.advance(10)
+  t.same(keys(worker), ['peer n1'], 'as a new leader would have it')
+})
+
 t.test('a new ingress network reaches all nodes', async (t) => {
   const cluster = await Dispatched.start(numbered(1))
   const worker = await cluster.session('n1', LEVELS.dataPlane)

@@ -105,6 +105,8 @@ export class DataPlaneIndex {
         break
       case 'network':
         this.#refresh(event.id, { kind: 'overlay-network', id: event.id })
+        // Tasks that still stop outlive their network, but their end points do not.
+        if (!event.new) for (const { id } of this.#view.tasksUsingNetwork(event.id)) this.#refreshEndpoint(id, event.id)
         break
       case 'service':
         for (const networkId of concerned(event, (object) =>
