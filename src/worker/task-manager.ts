@@ -556,6 +556,8 @@ export class TaskManager implements ContainerWatcher {
     if (code === 'STEP_ABORTED') return
     if (step.kind === 'hooks' && this.#endsHooks(entry, step.phase, error)) return
     const final = code === 'TASK_FAILED' && (step.kind === 'prepare' || step.kind === 'start')
+    // A worker that stops no longer hears the container's exit code. Its next start finds the failure, as after a crash.
+    if (final && step.kind === 'start' && this.#scope.signal.aborted) return
     if (final) {
       this.#report(entry, failure(entry.status, errorMessage(error)))
       return
