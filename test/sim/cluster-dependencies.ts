@@ -32,7 +32,15 @@ function holds(store: Store, { service: name, condition }: Dependency): boolean 
 /** Whether the service's tasks may wait in the current state. */
 export function mayWait(store: Store, service: Service): boolean {
   if (store.tasksOfService(service.id).some(hasStarted)) return false
-  return dependenciesOf(service.spec.Labels).some((one) => !holds(store, one))
+  return dependenciesOf(service.spec.Labels).some((one) => !holds(store, one) || lacksNodes(store, one))
+}
+
+/** A part of a global service allows a start, but only the whole demands one. */
+function lacksNodes(store: Store, { service: name, condition }: Dependency): boolean {
+  const service = store.byName('service', name)
+  if (condition !== 'completed' || !service?.spec.Mode?.Global) return false
+  const tasks = store.tasksOfService(service.id)
+  return completions(tasks) < new Set(tasks.map(({ nodeId }) => nodeId)).size
 }
 
 export class DependencyWatch {
