@@ -42,6 +42,7 @@ import { serveCaOn } from './identity/serve-ca.ts'
 import { httpSender } from './notify/http-sender.ts'
 import { peerImages } from './peer-images.ts'
 import { askMember, serveMembers } from './raft-membership.ts'
+import { serveRelays } from './relay-route.ts'
 import { serveRetirement } from './retirement-question.ts'
 
 const FORWARD_TIMEOUT_MS = 10_000
@@ -276,6 +277,7 @@ export class LocalManager {
     port.onConnection('/bulk', 'node', (connection) => manager.dispatcher.acceptStream(connection))
     port.onRequest(FORWARD_PREFIX, 'manager', forwarded)
     serveMembers(port, manager)
+    serveRelays(port, (nodeId) => manager.addressOf(nodeId), clock)
     const currentView = () => manager.raft.readIndex().then(() => manager.store)
     serveRetirement(port, { currentView, transfers: () => manager.leadingVolumes?.keeper }, clock)
     serveCaOn(port, this.#authority, log)

@@ -1,6 +1,8 @@
 // A message connection between two nodes, and the interface to open one. In production, these are WebSockets over mutual TLS
 // (ws-connection.ts); the simulator implements them on virtual time.
 
+import { CodedError } from './errors.ts'
+
 export interface CloseInfo {
   /** true if one side has closed the connection with `close`; false after a crash, a network failure or a kill */
   readonly clean: boolean
@@ -51,6 +53,9 @@ export interface LeaderOnly {
 /** The other node's decision on such a connection. */
 export type Gate = (decided: (isAdmitted: boolean) => void) => void
 
+/** With a manager's node id appended, the path on which another manager passes a connection on to it. */
+export const RELAY_PATH = '/relay/'
+
 export interface DialOptions {
   /** `host:port` of the other node's control port */
   readonly address: string
@@ -60,6 +65,8 @@ export interface DialOptions {
   readonly nodeId?: string
   readonly timeoutMs: number
   readonly leaderOnly?: LeaderOnly | undefined
+  /** A manager that passes the connection on to `nodeId`. The time limit holds for each of the two steps. */
+  readonly via?: { readonly address: string; readonly nodeId: string } | undefined
   readonly signal?: AbortSignal
 }
 
@@ -70,4 +77,9 @@ export interface Dialer {
    *   removed)
    */
   dial(options: DialOptions): Promise<Connection>
+}
+
+/** Whether a dial has failed before the other machine had accepted it. A manager that is only busy does not fail in this way. */
+export function isUnreachable(failure: unknown): boolean {
+  return failure instanceof CodedError && failure.details.unreachable === true
 }

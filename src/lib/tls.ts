@@ -3,6 +3,7 @@
 
 import { constants, type X509Certificate } from 'node:crypto'
 import { createServer, type Server } from 'node:https'
+import type { Duplex } from 'node:stream'
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import { noteAcceptedConnection } from './accept-first.ts'
 import type { Clock } from './clock.ts'
@@ -40,6 +41,8 @@ export interface ConnectOptions {
   readonly clock: Clock
   readonly timeoutMs: number
   readonly leaderOnly?: LeaderOnly | undefined
+  /** an open connection that leads to `address`; it is closed with the result */
+  readonly through?: Duplex | undefined
   readonly signal?: AbortSignal | undefined
 }
 
@@ -62,7 +65,7 @@ const KEY_EXCHANGES = /^3\.[0-4]\./.test(process.versions.openssl) ? 'auto' : '*
  * If a connection is idle for this long, TCP tests whether the peer still answers. Node.js sends one probe a second and
  * gives up after ten, so a dead peer is detected after 40 seconds.
  */
-const TCP_KEEP_ALIVE_MS = 30_000
+export const TCP_KEEP_ALIVE_MS = 30_000
 
 /**
  * Opens a TCP connection and completes the TLS handshake.
@@ -70,11 +73,11 @@ const TCP_KEEP_ALIVE_MS = 30_000
  *   the handshake), CONNECTION_TIMEOUT, CONNECTION_ABORTED, CONNECTION_UNTRUSTED
  */
 export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
-  const { address, trust, clock, timeoutMs, leaderOnly, signal } = options
+  const { address, trust, clock, timeoutMs, leaderOnly, through, signal } = options
   return new Promise((resolve, reject) => {
     if (signal?.aborted) throw aborted(signal)
     const socket = connect({
-      ...splitAddress(address),
+      ...(through ? { socket: through } : splitAddress(address)),
       servername: leaderOnly ? LEADER_NAME : SERVER_NAME,
       minVersion: TLS_VERSION,
       secureContext: clientContext(trust),
@@ -98,7 +101,7 @@ export function connectTls(options: ConnectOptions): Promise<SecureSocket> {
       reject(error)
     }
     const onAbort = () => fail(aborted(signal))
-    const giveUp = () => fail(timedOut(address))
+    const giveUp = () => fail(timedOut(address, socket.connecting))
     const waitInQueue = () => {
       const leftMs = (leaderOnly?.patienceMs ?? 0) - timeoutMs
       if (socket.connecting || leftMs <= 0) giveUp()
@@ -163,8 +166,12 @@ function checkServer(
   return identity
 }
 
-export function timedOut(address: string): CodedError {
-  return new CodedError('CONNECTION_TIMEOUT', `${address} does not answer`, { retryable: true })
+/** @param unreachable not even the other machine has answered */
+export function timedOut(address: string, unreachable = false): CodedError {
+  return new CodedError('CONNECTION_TIMEOUT', `${address} does not answer`, {
+    retryable: true,
+    details: { unreachable },
+  })
 }
 
 export function aborted(signal: AbortSignal | undefined): CodedError {
@@ -174,18 +181,19 @@ export function aborted(signal: AbortSignal | undefined): CodedError {
 /** Translates an error that occurred before the end of the TLS handshake. */
 function connectError(address: string, error: Error): CodedError {
   const code = errorCode(error) ?? ''
+  const unreachable = 'syscall' in error && (error.syscall === 'connect' || error.syscall === 'getaddrinfo')
   if (code === 'ECONNREFUSED' || code === 'ECONNRESET' || code === 'EPIPE')
     return new CodedError('CONNECTION_REFUSED', `${address} refuses connections`, {
       retryable: true,
       cause: error,
-      details: { refused: true },
+      details: { refused: true, unreachable },
     })
-  if (code === 'ETIMEDOUT') return timedOut(address)
+  if (code === 'ETIMEDOUT') return timedOut(address, unreachable)
   if (code !== 'EPROTO' && 'syscall' in error)
     return new CodedError('CONNECTION_REFUSED', `could not connect to ${address}: ${error.message}`, {
       retryable: true,
       cause: error,
-      details: { refused: false },
+      details: { refused: false, unreachable },
     })
   return new CodedError('CONNECTION_UNTRUSTED', `${address}: ${certificateError(code) ?? error.message}`, {
     cause: error,

@@ -6,9 +6,17 @@ import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import WebSocket, { WebSocketServer } from 'ws'
 import type { Clock } from './clock.ts'
-import type { CloseInfo, Connection, Dialer, DialOptions, PeerIdentity } from './connection.ts'
+import {
+  type CloseInfo,
+  type Connection,
+  type Dialer,
+  type DialOptions,
+  type PeerIdentity,
+  RELAY_PATH,
+} from './connection.ts'
 import { CodedError, errorCode } from './errors.ts'
 import { aborted, connectTls, type TlsCredentials, timedOut } from './tls.ts'
+import { requestOverTls } from './tls-request.ts'
 
 export interface ConnectionLimits {
   /** Longer messages are neither sent (MESSAGE_TOO_LARGE) nor received (close code 1009). Default: 32 MiB. */
@@ -140,7 +148,8 @@ export class WsDialer implements Dialer {
   }
 
   async dial(options: DialOptions): Promise<Connection> {
-    const { address, timeoutMs, leaderOnly, signal } = options
+    const { address, timeoutMs, leaderOnly, via, signal } = options
+    const through = via && (await this.#openRelay(via, options))
     const deadlineMs = this.#clock.nowMs() + timeoutMs
     const { socket, peer } = await connectTls({
       address,
@@ -148,11 +157,31 @@ export class WsDialer implements Dialer {
       clock: this.#clock,
       timeoutMs,
       leaderOnly,
+      through,
       signal,
+    }).catch((error: unknown) => {
+      through?.destroy()
+      throw error
     })
     // The wait in the leader's queue does not count, or the handshake that it has just paid for might be thrown away.
     const leftMs = leaderOnly ? Math.max(timeoutMs, leaderOnly.patienceMs) : deadlineMs - this.#clock.nowMs()
     return this.#upgrade(socket, peer, options, Math.max(leftMs, 0))
+  }
+
+  async #openRelay(via: NonNullable<DialOptions['via']>, { nodeId, timeoutMs, signal }: DialOptions): Promise<Duplex> {
+    const path = `${RELAY_PATH}${nodeId ?? ''}`
+    const answer = await requestOverTls({
+      address: via.address,
+      trust: { kind: 'cluster', credentials: this.#credentials(), nodeId: via.nodeId || undefined },
+      clock: this.#clock,
+      method: 'GET',
+      path,
+      headers: { connection: 'Upgrade', upgrade: 'tcp' },
+      timeoutMs,
+      signal,
+    })
+    if (answer.kind === 'upgrade') return answer.socket.on('error', () => {}) // the connection inside reports its end
+    throw refusalError(via.address, path, answer.status, await readRefusal(answer.message))
   }
 
   #upgrade(

@@ -312,6 +312,12 @@ export class Manager {
     return { nodeId: nodeOfRaftId(leader), address: leaderAddress }
   }
 
+  /** The control port of a manager; undefined for any other node. */
+  addressOf(nodeId: string): string | undefined {
+    const leader = this.leader()
+    return leader?.nodeId === nodeId ? leader.address : this.store.get('node', nodeId)?.manager?.address
+  }
+
   /** Whether this manager can reach the manager `nodeId`. A follower knows this only of the leader. */
   reachability(nodeId: string): 'reachable' | 'unreachable' | 'unknown' {
     if (nodeId === this.nodeId) return 'reachable'

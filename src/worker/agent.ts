@@ -469,7 +469,7 @@ export class Agent {
     }
   }
 
-  #onWelcome(welcome: Welcome, { session, manager }: ManagerSession, { tasks }: Running): void {
+  #onWelcome(welcome: Welcome, { session, manager, via }: ManagerSession, { tasks }: Running): void {
     tasks.sessionBegan(welcome.tellsWithdrawals === true)
     this.#stop.sessionBegan(welcome, session)
     this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= LEVELS.dataPlane
@@ -482,12 +482,15 @@ export class Agent {
       { kind: 'session', sessionId: welcome.sessionId },
       { kind: 'managers', managers: this.#picker.managers },
     ])
-    this.#options.log.info({ manager: manager.address, sessionId: welcome.sessionId }, 'session established')
+    this.#options.log.info(
+      { manager: manager.address, ...(via && { via: via.address }), sessionId: welcome.sessionId },
+      'session established',
+    )
     this.#reporter.flush()
     this.#statuses.sessionBegan((message) => session.send(message))
   }
 
-  #onMessage(message: AgentMessage, { session, manager }: ManagerSession, running: Running): void {
+  #onMessage(message: AgentMessage, { session, ...leader }: ManagerSession, running: Running): void {
     switch (message.kind) {
       case 'assignments':
         running.receiver.receive(message, session)
@@ -519,12 +522,7 @@ export class Agent {
       case 'open-stream':
         // An order ends with its session, because the next leader gives its own orders.
         running.scope.spawn('stream', (signal) =>
-          running.streams.serve(
-            message.streamId,
-            message.request,
-            message.manager ?? manager,
-            message.request.kind === 'volume' ? session.signal : signal,
-          ),
+          running.streams.serve(message, leader, message.request.kind === 'volume' ? session.signal : signal),
         )
         return
     }

@@ -8,8 +8,13 @@ export const DIAL_TIMEOUT_MS = 2_000
 /** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
 const BUSY_DIAL_TIMEOUT_MS = 8_000
 
-export interface DialOptions {
+export interface ManagerRoute {
   readonly manager: ManagerAddress
+  /** passes the connection on, because this node cannot reach `manager` itself */
+  readonly via?: ManagerAddress | undefined
+}
+
+export interface DialOptions extends ManagerRoute {
   readonly path: '/session' | '/standby' | '/bulk'
   readonly isBusy?: boolean
   readonly leaderOnly?: LeaderOnly | undefined
@@ -19,7 +24,7 @@ export interface DialOptions {
 /** Returns a failure instead of throwing it. Its code is NODE_REMOVED if the cluster has removed this node. */
 export async function dialManager(
   dialer: Dialer,
-  { manager, path, isBusy, leaderOnly, signal }: DialOptions,
+  { manager, via, path, isBusy, leaderOnly, signal }: DialOptions,
 ): Promise<Connection | CodedError> {
   try {
     return await dialer.dial({
@@ -28,6 +33,7 @@ export async function dialManager(
       ...(manager.nodeId !== '' && { nodeId: manager.nodeId }),
       timeoutMs: isBusy ? BUSY_DIAL_TIMEOUT_MS : DIAL_TIMEOUT_MS,
       leaderOnly,
+      via,
       signal,
     })
   } catch (error) {

@@ -2,13 +2,14 @@
 // replaced within half a second. After that, the delays grow and are randomized, so that a thousand workers do not connect at once.
 // Most rounds ask each manager for a connection only if it leads, which costs a follower no handshake. Every fourth round also accepts a
 // follower, which names the leader: the worker may not know that manager yet. The first rounds leave out the managers that would call.
+// If the worker cannot reach the leader that a follower has named, that follower passes the connection on.
 
 import { type ManagerAddress, returnMs } from '../api/dispatcher.ts'
 import type { LeaderOnly } from '../lib/connection.ts'
 import type { Random } from '../lib/random.ts'
+import type { ManagerRoute } from './dial-manager.ts'
 
-export interface Attempt {
-  readonly manager: ManagerAddress
+export interface Attempt extends ManagerRoute {
   readonly delayMs: number
   /**
    * Managers have named this one as their leader before and after a failed attempt. So it is probably alive but busy, for
@@ -16,6 +17,8 @@ export interface Attempt {
    */
   readonly isBusy: boolean
   readonly leaderOnly?: LeaderOnly
+  /** the follower that has named this manager as its leader */
+  readonly namedBy?: ManagerAddress | undefined
 }
 
 const PAUSE_MS = { first: 50, max: 3_000 } as const
@@ -40,7 +43,12 @@ export class ManagerPicker {
   #managers: readonly ManagerAddress[]
   /** managers that were not tried yet in this round */
   #round: ManagerAddress[] = []
-  #hint: ManagerAddress | undefined
+  #hint: Pick<Attempt, 'manager' | 'namedBy'> | undefined
+  #relayed: Attempt | undefined
+  /** managers to ask for the leader before the round goes on */
+  #questions: ManagerAddress[] = []
+  /** the manager that has accepted the last connection */
+  #reached: ManagerAddress | undefined
   #attempts = 0
   #rounds = 0
   #patienceMs = 0
@@ -72,8 +80,23 @@ export class ManagerPicker {
   }
 
   /** Call this when a manager has named the leader. @param leader undefined: there is none now */
-  redirected(leader: ManagerAddress | undefined): void {
-    this.#hint = leader?.address === '' ? undefined : leader
+  redirected(leader: ManagerAddress | undefined, namedBy?: ManagerAddress): void {
+    this.#hint = leader?.address ? { manager: leader, namedBy } : undefined
+  }
+
+  /**
+   * Call this when an attempt has not reached its manager's machine or port. After one that has waited for its time limit, the other
+   * managers are asked for the leader at once: three rounds of such attempts would use up the time until the node counts as down.
+   */
+  unreachable({ manager, namedBy }: Attempt, wasSlow: boolean, callers: readonly ManagerAddress[]): void {
+    if (namedBy) this.#relayed = { manager, via: namedBy, delayMs: 0, isBusy: false }
+    else if (wasSlow && this.#questions.length === 0) this.#questions = this.#likelyToAnswer(manager, callers)
+  }
+
+  /** Call this when a connection is open. */
+  reached({ manager, via }: ManagerRoute): void {
+    this.#reached = via ?? manager
+    this.#questions = []
   }
 
   /**
@@ -93,6 +116,7 @@ export class ManagerPicker {
     this.#redirects = 0
     this.#named = ''
     this.#hint = undefined
+    this.#relayed = undefined
     this.#round = []
   }
 
@@ -107,16 +131,32 @@ export class ManagerPicker {
    * @param callers the managers that call the worker if they win an election
    */
   next(callers: readonly ManagerAddress[] = []): Attempt | undefined {
-    const hint = this.#hint
+    const [hint, relayed] = [this.#hint, this.#relayed]
     this.#hint = undefined
-    const isBusy = hint?.address === this.#named
-    if (hint) this.#named = hint.address
-    if (hint && this.#redirects++ < QUICK_REDIRECTS) return { manager: hint, delayMs: 0, isBusy }
+    this.#relayed = undefined
+    if (!hint) return relayed ?? this.#inTurn(callers)
+    const isBusy = hint.manager.address === this.#named
+    this.#named = hint.manager.address
+    return { ...hint, delayMs: this.#redirects++ < QUICK_REDIRECTS ? 0 : this.#pauseMs(), isBusy }
+  }
+
+  /** The last one reached comes second: it may be the lost leader, but all standby connections may have broken unnoticed. */
+  #likelyToAnswer(silent: ManagerAddress, callers: readonly ManagerAddress[]): ManagerAddress[] {
+    const isOther = ({ address }: ManagerAddress): boolean => address !== silent.address
+    const order = [...this.#shuffled(callers).filter(isOther), ...this.#shuffled(this.#managers).filter(isOther)]
+    if (this.#reached && isOther(this.#reached)) order.splice(callers.some(isOther) ? 1 : 0, 0, this.#reached)
+    return [...new Map(order.map((manager) => [manager.address, manager])).values()]
+  }
+
+  #inTurn(callers: readonly ManagerAddress[]): Attempt | undefined {
+    const asked = this.#questions.shift()
+    if (asked) return { manager: asked, delayMs: 0, isBusy: false }
     const beginsRound = this.#round.length === 0
-    const manager = hint ?? this.#take(callers)
+    const manager = this.#take(callers)
     if (!manager) return undefined
-    if (hint || this.#rounds % ROUNDS_PER_QUESTION === 0) return { manager, delayMs: this.#pauseMs(), isBusy }
-    return { manager, delayMs: beginsRound ? this.#pauseMs() : 0, isBusy, leaderOnly: { patienceMs: this.#patienceMs } }
+    if (this.#rounds % ROUNDS_PER_QUESTION === 0) return { manager, delayMs: this.#pauseMs(), isBusy: false }
+    const leaderOnly = { patienceMs: this.#patienceMs }
+    return { manager, delayMs: beginsRound ? this.#pauseMs() : 0, isBusy: false, leaderOnly }
   }
 
   #pauseMs(): number {
@@ -127,19 +167,18 @@ export class ManagerPicker {
 
   #take(callers: readonly ManagerAddress[]): ManagerAddress | undefined {
     if (this.#round.length === 0) {
-      const all = this.#shuffled()
+      const isLost = ({ address }: ManagerAddress): boolean => address === this.#avoid
+      const order = this.#shuffled(this.#managers)
+      const all = [...order.filter((manager) => !isLost(manager)), ...order.filter(isLost)]
+      this.#avoid = ''
       const silent = all.filter(({ address }) => !callers.some((caller) => caller.address === address))
       this.#round = ++this.#rounds <= TRUSTING_ROUNDS && silent.length > 0 ? silent : all
     }
     return this.#round.shift()
   }
 
-  #shuffled(): ManagerAddress[] {
-    const round = this.#managers.map((manager) => ({ manager, rank: this.#random.float() }))
-    round.sort((a, b) => a.rank - b.rank)
-    const order = round.map(({ manager }) => manager)
-    const avoid = this.#avoid
-    this.#avoid = ''
-    return [...order.filter(({ address }) => address !== avoid), ...order.filter(({ address }) => address === avoid)]
+  #shuffled(managers: readonly ManagerAddress[]): ManagerAddress[] {
+    const ranked = managers.map((manager) => ({ manager, rank: this.#random.float() }))
+    return ranked.sort((a, b) => a.rank - b.rank).map(({ manager }) => manager)
   }
 }

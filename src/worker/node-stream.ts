@@ -100,16 +100,16 @@ export async function serveTunnel(
 /**
  * Copies data in both directions. One direction may end while the other continues; if one connection is closed, the other is closed too.
  */
-export async function spliced(one: Duplex, other: Duplex, signal: AbortSignal): Promise<void> {
+export async function spliced(one: Duplex, other: Duplex, signal?: AbortSignal): Promise<void> {
   const drop = () => {
     one.destroy()
     other.destroy()
   }
-  signal.addEventListener('abort', drop, { once: true })
+  signal?.addEventListener('abort', drop, { once: true })
   try {
     await Promise.allSettled([pipeline(one, other), pipeline(other, one)])
   } finally {
-    signal.removeEventListener('abort', drop)
+    signal?.removeEventListener('abort', drop)
   }
 }
 

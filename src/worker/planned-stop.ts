@@ -55,7 +55,7 @@ export class PlannedStop {
     this.#isDeparting = true
     taskManager.hold()
     const others = managers.filter((one) => one.nodeId !== nodeId)
-    const first = current ? [current.manager] : []
+    const first = current ? [current.via ?? current.manager] : []
     const witnessed = witness?.begin({
       managers: welcome.takesDepartures && others.length > 0 ? [...first, ...others] : [],
       heartbeatMs: welcome.heartbeatMs,

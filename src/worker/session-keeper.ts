@@ -3,11 +3,11 @@
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
-import type { Dialer } from '../lib/connection.ts'
+import { type Dialer, isUnreachable } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
-import { DIAL_TIMEOUT_MS, dialManager } from './dial-manager.ts'
+import { DIAL_TIMEOUT_MS, dialManager, type ManagerRoute } from './dial-manager.ts'
 import type { ManagerPicker } from './manager-picker.ts'
 import { type AgentMessage, Session, type SessionEnd, type SessionOptions, type Welcome } from './session.ts'
 import { type ManagerConnection, StandbyKeeper } from './standby-keeper.ts'
@@ -21,9 +21,8 @@ export interface SessionKeeperOptions extends Pick<SessionOptions, 'contact' | '
   readonly onHeartbeat: (latencyMs: number) => void
 }
 
-export interface ManagerSession {
+export interface ManagerSession extends ManagerRoute {
   readonly session: Session
-  readonly manager: ManagerAddress
 }
 
 export interface SessionListener {
@@ -81,24 +80,27 @@ export class SessionKeeper {
     const connection = isDue && (await dialManager(dialer, { ...attempt, path: '/session', signal: over.signal }))
     signal.removeEventListener('abort', end)
     if (!connection) return undefined
-    const { manager } = attempt
+    const { manager, via } = attempt
     if (connection instanceof CodedError) {
+      if (isUnreachable(connection))
+        picker.unreachable(attempt, connection.code === 'CONNECTION_TIMEOUT', this.#standbys.managers)
       const kind = connection.code === 'NODE_REMOVED' ? 'removed' : 'lost'
       // A follower turns such an attempt away like a closed port.
       const mayFollow = attempt.leaderOnly && connection.details.refused === true
       const reason = mayFollow ? `${manager.address} is not the leader, or does not run` : connection.message
       if (!over.signal.aborted) await this.#ended({ kind, reason }, manager, signal)
     } else if (over.signal.aborted) connection.destroy()
-    else return { manager, connection }
+    else return { manager, via, connection }
     return undefined
   }
 
-  async #ended(end: SessionEnd, { address }: ManagerAddress, signal: AbortSignal): Promise<void> {
+  async #ended(end: SessionEnd, manager: ManagerAddress, signal: AbortSignal): Promise<void> {
     const { picker, clock, random, log } = this.#options
+    const { address } = manager
     switch (end.kind) {
       case 'redirected':
         picker.update(end.managers)
-        picker.redirected(end.leader)
+        picker.redirected(end.leader, manager)
         return
       case 'lost':
         log.info({ manager: address, reason: end.reason }, 'no session with this manager')
@@ -118,9 +120,11 @@ export class SessionKeeper {
   }
 
   async #runSession(opened: ManagerConnection, listener: SessionListener, signal: AbortSignal): Promise<SessionEnd> {
-    const { manager, connection } = opened
+    const { manager, via, connection } = opened
     const { picker, contact, clock, goodbye, isFenced, onHeartbeat } = this.#options
-    const isOther = ({ nodeId }: ManagerAddress): boolean => nodeId !== connection.peer?.nodeId
+    // A relayed session also tries a standby connection with the leader, which calls at once. So the relay ends when the way is open.
+    const isOther = ({ nodeId }: ManagerAddress): boolean => via !== undefined || nodeId !== connection.peer?.nodeId
+    picker.reached(opened)
     let welcome: Welcome | undefined
     const keepStandbys = (managers: readonly ManagerAddress[]): void =>
       this.#standbys.keep(welcome?.takesStandbys ? managers.filter(isOther) : [], welcome?.nodes)
@@ -135,19 +139,19 @@ export class SessionKeeper {
       wouldBeCalled: () => this.#standbys.isComplete,
       onWelcome: (message) => {
         welcome = message
-        this.#current = { session, manager }
+        this.#current = { session, manager, via }
         keepStandbys(message.managers)
         listener.onWelcome(message, this.#current)
       },
       onMessage: (message) => {
         if (message.kind === 'cluster') keepStandbys(message.managers)
-        listener.onMessage(message, { session, manager })
+        listener.onMessage(message, { session, manager, via })
       },
       onHeartbeat,
     })
     // A leader whose cable is cut closes no connection, and its silence would show only after a heartbeat period.
     this.#onCall = (leader) => {
-      if (isOther(leader)) session.drop(`${leader.address} leads now`)
+      if (isOther(leader)) session.drop(`${leader.address} ${via ? 'has called' : 'leads now'}`)
     }
     const stopping = () => listener.onStopping()
     signal.addEventListener('abort', stopping, { once: true })

@@ -6,11 +6,10 @@ import { type Clock, sleep } from '../lib/clock.ts'
 import type { Connection, Dialer } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Random } from '../lib/random.ts'
-import { dialManager } from './dial-manager.ts'
+import { dialManager, type ManagerRoute } from './dial-manager.ts'
 import { readFrame } from './read-frame.ts'
 
-export interface ManagerConnection {
-  readonly manager: ManagerAddress
+export interface ManagerConnection extends ManagerRoute {
   readonly connection: Connection
 }
 

@@ -1,12 +1,12 @@
 // Serves the node streams that managers request: logs, probes, tunnels to this node's API, and orders.
 
 import type { Duplex } from 'node:stream'
-import type { ManagerAddress, StreamRequest } from '../api/dispatcher.ts'
+import type { ManagerAddress, ManagerMessage } from '../api/dispatcher.ts'
 import { LogSearch } from '../api/logs/log-search.ts'
-import type { Dialer } from '../lib/connection.ts'
+import { type Connection, type Dialer, isUnreachable } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
-import { dialManager } from './dial-manager.ts'
+import { dialManager, type ManagerRoute } from './dial-manager.ts'
 import { serveStream, serveTunnel, spliced } from './node-stream.ts'
 import { type OrderParts, serveOrder } from './serve-order.ts'
 import { type StreamSourceOptions, streamSource } from './stream-source.ts'
@@ -16,6 +16,8 @@ export interface StreamServerOptions extends Omit<StreamSourceOptions, 'search'>
   readonly localApi: (() => Promise<Duplex>) | undefined
   readonly log: Log
 }
+
+type OpenStream = Extract<ManagerMessage, { kind: 'open-stream' }>
 
 const STREAMS_MAX = 128
 
@@ -27,10 +29,10 @@ export class StreamServer {
     this.#options = { ...options, search: new LogSearch(options.clock) }
   }
 
-  /** Connects to `manager` and serves the stream until it ends. */
-  async serve(streamId: string, request: StreamRequest, manager: ManagerAddress, signal: AbortSignal): Promise<void> {
-    const { dialer, localApi, volumes, log } = this.#options
-    const connection = await dialManager(dialer, { manager, path: '/bulk', signal })
+  /** Connects to the manager that wants the stream, and serves the stream until it ends. @param leader the route of the session */
+  async serve({ streamId, request, manager }: OpenStream, leader: ManagerRoute, signal: AbortSignal): Promise<void> {
+    const { localApi, volumes, log } = this.#options
+    const connection = await this.#dial(manager, leader, signal)
     if (connection instanceof CodedError) {
       log.warn({ streamId, err: connection.message }, 'could not open a node stream')
       return
@@ -49,6 +51,17 @@ export class StreamServer {
     } finally {
       this.#streams -= weight
     }
+  }
+
+  async #dial(
+    follower: ManagerAddress | undefined,
+    leader: ManagerRoute,
+    signal: AbortSignal,
+  ): Promise<Connection | CodedError> {
+    const dial = (route: ManagerRoute) => dialManager(this.#options.dialer, { ...route, path: '/bulk', signal })
+    if (!follower) return dial(leader)
+    const direct = await dial({ manager: follower })
+    return isUnreachable(direct) ? dial({ manager: follower, via: leader.via ?? leader.manager }) : direct
   }
 }
 

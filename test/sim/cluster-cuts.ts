@@ -14,6 +14,8 @@ import type { Observer, SimulatedCluster } from './simulated-cluster.ts'
 
 /** far less than the heartbeat period, after which a worker would notice the silence by itself */
 const FOLLOW_MS = 1_000
+/** three attempts that get no answer, and less than the 10 s after which the worker would be down */
+const RELAY_MS = 8_000
 const ELECTION_MS = 15_000
 const STANDBYS_MS = 40_000
 const AFTERMATH_MS = 15_000
@@ -43,6 +45,39 @@ export async function cutLeader(cluster: SimulatedCluster): Promise<void> {
     await cluster.until(() => successor() !== undefined, ELECTION_MS, 'another manager leads')
     const areBack = () => others.every(({ files }) => successor()?.dispatcher.hasSession(files?.nodeId ?? ''))
     await cluster.until(areBack, FOLLOW_MS, 'all workers follow the call of the new leader')
+    await cluster.advance(AFTERMATH_MS)
+  })
+}
+
+/**
+ * A worker that reaches only one manager stays ready when another one becomes the leader, and when its swarmd restarts. Once the way is
+ * open, its session no longer depends on that manager.
+ */
+export async function cutAllButOneManager(cluster: SimulatedCluster, random: SeededRandom): Promise<void> {
+  const [worker] = undrainedWorkers(cluster)
+  const first = cluster.leader()
+  const others = members(cluster).filter((machine) => machine.manager && machine !== first)
+  if (!worker || !first?.manager || others.length < 2) return
+  const { raft } = first.manager
+  const hasSession = () => cluster.leader()?.manager?.dispatcher.hasSession(worker.files?.nodeId ?? '') === true
+  await cluster.until(hasSession, AFTERMATH_MS, `${worker.host} has a session`)
+  cluster.trace(worker.host, `reaches only ${first.host}`)
+  cluster.mark('a worker reaches only one manager')
+  await whileCut(cluster, [worker], others, [worker], async () => {
+    // At first, the worker still trusts its standby connections.
+    await cluster.advance(random.below(2) * AFTERMATH_MS)
+    await cluster.settled(raft.transferLeadership(), 'the transfer of the leadership')
+    const isRelayed = () => cluster.leader() !== first && hasSession()
+    await cluster.until(isRelayed, RELAY_MS, `${first.host} passes on the session of ${worker.host}`)
+    await cluster.advance(AFTERMATH_MS)
+    void worker.terminate()
+    await cluster.advance(AFTERMATH_MS)
+    worker.start()
+    await cluster.until(hasSession, AFTERMATH_MS, `${worker.host} is back after its restart`)
+    cluster.network.healAll()
+    await cluster.advance(STANDBYS_MS)
+    cluster.trace(worker.host, `reaches all but ${first.host}`)
+    cluster.network.cut(worker.host, first.host)
     await cluster.advance(AFTERMATH_MS)
   })
 }

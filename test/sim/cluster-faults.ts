@@ -176,9 +176,13 @@ export class ClusterFaults {
   #partition(): void {
     const { machines, network, profile, trace } = this.#options
     const side = new Set(machines.filter(() => this.#random.float() < 0.4))
-    const oneWay = this.#random.float() < 0.3
-    trace('net', `cut off${oneWay ? ' one way' : ''}: ${[...side].map(({ host }) => host).join(' ')}`)
-    const pairs = [...side].flatMap((a) => machines.filter((b) => !side.has(b)).map((b) => [a.host, b.host] as const))
+    const kind = this.#random.float()
+    const oneWay = kind < 0.3
+    const isPartial = kind > 0.8
+    const others = machines.filter((machine) => !side.has(machine) && (!isPartial || machine.manager?.isLeader))
+    const how = oneWay ? ' one way' : isPartial ? ' from the leader' : ''
+    trace('net', `cut off${how}: ${[...side].map(({ host }) => host).join(' ')}`)
+    const pairs = [...side].flatMap((a) => others.map((b) => [a.host, b.host] as const))
     for (const [a, b] of pairs) {
       if (oneWay) network.cutOneWay(a, b)
       else network.cut(a, b)

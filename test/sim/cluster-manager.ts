@@ -4,7 +4,7 @@
 import type { BackupState } from '../../src/api/backup/backup-archive.ts'
 import type { ManagerAddress } from '../../src/api/dispatcher.ts'
 import type { Clock } from '../../src/lib/clock.ts'
-import type { Connection, Dialer, PeerIdentity } from '../../src/lib/connection.ts'
+import { type Connection, type Dialer, type PeerIdentity, RELAY_PATH } from '../../src/lib/connection.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { Log } from '../../src/lib/log.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
@@ -106,7 +106,8 @@ export class ManagerPart {
     const ends = [
       network.listen(
         address,
-        (connection, path) => this.#accept(connection, path),
+        (connection, path) =>
+          path.startsWith(RELAY_PATH) ? this.#relay(connection, path) : this.#accept(connection, path),
         identity,
         (decided) => this.manager.gate.ask(decided),
       ),
@@ -152,7 +153,7 @@ export class ManagerPart {
   }
 
   /** @throws {CodedError} CONNECTION_FORBIDDEN, which the dialing side gets */
-  #accept(connection: Connection, path: string): void {
+  #admit(connection: Connection, path: string): void {
     if (!verifies(this.#options.identity.certificate, (connection.peer as CertifiedPeer).certificate)) {
       connection.destroy()
       throw new CodedError('CONNECTION_UNTRUSTED', 'the certificate comes from an unknown root')
@@ -165,6 +166,18 @@ export class ManagerPart {
       throw new CodedError('CONNECTION_FORBIDDEN', message, { retryable, details: { reason } })
     }
     this.#accepted.set(connection, access)
+  }
+
+  #relay(connection: Connection, path: string): string {
+    this.#admit(connection, path)
+    const address = this.manager.addressOf(path.slice(RELAY_PATH.length))
+    if (address) return address
+    connection.destroy()
+    throw new CodedError('CONNECTION_REFUSED', 'it knows no such manager', { retryable: true })
+  }
+
+  #accept(connection: Connection, path: string): void {
+    this.#admit(connection, path)
     const { manager } = this
     if (path === '/session' || path === '/standby') this.#options.sessions.onManager(connection, manager.store)
     if (path === RAFT_PATH || path === RAFT_SNAPSHOT_PATH) this.#transport.accept(connection, path)

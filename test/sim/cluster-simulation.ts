@@ -6,7 +6,7 @@ import { renumberMachine } from './cluster-addresses.ts'
 import { AvailabilityWatch } from './cluster-availability.ts'
 import { CauseWatch } from './cluster-causes.ts'
 import { complaints } from './cluster-convergence.ts'
-import { cutLeader, cutMostWorkers, cutWorkersInTurn } from './cluster-cuts.ts'
+import { cutAllButOneManager, cutLeader, cutMostWorkers, cutWorkersInTurn } from './cluster-cuts.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
 import { loseMajority, resetEstranged } from './cluster-disaster.ts'
 import { ClusterFaults } from './cluster-faults.ts'
@@ -183,6 +183,7 @@ class ClusterSimulation {
     }
     if (cluster.profile.cutsCables) {
       await cutWorkersInTurn(this.#formation, this.#random)
+      await cutAllButOneManager(cluster, this.#random)
       await cutLeader(cluster)
       await cutMostWorkers(cluster, this.#random)
     }

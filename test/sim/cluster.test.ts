@@ -133,6 +133,7 @@ t.test('workers follow a new leader at once, and a leader that hears almost none
   for (const mark of [
     'workers are cut off one after another',
     'a spared node is drained',
+    'a worker reaches only one manager',
     'the leader is cut off without other faults',
     'a standby connection becomes a session',
     'most nodes are cut off without other faults',

@@ -2,7 +2,16 @@
 // unchanged and in order, as with TLS over TCP. So lost packets appear as lost connections.
 
 import { type Clock, sleep, type Timer } from '../../src/lib/clock.ts'
-import type { CloseInfo, Connection, Dialer, DialOptions, Gate, PeerIdentity } from '../../src/lib/connection.ts'
+import {
+  type CloseInfo,
+  type Connection,
+  type Dialer,
+  type DialOptions,
+  type Gate,
+  isUnreachable,
+  type PeerIdentity,
+  RELAY_PATH,
+} from '../../src/lib/connection.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
 
@@ -30,13 +39,19 @@ export const CALM: NetworkFaults = {
 /** as in src/lib/ws-connection.ts */
 const MAX_BUFFERED_BYTES = 64 * 1024 * 1024
 
-export type Accept = (connection: Connection, path: string) => void
+/** For a relay, returns the address to which the connection is passed on. */
+export type Accept = (connection: Connection, path: string) => unknown
 
 interface Listener {
   readonly host: string
   readonly identity: PeerIdentity | undefined
   readonly accept: Accept
   readonly gate: Gate | undefined
+}
+
+interface Opened {
+  readonly ends: readonly [Connection, Connection]
+  readonly answer: unknown
 }
 
 /** The host is the part of an address before the colon, or before a `+` that tells its later addresses apart. */
@@ -144,20 +159,42 @@ export class SimulatedNetwork {
     return this.#uniform(this.faults.latencyMs)
   }
 
-  async #dial(host: string, identity: PeerIdentity | undefined, options: DialOptions): Promise<Connection> {
+  async #dial(host: string, identity: PeerIdentity | undefined, { via, ...options }: DialOptions): Promise<Connection> {
+    if (!via) return (await this.#connect(host, identity, options)).ends[0]
+    const { nodeId: _target, ...common } = options
+    const first = { ...common, address: via.address, path: `${RELAY_PATH}${options.nodeId}` }
+    const { ends, answer } = await this.#connect(host, identity, first)
+    try {
+      // The second manager sees the node's own identity, because TLS runs from end to end.
+      const onward = await this.#dial(hostOf(via.address), identity, { ...options, address: String(answer) })
+      passOn(ends[1], onward)
+      passOn(onward, ends[1])
+      return Object.assign(ends[0], { peer: onward.peer })
+    } catch (error) {
+      for (const end of ends) end.destroy()
+      if (!isUnreachable(error)) throw error
+      throw new CodedError('CONNECTION_REFUSED', `${via.address} cannot reach ${options.address} either`, {
+        retryable: true,
+      })
+    }
+  }
+
+  async #connect(host: string, identity: PeerIdentity | undefined, options: DialOptions): Promise<Opened> {
     const { address, path, timeoutMs, signal } = options
     const target = hostOf(address)
-    const unreachable = !this.passes(host, target) || !this.passes(target, host) || this.#unread.has(target)
-    if (unreachable || this.#random.float() < this.faults.dialTimeoutRate) {
+    const isCut = !this.passes(host, target) || !this.passes(target, host)
+    const isStalled = !isCut && this.#unread.has(target)
+    if (isCut || isStalled || this.#random.float() < this.faults.dialTimeoutRate) {
       await this.#pause(timeoutMs, signal)
-      throw new CodedError('CONNECTION_TIMEOUT', `${address} does not answer`, { retryable: true })
+      const details = { unreachable: !isStalled }
+      throw new CodedError('CONNECTION_TIMEOUT', `${address} does not answer`, { retryable: true, details })
     }
     await this.#pause(this.latencyMs() + this.latencyMs(), signal)
     const listener = this.#listeners.get(address)
     if (!listener || !(await this.#isAdmitted(host, listener, options)))
       throw new CodedError('CONNECTION_REFUSED', `${address} refuses connections`, {
         retryable: true,
-        details: { refused: true },
+        details: { refused: true, unreachable: !listener },
       })
     if (options.nodeId !== undefined && listener.identity?.nodeId !== options.nodeId)
       throw new CodedError('CONNECTION_REFUSED', `${address} is not ${options.nodeId}`, { retryable: true })
@@ -165,8 +202,7 @@ export class SimulatedNetwork {
       this.#pipes.delete(pipe),
     )
     this.#pipes.add(pipe)
-    listener.accept(pipe.ends[1], path)
-    return pipe.ends[0]
+    return { ends: pipe.ends, answer: listener.accept(pipe.ends[1], path) }
   }
 
   /** The listener may end or be cut off while the dial waits at its gate. */
@@ -210,6 +246,19 @@ export class SimulatedNetwork {
   #uniform([min, max]: readonly [number, number]): number {
     return min + this.#random.float() * (max - min)
   }
+}
+
+function passOn(from: Connection, to: Connection): void {
+  from.listen({
+    onMessage: (message) => {
+      try {
+        to.send(message)
+      } catch {
+        // `to` is closing, and its end closes `from`.
+      }
+    },
+    onClose: ({ clean, code, reason }) => (clean ? to.close(code, reason) : to.destroy()),
+  })
 }
 
 function hostOf(address: string): string {

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { ManagerPicker } from '../../src/worker/manager-picker.ts'
+import { type Attempt, ManagerPicker } from '../../src/worker/manager-picker.ts'
 
 t.test('only a leader that is named again after a failed attempt counts as busy', async (t) => {
   const picker = new ManagerPicker({ random: new SeededRandom(1), managers: [{ nodeId: 'm1', address: 'm1:2377' }] })
@@ -48,5 +48,45 @@ t.test('pauses and patience grow with the cluster, within the time that the lead
     t.ok(isAbout(first!.delayMs, firstMs))
     t.ok(later.slice(20).every(({ delayMs }) => isAbout(delayMs, longestMs)))
     t.equal(first!.leaderOnly?.patienceMs, patienceMs)
+  }
+})
+
+t.test('a follower passes the connection on only after its leader has proved unreachable', async (t) => {
+  const [leader, follower, other] = ['m1', 'm2', 'm3'].map((nodeId) => ({ nodeId, address: `${nodeId}:2377` }))
+  const picker = new ManagerPicker({ random: new SeededRandom(1), managers: [leader!, follower!, other!] })
+  const next = () => picker.next([follower!])!
+  picker.unreachable(next(), false, [follower!])
+  const second = next()
+  t.ok(second.leaderOnly, 'a closed port costs no time, so the round goes on')
+  picker.unreachable(second, true, [follower!])
+  t.strictSame(next(), { manager: follower, delayMs: 0, isBusy: false }, 'after a silence it asks for the leader')
+
+  picker.redirected(leader, follower)
+  t.match(next(), { manager: leader, via: undefined })
+  t.equal(next().via, undefined, 'a leader that is only busy')
+
+  picker.redirected(leader, follower)
+  picker.unreachable(next(), true, [follower!])
+  t.match(next(), { manager: leader, via: follower, delayMs: 0 })
+  t.equal(next().via, undefined, 'once')
+})
+
+t.test('after a silence, each other manager is asked once, the likely ones first', async (t) => {
+  const managers = ['m1', 'm2', 'm3', 'm4', 'm5'].map((nodeId) => ({ nodeId, address: `${nodeId}:2377` }))
+  for (const [callers, first] of [
+    [[], ['m2']],
+    [managers.slice(0, 1), ['m2']],
+    [managers.slice(4), ['m5', 'm2']],
+  ] as const) {
+    const picker = new ManagerPicker({ random: new SeededRandom(1), managers })
+    picker.reached({ manager: managers[0]!, via: managers[1] })
+    let attempt: Attempt = { manager: managers[0]!, delayMs: 0, isBusy: false }
+    const asked = managers.slice(1).map(() => {
+      picker.unreachable(attempt, true, callers)
+      attempt = picker.next(callers)!
+      return attempt.manager.nodeId
+    })
+    t.strictSame(asked.slice(0, first.length), first)
+    t.strictSame(asked.toSorted(), ['m2', 'm3', 'm4', 'm5'])
   }
 })

@@ -10,7 +10,7 @@ import {
 import type { Testimony } from '../../api/witness.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { decode, encode } from '../../lib/codec.ts'
-import type { Connection, Dialer } from '../../lib/connection.ts'
+import { type Connection, type Dialer, isUnreachable } from '../../lib/connection.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 
@@ -46,17 +46,18 @@ export class WitnessLink {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { managers, testimony, dialer, clock, log } = this.#options
+    const { managers, testimony, clock, log } = this.#options
+    let previous: ManagerAddress | undefined
     for (let turn = 0; !signal.aborted && !this.#isRefused && testimony(); ) {
+      const namedBy = this.#leader && previous
       const manager = this.#leader ?? managers[turn++ % managers.length]
       if (!manager) return
       this.#leader = undefined
-      const { nodeId, address } = manager
+      previous = manager
       try {
-        const dial = { address, path: '/session', ...(nodeId && { nodeId }), timeoutMs: DIAL_TIMEOUT_MS, signal }
-        await this.#report(await dialer.dial(dial), signal)
+        await this.#report(await this.#dial(manager, namedBy, signal), signal)
       } catch (error) {
-        log.debug({ address, reason: errorMessage(error) }, 'the witness could not reach a manager')
+        log.debug({ address: manager.address, reason: errorMessage(error) }, 'the witness could not reach a manager')
       }
       await sleep(clock, Math.min(PAUSE_MS.max, PAUSE_MS.first * PAUSE_MS.growth ** this.#failures++), signal)
     }
@@ -74,6 +75,22 @@ export class WitnessLink {
     const { signal } = this.#heard
     if (this.#options.managers.length > 0 && !this.#isRefused) await sleep(this.#options.clock, withinMs, signal)
     return signal.aborted
+  }
+
+  /** @param via the follower that has named this leader; it passes the connection on if this node cannot reach the leader */
+  async #dial(
+    { nodeId, address }: ManagerAddress,
+    via: ManagerAddress | undefined,
+    signal: AbortSignal,
+  ): Promise<Connection> {
+    const { dialer } = this.#options
+    const dial = { address, path: '/session', ...(nodeId && { nodeId }), timeoutMs: DIAL_TIMEOUT_MS, signal }
+    try {
+      return await dialer.dial(dial)
+    } catch (error) {
+      if (!via || !isUnreachable(error)) throw error
+      return dialer.dial({ ...dial, via })
+    }
   }
 
   /** Resolves when the connection has ended. */

@@ -1,0 +1,71 @@
+// A worker behind a firewall that lets it reach only one of three managers, which does not lead.
+
+import { readFileSync } from 'node:fs'
+import t from 'tap'
+import { Lab } from '../../lab/lab.ts'
+import type { LabHost } from '../../lab/lab-host.ts'
+import { defaultLabDir } from '../../lab/layout.ts'
+import { Cluster } from '../e2e/support/cluster.ts'
+import { taskContainers } from '../e2e/support/workload.ts'
+
+const WAIT_MS = 120_000
+const name = 'e2erelay'
+const dir = defaultLabDir(name)
+t.setTimeout(900_000)
+t.teardown(() => Lab.down({ name, dir }))
+const lab = await Lab.up({ name, dir, managers: 3, workers: 1 })
+const cluster = await Cluster.form(lab)
+const [n1, n2, n3, n4] = [lab.host('n1'), lab.host('n2'), lab.host('n3'), lab.host('n4')]
+
+/** The manager that has passed on each session of the worker; empty for a direct one. */
+const sessions = (): readonly string[] =>
+  readFileSync(n4.paths.swarmdLog, 'utf8')
+    .split('\n')
+    .filter((line) => line.includes('"session established"'))
+    .map((line) => (JSON.parse(line) as { readonly via?: string }).via ?? '')
+
+async function newSession(via: LabHost | undefined, cause: () => Promise<unknown>): Promise<void> {
+  const before = sessions().length
+  await cause()
+  const startMs = performance.now()
+  const isThere = async () => sessions().length > before && sessions().at(-1) === (via ? `${via.address}:2377` : '')
+  await cluster.waitFor(`a session ${via ? `through ${via.name}` : 'without a relay'}`, isThere, WAIT_MS)
+  t.comment(`a session after ${Math.round(performance.now() - startMs)} ms`)
+}
+
+async function firewall(verdict: string, closed: readonly LabHost[]): Promise<void> {
+  const rule = `ip daddr { ${closed.map(({ address }) => address).join(', ')} } tcp dport 2377 ${verdict}`
+  const table = `table ip wall { chain out { type filter hook output priority 0; ${rule}; }; }`
+  t.equal((await n4.exec(['nft', table])).code, 0)
+}
+
+// The simulator checks how soon the worker returns. Here, a busy machine must not cost it its task.
+await cluster.docker(n1, 'swarm', 'update', '--dispatcher-heartbeat', '30s')
+const script = ['sh', '-c', 'trap exit TERM; echo hello from n4; sleep 9999 & wait']
+const flags = ['--no-resolve-image', '--name', 'walled', '--constraint', 'node.hostname==n4']
+await cluster.docker(n1, 'service', 'create', ...flags, 'busybox', ...script)
+
+for (const verdict of ['drop', 'reject with tcp reset']) {
+  t.test(`the firewall's verdict is "${verdict}"`, async (t) => {
+    t.setTimeout(400_000)
+    const first = await cluster.leader()
+    const closed = [n1, n2, n3].filter((host) => host !== first)
+    const before = await taskContainers(n4)
+    const exec = (host: LabHost) => cluster.swarmctl(host, 'exec', 'walled', 'echo', 'inside')
+    await firewall(verdict, closed)
+    t.equal(await exec(closed[0]!), 'inside\n', 'the leader passes on the stream that a follower wants')
+
+    await newSession(first, () => first.restartSwarmd())
+    for (const host of [first, ...closed]) {
+      t.match(await cluster.docker(host, 'service', 'logs', 'walled'), 'hello from n4', `logs on ${host.name}`)
+      t.equal(await exec(host), 'inside\n', `exec on ${host.name}`)
+    }
+    await newSession(first, () => n4.restartSwarmd())
+    await newSession(first, () => first.restartSwarmd())
+    t.strictSame(await taskContainers(n4), before, 'the node has kept its task')
+
+    await cluster.docker(first, 'service', 'update', '--force', 'walled')
+    t.notSame(await taskContainers(n4), before, 'and gets a new one')
+    await newSession(undefined, () => n4.exec(['nft', 'delete table ip wall']))
+  })
+}
