@@ -89,8 +89,10 @@ export class ManagerPicker {
    * managers are asked for the leader at once: three rounds of such attempts would use up the time until the node counts as down.
    */
   unreachable({ manager, namedBy }: Attempt, wasSlow: boolean, callers: readonly ManagerAddress[]): void {
-    if (namedBy) this.#relayed = { manager, via: namedBy, delayMs: 0, isBusy: false }
-    else if (wasSlow && this.#questions.length === 0) this.#questions = this.#likelyToAnswer(manager, callers)
+    if (namedBy) {
+      this.#relayed = { manager, via: namedBy, delayMs: 0, isBusy: false }
+      this.#named = ''
+    } else if (wasSlow && this.#questions.length === 0) this.#questions = this.#likelyToAnswer(manager, callers)
   }
 
   /** Call this when a connection is open. */

@@ -69,6 +69,8 @@ t.test('a follower passes the connection on only after its leader has proved unr
   picker.unreachable(next(), true, [follower!])
   t.match(next(), { manager: leader, via: follower, delayMs: 0 })
   t.equal(next().via, undefined, 'once')
+  picker.redirected(leader, follower)
+  t.equal(next().isBusy, false, 'an unreachable leader gets no long wait')
 })
 
 t.test('after a silence, each other manager is asked once, the likely ones first', async (t) => {
