@@ -36,6 +36,9 @@ export class Tunnel extends Duplex {
   readonly #notes: OrderNote[] = []
   readonly #garbage = new BufferCollector()
   #onNote: () => void = () => {}
+  /** whether `end` has arrived; the reader may still be behind */
+  #hasAllData = false
+  #isLost = false
   #creditBytes = 0
   /** bytes that were received since the last `credit` frame */
   #takenBytes = 0
@@ -49,6 +52,11 @@ export class Tunnel extends Duplex {
     this.on('error', () => {})
     this.#takenBytes = TUNNEL_CREDIT_BYTES
     this.#grant()
+  }
+
+  /** Whether the connection has ended. */
+  get isLost(): boolean {
+    return this.#isLost
   }
 
   /** Call this with each frame of the connection, in order. */
@@ -65,8 +73,10 @@ export class Tunnel extends Duplex {
       if (this.#notes.push(frame.note) > UNREAD_NOTES_MAX)
         this.destroy(new CodedError('MALFORMED', 'too many notes in a stream'))
       this.#onNote()
-    } else if (frame.kind === 'end') this.push(null)
-    else if (frame.kind === 'error') this.destroy(new CodedError(frame.code, frame.message))
+    } else if (frame.kind === 'end') {
+      this.#hasAllData = true
+      this.push(null)
+    } else if (frame.kind === 'error') this.destroy(new CodedError(frame.code, frame.message))
   }
 
   sendNote(note: OrderNote): void {
@@ -76,7 +86,7 @@ export class Tunnel extends Duplex {
   /** One caller at a time. @throws {CodedError} STREAM_LOST, or the error that has closed the tunnel */
   async nextNote(): Promise<OrderNote> {
     while (this.#notes.length === 0) {
-      if (this.destroyed) throw this.errored ?? new CodedError('STREAM_LOST', 'the stream was closed')
+      if (this.destroyed || this.#isLost) throw this.errored ?? new CodedError('STREAM_LOST', 'the stream was closed')
       await new Promise<void>((resolve) => {
         this.#onNote = resolve
       })
@@ -84,10 +94,11 @@ export class Tunnel extends Duplex {
     return this.#notes.shift()!
   }
 
-  /** Call this when the connection has ended. */
+  /** Call this when the connection has ended. If both directions were complete, a slow reader still gets the rest. */
   lost(): void {
-    if (this.readableEnded && this.writableFinished) return
-    this.destroy(new CodedError('STREAM_LOST', 'the connection to the node was lost'))
+    this.#isLost = true
+    if (this.#hasAllData && this.writableFinished) this.#onNote()
+    else this.destroy(new CodedError('STREAM_LOST', 'the connection to the node was lost'))
   }
 
   override _read(): void {

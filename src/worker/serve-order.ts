@@ -43,7 +43,8 @@ export async function serveOrder(
     link?.end()
     tunnel.end()
   })
-  while (!scope.signal.aborted) {
+  // A tunnel with unread data outlives its connection.
+  while (!scope.signal.aborted && !tunnel.isLost) {
     await sleep(parts.clock, ALIVE_EVERY_MS, scope.signal)
     tunnel.sendNote({ kind: 'alive' })
   }

@@ -62,6 +62,16 @@ t.test('a slow reader stops the writer', async (t) => {
   t.equal((await read(two)).length, 4 * TUNNEL_CREDIT_BYTES)
 })
 
+t.test('a slow reader gets the rest after the other side has finished and closed', async (t) => {
+  const { one, two } = joined()
+  const data = randomBytes(TUNNEL_CREDIT_BYTES / 2)
+  two.end()
+  one.resume().end(data)
+  await t.rejects(two.nextNote(), { code: 'STREAM_LOST' })
+  t.ok(two.isLost)
+  t.ok(Buffer.concat(await two.toArray()).equals(data))
+})
+
 t.test('the end of one side reaches the other', async (t) => {
   const lost = joined()
   const reading = read(lost.two)

@@ -137,6 +137,12 @@ soakTest('docker events, images, volumes, disk use and info include all nodes at
   t.same(nodesOf(told.stdout), names)
 })
 
+t.test('a slow reader gets all the output of an exec on another node', async (t) => {
+  const exec = `docker -H ${CLUSTER_SOCKET} exec ${leader.name}/seen-plain head -c 1000000 /dev/zero`
+  const { stdout } = await follower.exec(['sh', '-c', `${exec} | (sleep 1; wc -c)`], { timeoutMs: DEADLINE_MS })
+  t.equal(stdout, '1000000\n')
+})
+
 t.test('swarmctl exec finds a task by service and slot, and returns the command’s exit code', async (t) => {
   for (const host of [follower]) {
     const execute = (words: readonly string[], input = '') => host.swarmctl(['exec', ...words], { input })
