@@ -90,7 +90,7 @@ export async function cutMostWorkers(cluster: SimulatedCluster, random: SeededRa
   if (2 * workers.length <= store.count('node')) return
   const have = (state: string) =>
     workers.every(({ files }) => store.get('node', files?.nodeId ?? '')?.status.state === state)
-  const cutMs = 10_000 + random.below(50_000)
+  const cutMs = NOTICE_MS + random.below(43_000)
   cluster.trace('', `all workers are cut off for ${cutMs} ms`)
   cluster.mark('most nodes are cut off without other faults')
   const managers = members(cluster).filter(({ manager }) => manager)
