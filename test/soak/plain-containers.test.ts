@@ -194,6 +194,12 @@ for (const host of lab.hosts) {
     t.not((await host.docker(['start', 'twin'])).code, 0, 'its port is taken')
     const isGone = async () => !/^Address: 10\.63\./m.test(await engine('exec box nslookup -type=a twin.'))
     await t.resolves(cluster.waitFor('its name is gone', isGone, 20_000))
+    await docker('network disconnect shared twin', 'network connect shared twin')
+    await t.resolves(cluster.waitFor('also after a new connection', isGone, 20_000))
+    await docker('rm twin', 'create --name twin --network shared busybox')
+    await t.resolves(cluster.waitFor('and if it never starts', isGone, 120_000))
+    await docker('start twin')
+    await t.resolves(cluster.waitFor('until it does', async () => !(await isGone()), 20_000))
   })
 
   scenario("a restart policy continues after the engine's prune", async (t) => {

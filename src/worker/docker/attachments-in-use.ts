@@ -9,7 +9,7 @@ import { belongsTo } from './stranded.ts'
 export interface AttachedContainer {
   readonly id: string
   readonly name: string
-  /** not if it was only created, or waits for its restart: it is about to run */
+  /** not if it was just created, or waits for its restart: it is about to run */
   readonly isStopped: boolean
 }
 
@@ -19,12 +19,17 @@ interface ConnectedContainer {
   /** `/NAME`, and `/OTHER/ALIAS` for each link to the container */
   readonly Names: readonly string[] | null
   readonly State: string
+  /** in seconds since 1970 */
+  readonly Created: number
   readonly NetworkSettings: {
     readonly Networks: Readonly<
       Record<string, { readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null }>
     > | null
   } | null
 }
+
+/** A container that has not started after this time has failed to, or was only created. */
+const START_MS = 10_000
 
 /**
  * @param networkIds ids of the cluster networks, by the name of the engine network that belongs to each
@@ -34,6 +39,7 @@ export async function attachmentsInUse(
   engine: EngineClient,
   networkIds: ReadonlyMap<string, string>,
   attachments: readonly Task[],
+  wallMs: number,
 ): Promise<ReadonlyMap<string, AttachedContainer>> {
   const containers = await engine.json<readonly ConnectedContainer[]>({
     method: 'GET',
@@ -41,9 +47,9 @@ export async function attachmentsInUse(
     query: { all: true },
   })
   const byKey = new Map<string, readonly AttachedContainer[]>()
-  for (const { Id: id, Names, State, NetworkSettings: settings } of containers) {
+  for (const { Id: id, Names, State, Created, NetworkSettings: settings } of containers) {
     const name = Names?.find((path) => path.lastIndexOf('/') === 0)?.slice(1) ?? ''
-    const isStopped = State === 'exited' || State === 'dead'
+    const isStopped = State === 'created' ? wallMs - Created * 1000 > START_MS : State === 'exited' || State === 'dead'
     for (const [network, { IPAMConfig: given }] of Object.entries(settings?.Networks ?? {})) {
       for (const address of [given?.IPv4Address, given?.IPv6Address, `/${name}`]) {
         if (address === undefined) continue

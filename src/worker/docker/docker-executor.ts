@@ -518,7 +518,7 @@ export class DockerExecutor implements Executor {
     networks: ReadonlyMap<string, Network>,
   ): Promise<ReadonlyMap<string, AttachedContainer>> {
     const ids = new Map([...idsByPartName(networks), ...(await this.#networks.names())])
-    return attachmentsInUse(this.#engine, ids, attachments)
+    return attachmentsInUse(this.#engine, ids, attachments, this.#options.clock.wallMs())
   }
 
   /** Removes the egress network if it lies in a former node subnet and no container runs on it. @returns whether it did */

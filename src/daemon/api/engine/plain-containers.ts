@@ -216,6 +216,8 @@ async function connectToCluster(
     }
     return isWhole
   })
+  // The engine has no event for a container that does not run, whose names must not resolve.
+  if (asObject(container?.State).Running !== true) void attachments.tidy()
   return answer
 }
 
