@@ -64,6 +64,8 @@ export interface DialOptions {
   /** the node id that the other node's certificate must contain; otherwise the connection attempt fails */
   readonly nodeId?: string
   readonly timeoutMs: number
+  /** how long `close` waits for the other side before it drops what is unsent; default: 5 s */
+  readonly closeTimeoutMs?: number
   readonly leaderOnly?: LeaderOnly | undefined
   /** A manager that passes the connection on to `nodeId`. The time limit holds for each of the two steps. */
   readonly via?: { readonly address: string; readonly nodeId: string } | undefined

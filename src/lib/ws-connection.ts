@@ -187,12 +187,13 @@ export class WsDialer implements Dialer {
   #upgrade(
     socket: TLSSocket,
     peer: PeerIdentity | undefined,
-    { address, path, signal }: DialOptions,
+    { address, path, closeTimeoutMs = CLOSE_TIMEOUT_MS, signal }: DialOptions,
     timeoutMs: number,
   ): Promise<Connection> {
     return new Promise((resolve, reject) => {
+      const common = { ...WS_OPTIONS, closeTimeout: closeTimeoutMs }
       const ws = new WebSocket(`ws://${address}${path}`, {
-        ...WS_OPTIONS,
+        ...common,
         createConnection: () => socket,
         maxPayload: this.#limits.maxMessageBytes,
         // WebSocket masks protect proxies from malicious browsers. Between nodes with TLS, masks would only cost a copy of each message.

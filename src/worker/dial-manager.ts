@@ -8,6 +8,9 @@ export const DIAL_TIMEOUT_MS = 2_000
 /** If all workers gave up early on a busy leader, it would only ever get to connections that are already abandoned. */
 const BUSY_DIAL_TIMEOUT_MS = 8_000
 
+/** When a node stream ends, a megabyte may still be on its way over a slow line. */
+const STREAM_CLOSE_MS = 120_000
+
 export interface ManagerRoute {
   readonly manager: ManagerAddress
   /** passes the connection on, because this node cannot reach `manager` itself */
@@ -32,6 +35,7 @@ export async function dialManager(
       path,
       ...(manager.nodeId !== '' && { nodeId: manager.nodeId }),
       timeoutMs: isBusy ? BUSY_DIAL_TIMEOUT_MS : DIAL_TIMEOUT_MS,
+      ...(path === '/bulk' && { closeTimeoutMs: STREAM_CLOSE_MS }),
       leaderOnly,
       via,
       signal,

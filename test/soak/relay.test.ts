@@ -45,6 +45,14 @@ const script = ['sh', '-c', 'trap exit TERM; echo hello from n4; sleep 9999 & wa
 const flags = ['--no-resolve-image', '--name', 'walled', '--constraint', 'node.hostname==n4']
 await cluster.docker(n1, 'service', 'create', ...flags, 'busybox', ...script)
 
+t.test('the end of a stream arrives over a slow line', async (t) => {
+  const tc = (line: string) => n4.exec(['tc', 'qdisc', ...line.split(' ')])
+  t.equal((await tc('replace dev eth0 root tbf rate 500kbit burst 16k latency 200ms')).code, 0)
+  t.teardown(() => tc('del dev eth0 root'))
+  const output = await cluster.swarmctl(n1, 'exec', 'walled', '--', 'head', '-c', '1000000', '/dev/zero')
+  t.equal(output.length, 1_000_000)
+})
+
 for (const verdict of ['drop', 'reject with tcp reset']) {
   t.test(`the firewall's verdict is "${verdict}"`, async (t) => {
     t.setTimeout(400_000)
