@@ -39,9 +39,10 @@ export function recordsOf({ peers, networks, endpoints, services }: DesiredState
   ]
 }
 
-function networksOf(store: Store, nodeId: string): readonly string[] {
-  const own = store.tasksOfNode(nodeId).filter(hasEndpoints)
-  return own.flatMap(({ attachments }) => attachments.map(({ networkId }) => networkId))
+/** @param asSeenBy other nodes learn of a task's network only with its address there, which may come a moment later */
+function networksOf(store: Store, nodeId: string, asSeenBy = nodeId): readonly string[] {
+  const all = store.tasksOfNode(nodeId).flatMap((task) => (hasEndpoints(task) ? task.attachments : []))
+  return all.filter(({ addresses }) => asSeenBy === nodeId || addresses.length > 0).map(({ networkId }) => networkId)
 }
 
 /** The nodes that the node may exchange packets with, or that decide its MTU. The relation is symmetric. */
@@ -57,11 +58,14 @@ function expectedPeers(store: Store, nodeId: string): readonly DataPlaneRecord[]
     node.manager !== undefined ||
     node === narrowest ||
     (node.dataPath !== undefined && !node.dataPath.takesSparsePeers) ||
-    networksOf(store, node.id).includes(store.ingressNetwork()?.id ?? '')
+    networksOf(store, node.id, nodeId).includes(store.ingressNetwork()?.id ?? '')
   const own = networksOf(store, nodeId).filter((id) => deriveRecord(store, { kind: 'overlay-network', id }))
   const needsAll = !isSparse || nodes.some((node) => node.id === nodeId && talksToAll(node))
   const isNeeded = (node: Node): boolean =>
-    needsAll || node.id === nodeId || talksToAll(node) || networksOf(store, node.id).some((id) => own.includes(id))
+    needsAll ||
+    node.id === nodeId ||
+    talksToAll(node) ||
+    networksOf(store, node.id, nodeId).some((id) => own.includes(id))
   return nodes.filter(isNeeded).flatMap((node): readonly DataPlaneRecord[] => {
     const peer = peerOf(store, node)
     return peer ? [{ kind: 'peer', peer: isSparse ? { ...peer, sparse: true } : peer }] : []

@@ -11,6 +11,7 @@ import type { SeededRandom } from '../../src/lib/random.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import type { RaftConfig } from '../../src/raft/raft-node-types.ts'
+import { ENDED_BY_ENGINE } from '../../src/worker/docker/engine-exits.ts'
 import { Daemon, type NodeFiles } from './cluster-daemon.ts'
 import { behaviourOf, type Registry } from './cluster-programs.ts'
 import type { SessionWatch } from './cluster-sessions.ts'
@@ -259,7 +260,7 @@ export class SimMachine {
   /** `poweroff`: swarmd ends, then the engine ends its containers, then swarmd-net ends. */
   async shutDown(): Promise<void> {
     await this.terminate()
-    for (const { taskId } of this.engine.containers()) this.engine.crash(taskId, 0)
+    for (const { taskId } of this.engine.containers()) this.engine.crash(taskId, 0, ENDED_BY_ENGINE)
     this.engine.goDown()
     await this.#witness.close()
     this.powerOff()

@@ -104,9 +104,11 @@ export class SimulatedEngine {
   }
 
   /** Ends the container's process without a stop signal. */
-  crash(taskId: string, exitCode: number): void {
+  crash(taskId: string, exitCode: number, error = ''): void {
     const container = this.#ofTask(taskId)
-    if (container?.view.state === 'running') this.#end(container, exitCode)
+    if (container?.view.state !== 'running') return
+    container.view = { ...container.view, error }
+    this.#end(container, exitCode)
   }
 
   setHealth(taskId: string, health: 'healthy' | 'unhealthy'): void {
