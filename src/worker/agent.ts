@@ -176,9 +176,10 @@ export class Agent {
     })
   }
 
-  /** The manager that has accepted the current session. */
+  /** The manager that has accepted the current session, or passes it on. */
   get connectedTo(): ManagerAddress | undefined {
-    return this.#sessions.current?.manager
+    const { current } = this.#sessions
+    return current?.via ?? current?.manager
   }
 
   get managers(): readonly ManagerAddress[] {
