@@ -86,6 +86,17 @@ t.test('a spared node is listed at once, and `why` says what ends the wait', asy
   t.match([Now, Because[0]], [/the leader waits before it replaces their tasks/, /until a drain/])
 })
 
+t.test('a promoted node that does not join the managers is listed after a minute', async (t) => {
+  const c = await started(t)
+  await c.changeNode('n1', ({ spec }) => ({ spec: { ...spec, Role: 'manager' }, role: 'manager' }))
+  t.same(listed(c, later(c, 59_000)), [])
+  t.same(listed(c, later(c, 61_000)), [
+    'warning manager-unreachable: node n1 is to be a manager, but has not joined the others',
+  ])
+  await c.changeNode('n1', () => ({ manager: { raftId: 'n1-a', address: 'n1:2377', featureLevel: OWN_FEATURE_LEVEL } }))
+  t.same(listed(c, later(c, 61_000)), [])
+})
+
 t.test('an unreachable manager is critical when the quorum is at its edge', async (t) => {
   const c = await started(t, 5)
   for (const { id } of c.store.list('node'))

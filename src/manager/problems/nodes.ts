@@ -11,6 +11,8 @@ import { command, type Finding, isAway, ofNode, type ProblemFacts } from './prob
 
 /** After an election, every node is unknown for a moment. */
 const UNKNOWN_MS = 10_000
+/** as long as a new manager may take to catch up with the log */
+const PROMOTION_MS = 60_000
 
 export function noLeader(view: StoreView): ProblemJson {
   const managers = view.managers().filter(({ manager }) => manager)
@@ -57,6 +59,9 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (isAway(node, facts.nowMs)) return []
     if (node.manager && isUnreachable(node, facts))
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
+    const isPromoted = node.spec.Role === 'manager' && !node.manager && node.status.state === 'ready'
+    if (isPromoted && facts.nowMs - parseTime(node.meta.updatedAt) > PROMOTION_MS)
+      return [ofNode(node, 'absent', notJoined(view, node))]
     if (node.spec.Availability === 'drain') return []
     if (node.status.state === 'down') return [ofNode(node, 'absent', down(view, node))]
     if (node.status.state !== 'unknown') return []
@@ -91,6 +96,19 @@ function unreachable(view: StoreView, node: Node, reached: number, managers: num
   }
 }
 
+function notJoined(view: StoreView, node: Node): Finding {
+  return {
+    Kind: 'manager-unreachable',
+    Severity: 'warning',
+    Summary: `node ${nodeName(view, node.id)} is to be a manager, but has not joined the others`,
+    Cause: 'it does not count for the quorum; a manager and the leader must reach each other directly',
+    Advice:
+      'Open the control port between all managers in both directions, or demote the node. Its log has the reason.',
+    Command: command('network', 'check'),
+    Since: node.meta.updatedAt,
+  }
+}
+
 function down(view: StoreView, node: Node): Finding {
   return {
     Kind: 'node-down',
@@ -98,7 +116,7 @@ function down(view: StoreView, node: Node): Finding {
     Summary: `node ${nodeName(view, node.id)} is down`,
     Cause: node.status.message,
     Advice:
-      'Start its machine, Docker and swarmd, and let it reach the leader; drain it if it stays off, or remove it if it is gone for good.',
+      'Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good.',
     Command: whyNode(view, node),
     Since: node.downSince,
   }
