@@ -85,8 +85,8 @@ export class SessionKeeper {
       if (isUnreachable(connection))
         picker.unreachable(attempt, connection.code === 'CONNECTION_TIMEOUT', this.#standbys.managers)
       const kind = connection.code === 'NODE_REMOVED' ? 'removed' : 'lost'
-      // A follower turns such an attempt away like a closed port.
-      const mayFollow = attempt.leaderOnly && connection.details.refused === true
+      // A follower turns such an attempt away in the middle of the handshake.
+      const mayFollow = attempt.leaderOnly && connection.details.refused === true && !isUnreachable(connection)
       const reason = mayFollow ? `${manager.address} is not the leader, or does not run` : connection.message
       if (!over.signal.aborted) await this.#ended({ kind, reason }, manager, signal)
     } else if (over.signal.aborted) connection.destroy()
@@ -151,7 +151,7 @@ export class SessionKeeper {
     })
     // A leader whose cable is cut closes no connection, and its silence would show only after a heartbeat period.
     this.#onCall = (leader) => {
-      if (isOther(leader)) session.drop(`${leader.address} ${via ? 'has called' : 'leads now'}`)
+      if (isOther(leader)) session.drop(`${leader.address} ${via ? 'leads, and needs no relay' : 'leads now'}`)
     }
     const stopping = () => listener.onStopping()
     signal.addEventListener('abort', stopping, { once: true })
