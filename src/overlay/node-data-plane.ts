@@ -212,7 +212,10 @@ export class NodeDataPlane {
     while (!known()) {
       if (clock.nowMs() > deadlineMs) {
         if (this.#report.failure !== '') throw this.#unusableError()
-        throw new CodedError('NETWORK_UNKNOWN', `this node has not received network ${networkId} from the managers yet`)
+        throw new CodedError(
+          'NETWORK_UNKNOWN',
+          `this node has not received network ${networkId} from the managers yet, or it was removed`,
+        )
       }
       await sleep(clock, 50)
     }

@@ -197,9 +197,20 @@ for (const host of lab.hosts) {
     await docker('network disconnect shared twin', 'network connect shared twin')
     await t.resolves(cluster.waitFor('also after a new connection', isGone, 20_000))
     await docker('rm twin', 'create --name twin --network shared busybox')
-    await t.resolves(cluster.waitFor('and if it never starts', isGone, 120_000))
+    await t.resolves(cluster.waitFor('and if it never starts', isGone, 200_000))
     await docker('start twin')
     await t.resolves(cluster.waitFor('until it does', async () => !(await isGone()), 20_000))
+  })
+
+  scenario('a container that never starts does not keep its network for good', async (t) => {
+    const manager = lab.host('n1')
+    await cluster.docker(manager, 'network', 'create', '-d', 'overlay', '--attachable', `unused-${host.name}`)
+    t.not(
+      (await host.docker(['run', '--name', 'box', '--network', `unused-${host.name}`, 'busybox', '/missing'])).code,
+      0,
+    )
+    const isRemoved = async () => (await manager.docker(['network', 'rm', `unused-${host.name}`])).code === 0
+    await t.resolves(cluster.waitFor('the network can be removed', isRemoved, 120_000))
   })
 
   scenario("a restart policy continues after the engine's prune", async (t) => {

@@ -29,7 +29,7 @@ interface ConnectedContainer {
 }
 
 /** A container that has not started after this time has failed to, or was only created. */
-const START_MS = 10_000
+export const START_MS = 10_000
 
 /**
  * @param networkIds ids of the cluster networks, by the name of the engine network that belongs to each

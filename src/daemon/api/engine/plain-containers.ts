@@ -8,6 +8,7 @@ import { restoreOwnName } from '../../../overlay/driver/own-name.ts'
 import { DNS_ADDRESS } from '../../../overlay/records/data-plane-config.ts'
 import { asSpares, NAME_SERVER_LABEL } from '../../../overlay/records/driver-options.ts'
 import type { Attached } from '../../../worker/attachments.ts'
+import { START_MS } from '../../../worker/docker/attachments-in-use.ts'
 import { clusterNameOf } from '../../../worker/docker/part-names.ts'
 import type { EndpointSettings } from '../../../worker/docker/task-networks.ts'
 import type { AttachmentAccess, NetworkAccess } from '../access/network-access.ts'
@@ -170,7 +171,9 @@ async function start(server: Server, ways: WaysOut, call: Call): Promise<void> {
   if (answer && answer.status !== 200) passOn(call, answer)
   else await passThrough(server.engine, call.request, call.response, call.body)
   // The names of the container resolve since `prepareStart`, and the engine has no event for a start that fails.
-  if (call.response.statusCode >= 400) void attachments?.tidy()
+  if (call.response.statusCode < 400) return
+  void attachments?.tidy()
+  server.clock.setTimer(START_MS, () => void server.cluster.attachments()?.tidy())
 }
 
 /** undefined: the cluster has no such network, or the engine no such container */
