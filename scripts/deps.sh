@@ -103,6 +103,7 @@ lab_programs() {
   need iptables-save iptables
   need bridge iproute2
   need ss iproute2
+  need tc iproute2
   need conntrack conntrack
   need wireguard-go wireguard-go # encrypted networks, where the kernel has no WireGuard
   need nsenter util-linux
