@@ -191,7 +191,7 @@ for (const host of lab.hosts) {
     t.teardown(() => host.docker(['rm', '-f', 'twin']))
     const flags = '--network shared -p 9400:80 busybox'
     await docker(`run --name twin ${flags} true`, `run -d --name box ${flags}`)
-    t.not((await host.docker(['start', 'twin'])).code, 0, 'its port is taken')
+    t.match(await cluster.tryDocker(host, ['start', 'twin']), { code: 1, stderr: /9400/ })
     const isGone = async () => !/^Address: 10\.63\./m.test(await engine('exec box nslookup -type=a twin.'))
     await t.resolves(cluster.waitFor('its name is gone', isGone, 20_000))
     await docker('network disconnect shared twin', 'network connect shared twin')
@@ -204,13 +204,12 @@ for (const host of lab.hosts) {
 
   scenario('a container that never starts does not keep its network for good', async (t) => {
     const manager = lab.host('n1')
-    await cluster.docker(manager, 'network', 'create', '-d', 'overlay', '--attachable', `unused-${host.name}`)
-    t.not(
-      (await host.docker(['run', '--name', 'box', '--network', `unused-${host.name}`, 'busybox', '/missing'])).code,
-      0,
-    )
-    const isRemoved = async () => (await manager.docker(['network', 'rm', `unused-${host.name}`])).code === 0
-    await t.resolves(cluster.waitFor('the network can be removed', isRemoved, 120_000))
+    const network = `unused-${host.name}`
+    await cluster.docker(manager, 'network', 'create', '-d', 'overlay', '--attachable', network)
+    const started = await cluster.tryDocker(host, ['run', '--name', 'box', '--network', network, 'busybox', '/missing'])
+    t.match(started.stderr, '/missing')
+    const isRemoved = async () => (await cluster.tryDocker(manager, ['network', 'rm', network])).code === 0
+    await t.resolves(cluster.waitFor('the network can be removed', isRemoved, 40_000))
   })
 
   scenario("a restart policy continues after the engine's prune", async (t) => {
