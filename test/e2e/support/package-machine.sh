@@ -50,6 +50,11 @@ leave() {
   stop_swarmd
 }
 
+# The API answers before the node has a session, in which it reports its version.
+reports_its_version() {
+  [ "$(swarmctl node ls --format '{{.SwarmdVersion}}')" = "$(dpkg-query -W -f '${Version}' swarmctl)" ]
+}
+
 deb() {
   local before visitor
   files >files-before
@@ -66,7 +71,7 @@ deb() {
   [ -s /usr/libexec/swarmctl/swarmctl.cache ]
   stop_swarmd
   start_swarmd
-  [ "$(swarmctl node ls --format '{{.SwarmdVersion}}')" = "$(dpkg-query -W -f '${Version}' swarmctl)" ]
+  wait_for reports_its_version
   rm visiting
   wait $visitor
   [ ! -s missed ]
