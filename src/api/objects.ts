@@ -358,6 +358,11 @@ export interface Task extends Base {
   readonly logDriver?: Driver
   /** How the scheduler chose the task's node; undefined if there was no choice, as for tasks of global services. */
   readonly placement?: TaskPlacement
+  /**
+   * The scheduler has given the task the room of its slot's other tasks on its node, so it must not start before they have ended. Only from
+   * feature level 12 on, because the store of an older manager would refuse the assignment.
+   */
+  readonly sharesRoom?: true
   /** the service's role when the task was created */
   readonly httpRole?: HttpRole
   /** a copy of the service's */

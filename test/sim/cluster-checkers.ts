@@ -214,9 +214,21 @@ function hostPorts(task: Task): readonly string[] {
 /** The node must have room for the task beside those that stay there. */
 function checkAssignment(task: Task, store: Store): void {
   const node = store.get('node', task.nodeId)
-  const others = store.tasksOfNode(task.nodeId).filter((one) => one.id !== task.id && occupies(one))
+  const slotOf = (one: Task) => `${one.serviceId}/${one.slot}`
+  const others = store
+    .tasksOfNode(task.nodeId)
+    .filter(
+      (one) => one.id !== task.id && occupies(one) && !(task.desiredState === 'ready' && slotOf(one) === slotOf(task)),
+    )
+  // A successor that waits for the end of its predecessor uses the same room.
+  const sumOf = (tasks: readonly Task[], need: (one: Task) => number) =>
+    [...new Set(tasks.map(slotOf))].reduce((sum, slot) => {
+      const own = tasks.filter((one) => slotOf(one) === slot)
+      const together = own.reduce((all, one) => all + (one.desiredState === 'ready' ? 0 : need(one)), 0)
+      return sum + Math.max(together, ...own.map(need))
+    }, 0)
   const reserved = (one: Task) => one.spec.Resources?.Reservations?.NanoCPUs ?? 0
-  const total = [task, ...others].reduce((sum, one) => sum + reserved(one), 0)
+  const total = sumOf([task, ...others], reserved)
   const has = node?.description.Resources?.NanoCPUs ?? 0
   if (node && reserved(task) > 0 && total > has)
     throw new ClusterViolation('placement', `${task.id}: ${total} of ${has} nano CPUs are reserved on ${node.id}`)
@@ -225,7 +237,7 @@ function checkAssignment(task: Task, store: Store): void {
   if (holder)
     throw new ClusterViolation('placement', `${task.id} and ${holder.id} have one host port on ${task.nodeId}`)
   const most = task.spec.Placement?.MaxReplicas ?? 0
-  const same = others.filter((one) => one.serviceId === task.serviceId).length + 1
+  const same = sumOf([task, ...others], (one) => Number(one.serviceId === task.serviceId))
   if (most > 0 && same > most)
     throw new ClusterViolation('placement', `${same} of ${task.serviceName} on ${task.nodeId}, ${most} at most`)
 }

@@ -72,15 +72,18 @@ export function taskClaims(task: Task): readonly Claim[] {
   const addresses: Claim[] = []
   for (const attachment of holdsAddresses(task) ? task.attachments : [])
     for (const address of attachment.addresses) addresses.push(addressClaim(attachment.networkId, address))
-  if (!occupiesNode(task)) return addresses
-  const ports = hostPorts(task).map(
+  return occupiesNode(task) && !task.sharesRoom ? [...addresses, ...hostPortClaims(task)] : addresses
+}
+
+/** A task that shares its slot's room does not hold these claims; the store checks its ports when it is assigned. */
+export function hostPortClaims(task: Task): readonly Claim[] {
+  return hostPorts(task).map(
     (port): Claim => ({
       key: `host-port/${task.nodeId}/${portKey(port.Protocol ?? 'tcp', port.PublishedPort ?? 0)}`,
       code: 'PORT_CONFLICT',
       what: `host-mode port ${port.PublishedPort} on node ${task.nodeId}`,
     }),
   )
-  return [...addresses, ...ports]
 }
 
 /** For two versions of a task that differ only in their status: whether they have the same claims and reservations. */

@@ -10,7 +10,8 @@ import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
-import { FreeGenericResources } from '../scheduler/generic-resources.ts'
+import { NodeInfo } from '../scheduler/node-info.ts'
+import { waitsInRoom } from '../scheduler/slot-room.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { asJob } from './job-runs.ts'
 import { serviceKind } from './service-settings.ts'
@@ -67,9 +68,7 @@ function awaitsRoom(view: StoreView, task: Task, node: Node): boolean {
 /** Returns the tasks that must leave the node. If the node's resources are not enough for all tasks, the oldest tasks stay. */
 function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonly Task[] {
   const total = node.description.Resources
-  const generic = new FreeGenericResources(total?.GenericResources ?? [])
-  let nanoCpus = total?.NanoCPUs ?? 0
-  let memoryBytes = total?.MemoryBytes ?? 0
+  const kept = new NodeInfo(node)
   return tasks
     .toSorted((a, b) => (isOlder(a, b) ? -1 : 1))
     .filter((task) => {
@@ -79,12 +78,11 @@ function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonl
       const placement = ((service && asJob(service).spec.TaskTemplate) ?? task.spec).Placement
       if (!nodeMeetsExpressions(node, placement?.Constraints) && !awaitsRoom(view, task, node)) return true
       const { NanoCPUs = 0, MemoryBytes = 0 } = task.spec.Resources?.Reservations ?? {}
-      if ((NanoCPUs > 0 && NanoCPUs > nanoCpus) || (MemoryBytes > 0 && MemoryBytes > memoryBytes))
+      const room = kept.roomFor(task, waitsInRoom(task))
+      if ((NanoCPUs > 0 && NanoCPUs > room.freeNanoCpus) || (MemoryBytes > 0 && MemoryBytes > room.freeMemoryBytes))
         return total !== undefined
-      if (!generic.covers(task.genericResources)) return true
-      nanoCpus -= NanoCPUs
-      memoryBytes -= MemoryBytes
-      generic.take(task.genericResources)
+      if (!room.freeGenericResources().covers(task.genericResources)) return true
+      kept.put(task)
       return false
     })
 }

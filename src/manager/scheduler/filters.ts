@@ -9,7 +9,8 @@ import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from './architecture.ts'
 import { constraintsOf, nodeMeets, unmetConstraint } from './constraint.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
-import { hostPortsOf, type NodeInfo } from './node-info.ts'
+import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
+import { startsAfterOthers } from './slot-room.ts'
 
 export interface Filter {
   check(info: NodeInfo): boolean
@@ -31,6 +32,8 @@ export interface SharedFilter extends Filter {
   /** true: it refuses only nodes that have tasks of the same service */
   readonly isOfService?: true
 }
+
+type RoomOn = (info: NodeInfo) => Room
 
 function onNodes(what: string): Pick<Filter, 'what' | 'explain'> {
   return { what, explain: (nodes) => (nodes === 1 ? `${what} on 1 node` : `${what} on ${nodes} nodes`) }
@@ -59,29 +62,31 @@ function mebibytes(bytes: number): number {
   return Math.round(bytes / 2 ** 20)
 }
 
-function resources(task: Task): SharedFilter | undefined {
+function resources(task: Task, roomOn: RoomOn): SharedFilter | undefined {
   const { NanoCPUs = 0, MemoryBytes = 0, GenericResources } = task.spec.Resources?.Reservations ?? {}
   const generic = GenericResources ?? []
   if (NanoCPUs === 0 && MemoryBytes === 0 && generic.length === 0) return undefined
+  const fits = (room: Room): boolean =>
+    (NanoCPUs === 0 || NanoCPUs <= room.freeNanoCpus) &&
+    (MemoryBytes === 0 || MemoryBytes <= room.freeMemoryBytes) &&
+    (generic.length === 0 || room.freeGenericResources().choose(generic) !== undefined)
+  const lacking = (room: Room): string =>
+    [
+      ...(NanoCPUs > room.freeNanoCpus
+        ? [`${cpus(NanoCPUs)} CPUs wanted, ${cpus(room.freeNanoCpus)} not reserved`]
+        : []),
+      ...(MemoryBytes > room.freeMemoryBytes
+        ? [`${mebibytes(MemoryBytes)} MiB wanted, ${mebibytes(room.freeMemoryBytes)} not reserved`]
+        : []),
+      ...(generic.length > 0 && room.freeGenericResources().choose(generic) === undefined
+        ? ['not enough generic resources']
+        : []),
+    ].join('; ')
   return {
-    check: (info) =>
-      (NanoCPUs === 0 || NanoCPUs <= info.freeNanoCpus) &&
-      (MemoryBytes === 0 || MemoryBytes <= info.freeMemoryBytes) &&
-      (generic.length === 0 || info.freeGenericResources().choose(generic) !== undefined),
+    check: (info) => fits(roomOn(info)),
     asks: [NanoCPUs, MemoryBytes, generic],
     ...onNodes('insufficient resources'),
-    detail: (info) =>
-      [
-        ...(NanoCPUs > info.freeNanoCpus
-          ? [`${cpus(NanoCPUs)} CPUs wanted, ${cpus(info.freeNanoCpus)} not reserved`]
-          : []),
-        ...(MemoryBytes > info.freeMemoryBytes
-          ? [`${mebibytes(MemoryBytes)} MiB wanted, ${mebibytes(info.freeMemoryBytes)} not reserved`]
-          : []),
-        ...(generic.length > 0 && info.freeGenericResources().choose(generic) === undefined
-          ? ['not enough generic resources']
-          : []),
-      ].join('; '),
+    detail: (info) => lacking(roomOn(info)),
     dependsOnTasks: true,
   }
 }
@@ -157,28 +162,28 @@ function platform(task: Task): SharedFilter | undefined {
   }
 }
 
-function hostPorts(task: Task): SharedFilter | undefined {
+function hostPorts(task: Task, roomOn: RoomOn): SharedFilter | undefined {
   const ports = hostPortsOf(task)
   if (ports.length === 0) return undefined
   return {
-    check: (info) => !ports.some((port) => info.usesHostPort(port)),
+    check: (info) => !ports.some((port) => roomOn(info).usesHostPort(port)),
     asks: ports,
     ...onNodes('host-mode port already in use'),
-    detail: (info) => ports.filter((port) => info.usesHostPort(port)).join(', '),
+    detail: (info) => ports.filter((port) => roomOn(info).usesHostPort(port)).join(', '),
     dependsOnTasks: true,
   }
 }
 
-function maxReplicas(task: Task): SharedFilter | undefined {
+function maxReplicas(task: Task, roomOn: RoomOn): SharedFilter | undefined {
   const limit = task.spec.Placement?.MaxReplicas ?? 0
   if (limit === 0) return undefined
   return {
-    check: (info) => info.activeOf(task.serviceId) < limit,
+    check: (info) => roomOn(info).replicasOf(task.serviceId) < limit,
     asks: limit,
     isOfService: true,
     explain: () => 'max replicas per node limit exceed',
     what: 'max replicas per node limit exceed',
-    detail: (info) => `it has ${info.activeOf(task.serviceId)} of at most ${limit}`,
+    detail: (info) => `it has ${roomOn(info).replicasOf(task.serviceId)} of at most ${limit}`,
     dependsOnTasks: true,
   }
 }
@@ -234,9 +239,11 @@ function version(task: Task): SharedFilter | undefined {
   }
 }
 
-/** The filters for a task of a slot that may have a home, where disk pressure does not refuse it. */
+/** The filters for a task of a slot that may have a home, where disk pressure does not refuse it, and room of its own. */
 export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
-  const filters = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)))
+  const isNext = startsAfterOthers(view, task)
+  const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
+  const filters = filtersFor(task, (networkId) => isEncrypted(view.get('network', networkId)), roomOn)
   return withHome(filters, (nodeId) => isHomeOf(view, task, nodeId))
 }
 
@@ -247,14 +254,15 @@ export function withHome(filters: readonly Filter[], isHome: (nodeId: string) =>
 export function filtersFor(
   task: Task,
   isEncrypted: (networkId: string) => boolean = () => false,
+  roomOn: RoomOn = (info) => info,
 ): readonly SharedFilter[] {
   const optional = [
-    resources(task),
+    resources(task, roomOn),
     plugins(task),
     constraints(task),
     platform(task),
-    hostPorts(task),
-    maxReplicas(task),
+    hostPorts(task, roomOn),
+    maxReplicas(task, roomOn),
     networks(task),
     ingress(task),
     encryption(task, isEncrypted),

@@ -11,6 +11,7 @@ export type GenericResources = readonly GenericResource[]
 export class FreeGenericResources {
   readonly #counts = new Map<string, number>()
   readonly #names = new Map<string, Set<string>>()
+  readonly #preferred = new Set<string>()
 
   constructor(total: GenericResources) {
     for (const { DiscreteResourceSpec: counted, NamedResourceSpec: named } of total) {
@@ -29,13 +30,22 @@ export class FreeGenericResources {
     }
   }
 
+  /** Lets `choose` take these names first, if they are free. */
+  preferring(given: GenericResources): this {
+    for (const { NamedResourceSpec: named } of given) {
+      if (named?.Kind && named.Value) this.#preferred.add(`${named.Kind}=${named.Value}`)
+    }
+    return this
+  }
+
   /** Chooses free resources for a task, and takes named resources in the order of their names. Returns undefined if not enough are free. */
   choose(wanted: GenericResources): GenericResources | undefined {
     const given: GenericResource[] = []
     for (const { DiscreteResourceSpec: asked } of wanted) {
       if (!asked?.Kind) continue
       const { Kind, Value = 0 } = asked
-      const names = [...(this.#names.get(Kind) ?? [])].sort()
+      const rank = (name: string): number => Number(!this.#preferred.has(`${Kind}=${name}`))
+      const names = [...(this.#names.get(Kind) ?? [])].sort().sort((a, b) => rank(a) - rank(b))
       if (names.length > 0) {
         if (names.length < Value) return undefined
         for (const name of names.slice(0, Value)) given.push({ NamedResourceSpec: { Kind, Value: name } })
@@ -54,4 +64,18 @@ export class FreeGenericResources {
       return !counted?.Kind || (this.#counts.get(counted.Kind) ?? 0) >= (counted.Value ?? 0)
     })
   }
+}
+
+/** What is needed to serve each of the lists, one after the other: all their names, and the highest quantity of each kind. */
+export function largestOf(lists: readonly GenericResources[]): GenericResources {
+  const most = new Map<string, number>()
+  for (const list of lists) {
+    const sums = new Map<string, number>()
+    for (const { DiscreteResourceSpec: counted } of list) {
+      if (counted?.Kind) sums.set(counted.Kind, (sums.get(counted.Kind) ?? 0) + (counted.Value ?? 0))
+    }
+    for (const [kind, sum] of sums) most.set(kind, Math.max(sum, most.get(kind) ?? 0))
+  }
+  const named = lists.flat().filter(({ NamedResourceSpec }) => NamedResourceSpec)
+  return [...named, ...[...most].map(([Kind, Value]) => ({ DiscreteResourceSpec: { Kind, Value } }))]
 }

@@ -4,6 +4,7 @@
 import type { Node, Task } from '../../api/objects.ts'
 import { isToRun, type PortConfig } from '../../api/spec.ts'
 import { FreeGenericResources, type GenericResources } from './generic-resources.ts'
+import { type SlotRoom, slotKey, slotRoom, waitsInRoom } from './slot-room.ts'
 
 /** A task's failure counts against its node for this long, but only for tasks of the same service and spec version. */
 const FAILURE_MEMORY_MS = 5 * 60_000
@@ -30,7 +31,7 @@ function isActive(task: Task): boolean {
 
 function countsAlike(a: Task, b: Task): boolean {
   const hasSameNeeds = a.spec === b.spec && a.endpoint === b.endpoint && a.genericResources === b.genericResources
-  return hasSameNeeds && a.desiredState === b.desiredState
+  return hasSameNeeds && a.desiredState === b.desiredState && waitsInRoom(a) === waitsInRoom(b)
 }
 
 function add<K>(counts: Map<K, number>, key: K, by: number): void {
@@ -39,14 +40,28 @@ function add<K>(counts: Map<K, number>, key: K, by: number): void {
   else counts.set(key, sum)
 }
 
-export class NodeInfo {
+/** What a node has left for a task. */
+export interface Room {
+  readonly freeNanoCpus: number
+  readonly freeMemoryBytes: number
+  usesHostPort(port: string): boolean
+  freeGenericResources(): FreeGenericResources
+  /** how many places under its maximum of replicas per node the service takes */
+  replicasOf(serviceId: string): number
+}
+
+export class NodeInfo implements Room {
   node: Node
   #active = 0
   #nanoCpus = 0
   #memoryBytes = 0
   readonly #tasks = new Map<string, Task>()
+  /** by `slotKey` */
+  readonly #slots = new Map<string, readonly Task[]>()
+  readonly #replicas = new Map<string, number>()
   readonly #activeByService = new Map<string, number>()
   readonly #hostPorts = new Map<string, number>()
+  /** by `slotKey` */
   readonly #withGenericResources = new Map<string, GenericResources>()
   readonly #failures = new Map<string, number[]>()
 
@@ -63,6 +78,10 @@ export class NodeInfo {
     return this.#activeByService.get(serviceId) ?? 0
   }
 
+  replicasOf(serviceId: string): number {
+    return this.#replicas.get(serviceId) ?? 0
+  }
+
   get freeNanoCpus(): number {
     return (this.node.description.Resources?.NanoCPUs ?? 0) - this.#nanoCpus
   }
@@ -76,20 +95,37 @@ export class NodeInfo {
   }
 
   freeGenericResources(): FreeGenericResources {
-    const free = new FreeGenericResources(this.node.description.Resources?.GenericResources ?? [])
-    for (const given of this.#withGenericResources.values()) free.take(given)
-    return free
+    return this.#freeGenericResources(undefined)
+  }
+
+  /** Whether other tasks of the task's slot are here. */
+  hasSlotOf(task: Task): boolean {
+    return this.#slots.get(slotKey(task))?.some(({ id }) => id !== task.id) ?? false
+  }
+
+  /** @param startsAfterOthers the task starts when the other tasks of its slot have ended, so their room is free for it */
+  roomFor(task: Task, startsAfterOthers: boolean): Room {
+    const key = slotKey(task)
+    const own = startsAfterOthers ? this.#slots.get(key) : undefined
+    if (!own) return this
+    const { nanoCpus, memoryBytes, replicas, generic } = slotRoom(own)
+    const ports = own.flatMap(hostPortsOf)
+    return {
+      freeNanoCpus: this.freeNanoCpus + nanoCpus,
+      freeMemoryBytes: this.freeMemoryBytes + memoryBytes,
+      usesHostPort: (port) => (this.#hostPorts.get(port) ?? 0) > ports.filter((one) => one === port).length,
+      freeGenericResources: () => this.#freeGenericResources(key).preferring(generic),
+      replicasOf: (serviceId) => this.replicasOf(serviceId) - (serviceId === task.serviceId ? replicas : 0),
+    }
   }
 
   /** Adds or replaces a task. @returns false if all sums are as before, as after a new status */
   put(task: Task): boolean {
     const old = this.#tasks.get(task.id)
-    this.#tasks.set(task.id, task)
     if (old && countsAlike(old, task)) return false
     if (old) this.#count(old, -1)
+    this.#tasks.set(task.id, task)
     this.#count(task, 1)
-    if (task.genericResources.length > 0) this.#withGenericResources.set(task.id, task.genericResources)
-    else this.#withGenericResources.delete(task.id)
     return true
   }
 
@@ -98,7 +134,6 @@ export class NodeInfo {
     if (!task) return false
     this.#tasks.delete(taskId)
     this.#count(task, -1)
-    this.#withGenericResources.delete(taskId)
     return true
   }
 
@@ -122,13 +157,32 @@ export class NodeInfo {
     }
   }
 
+  #freeGenericResources(exceptSlot: string | undefined): FreeGenericResources {
+    const free = new FreeGenericResources(this.node.description.Resources?.GenericResources ?? [])
+    for (const [key, given] of this.#withGenericResources) if (key !== exceptSlot) free.take(given)
+    return free
+  }
+
   #count(task: Task, sign: 1 | -1): void {
-    const reserved = task.spec.Resources?.Reservations
-    this.#nanoCpus += sign * (reserved?.NanoCPUs ?? 0)
-    this.#memoryBytes += sign * (reserved?.MemoryBytes ?? 0)
+    const key = slotKey(task)
+    const before = this.#slots.get(key) ?? []
+    const after = sign > 0 ? [...before, task] : before.filter(({ id }) => id !== task.id)
+    if (after.length > 0) this.#slots.set(key, after)
+    else this.#slots.delete(key)
+    const room = slotRoom(after)
+    this.#charge(task.serviceId, slotRoom(before), -1)
+    this.#charge(task.serviceId, room, 1)
+    if (room.generic.length > 0) this.#withGenericResources.set(key, room.generic)
+    else this.#withGenericResources.delete(key)
     for (const port of hostPortsOf(task)) add(this.#hostPorts, port, sign)
     if (!isActive(task)) return
     this.#active += sign
     add(this.#activeByService, task.serviceId, sign)
+  }
+
+  #charge(serviceId: string, { nanoCpus, memoryBytes, replicas }: SlotRoom, sign: 1 | -1): void {
+    this.#nanoCpus += sign * nanoCpus
+    this.#memoryBytes += sign * memoryBytes
+    add(this.#replicas, serviceId, sign * replicas)
   }
 }

@@ -18,6 +18,8 @@ export interface PlacementRequest {
   readonly spread: Spread
   readonly nodes: Iterable<NodeInfo>
   readonly nowMs: number
+  /** by node id: how many of the service's tasks do not count, because they are being replaced */
+  readonly replaced?: ReadonlyMap<string, number>
   /** Checks a node before the first task is placed; called once for each node. */
   readonly admits?: (info: NodeInfo) => boolean
   /** Whether the node can take another task in addition to the tasks placed so far. */
@@ -126,10 +128,12 @@ interface Ranked {
   readonly active: number
 }
 
-function ranked(info: NodeInfo, { serviceId, specVersion, nowMs }: PlacementRequest): Ranked {
+function ranked(info: NodeInfo, { serviceId, specVersion, nowMs, replaced }: PlacementRequest): Ranked {
   const recent = info.recentFailures(serviceId, specVersion, nowMs)
   const failures = recent >= MAX_FAILURES ? recent : 0
-  return { info, id: info.node.id, failures, ofService: info.activeOf(serviceId), active: info.active }
+  const { id } = info.node
+  const leaving = replaced?.get(id) ?? 0
+  return { info, id, failures, ofService: info.activeOf(serviceId) - leaving, active: info.active - leaving }
 }
 
 function before(a: Ranked, b: Ranked): boolean {

@@ -38,10 +38,14 @@ import {
 import type { NodeInfo } from './node-info.ts'
 import type { Shortlist } from './node-ranking.ts'
 import { placeTasks, spreadOver } from './placement.ts'
+import { replacedTasks } from './replaced-tasks.ts'
+import { startsAfterOthers, tasksInSlotOf } from './slot-room.ts'
 import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
 const MAX_TASKS_PER_PASS = 200
+/** The same for tasks that are placed one by one, each of which reads all nodes of its service. */
+const MAX_SINGLES_PER_PASS = 20
 /** Maximum length of the text that is stored with a task and says why other nodes were refused. */
 const MAX_REFUSED_LENGTH = 100
 /** How often the ages in the text of a task that waits for a volume are renewed. */
@@ -192,6 +196,7 @@ class Pass {
   againAtMs: number | undefined
   /** see `Binding.places` */
   readonly #bound = new Set<string>()
+  #replaced: ReadonlyMap<string, number> = new Map()
   readonly #view: StoreView
   readonly #context: ReconcileContext
   readonly #map: ClusterMap
@@ -223,19 +228,41 @@ class Pass {
   /** Places tasks that belong to the same service and the same version of its spec. */
   place(group: readonly Task[]): void {
     const first = group[0]!
-    if (trackedMounts(this.#view, first).length === 0) this.#placeAlike(group, filtersFor(first, this.#isEncrypted))
-    else
+    const unstored = group.filter(({ id }) => !this.#view.get('task', id))
+    this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
+    if (trackedMounts(this.#view, first).length > 0) {
       for (const task of group)
         if (this.againAtMs !== this.#nowMs) this.#placeWithVolumes(task, filtersOfSlot(this.#view, task))
+      return
+    }
+    const shared = filtersFor(first, this.#isEncrypted)
+    const needsRoom = shared.some(({ dependsOnTasks }) => dependsOnTasks)
+    const singles = new Set(needsRoom ? group.filter((task) => this.#hasOwnRoom(task)) : [])
+    for (const task of singles) {
+      if (this.proposed.size >= MAX_SINGLES_PER_PASS) {
+        this.#lookAgainIn(0)
+        return
+      }
+      const own = filtersOfSlot(this.#view, task)
+      const filters = own.map((filter) => (filter.what === diskPressure.what ? diskPressure : filter))
+      this.#placeAlike([task], shared, filters)
+    }
+    const alike = group.filter((task) => !singles.has(task))
+    if (alike.length > 0) this.#placeAlike(alike, shared, shared)
   }
 
-  #placeAlike(group: readonly Task[], filters: readonly SharedFilter[]): void {
+  #hasOwnRoom(task: Task): boolean {
+    return startsAfterOthers(this.#view, task) && tasksInSlotOf(this.#view, task).some(occupiesNode)
+  }
+
+  /** @param filters may differ from `shared` only on nodes that the service has used */
+  #placeAlike(group: readonly Task[], shared: readonly SharedFilter[], filters: readonly Filter[]): void {
     const first = group[0]!
-    const { nodes, tally } = this.#shortlist(first, filters, group.length)
+    const { nodes, tally } = this.#shortlist(first, shared, group.length)
     const unfit = this.#spread(group, filters, nodes, tally)
     const rest = tally.refusedBy(diskPressure) > 0 ? this.#placeAtHome(unfit) : unfit
     if (rest.length === 0) return
-    const now = this.#shortlist(first, filters, 0)
+    const now = this.#shortlist(first, shared, 0)
     for (const info of now.nodes) now.tally.add(firstRefusing(filters, info))
     this.#leaveAll(
       rest,
@@ -319,6 +346,7 @@ class Pass {
       spread: spreadOver(spreadLabels(first)),
       nodes,
       nowMs: this.#nowMs,
+      replaced: this.#replaced,
       admits: (info) => {
         const refusing = firstRefusing(filters, info)
         tally.add(refusing)
@@ -327,7 +355,8 @@ class Pass {
       fits: (info) => passes(filters, info),
       place: (info) => {
         kept ??= this.#kept(tally, filters)
-        const placement = { ...kept, there: info.activeOf(first.serviceId) }
+        const there = info.activeOf(first.serviceId) - (this.#replaced.get(info.node.id) ?? 0)
+        const placement = { ...kept, there }
         this.#assign(group[next++]!, info, 'scheduler assigned task to node', placement)
       },
     })
@@ -350,14 +379,16 @@ class Pass {
     const binding = bindVolumes(this.#view, task, info.node.id, this.#context)
     if (!this.#reserve(binding.places)) return
     const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
-    const given = wanted.length > 0 ? info.freeGenericResources().choose(wanted) : []
+    const sharesRoom = info.hasSlotOf(task) && startsAfterOthers(this.#view, task)
+    const given = wanted.length > 0 ? info.roomFor(task, sharesRoom).freeGenericResources().choose(wanted) : []
     const chosen = { nodeId: info.node.id, genericResources: given ?? [], ...(placement ? { placement } : {}) }
-    const assigned: Task = { ...task, ...chosen, ...binding.fields }
+    const assigned: Task = { ...task, ...chosen, ...binding.fields, ...(sharesRoom && { sharesRoom }) }
     const status = statusAfter(task, { state: 'assigned', message }, this.#nowMs)
     const changes: Change[] = [{ kind: 'task-status', taskId: task.id, status }]
-    // If the node was already chosen and no generic resources or volumes are needed, only the task's status changes.
+    // If the node was already chosen and nothing else has to be stored with it, only the task's status changes.
     if (
       task.nodeId !== assigned.nodeId ||
+      sharesRoom ||
       assigned.genericResources.length > 0 ||
       Object.keys(binding.fields).length > 0
     ) {

@@ -34,10 +34,9 @@ export class Reservations {
   }
 
   /** Whether the node has room for `extra` in addition to what is already reserved. */
-  fits(node: Node, extra: Reserved): boolean {
+  fits(node: Node, extra: Reserved, reserved = this.of(node.id)): boolean {
     const total = node.description.Resources
     if (!total) return true
-    const reserved = this.of(node.id)
     return (
       (extra.nanoCpus === 0 || reserved.nanoCpus + extra.nanoCpus <= (total.NanoCPUs ?? 0)) &&
       (extra.memoryBytes === 0 || reserved.memoryBytes + extra.memoryBytes <= (total.MemoryBytes ?? 0))

@@ -20,6 +20,7 @@ import { formatTime } from '../../lib/clock.ts'
 import { atOnce, type Steps } from '../../lib/slices.ts'
 import { overlappingNetworks } from './overlapping-networks.ts'
 import { reservationOf } from './reservations.ts'
+import { portInUse, reservedBeside } from './shared-room.ts'
 import { StoreState } from './store-state.ts'
 import {
   auditRecordOf,
@@ -376,8 +377,12 @@ export class Store implements StoreView {
   #shortage(old: StoreObject | undefined, next: StoreObject): Refusal | undefined {
     if (next.kind !== 'task' || !occupiesNode(next)) return undefined
     if (old?.kind === 'task' && occupiesNode(old)) return undefined
+    const inUse = portInUse(next, () => this.tasksOfNode(next.nodeId))
+    if (inUse) return { code: 'PORT_CONFLICT', message: inUse, objectKind: 'task', id: next.id }
     const node = this.get('node', next.nodeId)
-    if (!node || this.#state.reservations.fits(node, reservationOf(next))) return undefined
+    const { reservations } = this.#state
+    if (!node || reservations.fits(node, reservationOf(next))) return undefined
+    if (reservations.fits(node, reservationOf(next), reservedBeside(next, this.tasksOfNode(node.id)))) return undefined
     const message = `insufficient resources on node ${node.id}`
     return { code: 'RESOURCES_CONFLICT', message, objectKind: 'task', id: next.id }
   }

@@ -1,0 +1,65 @@
+// What one slot takes of a node. A successor that starts only after its predecessor has ended uses the same room, so the two together
+// take what the larger one needs.
+
+import { hasFeature } from '../../api/feature-levels.ts'
+import { occupiesNode } from '../../api/object-facts.ts'
+import type { Task } from '../../api/objects.ts'
+import { compareTaskStates, isToRun } from '../../api/spec.ts'
+import { isLive } from '../orchestrator/slots.ts'
+import { startsFirst } from '../orchestrator/starts-first.ts'
+import type { StoreView } from '../store/types.ts'
+import { type GenericResources, largestOf } from './generic-resources.ts'
+
+export interface SlotRoom {
+  readonly nanoCpus: number
+  readonly memoryBytes: number
+  readonly generic: GenericResources
+  /** places under the service's maximum of replicas per node */
+  readonly replicas: number
+}
+
+const NO_ROOM: SlotRoom = { nanoCpus: 0, memoryBytes: 0, generic: [], replicas: 0 }
+
+/** @param tasks of one slot on one node */
+export function slotRoom(tasks: readonly Task[]): SlotRoom {
+  const [first] = tasks
+  if (!first) return NO_ROOM
+  if (tasks.length === 1) {
+    const { NanoCPUs: nanoCpus = 0, MemoryBytes: memoryBytes = 0 } = first.spec.Resources?.Reservations ?? {}
+    return { nanoCpus, memoryBytes, generic: first.genericResources, replicas: Number(isToRun(first.desiredState)) }
+  }
+  const turns = [tasks.filter((task) => !waitsInRoom(task)), ...tasks.filter(waitsInRoom).map((task) => [task])]
+  const most = (need: (task: Task) => number | undefined): number =>
+    Math.max(...turns.map((turn) => turn.reduce((sum, task) => sum + (need(task) ?? 0), 0)))
+  return {
+    nanoCpus: most(({ spec }) => spec.Resources?.Reservations?.NanoCPUs),
+    memoryBytes: most(({ spec }) => spec.Resources?.Reservations?.MemoryBytes),
+    generic: largestOf(turns.map((turn) => turn.flatMap(({ genericResources }) => genericResources))),
+    replicas: most((task) => Number(isToRun(task.desiredState))),
+  }
+}
+
+/** Whether the task was given its predecessor's room and has not been told to start. */
+export function waitsInRoom({ sharesRoom, desiredState, status }: Task): boolean {
+  if (!sharesRoom || compareTaskStates(status.state, 'ready') > 0) return false
+  return desiredState === 'ready' || !isToRun(desiredState)
+}
+
+/** Whether the task starts only when the other tasks of its slot have ended. With start-first, a delayed restart runs beside the old task. */
+export function startsAfterOthers(view: StoreView, task: Task): boolean {
+  if (task.desiredState !== 'ready' || !hasFeature(view.cluster(), 'safeUpdates')) return false
+  const service = view.get('service', task.serviceId)
+  const stays = (other: Task): boolean => other.id !== task.id && isLive(other) && occupiesNode(other)
+  return !service || !tasksInSlotOf(view, task).some(stays) || !startsFirst(view, service)
+}
+
+/** The stored tasks of the task's slot. In a global service, each node is a slot. */
+export function tasksInSlotOf(view: StoreView, task: Task): readonly Task[] {
+  if (task.slot > 0) return view.tasksOfSlot(task.serviceId, task.slot)
+  return task.nodeId ? view.tasksOfNode(task.nodeId).filter((other) => slotKey(other) === slotKey(task)) : []
+}
+
+/** Unique among the slots on one node. A plain container has a slot of its own. */
+export function slotKey({ id, serviceId, slot }: Task): string {
+  return serviceId ? `${serviceId}/${slot}` : id
+}
