@@ -363,6 +363,15 @@ export interface Task extends Base {
    * feature level 12 on, because the store of an older manager would refuse the assignment.
    */
   readonly sharesRoom?: true
+  /** The nodes that had rejected the spec when the task was created (scheduler/rejections.ts). From feature level 12 on. */
+  readonly rejections?: {
+    /** at most 32; the one that has rejected the slot last comes last */
+    readonly nodeIds: readonly string[]
+    /** how often in a row a node of the list has rejected the slot again */
+    readonly repeats: number
+    /** Raft index from which rejections counted */
+    readonly since: number
+  }
   /** the service's role when the task was created */
   readonly httpRole?: HttpRole
   /** a copy of the service's */

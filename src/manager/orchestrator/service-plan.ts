@@ -8,6 +8,7 @@ import type { Random } from '../../lib/random.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
+import { withRejections } from '../scheduler/rejections.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { slotsWithData } from '../volumes/seniority.ts'
 import { leavesWithVolumes } from '../volumes/targets.ts'
@@ -138,7 +139,7 @@ export class ServicePlan {
 
   create(request: Omit<NewTask, 'id'>): Change {
     const object = newTask(this.service, this.#cluster, { id: this.newId(), ...request }, this.nowMs)
-    return { kind: 'create', object }
+    return { kind: 'create', object: withRejections(this.#view, object) }
   }
 
   update(task: Task, change: Partial<Task>): Change {

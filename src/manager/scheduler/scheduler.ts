@@ -38,6 +38,7 @@ import {
 import type { NodeInfo } from './node-info.ts'
 import type { Shortlist } from './node-ranking.ts'
 import { placeTasks, spreadOver } from './placement.ts'
+import { nodesToRetry, rejectionsOf } from './rejections.ts'
 import { replacedTasks } from './replaced-tasks.ts'
 import { startsAfterOthers, tasksInSlotOf } from './slot-room.ts'
 import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
@@ -237,7 +238,8 @@ class Pass {
     }
     const shared = filtersFor(first, this.#isEncrypted)
     const needsRoom = shared.some(({ dependsOnTasks }) => dependsOnTasks)
-    const singles = new Set(needsRoom ? group.filter((task) => this.#hasOwnRoom(task)) : [])
+    const isSingle = (task: Task): boolean => nodesToRetry(task).length > 0 || (needsRoom && this.#hasOwnRoom(task))
+    const singles = new Set(group.filter(isSingle))
     for (const task of singles) {
       if (this.proposed.size >= MAX_SINGLES_PER_PASS) {
         this.#lookAgainIn(0)
@@ -273,7 +275,7 @@ class Pass {
   #shortlist(task: Task, filters: readonly SharedFilter[], taskCount: number): Shortlist {
     const own = [...this.#view.tasksOfService(task.serviceId), ...this.proposed.values()].map(({ nodeId }) => nodeId)
     const used = new Set<NodeInfo>()
-    for (const nodeId of [...own, ...this.#map.failedOn(task.serviceId)]) {
+    for (const nodeId of [...own, ...this.#map.failedOn(task.serviceId), ...rejectionsOf(this.#view, task).nodeIds]) {
       const info = this.#map.get(nodeId)
       if (info) used.add(info)
     }
@@ -339,27 +341,36 @@ class Pass {
     const first = group[0]!
     let kept: Omit<TaskPlacement, 'there'> | undefined
     let next = 0
-    placeTasks({
-      serviceId: first.serviceId,
-      specVersion: first.specVersion,
-      count: group.length,
-      spread: spreadOver(spreadLabels(first)),
-      nodes,
-      nowMs: this.#nowMs,
-      replaced: this.#replaced,
-      admits: (info) => {
-        const refusing = firstRefusing(filters, info)
-        tally.add(refusing)
-        return !refusing
-      },
-      fits: (info) => passes(filters, info),
-      place: (info) => {
-        kept ??= this.#kept(tally, filters)
-        const there = info.activeOf(first.serviceId) - (this.#replaced.get(info.node.id) ?? 0)
-        const placement = { ...kept, there }
-        this.#assign(group[next++]!, info, 'scheduler assigned task to node', placement)
-      },
-    })
+    const all = [...nodes]
+    const fitting = new Set<string>()
+    for (const info of all) {
+      const refusing = firstRefusing(filters, info)
+      tally.add(refusing)
+      if (!refusing) fitting.add(info.node.id)
+    }
+    const placeOn = (isWanted: (nodeId: string) => boolean): void => {
+      if (next === group.length) return
+      placeTasks({
+        serviceId: first.serviceId,
+        specVersion: first.specVersion,
+        count: group.length - next,
+        spread: spreadOver(spreadLabels(first)),
+        nodes: all,
+        nowMs: this.#nowMs,
+        replaced: this.#replaced,
+        admits: ({ node }) => fitting.has(node.id) && isWanted(node.id),
+        fits: (info) => passes(filters, info),
+        place: (info) => {
+          kept ??= this.#kept(tally, filters)
+          const there = info.activeOf(first.serviceId) - (this.#replaced.get(info.node.id) ?? 0)
+          this.#assign(group[next++]!, info, 'scheduler assigned task to node', { ...kept, there })
+        },
+      })
+    }
+    const rejecting = rejectionsOf(this.#view, first).nodeIds
+    placeOn((nodeId) => !rejecting.has(nodeId))
+    const retried = nodesToRetry(first).find((nodeId) => fitting.has(nodeId))
+    if (rejecting.size > 0) placeOn((nodeId) => retried === undefined || nodeId === retried)
     return group.slice(next)
   }
 

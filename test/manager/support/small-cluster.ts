@@ -92,6 +92,8 @@ export class SmallCluster {
   #loops: readonly KeyedLoop[] = []
   #running: Promise<unknown> = Promise.resolve()
   readonly #failing = new Set<string>()
+  /** Tasks that are assigned to these nodes are rejected. */
+  readonly rejecting = new Set<string>()
   readonly #stalled = new Set<string>()
   readonly #pushed = new Set<string>()
   /** the worker's current step for each task */
@@ -304,7 +306,8 @@ export class SmallCluster {
     if (!node || node.status.state === 'down' || isTerminal(task.status.state)) return
     if (compareTaskStates(task.status.state, 'assigned') < 0) return
     if (this.#stalled.has(task.nodeId)) return
-    const next = nextStep(task, this.#failing.has(task.nodeId), this.#pushed)
+    const isRejected = this.rejecting.has(task.nodeId) && task.status.state === 'preparing'
+    const next = isRejected ? REJECTION : nextStep(task, this.#failing.has(task.nodeId), this.#pushed)
     if (!next || this.#steps.get(task.id) === next.name) return
     this.#steps.set(task.id, next.name)
     this.clock.setTimer(next.afterMs, () => {
@@ -343,6 +346,8 @@ interface Step {
   readonly error?: string
   readonly cause?: TaskCause
 }
+
+const REJECTION: Step = { name: 'reject', afterMs: 50, state: 'rejected', error: 'bind source path does not exist' }
 
 function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>): Step | undefined {
   const does = behaviourOf(fails ? `${imageOf(task)}:broken` : imageOf(task))

@@ -1,0 +1,76 @@
+// Which nodes have rejected a task of a service's spec. The scheduler takes them only if no other node fits. The task history may be too
+// short to tell, so each task hands the list on to the next one of its slot.
+
+import { hasFeature } from '../../api/feature-levels.ts'
+import type { Task } from '../../api/objects.ts'
+import { isOlder, newest } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+
+/** A task names at most this many nodes, the latest ones. */
+export const MAX_REJECTING_NODES = 32
+
+export interface Rejections {
+  readonly nodeIds: ReadonlySet<string>
+  /**
+   * Raft index at which a node last accepted the spec that it had rejected; 0 if none has. The cause, such as a registry that was down, is
+   * then gone. Earlier rejections no longer count, or all replicas would gather on that node.
+   */
+  readonly since: number
+}
+
+/** A pass asks once for each rejected task, and the answer reads all tasks of the service. */
+const lastAnswers = new WeakMap<StoreView, { readonly key: string; readonly rejections: Rejections }>()
+
+export function rejectionsOf(view: StoreView, { serviceId, specVersion }: Task): Rejections {
+  const key = `${view.index}/${serviceId}/${specVersion}`
+  const last = lastAnswers.get(view)
+  if (last?.key === key) return last.rejections
+  const tasks = view
+    .tasksOfService(serviceId)
+    .filter((task) => task.specVersion === specVersion && (task.rejections || isRejected(task)))
+    .sort((a, b) => (isOlder(a, b) ? -1 : 1))
+  const since = tasks.reduce(
+    (index, task) => (isAcceptedAfterAll(task) ? Math.max(index, task.statusVersion) : index),
+    0,
+  )
+  const nodeIds = new Set<string>()
+  for (const task of tasks) {
+    if (task.rejections && task.rejections.since >= since) for (const id of task.rejections.nodeIds) nodeIds.add(id)
+    if (isRejected(task) && task.statusVersion >= since) nodeIds.add(task.nodeId)
+  }
+  lastAnswers.set(view, { key, rejections: { nodeIds, since } })
+  return { nodeIds, since }
+}
+
+/** The new task with what the last task of its slot knows about rejections. */
+export function withRejections(view: StoreView, task: Task): Task {
+  const last = task.nodeId === '' ? newest(view.tasksOfSlot(task.serviceId, task.slot)) : undefined
+  if (last?.specVersion !== task.specVersion || !(last.rejections || isRejected(last))) return task
+  if (!hasFeature(view.cluster(), 'safeUpdates')) return task
+  const known = rejectionsOf(view, task)
+  const own = last.rejections && last.rejections.since >= known.since ? last.rejections : undefined
+  const latest = isRejected(last) ? [last.nodeId] : []
+  const earlier = (own?.nodeIds ?? []).filter((id) => !latest.includes(id))
+  const ofSlot = new Set([...earlier, ...latest])
+  const nodeIds = [...[...known.nodeIds].filter((id) => !ofSlot.has(id)), ...ofSlot].slice(-MAX_REJECTING_NODES)
+  const repeats = own && isRejected(last) ? own.repeats + Number(own.nodeIds.includes(last.nodeId)) : 0
+  return nodeIds.length > 0 ? { ...task, rejections: { nodeIds, repeats, since: known.since } } : task
+}
+
+/**
+ * When all nodes that fit have rejected the slot, its attempts take turns. One goes where the spread wants it, which is right when the cause
+ * was the same everywhere. The next goes to the node that was tried longest ago, which finds a single node that has been repaired.
+ * @returns the nodes in that order; none if it is the spread's turn
+ */
+export function nodesToRetry({ rejections }: Task): readonly string[] {
+  return rejections && rejections.repeats % 2 === 1 ? rejections.nodeIds : []
+}
+
+function isRejected(task: Task): boolean {
+  return task.status.state === 'rejected' && task.nodeId !== ''
+}
+
+function isAcceptedAfterAll({ rejections, nodeId, status }: Task): boolean {
+  const isPrepared = ['ready', 'starting', 'running', 'complete', 'failed'].includes(status.state)
+  return isPrepared && rejections?.nodeIds.includes(nodeId) === true
+}
