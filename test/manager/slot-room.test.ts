@@ -1,4 +1,4 @@
-// A successor uses the room of its predecessor, and nobody else does.
+// A successor uses the room of its predecessor, also after that has ended, and nobody else does.
 
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
@@ -128,5 +128,58 @@ t.test('the store refuses a neighbour the room that only a successor still has',
     const object = aTask('late', 'web', { ...need, nodeId: 'n1', status: statusOf('assigned') })
     t.match(b.store.apply(b.store.index + 1, 0, [[{ kind: 'create', object }]]), [{ code }])
   }
+  t.end()
+})
+
+t.test('a slot keeps its room from the end of its task until its successor has a node', (t) => {
+  for (const [name, need] of Object.entries(NEEDS)) {
+    for (const desiredState of ['ready', 'running'] as const) {
+      const b = new SchedulingBench(['n1'], 11)
+      b.run('old', 'db', need)
+      b.add('neighbour', name === 'max replicas' ? 'db' : 'web', { ...need, slot: 2 })
+      b.report('old', 'failed')
+      t.equal(b.placeOf('neighbour'), '', `${name}: before the orchestrator has decided`)
+      b.add('next', 'db', { ...need, desiredState, status: statusOf('new') })
+      b.desire('old', 'shutdown')
+      b.elect()
+      b.report('next', 'pending')
+      t.same([b.placeOf('next'), b.placeOf('neighbour')], ['n1', ''])
+    }
+  }
+  t.end()
+})
+
+t.test('a slot gives up the room that it cannot use', (t) => {
+  const succeed = (b: SchedulingBench, over: Partial<Task>): void => {
+    b.add('next', 'db', over)
+    b.desire('old', 'shutdown')
+  }
+  const elsewhere = { spec: { ...cpus(3).spec, Placement: { Constraints: ['node.id==n9'] } } }
+  const cases: Readonly<Record<string, (b: SchedulingBench) => void>> = {
+    'no restart': (b) => b.desire('old', 'shutdown'),
+    'scaled down': (b) => b.desire('old', 'remove'),
+    'other constraints': (b) => succeed(b, elsewhere),
+    'too large a successor': (b) => succeed(b, cpus(5)),
+    'a smaller node': (b) => b.changeNode('n1', () => ({ description: { Resources: { NanoCPUs: 2e9 } } })),
+  }
+  for (const [name, act] of Object.entries(cases)) {
+    const b = new SchedulingBench(['n1'])
+    b.run('old', 'db', cpus(3))
+    b.add('neighbour', 'web', cpus(2))
+    b.report('old', 'failed')
+    const before = b.placeOf('neighbour')
+    act(b)
+    t.same([before, b.placeOf('neighbour')], ['', 'n1'], name)
+  }
+  t.end()
+})
+
+t.test('a successor on another node frees the room', (t) => {
+  const b = new SchedulingBench(['n1', 'n2'])
+  const onN1 = { spec: { ...cpus(3).spec, Placement: { Constraints: ['node.id==n1'] } } }
+  b.run('old', 'db', cpus(3))
+  b.add('neighbour', 'web', onN1)
+  b.report('old', 'rejected')
+  t.same([b.placeOf('neighbour'), b.add('next', 'db', cpus(3)), b.placeOf('neighbour')], ['', 'n2', 'n1'])
   t.end()
 })

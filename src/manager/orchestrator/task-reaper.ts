@@ -1,10 +1,11 @@
 // Removes two kinds of tasks from the store: tasks that are marked for removal and have ended or were never assigned to a node, and the
 // oldest ended tasks of a slot beyond the history limit. Each of the controller's keys identifies a slot.
 
-import { isAttachment } from '../../api/object-facts.ts'
+import { isAttachment, occupiesNode } from '../../api/object-facts.ts'
 import type { Cluster, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
+import { keepsRoom, mayKeepRoom } from '../scheduler/kept-room.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { keptIterations } from './job-runs.ts'
 import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from './service-settings.ts'
@@ -53,7 +54,7 @@ export class TaskReaper implements Controller {
       const mayAddHistory =
         old?.kind !== 'task'
           ? view.tasksOfSlot(next.serviceId, next.slot).length !== 1
-          : hasEnded(next) && !hasEnded(old)
+          : (hasEnded(next) && !hasEnded(old)) || (occupiesNode(next) && !occupiesNode(old) && mayKeepRoom(next))
       if (mayAddHistory || isReapable(next)) yield keyOf(next)
     } else if (next?.kind === 'cluster' && old?.kind === 'cluster' && historyOf(next) !== historyOf(old)) {
       for (const task of view.list('task')) if (hasEnded(task)) yield keyOf(task)
@@ -66,7 +67,7 @@ export class TaskReaper implements Controller {
     const removed = tasks.filter(isReapable)
     const kept = tasks.filter((task) => !isReapable(task))
     const excess = excessOf(kept, view.get('service', slot.serviceId), view.cluster())
-    const superfluous = [...removed, ...excess]
+    const superfluous = [...removed, ...excess.filter((task) => !keepsRoom(view, task))]
     const changes = superfluous.slice(0, MAX_REMOVALS_PER_LOOK).map((task) => ({
       kind: 'remove' as const,
       objectKind: 'task' as const,

@@ -6,11 +6,14 @@ import type { Node, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { RecentMap } from '../../lib/recent-map.ts'
 import { SetMap } from '../../lib/set-map.ts'
+import { hasEnded } from '../orchestrator/slots.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import type { SharedFilter } from './filters.ts'
+import { keepsRoom, mayKeepRoom } from './kept-room.ts'
 import { NodeInfo } from './node-info.ts'
 import { NodeRanking } from './node-ranking.ts'
 import { spreadOver } from './placement.ts'
+import { tasksInSlotOf } from './slot-room.ts'
 
 /** Each ranking takes about 0.5 MB with 5,000 nodes, and is told of every change. */
 const MAX_RANKINGS = 32
@@ -64,7 +67,8 @@ export class ClusterMap {
     this.#changed(task.nodeId)
   }
 
-  observe(event: StoreEvent, view: StoreView): void {
+  /** @returns whether the event of a task has made its slot give up room that it had kept */
+  observe(event: StoreEvent, view: StoreView): boolean {
     const { old, new: next } = event
     if (event.objectKind === 'node') {
       if (next?.kind !== 'node') this.#nodes.delete(event.id)
@@ -72,11 +76,13 @@ export class ClusterMap {
         const info = this.#nodes.get(next.id)
         if (info) info.node = next
         else this.#add(next, view)
+        this.#keepRooms(view.tasksOfNode(next.id), view)
       }
       this.#changed(event.id)
     } else if (event.objectKind === 'task') {
-      this.#observeTask(old?.kind === 'task' ? old : undefined, next?.kind === 'task' ? next : undefined, view)
+      return this.#observeSlot(old?.kind === 'task' ? old : undefined, next?.kind === 'task' ? next : undefined, view)
     } else if (event.objectKind === 'service' && !next) this.#failedOn.deleteAll(event.id)
+    return false
   }
 
   /**
@@ -87,7 +93,29 @@ export class ClusterMap {
     const info = this.#nodes.get(nodeId)
     if (!task || task.nodeId !== nodeId || !occupiesNode(task)) info?.remove(taskId)
     else info?.put(task)
+    if (task) this.#keepRooms([task], view)
     this.#changed(nodeId)
+  }
+
+  #observeSlot(old: Task | undefined, next: Task | undefined, view: StoreView): boolean {
+    const task = next ?? old
+    const staysOnNode = old && next && occupiesNode(old) && occupiesNode(next)
+    const slot = task && !staysOnNode && mayKeepRoom(task) ? [task, ...tasksInSlotOf(view, task)] : []
+    const isThere = ({ id, nodeId }: Task): boolean => this.#nodes.get(nodeId)?.has(id) === true
+    const kept = slot.filter((one) => hasEnded(one) && isThere(one))
+    this.#observeTask(old, next, view)
+    this.#keepRooms(slot.slice(1), view)
+    return !kept.every(isThere)
+  }
+
+  #keepRooms(tasks: readonly Task[], view: StoreView): void {
+    for (const task of tasks) {
+      const info = hasEnded(task) && mayKeepRoom(task) ? this.#nodes.get(task.nodeId) : undefined
+      if (!info) continue
+      if (keepsRoom(view, task)) info.keep(task)
+      else if (!info.remove(task.id)) continue
+      this.#changed(task.nodeId)
+    }
   }
 
   #observeTask(old: Task | undefined, next: Task | undefined, view: StoreView): void {
@@ -122,6 +150,7 @@ export function nodeInfoOf(node: Node, view: StoreView): NodeInfo {
     if (occupiesNode(task)) info.put(task)
     else if (isFailure(task)) noteFailure(info, task)
   }
+  for (const task of view.tasksOfNode(node.id)) if (keepsRoom(view, task)) info.keep(task)
   return info
 }
 

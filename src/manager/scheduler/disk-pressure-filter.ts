@@ -27,7 +27,7 @@ export function isHomeOf(view: StoreView, task: Task, nodeId: string): boolean {
 }
 
 /** A task of a global service or a rebalancing names a node before that node has accepted it. */
-function wasAssigned(task: Task): boolean {
+export function wasAssigned(task: Task): boolean {
   const { state, container } = task.status
   return (
     mayRun(task) || task.placement !== undefined || container !== undefined || (hasEnded(task) && state !== 'shutdown')

@@ -2,7 +2,8 @@
 // never has to read all tasks of a node.
 
 import type { Node, Task } from '../../api/objects.ts'
-import { isToRun, type PortConfig } from '../../api/spec.ts'
+import type { PortConfig } from '../../api/spec.ts'
+import { hasEnded, isLive } from '../orchestrator/slots.ts'
 import { FreeGenericResources, type GenericResources } from './generic-resources.ts'
 import { type SlotRoom, slotKey, slotRoom, waitsInRoom } from './slot-room.ts'
 
@@ -26,12 +27,17 @@ function isFixedHostPort(port: PortConfig): boolean {
  * resources.
  */
 function isActive(task: Task): boolean {
-  return isToRun(task.desiredState)
+  return isLive(task) && !hasEnded(task)
 }
 
 function countsAlike(a: Task, b: Task): boolean {
   const hasSameNeeds = a.spec === b.spec && a.endpoint === b.endpoint && a.genericResources === b.genericResources
-  return hasSameNeeds && a.desiredState === b.desiredState && waitsInRoom(a) === waitsInRoom(b)
+  return (
+    hasSameNeeds &&
+    a.desiredState === b.desiredState &&
+    hasEnded(a) === hasEnded(b) &&
+    waitsInRoom(a) === waitsInRoom(b)
+  )
 }
 
 function add<K>(counts: Map<K, number>, key: K, by: number): void {
@@ -98,24 +104,37 @@ export class NodeInfo implements Room {
     return this.#freeGenericResources(undefined)
   }
 
-  /** Whether other tasks of the task's slot are here. */
-  hasSlotOf(task: Task): boolean {
-    return this.#slots.get(slotKey(task))?.some(({ id }) => id !== task.id) ?? false
+  has(taskId: string): boolean {
+    return this.#tasks.has(taskId)
   }
 
-  /** @param startsAfterOthers the task starts when the other tasks of its slot have ended, so their room is free for it */
+  /** Whether other tasks of the task's slot are here and have not ended. */
+  hasSlotOf(task: Task): boolean {
+    return this.#slots.get(slotKey(task))?.some((other) => other.id !== task.id && !hasEnded(other)) ?? false
+  }
+
+  /**
+   * The room that the task's slot has kept is free for the task.
+   * @param startsAfterOthers the task starts when the other tasks of its slot have ended, so their room is free for it too
+   */
   roomFor(task: Task, startsAfterOthers: boolean): Room {
     const key = slotKey(task)
-    const own = startsAfterOthers ? this.#slots.get(key) : undefined
-    if (!own) return this
-    const { nanoCpus, memoryBytes, replicas, generic } = slotRoom(own)
+    const slot = this.#slots.get(key)
+    const own = startsAfterOthers ? slot : slot?.filter(hasEnded)
+    if (!slot || !own?.length) return this
+    const [all, rest] = [slotRoom(slot), slotRoom(slot.filter((other) => !own.includes(other)))]
     const ports = own.flatMap(hostPortsOf)
     return {
-      freeNanoCpus: this.freeNanoCpus + nanoCpus,
-      freeMemoryBytes: this.freeMemoryBytes + memoryBytes,
+      freeNanoCpus: this.freeNanoCpus + all.nanoCpus - rest.nanoCpus,
+      freeMemoryBytes: this.freeMemoryBytes + all.memoryBytes - rest.memoryBytes,
       usesHostPort: (port) => (this.#hostPorts.get(port) ?? 0) > ports.filter((one) => one === port).length,
-      freeGenericResources: () => this.#freeGenericResources(key).preferring(generic),
-      replicasOf: (serviceId) => this.replicasOf(serviceId) - (serviceId === task.serviceId ? replicas : 0),
+      freeGenericResources: () => {
+        const free = this.#freeGenericResources(key)
+        free.take(rest.generic)
+        return free.preferring(all.generic)
+      },
+      replicasOf: (serviceId) =>
+        this.replicasOf(serviceId) - (serviceId === task.serviceId ? all.replicas - rest.replicas : 0),
     }
   }
 
@@ -127,6 +146,13 @@ export class NodeInfo implements Room {
     this.#tasks.set(task.id, task)
     this.#count(task, 1)
     return true
+  }
+
+  /** Keeps the room of a task that has ended, unless the node no longer has it. */
+  keep(task: Task): void {
+    this.put(task)
+    const { NanoCPUs, MemoryBytes } = task.spec.Resources?.Reservations ?? {}
+    if ((NanoCPUs && this.freeNanoCpus < 0) || (MemoryBytes && this.freeMemoryBytes < 0)) this.remove(task.id)
   }
 
   remove(taskId: string): boolean {

@@ -15,6 +15,7 @@ import { SetMap } from '../../lib/set-map.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
+import { hasEnded } from '../orchestrator/slots.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
 import { trackedMounts } from '../volumes/volume-users.ts'
@@ -91,7 +92,7 @@ export class Scheduler implements Controller {
   }
 
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
-    this.#map.observe(event, view)
+    if (this.#map.observe(event, view)) yield* emptied(this.#needRoom)
     const { old, new: next } = event
     if (event.objectKind === 'node' || event.objectKind === 'volume' || event.objectKind === 'cluster') {
       yield* emptied(this.#unplaced)
@@ -254,7 +255,8 @@ class Pass {
   }
 
   #hasOwnRoom(task: Task): boolean {
-    return startsAfterOthers(this.#view, task) && tasksInSlotOf(this.#view, task).some(occupiesNode)
+    const there = tasksInSlotOf(this.#view, task).filter(({ id, nodeId }) => this.#map.get(nodeId)?.has(id))
+    return there.some(hasEnded) || (there.length > 0 && startsAfterOthers(this.#view, task))
   }
 
   /** @param filters may differ from `shared` only on nodes that the service has used */

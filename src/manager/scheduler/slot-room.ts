@@ -5,7 +5,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
-import { isLive } from '../orchestrator/slots.ts'
+import { hasEnded, isLive, newest } from '../orchestrator/slots.ts'
 import { startsFirst } from '../orchestrator/starts-first.ts'
 import type { StoreView } from '../store/types.ts'
 import { type GenericResources, largestOf } from './generic-resources.ts'
@@ -20,14 +20,15 @@ export interface SlotRoom {
 
 const NO_ROOM: SlotRoom = { nanoCpus: 0, memoryBytes: 0, generic: [], replicas: 0 }
 
-/** @param tasks of one slot on one node */
-export function slotRoom(tasks: readonly Task[]): SlotRoom {
-  const [first] = tasks
+/** @param given of one slot on one node; one that has ended keeps its room (kept-room.ts) until a newer one is there */
+export function slotRoom(given: readonly Task[]): SlotRoom {
+  const [first] = given
   if (!first) return NO_ROOM
-  if (tasks.length === 1) {
+  if (given.length === 1) {
     const { NanoCPUs: nanoCpus = 0, MemoryBytes: memoryBytes = 0 } = first.spec.Resources?.Reservations ?? {}
-    return { nanoCpus, memoryBytes, generic: first.genericResources, replicas: Number(isToRun(first.desiredState)) }
+    return { nanoCpus, memoryBytes, generic: first.genericResources, replicas: placesOf(first) }
   }
+  const tasks = given.filter((task) => !hasEnded(task) || task === newest(given))
   const turns = [tasks.filter((task) => !waitsInRoom(task)), ...tasks.filter(waitsInRoom).map((task) => [task])]
   const most = (need: (task: Task) => number | undefined): number =>
     Math.max(...turns.map((turn) => turn.reduce((sum, task) => sum + (need(task) ?? 0), 0)))
@@ -35,8 +36,12 @@ export function slotRoom(tasks: readonly Task[]): SlotRoom {
     nanoCpus: most(({ spec }) => spec.Resources?.Reservations?.NanoCPUs),
     memoryBytes: most(({ spec }) => spec.Resources?.Reservations?.MemoryBytes),
     generic: largestOf(turns.map((turn) => turn.flatMap(({ genericResources }) => genericResources))),
-    replicas: most((task) => Number(isToRun(task.desiredState))),
+    replicas: most(placesOf),
   }
+}
+
+function placesOf(task: Task): number {
+  return Number(isLive(task) || hasEnded(task))
 }
 
 /** Whether the task was given its predecessor's room and has not been told to start. */

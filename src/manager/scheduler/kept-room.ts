@@ -1,0 +1,54 @@
+// A slot keeps its room on a node from the end of its task until its successor has a node. Otherwise a neighbour's waiting task would take
+// the room in between. This follows from the stored tasks alone, so a new leader keeps the same room.
+
+import { isDeepStrictEqual } from 'node:util'
+import { occupiesNode } from '../../api/object-facts.ts'
+import type { Task } from '../../api/objects.ts'
+import { hasEnded, isLive, newest } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from './constraint.ts'
+import { wasAssigned } from './disk-pressure-filter.ts'
+import { hostPortsOf } from './node-info.ts'
+import { tasksInSlotOf } from './slot-room.ts'
+
+/** Whether other tasks can be in the task's way. A job's slot ends with its task, so it keeps nothing. */
+export function mayKeepRoom(task: Task): boolean {
+  if (task.jobIteration !== undefined) return false
+  const { NanoCPUs, MemoryBytes, GenericResources } = task.spec.Resources?.Reservations ?? {}
+  const isLimited = NanoCPUs || MemoryBytes || GenericResources?.length || task.spec.Placement?.MaxReplicas
+  return Boolean(isLimited) || askedPorts(task).length > 0
+}
+
+/** Whether the task has ended and its room is still its slot's. */
+export function keepsRoom(view: StoreView, task: Task): boolean {
+  if (!hasEnded(task) || task.desiredState === 'remove' || !mayKeepRoom(task) || !wasAssigned(task)) return false
+  const slot = tasksInSlotOf(view, task)
+  const coming = slot.filter((other) => isLive(other) && !hasEnded(other))
+  if (coming.some(occupiesNode)) return false
+  // The orchestrator has not decided about a restart yet, or waits for the restart delay.
+  if (isLive(task)) return true
+  const successor = newest(coming)
+  if (!successor || !mayKeepRoom(successor)) return false
+  const isLast = !slot.some((other) => wasAssigned(other) && other.statusVersion > task.statusVersion)
+  if (!isLast && successor.origin?.predecessorId !== task.id) return false
+  const node = view.get('node', task.nodeId)
+  if (!node || !nodeMeetsExpressions(node, successor.spec.Placement?.Constraints)) return false
+  // Two successors that each need the other's room too would wait for ever, so one that asks for more gets a single attempt.
+  return successor.status.error === '' || !asksForMore(successor, task)
+}
+
+function asksForMore(successor: Task, task: Task): boolean {
+  const [next = {}, last = {}] = [successor.spec.Resources?.Reservations, task.spec.Resources?.Reservations]
+  return (
+    (next.NanoCPUs ?? 0) > (last.NanoCPUs ?? 0) ||
+    (next.MemoryBytes ?? 0) > (last.MemoryBytes ?? 0) ||
+    !isDeepStrictEqual(next.GenericResources ?? [], last.GenericResources ?? []) ||
+    askedPorts(successor).some((port) => !askedPorts(task).includes(port))
+  )
+}
+
+/** Until the allocator has seen a task, only its spec names its ports. */
+function askedPorts({ endpoint }: Task): readonly string[] {
+  if (!endpoint || endpoint.ports.length > 0) return hostPortsOf({ endpoint })
+  return hostPortsOf({ endpoint: { ...endpoint, ports: endpoint.spec.Ports ?? [] } })
+}
