@@ -5,7 +5,8 @@
 // Most tasks skip that step, because the orchestrator asks for their addresses before it creates them (`withAddresses`).
 //
 // In the ingress network, each node has its own block of addresses. So a task gets its address there only after the
-// scheduler has chosen a node, and before the task is sent to that node.
+// scheduler has chosen a node, and before the task is sent to that node. The same holds in all networks for a task that
+// had to wait for a node, because the scheduler takes its addresses back meanwhile.
 
 import { awaitsAddresses, isAttachment } from '../../api/object-facts.ts'
 import type { Attachment, Network, Service, Task, VirtualIp } from '../../api/objects.ts'
@@ -40,7 +41,7 @@ const ATTACHMENT = 'attachment/'
 /** With a service's id: the key under which the addresses in the orchestrator's proposals are reserved. */
 const CREATION = 'creation/'
 
-type Attached = { readonly attachments: readonly Attachment[] } | { readonly problem: Problem }
+type Attached = { readonly attachments: readonly Attachment[] } | { readonly problem: Problem; readonly region: Region }
 
 export class Allocator implements Controller {
   readonly name = ALLOCATOR
@@ -264,9 +265,9 @@ export class Allocator implements Controller {
       const attached = this.#attach(view, service, task, service.id)
       if ('problem' in attached) {
         problem = attached.problem
-        units.push(refusal(task, problem.message, nowMs))
+        units.push(refusal(task, problem.message, nowMs, attached.region !== ANYWHERE))
       } else if (isNew(task)) units.push(passOn(service, task, attached.attachments, nowMs))
-      else units.push([{ kind: 'update', object: { ...task, ...attached }, expectedVersion: task.meta.version }])
+      else units.push(completed(task, attached.attachments, nowMs))
     }
     const shown = batch.length > 0 ? serviceProblem(service, this.name, problem, nowMs) : undefined
     const transactions = packChanges(units.filter((unit) => unit.length > 0))
@@ -290,7 +291,7 @@ export class Allocator implements Controller {
       const addresses = this.#addresses.take(view, networkId, region, key, task)
       if (!addresses) {
         this.#addresses.giveBack(key, task.id)
-        return { problem: this.#exhausted(view, service.id, networkId, region) }
+        return { problem: this.#exhausted(view, service.id, networkId, region), region }
       }
       attachments.push({ ...attachment, addresses })
     }
@@ -367,15 +368,24 @@ function passOn(service: Service, task: Task, attachments: readonly Attachment[]
   ]
 }
 
+/** Gives an assigned task its last addresses, and removes the error with which it has waited for them. */
+function completed(task: Task, attachments: readonly Attachment[], nowMs: number): readonly Change[] {
+  const update: Change = { kind: 'update', object: { ...task, attachments }, expectedVersion: task.meta.version }
+  const { state, message, error } = task.status
+  if (error === '') return [update]
+  return [update, { kind: 'task-status', taskId: task.id, status: statusAfter(task, { state, message }, nowMs) }]
+}
+
 /**
- * Shows the error on the task. A new task keeps waiting. A task that already has a node is rejected before it is sent
- * there, so that the orchestrator replaces it.
+ * Shows the error on the task, which keeps waiting.
+ * @param isOfNode only the task's node lacks an address. An assigned task is then rejected before it is sent there, so that the
+ * orchestrator replaces it.
  */
-function refusal(task: Task, error: string, nowMs: number): readonly Change[] {
+function refusal(task: Task, error: string, nowMs: number, isOfNode = false): readonly Change[] {
+  const { state, message } =
+    isOfNode && !isNew(task) ? ({ state: 'rejected', message: 'rejected' } as const) : task.status
   if (task.status.error === error) return []
-  const state = isNew(task) ? 'new' : 'rejected'
-  const status = statusAfter(task, { state, message: isNew(task) ? task.status.message : 'rejected', error }, nowMs)
-  return [{ kind: 'task-status', taskId: task.id, status }]
+  return [{ kind: 'task-status', taskId: task.id, status: statusAfter(task, { state, message, error }, nowMs) }]
 }
 
 function refuse(

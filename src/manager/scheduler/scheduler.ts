@@ -429,11 +429,25 @@ class Pass {
   }
 }
 
-/** Returns the change that stores with a task why it has no node; no change if the task already has this text. */
+/**
+ * Returns the changes that store with a task why it has no node, and take its addresses back: tasks that may wait for ever must not use up
+ * a network. The allocator of every release gives an assigned task the addresses that it lacks.
+ */
 function left(task: Task, error: string, nowMs: number): readonly (readonly Change[])[] {
-  if (task.status.error === error) return []
-  const status = statusAfter(task, { state: 'pending', message: task.status.message, error }, nowMs)
-  return [[{ kind: 'task-status', taskId: task.id, status }]]
+  const changes: Change[] = []
+  if (hasAddresses(task)) {
+    const attachments = task.attachments.map((attachment) => ({ ...attachment, addresses: [] }))
+    changes.push({ kind: 'update', object: { ...task, attachments }, expectedVersion: task.meta.version })
+  }
+  if (task.status.error !== error) {
+    const status = statusAfter(task, { state: 'pending', message: task.status.message, error }, nowMs)
+    changes.push({ kind: 'task-status', taskId: task.id, status })
+  }
+  return changes.length > 0 ? [changes] : []
+}
+
+function hasAddresses(task: Task): boolean {
+  return task.attachments.some(({ addresses }) => addresses.length > 0)
 }
 
 /** Returns the node labels over which the task is spread, in the order of its placement preferences. */
@@ -453,9 +467,9 @@ function isWaiting(task: Task): boolean {
   return task.status.state === 'pending' && isToRun(task.desiredState)
 }
 
-/** Whether the scheduler has not tried to place the task yet. */
+/** Whether the scheduler has not tried to place the task yet. An older leader has left a waiting task its addresses. */
 function isNew(task: Task): boolean {
-  return task.status.error === ''
+  return task.status.error === '' || hasAddresses(task)
 }
 
 function byTurn(a: Task, b: Task): number {
