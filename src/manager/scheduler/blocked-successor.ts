@@ -1,0 +1,65 @@
+// Finds the successors that cannot be prepared while their predecessors run, but could start after them. For these, a stop-first update has
+// to stop the old task first.
+
+import { awaitsAddresses, occupiesNode } from '../../api/object-facts.ts'
+import type { Task } from '../../api/objects.ts'
+import { networksOfTask } from '../allocator/wanted-networks.ts'
+import { isLive } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeInfoOf } from './cluster-map.ts'
+import { passes } from './filters.ts'
+import { tasksInSlotOf } from './slot-room.ts'
+import { filtersWithVolumes } from './volume-filter.ts'
+
+/**
+ * Whether the successor waits for something that only the end of its predecessor brings: an address in a full network, or room that it
+ * exchanges with the waiting successors of other slots. Reads all nodes and services if the scheduler has found no node for the task.
+ */
+export function needsEndOfPredecessor(view: StoreView, successor: Task): boolean {
+  return needsItsAddresses(view, successor) || exchangesRoom(view, successor)
+}
+
+function needsItsAddresses(view: StoreView, successor: Task): boolean {
+  const service = view.get('service', successor.serviceId)
+  const isWaiting = (successor.status.state === 'new' || awaitsAddresses(successor)) && successor.status.error !== ''
+  if (!isWaiting || service?.problem?.code !== 'ADDRESSES_EXHAUSTED') return false
+  const held = predecessorsOf(view, successor).flatMap(({ attachments }) =>
+    attachments.map(({ networkId }) => networkId),
+  )
+  return networksOfTask(view, service, successor).every(({ networkId }) => held.includes(networkId))
+}
+
+function exchangesRoom(view: StoreView, successor: Task): boolean {
+  const isStuck = (task: Task): boolean =>
+    task.desiredState === 'ready' &&
+    task.status.state === 'pending' &&
+    task.status.error !== '' &&
+    predecessorsOf(view, task).length > 0
+  if (!isStuck(successor)) return false
+  let stuck: readonly Task[] = view.list('service').flatMap(({ id }) => view.tasksOfService(id).filter(isStuck))
+  // The predecessor of a task that fits nowhere stays, which may leave others without room.
+  while (stuck.length > 1 && stuck.some(({ id }) => id === successor.id)) {
+    const fitting = fitWithoutPredecessors(view, stuck)
+    if (fitting.length === stuck.length) return true
+    stuck = fitting
+  }
+  return false
+}
+
+function fitWithoutPredecessors(view: StoreView, successors: readonly Task[]): readonly Task[] {
+  const infos = new Map(view.list('node').map((node) => [node.id, nodeInfoOf(node, view)]))
+  for (const { id, nodeId } of successors.flatMap((task) => predecessorsOf(view, task))) infos.get(nodeId)?.remove(id)
+  return successors.filter((task) => {
+    const filters = filtersWithVolumes(view, task)
+    const info = [...infos.values()].find(
+      (one) => (!task.nodeId || task.nodeId === one.node.id) && passes(filters, one),
+    )
+    const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
+    info?.put({ ...task, genericResources: info.freeGenericResources().choose(wanted) ?? [] })
+    return info !== undefined
+  })
+}
+
+function predecessorsOf(view: StoreView, successor: Task): readonly Task[] {
+  return tasksInSlotOf(view, successor).filter((task) => task.id !== successor.id && isLive(task) && occupiesNode(task))
+}
