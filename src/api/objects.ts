@@ -148,6 +148,8 @@ export interface Node extends Base {
    * `absent`. After its return, the value is the time of the return (RFC 3339), until the rebalancing starts.
    */
   readonly rebalanceDue?: string
+  /** since when the node is drained (RFC 3339); undefined if an older manager has drained it */
+  readonly drainedAt?: string
   /** the feature level of the node's swarmd, if it is below that of the leader with which the node has registered */
   readonly olderLevel?: number
 }
@@ -257,6 +259,10 @@ export interface UpdateProgress {
   readonly specVersion: number
   /** ids of the update's tasks that have failed, without duplicates */
   readonly failedTaskIds: readonly string[]
+  /** the keys of their slots, so that a slot counts once towards the allowed ratio; undefined from older leaders */
+  readonly failedSlots?: readonly string[]
+  /** The first failure after a monitor period. It counts only when another one follows. */
+  readonly lateFailure?: { readonly taskId: string; readonly slot: string }
   readonly totalSlots: number
   /**
    * When the last slot was updated (RFC 3339). The update ends one monitor period later. Empty while the update has
@@ -354,6 +360,12 @@ export interface Task extends Base {
    * and monitor period begin at this time.
    */
   readonly settledAt?: string
+  /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
+  readonly followsPredecessor?: true
+  /** With `followsPredecessor`: when the old task was told to stop (RFC 3339). The time limits of the task's start count from then. */
+  readonly turnAt?: string
+  /** The task was rejected, and its successor has tried another node at once. So it does not count as a failure. */
+  readonly isRetriedElsewhere?: true
   /** the cluster's default log driver when the task was created; undefined if the spec names a log driver */
   readonly logDriver?: Driver
   /** How the scheduler chose the task's node; undefined if there was no choice, as for tasks of global services. */

@@ -314,6 +314,19 @@ t.test('an explicit stop-first and a shared volume prevent start-first', async (
   }
 })
 
+t.test('a stop-first move stops nothing before the new node has the image', async (t) => {
+  const cluster = await crowded(6, { UpdateConfig: { Order: 'stop-first' } })
+  const seen = watch(cluster, ['web'])
+  cluster.stallOn('n3')
+  await rebalance(cluster)
+  await untilOver(cluster)
+  await cluster.clock.advance(1_000)
+  t.match(runOf(cluster), { state: 'stopped', message: /is still assigned after 5 minutes/ })
+  t.equal(seen.leastRunning, 6)
+  t.notOk(cluster.store.tasksOfNode('n3').some((task) => task.desiredState === 'ready'), 'the move is called off')
+  await cluster.stop()
+})
+
 t.test('a task with a host-mode port moves start-first, because the other node has its own port', async (t) => {
   const Ports = [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' as const, Protocol: 'tcp' as const }]
   const cluster = await SmallCluster.start({ nodes: 3 })

@@ -19,7 +19,9 @@ import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-
 
 type RestartPolicy = NonNullable<NonNullable<ServiceSpec['TaskTemplate']>['RestartPolicy']>
 
-function failing(image: string, policy: RestartPolicy = {}, Labels: Readonly<Record<string, string>> = {}) {
+const FIVE_MINUTES = { [SERVICE.restartMaxDelay.label]: '5m' }
+
+function failing(image: string, policy: RestartPolicy = {}, Labels: Readonly<Record<string, string>> = FIVE_MINUTES) {
   const RestartPolicy = { Delay: nanos(5_000), ...policy }
   return replicatedSpec(1, { TaskTemplate: { ...withImage({}, image), RestartPolicy }, Labels })
 }
@@ -44,23 +46,34 @@ function isBetween(t: Test, value: number | undefined, low: number, high: number
   t.ok(value !== undefined && value >= low && value <= high, `${value} is from ${low} to ${high}`)
 }
 
-t.test(
-  'the first two failures wait as with Docker, then the delay doubles up to five minutes, with jitter',
-  async (t) => {
-    const cluster = await SmallCluster.start(keepAll)
-    await cluster.create('web', failing('broken'))
-    await cluster.until(() => waits(cluster, 'web').length >= 10, 'ten restarts', 3_600_000)
-    const [first, second, ...grown] = waits(cluster, 'web')
-    t.same([first, second], [5, 5])
-    for (const [at, full] of [10, 20, 40, 80, 160, 300, 300].entries()) isBetween(t, grown[at], full * 0.75, full)
-    t.equal(
-      new Set(grown.map((wait, at) => wait / Math.min(10 * 2 ** at, 300))).size,
-      grown.length,
-      'no two the same share',
-    )
-    await cluster.stop()
-  },
-)
+t.test('the first two failures wait as with Docker, then the delay doubles up to the limit, with jitter', async (t) => {
+  const cluster = await SmallCluster.start(keepAll)
+  await cluster.create('web', failing('broken'))
+  await cluster.until(() => waits(cluster, 'web').length >= 10, 'ten restarts', 3_600_000)
+  const [first, second, ...grown] = waits(cluster, 'web')
+  t.same([first, second], [5, 5])
+  for (const [at, full] of [10, 20, 40, 80, 160, 300, 300].entries()) isBetween(t, grown[at], full * 0.75, full)
+  t.equal(
+    new Set(grown.map((wait, at) => wait / Math.min(10 * 2 ** at, 300))).size,
+    grown.length,
+    'no two the same share',
+  )
+  await cluster.stop()
+})
+
+t.test('a service returns within 30 s after what made it fail, however long that was away', async (t) => {
+  const cluster = await SmallCluster.start()
+  await cluster.create('web', failing('missing', {}, {}))
+  await cluster.clock.advance(30 * 60_000)
+  const { id } = last(cluster, 'web')
+  await cluster.until(() => last(cluster, 'web').id !== id && last(cluster, 'web').startAfter !== '', 'a new delay')
+  await cluster.clock.advance(1_000)
+  cluster.push('missing')
+  const fromMs = cluster.clock.nowMs()
+  await cluster.until(() => cluster.running('web').length === 1, 'its return', 600_000)
+  isBetween(t, cluster.clock.nowMs() - fromMs, 0, 30_000)
+  await cluster.stop()
+})
 
 t.test('a waiting task shows its start time and the number of failures', async (t) => {
   const cluster = await SmallCluster.start()
@@ -236,7 +249,7 @@ t.test('the delay lies between the requested one and the limit, and grows even f
   t.same(delay(0, 3), [2_000, 1_501])
   t.same(delay(600_000, 9), [600_000, 600_000], 'longer than the limit, as it was asked for')
   t.same(delay(5_000, 9, '1m'), [60_000, 45_015])
-  t.same(delay(5_000, 2_000)[0], 300_000)
+  t.same(delay(5_000, 2_000)[0], 15_000)
   t.same([1, 2, 3, 4, 11, 12, 13, 21, 102, 111].map(ordinal), [
     '1st',
     '2nd',
@@ -249,7 +262,7 @@ t.test('the delay lies between the requested one and the limit, and grows even f
     '102nd',
     '111th',
   ])
-  t.equal(restartMaxDelayMs({ [SERVICE.restartMaxDelay.label]: 'soon' }), 300_000)
+  t.equal(restartMaxDelayMs({ [SERVICE.restartMaxDelay.label]: 'soon' }), 15_000)
   t.match(serviceLabelProblem({ [SERVICE.restartMaxDelay.label]: 'soon' }), /invalid duration "soon"/)
   t.equal(serviceLabelProblem({ [SERVICE.restartMaxDelay.label]: '90s' }), undefined)
   t.end()

@@ -80,7 +80,8 @@ export const SERVICE = {
     label: 'io.swarmctl.restart.max-delay',
     help: 'the longest delay between restarts of a failing task; 0s: the delay does not grow, as in Docker',
     format: LONG_DURATION,
-    byDefault: '5m',
+    // The cause of the failures is often another service, and nothing tells when that one is back.
+    byDefault: '15s',
     role: 'deployer',
   }),
   pullPolicy: row({

@@ -45,7 +45,9 @@ export async function updateNode(
     if (current.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(view, sight, current)
     // The node's own reports also raise its version, often just after it has joined. They conflict with no spec.
     if (version < view.specUnchangedSince(current) || version > current.meta.version) throw outOfSequence()
-    return [{ kind: 'update', object: { ...current, spec }, expectedVersion: current.meta.version }]
+    const { drainedAt = formatTime(context.clock.wallMs()), ...rest } = current
+    const object = { ...rest, spec, ...(spec.Availability === 'drain' && { drainedAt }) }
+    return [{ kind: 'update', object, expectedVersion: current.meta.version }]
   })
 }
 

@@ -16,7 +16,6 @@ import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { asJob } from './job-runs.ts'
 import { serviceKind } from './service-settings.ts'
 import { hasEnded, isLive, isOlder, isRunning } from './slots.ts'
-import { SuccessorRoom } from './successor-room.ts'
 
 export class ConstraintEnforcer implements Controller {
   readonly name = 'constraint enforcer';
@@ -55,14 +54,16 @@ function isPlaced(task: Task): boolean {
   return isLive(task) && compareTaskStates(task.status.state, 'assigned') >= 0 && !hasEnded(task)
 }
 
-/** Whether only an update has made the node unfit, and that update waits because the task's successor has no place. */
-function awaitsRoom(view: StoreView, task: Task, node: Node): boolean {
+/** Whether only an update has made the node unfit. The updater then replaces the task in its turn. */
+function awaitsUpdate(view: StoreView, task: Task, node: Node): boolean {
   const service = view.get('service', task.serviceId)
   if (!service || serviceKind(service.spec) !== 'replicated' || !isRunning(task)) return false
   const state = service.updateStatus?.State
-  if (state === 'completed' || state === 'rollback_completed') return false
-  if (!nodeMeetsExpressions(node, task.spec.Placement?.Constraints)) return false
-  return new SuccessorRoom(view, service).claim(task) !== undefined
+  return (
+    state !== 'completed' &&
+    state !== 'rollback_completed' &&
+    nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
+  )
 }
 
 /** Returns the tasks that must leave the node. If the node's resources are not enough for all tasks, the oldest tasks stay. */
@@ -76,7 +77,7 @@ function misplaced(node: Node, tasks: readonly Task[], view: StoreView): readonl
       // these tasks still contain the old constraints, so the service's constraints count here.
       const service = view.get('service', task.serviceId)
       const placement = ((service && asJob(service).spec.TaskTemplate) ?? task.spec).Placement
-      if (!nodeMeetsExpressions(node, placement?.Constraints) && !awaitsRoom(view, task, node)) return true
+      if (!nodeMeetsExpressions(node, placement?.Constraints) && !awaitsUpdate(view, task, node)) return true
       const { NanoCPUs = 0, MemoryBytes = 0 } = task.spec.Resources?.Reservations ?? {}
       const room = kept.roomFor(task, waitsInRoom(task))
       if ((NanoCPUs > 0 && NanoCPUs > room.freeNanoCpus) || (MemoryBytes > 0 && MemoryBytes > room.freeMemoryBytes))

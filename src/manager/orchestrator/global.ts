@@ -4,11 +4,13 @@
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
+import { awaitsTurn, dismiss } from './handover.ts'
 import { standingTasks } from './restart-policy.ts'
-import { superviseSlot } from './restart-supervisor.ts'
+import { startWhenDue, superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { hasEnded, isInvalidNode, isRunning, newest, type Slot, slotsOf } from './slots.ts'
-import { judgeUpdate, type StandingSlot, stepUpdate } from './update.ts'
+import { hasEnded, isInvalidNode, isRunning, newest, type Slot, type StandingSlot, slotsOf } from './slots.ts'
+import { stepUpdate } from './update.ts'
+import { judgeUpdate } from './update-failures.ts'
 
 export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void {
   if (judgeUpdate(plan, tasks) === 'stop') return
@@ -50,18 +52,19 @@ function stopAll(plan: ServicePlan, slot: Slot | undefined, desiredState: 'shutd
 }
 
 /**
- * Starts nothing on a paused node. An update may have begun to replace a task there. If the new task is already
- * assigned, the old task stops as soon as the new task runs. If the new task is not assigned yet, it is stopped, and
- * the update continues when the node is active again.
+ * Begins nothing on a paused node. An update may have begun to replace a task there. If the new task is starting, or the old one is
+ * stopping, the replacement goes on. Otherwise the new task is stopped, and the update continues when the node is active again.
  */
 function settlePaused(plan: ServicePlan, slot: Slot | undefined): void {
-  const live = slot?.live ?? []
+  if (!slot) return
+  const { live } = slot
   const running = live.filter(isRunning)
   const successor = newest(running.filter((task) => !plan.isDirty(task)))
   const kept = successor ?? newest(running)
   for (const task of live) {
-    const waits = live.length > 1 && compareTaskStates(task.status.state, 'assigned') < 0
+    const waits = awaitsTurn(slot, task) || (live.length > 1 && compareTaskStates(task.status.state, 'assigned') < 0)
     const superfluous = task !== kept && (successor !== undefined || isRunning(task))
-    if (hasEnded(task) || waits || superfluous) plan.add(...plan.stop(task, 'shutdown'))
+    if (hasEnded(task) || waits || superfluous) plan.add(...dismiss(plan, task))
+    else if (task.followsPredecessor && task.desiredState === 'ready') startWhenDue(plan, slot, task)
   }
 }

@@ -20,6 +20,8 @@ export interface NewTask {
   readonly startAfter?: string
   /** how many of the slot's previous tasks have failed in a row */
   readonly failures?: number
+  /** the old task of the slot runs on until this one is prepared */
+  readonly followsPredecessor?: boolean
 }
 
 export function newTask(service: Service, cluster: Cluster | undefined, request: NewTask, nowMs: number): Task {
@@ -53,6 +55,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     startAfter,
     origin: detail === undefined ? origin : { ...origin, detail },
     ...(failures > 0 ? { failures } : {}),
+    ...(request.followsPredecessor && { followsPredecessor: true }),
     ...(service.httpRole && { httpRole: service.httpRole }),
     ...(service.preStartOf && { standsFor: service.preStartOf.standsFor }),
     ...(service.plainVolumes && { plainVolumes: service.plainVolumes }),

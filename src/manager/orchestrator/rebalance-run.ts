@@ -8,7 +8,7 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { updateSettings } from './service-settings.ts'
-import { isDown, isLive, isRunning, mayRun } from './slots.ts'
+import { isDown, isLive, isRunning, isStarting, mayRun } from './slots.ts'
 
 export interface MoveUnderWay {
   readonly task: Task
@@ -27,6 +27,11 @@ export interface RunAccount {
 
 export function isRebalancing(service: Service): service is Service & { readonly rebalance: Rebalance } {
   return service.rebalance?.state === 'running'
+}
+
+/** Whether a rebalancing has created the task, and it is still starting. It will soon replace the slot's running task. */
+export function isMovingIn({ rebalance }: Service, task: Task): boolean {
+  return rebalance?.state === 'running' && task.origin?.rebalanceId === rebalance.id && isStarting(task)
 }
 
 /**

@@ -1,9 +1,10 @@
 // Carries out rebalancings: starts moves up to the limit of simultaneous moves, and ends a rebalancing when no move
 // improves the distribution or a move has failed. A move creates a new task in the same slot on another node. With
-// start-first, the old task runs on until the new task runs, and the orchestrator then stops the old task. If the
+// start-first, the old task runs on until the new task runs, and with stop-first until it is prepared. The orchestrator then stops the old task. If the
 // rebalancing is stopped before that, the orchestrator stops the new task. All state is in the store. The controller
 // has a single key, because one pass handles all rebalancings.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
@@ -209,6 +210,7 @@ class Pass {
 
   #changesOf(service: Rebalanced, { task, toNodeId, reason }: Move): readonly Change[] {
     const order = moveOrder(service)
+    const followsPredecessor = order === 'stop-first' && hasFeature(this.#view.cluster(), 'safeUpdates')
     const object = newTask(
       service,
       this.#view.cluster(),
@@ -216,7 +218,7 @@ class Pass {
         id: this.#context.random.id(),
         slot: task.slot,
         nodeId: toNodeId,
-        // With stop-first, the new task only prepares itself (pulls its image) while the old task stops.
+        followsPredecessor,
         desiredState: order === 'start-first' ? 'running' : 'ready',
         failures: task.failures ?? 0,
         origin: { kind: 'move', predecessorId: task.id, rebalanceId: service.rebalance.id, detail: reason },
@@ -224,7 +226,7 @@ class Pass {
       this.#context.nowMs,
     )
     const expectedVersion = task.meta.version
-    if (order === 'start-first') {
+    if (order === 'start-first' || followsPredecessor) {
       return [
         { kind: 'create', object },
         { kind: 'check', objectKind: 'task', id: task.id, expectedVersion },

@@ -2,12 +2,14 @@
 // slots with the oldest data. Of the others, it first removes slots without a running task, then slots on the nodes with the most tasks of the service.
 
 import type { Task } from '../../api/objects.ts'
+import { stepDrain } from './drain-turns.ts'
 import { standingTasks } from './restart-policy.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { replicas } from './service-settings.ts'
-import { hasEnded, isRunning, isStarting, type Slot, slotsOf } from './slots.ts'
-import { judgeUpdate, type StandingSlot, stepUpdate } from './update.ts'
+import { hasEnded, isRunning, isStarting, type Slot, type StandingSlot, slotsOf } from './slots.ts'
+import { stepUpdate } from './update.ts'
+import { judgeUpdate } from './update-failures.ts'
 
 export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): void {
   const slots = slotsOf(tasks, false)
@@ -29,7 +31,7 @@ export function reconcileReplicated(plan: ServicePlan, tasks: readonly Task[]): 
     plan,
     vacant.filter((slot) => !filled.has(slot.slot)),
   )
-  stepUpdate(plan, kept, wanted)
+  stepUpdate(plan, stepDrain(plan, kept), wanted)
 }
 
 function choose(

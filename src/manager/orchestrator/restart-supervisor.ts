@@ -6,13 +6,16 @@ import type { Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
-import { endOfWait, endOfWatch, isFromTheFuture } from '../loop/waits.ts'
-import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from './restart-backoff.ts'
+import { endOfWait, endOfWatch } from '../loop/waits.ts'
+import { awaitsTurn, handOver, isBeforeTurn, preparationOf } from './handover.ts'
+import type { NewTask } from './new-task.ts'
+import { isMovingIn } from './rebalance-run.ts'
+import { failuresWith, isDelayed, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from './restart-backoff.ts'
 import { shouldRestart } from './restart-policy.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { isGlobal, isJob, stopGraceMs } from './service-settings.ts'
-import { hasEnded, isDown, isInvalidNode, isLive, isRunning, mayRun, type Slot } from './slots.ts'
-import { runOf } from './update-run.ts'
+import { dueMs, hasEnded, isDown, isInvalidNode, isLive, isRunning, isServing, mayRun, type Slot } from './slots.ts'
+import { isPaused, runOf } from './update-run.ts'
 
 /** Time for the engine to end a container that was killed after its grace period. After that, the successor starts anyway. */
 const KILL_TIMEOUT_MS = 60_000
@@ -27,16 +30,18 @@ export function superviseSlot(plan: ServicePlan, slot: Slot): boolean {
     if (done) continue
     if (!ended && !lostNode) {
       if (task.desiredState === 'ready') changed = startWhenDue(plan, slot, task) || changed
-      else changed = recover(plan, task) || changed
+      else if (!slot.live.some(isBeforeTurn)) changed = recover(plan, task) || changed
+    } else if (leavesInTurn(plan, slot, task)) {
+      changed = prepareMove(plan, slot, task) || changed
     } else if (!ended && movesFirst(plan, slot, task)) {
       changed = moveFirst(plan, slot, task) || changed
-    } else if (ended && !lostNode && isDelayed(plan, task)) {
+    } else if (ended && !lostNode && isDelayed(plan, task) && !plan.retriesElsewhere(task)) {
       // The task failed before its start time, for example because its image is missing. It is replaced only at its
       // start time.
       delayed.push(task)
     } else {
       // After an interrupted update, a slot may have two tasks. If the other task continues, this task needs no successor.
-      if (succeeded || slot.live.some((other) => other !== task && standsInFor(plan, other))) {
+      if (succeeded || slot.live.some((other) => other !== task && makesNeedless(plan, other))) {
         plan.add(...plan.stop(task, 'shutdown'))
       } else {
         // If an update begins in this pass, it counts the slots with an outdated task. This slot must be among them, so
@@ -61,7 +66,6 @@ function waitForOne(plan: ServicePlan, slot: Slot, delayed: readonly Task[], suc
   const isTaken = succeeded || slot.live.some((one) => standsInFor(plan, one))
   const superfluous = isTaken && next ? [next, ...others] : others
   for (const task of superfluous) plan.add(...plan.stop(task, 'shutdown'))
-  for (const task of delayed) if (!superfluous.includes(task)) plan.lookAgainAt(atMs(task))
   return superfluous.length > 0
 }
 
@@ -69,6 +73,12 @@ function waitForOne(plan: ServicePlan, slot: Slot, delayed: readonly Task[], suc
 function standsInFor(plan: ServicePlan, task: Task): boolean {
   const { done, ended, lostNode } = conditionOf(plan, task)
   return !done && !ended && !lostNode && !plan.isDirty(task)
+}
+
+/** A paused update makes no further attempt beside an old task that works. */
+function makesNeedless(plan: ServicePlan, task: Task): boolean {
+  const outlastsUpdate = isPaused(plan.service.updateStatus?.State) && isServing(task) && !plan.hasLostNode(task)
+  return outlastsUpdate || standsInFor(plan, task)
 }
 
 interface Condition {
@@ -81,10 +91,6 @@ interface Condition {
 function conditionOf(plan: ServicePlan, task: Task): Condition {
   const done = isJob(plan.service.spec) && task.status.state === 'complete'
   return { done, ended: hasEnded(task), lostNode: plan.hasLostNode(task) }
-}
-
-function isDelayed(plan: ServicePlan, task: Task): boolean {
-  return task.desiredState === 'ready' && isAhead(plan, task) && startsAtMs(plan.service, task) > plan.nowMs
 }
 
 /** @returns true if the plan resets the task's failure count */
@@ -100,40 +106,34 @@ function recover(plan: ServicePlan, task: Task): boolean {
 }
 
 /**
- * Whether the task has a valid start time. If the clock was set back after the task's creation, the start time is not
- * valid, because it may be hours away.
- */
-function isAhead(plan: ServicePlan, task: Task): boolean {
-  return task.startAfter !== '' && !isFromTheFuture(parseTime(task.meta.createdAt), plan.nowMs)
-}
-
-/**
  * Stops the task and, if the restart policy allows it, creates a successor. If the service's spec has changed since the
  * task was created, the successor starts without delay, because failures of the old spec do not count. For example, a
  * rollback starts at once.
  * @returns whether the task gets a successor
  */
 function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): boolean {
-  const stop = plan.stop(task, 'shutdown')
+  const isRetry = plan.retriesElsewhere(task)
+  const stop = plan.stop(task, 'shutdown', isRetry ? { isRetriedElsewhere: true } : {})
   if (!shouldRestart(plan.service, task, slot.tasks)) {
     plan.add(...stop)
     return false
   }
-  const afresh = plan.isDirty(task)
-  const failures = afresh ? 0 : lostNode ? (task.failures ?? 0) : failuresWith(plan.service, task)
-  const delayMs = lostNode || afresh ? 0 : restartDelayMs(plan.service, task, failures, plan.fraction())
-  const startsAtOnce = delayMs === 0 && (hasEnded(task) || !isStopping(plan, task))
-  const startAfter = delayMs > 0 ? formatTime(plan.nowMs + delayMs) : ''
+  const { failures, startAfter } = backoffAfter(plan, task, lostNode ? 'lost-node' : isRetry ? 'retry' : 'end')
+  const followsPredecessor = awaitsTurn(slot, task)
+  // A task that has never been started may have waited for another one to stop.
+  const awaited = task.desiredState === 'ready' && plan.preparesFirst ? slot.tasks.filter((one) => !isLive(one)) : []
+  const startsAtOnce = !followsPredecessor && startAfter === '' && ![task, ...awaited].some((one) => isStopping(plan, one))
   const successor = plan.create({
     slot: slot.slot,
     nodeId: isGlobal(plan.service.spec) ? task.nodeId : '',
     desiredState: startsAtOnce ? plan.runningState : 'ready',
     startAfter,
     failures,
+    followsPredecessor,
     origin: {
       kind: 'restart',
       predecessorId: task.id,
-      ...inherited(plan, task, lostNode),
+      ...inherited(plan, task, lostNode || isRetry),
       detail: reasonOf(plan, task, lostNode),
     },
   })
@@ -141,19 +141,31 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
   return true
 }
 
+function backoffAfter(plan: ServicePlan, task: Task, cause: 'end' | 'lost-node' | 'retry'): Required<Pick<NewTask, 'failures' | 'startAfter'>> {
+  if (plan.isDirty(task)) return { failures: 0, startAfter: '' }
+  if (cause !== 'end') {
+    const startAfter = cause === 'retry' && isDelayed(plan, task) ? task.startAfter : ''
+    return { failures: task.failures ?? 0, startAfter }
+  }
+  const failures = failuresWith(plan.service, task)
+  const delayMs = restartDelayMs(plan.service, task, failures, plan.fraction())
+  return { failures, startAfter: delayMs > 0 ? formatTime(plan.nowMs + delayMs) : '' }
+}
+
 /**
  * Returns the id of the update to which the task's successor belongs, if any. If the task is outdated, its successor
  * has the new spec and belongs to the current update, even if the update has not reached the slot yet. If a task of an
- * update loses its node before it has run, its successor belongs to the same update, so that the update waits for the
- * successor.
+ * update ends before its turn, or because of its node before it has run, its successor belongs to the same update, so that the update
+ * waits for the successor.
  */
-function inherited(plan: ServicePlan, task: Task, lostNode: boolean): { readonly updateId?: string } {
+function inherited(plan: ServicePlan, task: Task, changesNode: boolean): { readonly updateId?: string } {
   if (plan.isDirty(task)) {
     const run = runOf(plan.service)
     return run.kind === 'running' && run.id !== undefined ? { updateId: run.id } : {}
   }
   const updateId = task.origin?.updateId
-  return lostNode && updateId !== undefined && task.settledAt === undefined ? { updateId } : {}
+  const isCutShort = (changesNode || task.status.cause?.EndedByNode) && task.settledAt === undefined
+  return updateId !== undefined && (isCutShort || isBeforeTurn(task)) ? { updateId } : {}
 }
 
 function reasonOf(plan: ServicePlan, task: Task, lostNode: boolean): string {
@@ -178,21 +190,21 @@ function isStopping(plan: ServicePlan, task: Task): boolean {
 export function startsAtLatestMs(successor: Task, predecessors: readonly Task[]): number {
   const stopMs = (task: Task) =>
     drainTimeMs(task.serviceLabels) + hookTimeMs(task.serviceLabels, ['pre_stop']) + stopGraceMs(task.spec)
-  return parseTime(successor.meta.createdAt) + Math.max(0, ...predecessors.map(stopMs)) + KILL_TIMEOUT_MS
+  return dueMs(successor) + Math.max(0, ...predecessors.map(stopMs)) + KILL_TIMEOUT_MS
 }
 
 /** Raises the task's desired state from READY to RUNNING when its delay is over and the previous tasks have stopped. */
-function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
-  const { nowMs } = plan
-  const afterMs = startsAtMs(plan.service, task)
-  if (isAhead(plan, task) && afterMs > nowMs) {
-    plan.lookAgainAt(afterMs)
-    return false
+export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
+  if (isDelayed(plan, task)) return false
+  if (awaitsTurn(slot, task)) return takeOverMove(plan, slot, task)
+  // The old task has ended by itself, or somebody else has stopped it.
+  if (isBeforeTurn(task)) {
+    plan.add(...handOver(plan, [], task))
+    return true
   }
   const stopping = slot.tasks.filter((one) => !isLive(one) && isStopping(plan, one))
-  const createdMs = parseTime(task.meta.createdAt)
-  const latestMs = endOfWatch(createdMs, startsAtLatestMs(task, stopping) - createdMs, plan)
-  if (stopping.length > 0 && latestMs > nowMs) {
+  const latestMs = endOfWatch(dueMs(task), startsAtLatestMs(task, stopping) - dueMs(task), plan)
+  if (stopping.length > 0 && latestMs > plan.nowMs) {
     plan.lookAgainAt(latestMs)
     return false
   }
@@ -200,14 +212,33 @@ function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
   return true
 }
 
-/**
- * Whether a task on a drained node keeps running until its successor runs, because the service has the update order
- * start-first.
- */
-function movesFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
+/** The rebalancer limits the moves when it begins them, so a move needs no further turn. */
+function takeOverMove(plan: ServicePlan, slot: Slot, successor: Task): boolean {
+  const old = slot.live.filter(isRunning)
+  const isPlainMove = isMovingIn(plan.service, successor) && old.every((task) => standsInFor(plan, task))
+  const stage = preparationOf(plan, successor)
+  if (!isPlainMove || (stage !== 'prepared' && stage !== 'needs-address')) return false
+  plan.add(...handOver(plan, old, successor))
+  return true
+}
+
+/** Whether a task that has lost its node may run on for a while, because the node is only drained and a successor will come. */
+function mayLinger(plan: ServicePlan, slot: Slot, task: Task): boolean {
   const { service } = plan
   if (slot.nodeId !== '' || isJob(service.spec) || isDown(plan.node(task.nodeId))) return false
-  return plan.startsFirst && shouldRestart(service, task, slot.tasks)
+  return shouldRestart(service, task, slot.tasks)
+}
+
+/** Whether a task on a drained node keeps running until its successor runs, because the service has the update order start-first. */
+function movesFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
+  return plan.startsFirst && !isBeforeTurn(task) && mayLinger(plan, slot, task)
+}
+
+/** Whether a task on a drained node keeps running until its successor is prepared and it is its turn (drain-turns.ts). */
+export function leavesInTurn(plan: ServicePlan, slot: Slot, task: Task): boolean {
+  if (!plan.preparesFirst || !isRunning(task) || !plan.hasLostNode(task)) return false
+  if (slot.live.some((other) => other !== task && isRunning(other))) return false
+  return mayLinger(plan, slot, task) && (!plan.startsFirst || slot.live.some(isBeforeTurn))
 }
 
 function moveFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
@@ -217,6 +248,18 @@ function moveFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
     return true
   }
   if (successors.length > 0) return false
+  createBeside(plan, task, { desiredState: plan.runningState })
+  return true
+}
+
+function prepareMove(plan: ServicePlan, slot: Slot, task: Task): boolean {
+  // An update that begins in this pass must know the successor as its own.
+  if (slot.live.length > 1 || (plan.isDirty(task) && runOf(plan.service).kind === 'beginning')) return false
+  createBeside(plan, task, { desiredState: 'ready', followsPredecessor: true })
+  return true
+}
+
+function createBeside(plan: ServicePlan, task: Task, how: Pick<NewTask, 'desiredState' | 'followsPredecessor'>): void {
   const origin = {
     kind: 'restart',
     predecessorId: task.id,
@@ -224,7 +267,6 @@ function moveFirst(plan: ServicePlan, slot: Slot, task: Task): boolean {
     detail: reasonOf(plan, task, true),
   } as const
   const failures = plan.isDirty(task) ? 0 : (task.failures ?? 0)
-  const request = { slot: slot.slot, nodeId: '', desiredState: plan.runningState, failures, origin }
-  plan.add(plan.create(request), { kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version })
-  return true
+  const successor = plan.create({ slot: task.slot, nodeId: '', failures, origin, ...how })
+  plan.add(successor, { kind: 'check', objectKind: 'task', id: task.id, expectedVersion: task.meta.version })
 }

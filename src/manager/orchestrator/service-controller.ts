@@ -12,6 +12,7 @@ import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { Scheduler } from '../scheduler/scheduler.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { reconcileGlobal } from './global.ts'
+import { isBeforeTurn } from './handover.ts'
 import { asJob } from './job-runs.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob } from './jobs.ts'
 import { reconcileReplicated } from './replicated.ts'
@@ -67,7 +68,9 @@ export class ServiceController implements Controller {
       // After an election all nodes change, but only between ready and unknown, which matters to jobs alone.
       const isAsBefore = old?.kind === 'node' && node && isDeepStrictEqual(traitsOf(old), traitsOf(node))
       for (const id of this.#globals) if (!isAsBefore || view.get('service', id)?.jobStatus) yield id
-      if (!isAsBefore || isInvalidNode(node)) yield* nodeConcerns(event.id, node, view)
+      if (old?.kind === 'node' && old.spec.Availability === 'drain' && !isInvalidNode(node)) {
+        for (const task of view.tasksOfNode(event.id)) if (isLive(task)) yield task.serviceId
+      } else if (!isAsBefore || isInvalidNode(node)) yield* nodeConcerns(event.id, node, view)
     }
   }
 
@@ -152,7 +155,7 @@ function breaksNewConstraints(task: Task, node: Node, view: StoreView): boolean 
 
 /**
  * Yields the task's service if the change requires a decision. Most changes do not, for example when the task was assigned or its image was
- * pulled.
+ * pulled, unless an old task waits for that.
  */
 function* taskConcerns(old: Task | undefined, next: Task | undefined, view: StoreView): Iterable<string> {
   if (!next) {
@@ -161,8 +164,10 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   }
   const { serviceId } = next
   if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
+  else if (old && (isBeforeTurn(next) ? old.status !== next.status : old.status.isNotReady !== next.status.isNotReady))
+    yield serviceId
   else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
-  else if (hasEnded(next) || next.failures || isReplacement(next, view)) yield serviceId
+  else if (hasEnded(next) || next.failures || next.turnAt || isReplacement(next, view)) yield serviceId
 }
 
 /** Whether an update or another task in the same slot waits until this task runs. */

@@ -1,6 +1,7 @@
 // Collects the changes of one pass over a service. A pass writes each task and the service at most once; further changes wait for the next
 // pass, which follows as soon as these changes are applied.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates, type TaskState } from '../../api/spec.ts'
 import type { Stall } from '../../lib/awake-clock.ts'
@@ -9,12 +10,14 @@ import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import { withRejections } from '../scheduler/rejections.ts'
+import { hasUntriedNode } from '../scheduler/untried-node.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { slotsWithData } from '../volumes/seniority.ts'
 import { leavesWithVolumes } from '../volumes/targets.ts'
 import { type NewTask, newTask } from './new-task.ts'
+import { shouldRestart } from './restart-policy.ts'
 import { isJob } from './service-settings.ts'
-import { isInvalidNode } from './slots.ts'
+import { isInvalidNode, isLive } from './slots.ts'
 import { startsFirst } from './starts-first.ts'
 import { SuccessorRoom } from './successor-room.ts'
 import { DirtyTasks } from './task-dirty.ts'
@@ -69,6 +72,13 @@ export class ServicePlan {
     return !(task.status.state === 'running' && leavesWithVolumes(this.#view, task))
   }
 
+  /** Whether the task was rejected, and a successor is due at once on a node that has not rejected the spec yet. */
+  retriesElsewhere(task: Task): boolean {
+    if (task.status.state !== 'rejected' || !isLive(task) || this.isDirty(task)) return false
+    const ofSlot = this.#view.tasksOfSlot(task.serviceId, task.slot)
+    return shouldRestart(this.service, task, ofSlot) && hasUntriedNode(this.#view, task)
+  }
+
   /** The slots that return to data, the most senior first. */
   slotsWithData(): readonly number[] {
     return slotsWithData(this.#view, this.service)
@@ -78,6 +88,11 @@ export class ServicePlan {
   get startsFirst(): boolean {
     this.#startsFirst ??= startsFirst(this.#view, this.service)
     return this.#startsFirst
+  }
+
+  /** Whether a stop-first successor is prepared before the old task stops. */
+  get preparesFirst(): boolean {
+    return hasFeature(this.#cluster, 'safeUpdates')
   }
 
   nodes(): readonly Node[] {

@@ -3,6 +3,7 @@
 
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal } from '../../api/spec.ts'
+import { parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
 
@@ -15,6 +16,13 @@ export interface Slot {
   readonly tasks: readonly Task[]
   /** tasks that were not told to stop */
   readonly live: readonly Task[]
+}
+
+export interface StandingSlot extends Slot {
+  /** the tasks that represent the slot: those that were not told to stop or, if there are none, the last task */
+  readonly standing: readonly Task[]
+  /** true if this pass has already changed the slot */
+  readonly busy: boolean
 }
 
 /** Whether nobody has told the task to stop: its desired state is NEW to RUNNING, or COMPLETE. */
@@ -33,6 +41,11 @@ export function mayRun(task: Task): boolean {
 
 export function isRunning(task: Task): boolean {
   return task.status.state === 'running' && isLive(task)
+}
+
+/** Whether clients get answers from the task. */
+export function isServing(task: Task): boolean {
+  return isRunning(task) && !task.status.isNotReady
 }
 
 /** Whether the task does not run yet but should: it waits for a node, or its node is preparing the container. */
@@ -58,6 +71,16 @@ export function slotsOf(tasks: readonly Task[], byNode: boolean): readonly Slot[
     return { key, slot, nodeId: byNode ? nodeId : '', tasks: group, live: group.filter(isLive) }
   })
   return slots.sort((a, b) => a.slot - b.slot || compareText(a.key, b.key))
+}
+
+/** The task's `Slot.key`, in a service that is no job. */
+export function slotKey({ slot, nodeId }: Task): string {
+  return slot > 0 ? String(slot) : nodeId
+}
+
+/** Since when the slot has waited for this task: a prepared successor may have waited long for its turn. */
+export function dueMs({ turnAt, meta }: Task): number {
+  return parseTime(turnAt ?? meta.createdAt)
 }
 
 /** the task that was created last */

@@ -10,7 +10,7 @@ import { filtersWithVolumes, volumeFilter } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
 import { volumeReference } from '../volumes/volume-texts.ts'
 import { newTask } from './new-task.ts'
-import { isLive, isStarting, mayRun } from './slots.ts'
+import { isLive, isStarting, mayRun, slotKey } from './slots.ts'
 import { isPaused } from './update-run.ts'
 
 /** The room for one service during one pass. A successor that fits takes its room, so that two never count on the same. */
@@ -145,8 +145,4 @@ export class SuccessorRoom {
       genericResources: after.GenericResources?.length ? task.genericResources : [],
     }
   }
-}
-
-function slotKey({ slot, nodeId }: Task): string {
-  return slot > 0 ? String(slot) : nodeId
 }

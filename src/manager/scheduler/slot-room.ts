@@ -53,6 +53,7 @@ export function waitsInRoom({ sharesRoom, desiredState, status }: Task): boolean
 /** Whether the task starts only when the other tasks of its slot have ended. With start-first, a delayed restart runs beside the old task. */
 export function startsAfterOthers(view: StoreView, task: Task): boolean {
   if (task.desiredState !== 'ready' || !hasFeature(view.cluster(), 'safeUpdates')) return false
+  if (task.followsPredecessor) return true
   const service = view.get('service', task.serviceId)
   const stays = (other: Task): boolean => other.id !== task.id && isLive(other) && occupiesNode(other)
   return !service || !tasksInSlotOf(view, task).some(stays) || !startsFirst(view, service)

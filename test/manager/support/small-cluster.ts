@@ -12,6 +12,7 @@ import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { createControlLoops } from '../../../src/manager/control-loops.ts'
 import type { KeyedLoop } from '../../../src/manager/loop/keyed-loop.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/membership/feature-level.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer, StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
@@ -119,7 +120,7 @@ export class SmallCluster {
     const made = new SmallCluster(options.seed)
     if (options.stalls) made.#awake = AwakeClock.of(made.machine)
     made.#awake?.setTimer(3_600_000, () => {}) // in a manager, Raft always has a timer pending
-    await made.write([{ kind: 'create', object: aCluster(options.cluster) }])
+    await made.write([{ kind: 'create', object: aCluster({ featureLevel: OWN_FEATURE_LEVEL, ...options.cluster }) }])
     for (let n = 1; n <= (options.nodes ?? 3); n++) await made.addNode(`n${n}`)
     made.elect()
     return made

@@ -1,0 +1,75 @@
+// Moves the running replicas of a stop-first service off drained nodes in turns, as many at a time as its updates replace. The restart
+// supervisor has created their successors already, so that all nodes pull side by side.
+
+import type { Node, Task } from '../../api/objects.ts'
+import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { endOfWatch } from '../loop/waits.ts'
+import { handOver, hasNoNode, preparationOf } from './handover.ts'
+import { leavesInTurn } from './restart-supervisor.ts'
+import type { ServicePlan } from './service-plan.ts'
+import { currentUpdateSettings } from './service-settings.ts'
+import { isRunning, isServing, isStarting, newest, type StandingSlot } from './slots.ts'
+
+/** A drain must end, also if the service never runs elsewhere. */
+const DEADLINE_MS = 5 * 60_000
+/** Any task of the service may free a turn, and most of their changes wake nobody. */
+const LOOK_MS = 1_000
+
+interface Move {
+  readonly slot: StandingSlot
+  readonly old: Task
+  readonly successor: Task | undefined
+}
+
+/** @returns the slots, in which those that a drain moves are busy */
+export function stepDrain(plan: ServicePlan, slots: readonly StandingSlot[]): readonly StandingSlot[] {
+  const moves = slots.flatMap((slot): readonly Move[] => {
+    const old = slot.live.find((task) => leavesInTurn(plan, slot, task))
+    return old ? [{ slot, old, successor: newest(slot.live.filter((task) => task !== old)) }] : []
+  })
+  if (moves.length === 0) return slots
+  plan.lookAgainAt(plan.nowMs + LOOK_MS)
+  for (const { old, successor } of dueMoves(plan, slots, moves)) {
+    if (successor && !plan.isFull) plan.add(...handOver(plan, [old], successor))
+  }
+  const moving = new Set(moves.map(({ slot }) => slot))
+  return slots.map((slot) => (moving.has(slot) ? { ...slot, busy: true } : slot))
+}
+
+function dueMoves(plan: ServicePlan, slots: readonly StandingSlot[], moves: readonly Move[]): readonly Move[] {
+  const open = moves.filter(({ slot }) => !slot.busy)
+  const movedMs = lastMoveMs(slots)
+  const overdue = open.filter(({ old }) => isOverdue(plan, plan.node(old.nodeId), movedMs))
+  if (overdue.length > 0) return overdue
+  const stageOf = ({ successor }: Move) => successor && preparationOf(plan, successor)
+  const down = slots.filter((slot) => isComing(slot) || (slot.busy && !moves.some((move) => move.slot === slot))).length
+  // A replica that no node takes has to stop all the same, but only after those that can move.
+  if (moves.every((move) => stageOf(move) === 'no-node')) return down === 0 ? open : []
+  const turns = Math.max(0, currentUpdateSettings(plan.service).parallelism - down)
+  return open.filter((move) => stageOf(move) === 'prepared' || stageOf(move) === 'needs-address').slice(0, turns)
+}
+
+/** Whether the slot does not serve now, and may do so without anybody's help. */
+function isComing({ live }: StandingSlot): boolean {
+  return !live.some(isServing) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isNewcomer(task))
+}
+
+/** A successor that has failed, or does not take traffic. */
+function isNewcomer(task: Task): boolean {
+  return task.origin?.kind === 'restart' && !isStarting(task)
+}
+
+function lastMoveMs(slots: readonly StandingSlot[]): number {
+  const moved = slots.flatMap(({ live }) => live.filter((task) => task.turnAt !== undefined && isRunning(task)))
+  return moved.reduce((lastMs, { meta }) => Math.max(lastMs, parseTime(meta.updatedAt)), 0)
+}
+
+/** The deadline counts from the drain or from the last replica that has moved, so that it does not depend on their number. */
+function isOverdue(plan: ServicePlan, node: Node | undefined, movedMs: number): boolean {
+  const { Labels, TaskTemplate } = plan.service.spec
+  const startPeriodMs = (TaskTemplate?.ContainerSpec?.Healthcheck?.StartPeriod ?? 0) / 1e6
+  const drainedMs = parseTime(node?.drainedAt ?? node?.meta.updatedAt ?? '')
+  const deadlineMs = progressDeadlineMs(Labels) ?? DEADLINE_MS + startPeriodMs
+  return endOfWatch(Math.max(drainedMs, movedMs), deadlineMs, plan) <= plan.nowMs
+}

@@ -1,0 +1,47 @@
+// Stop-first replacement of a running task, for updates, drains and rebalancing. The successor is created first, with the desired state
+// `ready`. Its node pulls the image and creates the container, and only then the old task stops. So a successor that cannot be prepared
+// costs no replica.
+
+import type { Task } from '../../api/objects.ts'
+import { compareTaskStates } from '../../api/spec.ts'
+import { formatTime } from '../../lib/clock.ts'
+import type { Change } from '../store/types.ts'
+import { isDelayed } from './restart-backoff.ts'
+import type { ServicePlan } from './service-plan.ts'
+import { hasEnded, isRunning, type Slot } from './slots.ts'
+
+/** `needs-address`: the network is full, so the successor can only get the address of the old task. */
+export type Preparation = 'prepared' | 'preparing' | 'no-node' | 'needs-address'
+
+export function preparationOf(plan: ServicePlan, successor: Task): Preparation {
+  const { state, error } = successor.status
+  if (state === 'new' && error !== '' && plan.service.problem?.code === 'ADDRESSES_EXHAUSTED') return 'needs-address'
+  if (hasNoNode(successor)) return 'no-node'
+  const isCreated = compareTaskStates(state, 'ready') >= 0 && !hasEnded(successor)
+  return isCreated && !isDelayed(plan, successor) ? 'prepared' : 'preparing'
+}
+
+/** Whether the scheduler has tried in vain to place the task. */
+export function hasNoNode({ status }: Task): boolean {
+  return status.state === 'pending' && status.error !== ''
+}
+
+/** Whether the task must not start yet, because the old task of its slot has not been told to stop. */
+export function awaitsTurn(slot: Slot, task: Task): boolean {
+  return isBeforeTurn(task) && slot.live.some((other) => other !== task && isRunning(other))
+}
+
+export function isBeforeTurn({ followsPredecessor, turnAt }: Task): boolean {
+  return followsPredecessor === true && turnAt === undefined
+}
+
+/** Stops the old tasks. The restart supervisor starts the successor when they have ended. */
+export function handOver(plan: ServicePlan, old: readonly Task[], successor: Task): readonly Change[] {
+  const stops = old.flatMap((task) => plan.stop(task, 'shutdown'))
+  return isBeforeTurn(successor) ? [...stops, plan.update(successor, { turnAt: formatTime(plan.nowMs) })] : stops
+}
+
+/** Stops a task that its slot does not need. A successor that has only waited for its turn is not worth a line in the history. */
+export function dismiss(plan: ServicePlan, task: Task): readonly Change[] {
+  return plan.stop(task, isBeforeTurn(task) && !hasEnded(task) ? 'remove' : 'shutdown')
+}

@@ -1,0 +1,141 @@
+// Counts the failures of an update's tasks, and pauses the update or rolls it back if there are too many. A failure within a task's
+// monitor period counts at once. Later ones count from the second on: a single one may have nothing to do with the new version.
+
+import type { Task, UpdateProgress } from '../../api/objects.ts'
+import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { compareTaskStates, type TaskState } from '../../api/spec.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
+import { isBeforeTurn, preparationOf } from './handover.ts'
+import { loginAfterRollback } from './next-login.ts'
+import { shouldRestart } from './restart-policy.ts'
+import type { ServicePlan } from './service-plan.ts'
+import { currentUpdateSettings, isRollingBack, restartSettings, type UpdateSettings } from './service-settings.ts'
+import { dueMs, isLive, slotKey } from './slots.ts'
+import { isUnderWay, progressOf } from './update-run.ts'
+
+/** `complete` is among them, because a service's tasks should run until they are told to stop. */
+const FAILURES: ReadonlySet<TaskState> = new Set(['complete', 'failed', 'rejected'])
+
+/** Whether the task has ended by itself, and not because of its node. */
+export function hasFailed({ status, isRetriedElsewhere }: Task): boolean {
+  return FAILURES.has(status.state) && !status.cause?.EndedByNode && !isRetriedElsewhere
+}
+
+/** @returns 'stop' if the update was paused or rolled back; the caller must then make no other changes in this pass */
+export function judgeUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' | 'stop' {
+  const { service } = plan
+  const before = progressOf(service)
+  const settings = currentUpdateSettings(service)
+  if (!isUnderWay(service.updateStatus?.State) || !before || settings.failureAction === 'continue') return 'go'
+  const withinMs = progressDeadlineMs(service.spec.Labels)
+  const overdue = tasks.find((task) => isMadeBy(before, task) && isOverdue(plan, task, withinMs))
+  if (overdue && withinMs !== undefined) {
+    const cause = `as task ${overdue.id} did not run within ${withinMs / 1000}s`
+    actOnFailure(plan, cause, { ...before, failedTaskIds: [...before.failedTaskIds, overdue.id] })
+    return 'stop'
+  }
+  let progress = before
+  let decisive: Task | undefined
+  const failed = tasks.filter((one) => one.specVersion === service.specVersion && hasFailed(one) && !plan.retriesElsewhere(one))
+  for (const task of failed.sort(byEnd)) {
+    const counted = progress.failedTaskIds.length
+    progress = withFailure(plan, progress, task, settings)
+    const { length } = progress.failedTaskIds
+    if (length > counted && length / progress.totalSlots > settings.maxFailureRatio) decisive ??= task
+  }
+  if (decisive) actOnFailure(plan, `due to failure or early termination of task ${decisive.id}`, progress)
+  else if (progress !== before) plan.updateService({ updateProgress: progress })
+  return decisive ? 'stop' : 'go'
+}
+
+function withFailure(
+  plan: ServicePlan,
+  progress: UpdateProgress,
+  task: Task,
+  { monitorMs }: UpdateSettings,
+): UpdateProgress {
+  const { failedTaskIds, failedSlots = [], lateFailure } = progress
+  const failure = { taskId: task.id, slot: slotKey(task) }
+  if (failedTaskIds.includes(task.id) || failedSlots.includes(failure.slot) || lateFailure?.taskId === task.id)
+    return progress
+  if (isMadeBy(progress, task) && endedEarly(task, monitorMs, plan.nowMs)) return counting(progress, failure)
+  if (task.status.state === 'complete' && exitsOnPurpose(plan)) return progress
+  if (lateFailure) return counting(counting(progress, failure), lateFailure)
+  // The update would wait for ever for a slot that gets no other task.
+  const ofSlot = plan.storedTasks().filter((one) => slotKey(one) === failure.slot)
+  if (!shouldRestart(plan.service, task, ofSlot)) return counting(progress, failure)
+  return { ...progress, lateFailure: failure, lastSlotDoneAt: '' }
+}
+
+function counting(
+  progress: UpdateProgress,
+  { taskId, slot }: NonNullable<UpdateProgress['lateFailure']>,
+): UpdateProgress {
+  const { failedTaskIds, failedSlots = [] } = progress
+  if (failedSlots.includes(slot)) return progress
+  return { ...progress, failedTaskIds: [...failedTaskIds, taskId], failedSlots: [...failedSlots, slot] }
+}
+
+function isMadeBy({ id }: UpdateProgress, { origin }: Task): boolean {
+  return id !== undefined && origin?.updateId === id
+}
+
+function endedEarly({ settledAt, status }: Task, monitorMs: number, nowMs: number): boolean {
+  if (settledAt === undefined) return true
+  const settledMs = parseTime(settledAt)
+  return Math.min(nowMs, Math.max(settledMs, parseTime(status.timestamp))) - settledMs <= monitorMs
+}
+
+/** Whether exit code 0 is part of the service's work: its restart policy says so, or the version before has ended that way too. */
+export function exitsOnPurpose(plan: ServicePlan): boolean {
+  const { service } = plan
+  const { condition, delayMs } = restartSettings(service.spec.TaskTemplate ?? {})
+  if (condition !== 'any' || delayMs > Math.max(currentUpdateSettings(service).monitorMs, restartSettings({}).delayMs))
+    return true
+  return plan.storedTasks().some((task) => task.status.state === 'complete' && hasFailed(task) && plan.isDirty(task))
+}
+
+/**
+ * Whether the task does not run at the progress deadline, although it does not just wait for its turn. If the deadline is ahead, the plan
+ * looks again then.
+ */
+export function isOverdue(plan: ServicePlan, task: Task, withinMs: number | undefined): boolean {
+  if (withinMs === undefined || !isLive(task) || compareTaskStates(task.status.state, 'running') >= 0) return false
+  if (isBeforeTurn(task) && ['prepared', 'needs-address'].includes(preparationOf(plan, task))) return false
+  const sinceMs = dueMs(task)
+  const deadlineMs = isFromTheFuture(sinceMs, plan.nowMs) ? sinceMs + withinMs : endOfWatch(sinceMs, withinMs, plan)
+  if (deadlineMs <= plan.nowMs) return true
+  plan.lookAgainAt(deadlineMs)
+  return false
+}
+
+function byEnd(a: Task, b: Task): number {
+  return compareText(a.status.timestamp, b.status.timestamp) || compareText(a.id, b.id)
+}
+
+export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: UpdateProgress): void {
+  const { service } = plan
+  const rollsBack = currentUpdateSettings(service).failureAction === 'rollback'
+  if (rollsBack && !isRollingBack(service) && service.previousSpec) {
+    plan.updateService({
+      spec: service.previousSpec,
+      // `Store.apply` replaces 0 with a new version, so that earlier failures of tasks with the same spec do not count.
+      specVersion: 0,
+      previousSpec: undefined,
+      previousSpecVersion: undefined,
+      registryAuth: loginAfterRollback(service, service.previousSpec, plan.storedTasks()),
+      previousRegistryAuth: '',
+      updateStatus: { ...service.updateStatus, State: 'rollback_started', Message: `update rolled back ${cause}` },
+      updateProgress: undefined,
+    })
+    return
+  }
+  const what = rollsBack && isRollingBack(service) ? 'rollback' : 'update'
+  const State = isRollingBack(service) ? 'rollback_paused' : 'paused'
+  plan.updateService({
+    updateStatus: { ...service.updateStatus, State, Message: `${what} paused ${cause}` },
+    updateProgress,
+  })
+}

@@ -1,0 +1,292 @@
+// One pass of the updater over the slots of a service: which old tasks stop now, and which new ones are created. With stop-first, the
+// successors of the next slots are prepared while the current ones start, so that their pull adds no time (handover.ts).
+
+import type { Task, UpdateProgress } from '../../api/objects.ts'
+import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { compareTaskStates } from '../../api/spec.ts'
+import { formatTime, parseTime } from '../../lib/clock.ts'
+import { endOfWait } from '../loop/waits.ts'
+import type { Change } from '../store/types.ts'
+import { awaitsTurn, dismiss, handOver, hasNoNode, isBeforeTurn, preparationOf } from './handover.ts'
+import { isMovingIn } from './rebalance-run.ts'
+import type { ServicePlan } from './service-plan.ts'
+import { currentUpdateSettings, isRollingBack, type UpdateSettings } from './service-settings.ts'
+import {
+  hasEnded,
+  isDown,
+  isInvalidNode,
+  isLive,
+  isRunning,
+  isServing,
+  mayRun,
+  newest,
+  type StandingSlot,
+} from './slots.ts'
+import { hasFailed, isOverdue } from './update-failures.ts'
+import { holdingTask } from './update-hold.ts'
+import { isPaused, progressOf } from './update-run.ts'
+
+export interface Obstacle {
+  readonly kind: NonNullable<UpdateProgress['waitsFor']>
+  readonly text: string
+}
+
+/** After this many failures in a row in a slot, the update no longer waits for the slot. */
+const FAILURES_TO_GIVE_UP = 3
+/** Nearly every change in the cluster can make room for a successor, so an update that waits for room looks again after this time. */
+const ROOM_RETRY_MS = 2_000
+
+export class UpdateStep {
+  /** number of slots with an outdated task */
+  dirty = 0
+  /** slots that could not be updated, because their new tasks have failed for good or keep failing */
+  readonly failing: StandingSlot[] = []
+  readonly #plan: ServicePlan
+  readonly #settings: UpdateSettings
+  readonly #runId: string
+  readonly #progressDeadlineMs: number | undefined
+  /** the new task that is down, so that no serving task may stop */
+  readonly #holder: Task | undefined
+  readonly #startable: StandingSlot[] = []
+  /** old tasks whose successor only waits for its turn */
+  readonly #prepared: { readonly old: readonly Task[]; readonly successor: Task }[] = []
+  readonly #changes: (readonly Change[])[] = []
+  /** number of slots that are being updated; limited by `parallelism` */
+  #places = 0
+  /** number of slots whose successor is prepared beside the old task; limited by `parallelism` too */
+  #preparing = 0
+  #unsettled = 0
+  /** why the first slot that keeps its old task has no place for a new one */
+  #noRoom: string | undefined
+
+  constructor(plan: ServicePlan, slots: readonly StandingSlot[]) {
+    const { service } = plan
+    this.#plan = plan
+    this.#settings = currentUpdateSettings(service)
+    this.#runId = progressOf(service)?.id ?? `v${service.specVersion}`
+    this.#progressDeadlineMs = progressDeadlineMs(service.spec.Labels)
+    this.#holder = holdingTask(plan, slots)
+    for (const slot of slots) this.#look(slot)
+  }
+
+  /** Whether all slots are updated and their new tasks have run or failed. */
+  get isOver(): boolean {
+    return this.#startable.length === 0 && this.#unsettled === 0 && !this.#holder
+  }
+
+  /** Why the update waits; undefined if it does not, or if other slots still make progress. */
+  get obstacle(): Obstacle | undefined {
+    if (this.#places > 0) return undefined
+    if (this.#holder) {
+      const { serviceName, slot, nodeId } = this.#holder
+      const place = slot > 0 ? slot : this.#plan.node(nodeId)?.description.Hostname || nodeId
+      return { kind: 'new-task', text: `the new task of ${serviceName}.${place} is down` }
+    }
+    return this.#noRoom === undefined || this.#preparing > 0 ? undefined : { kind: 'node', text: this.#noRoom }
+  }
+
+  /** Applies the changes that need no turn. They also stop a second task that an earlier update has left in a slot. */
+  tidy(): void {
+    for (const changes of this.#changes) this.#plan.add(...changes)
+  }
+
+  /** Slots that serve nobody go first, because they cost nothing. Those without a node go last, because they may never get one. */
+  advance(): void {
+    this.tidy()
+    const { parallelism } = this.#settings
+    const serves = ({ standing }: StandingSlot): boolean => standing.some(isServing)
+    const idle = this.#startable.filter((slot) => !serves(slot))
+    const unplaced = new Set(idle.filter(({ standing }) => standing.some(hasNoNode)))
+    for (const slot of idle) if (!unplaced.has(slot)) this.#startInTurn(slot)
+    for (const { old, successor } of this.#prepared) {
+      if (this.#places >= parallelism || this.#plan.isFull) break
+      if (this.#holder && old.some(isServing)) continue
+      this.#places++
+      this.#preparing = Math.max(0, this.#preparing - 1)
+      this.#plan.add(...handOver(this.#plan, old, successor))
+    }
+    if (!this.#holder) for (const slot of this.#startable.filter(serves)) this.#startInTurn(slot)
+    for (const slot of unplaced) if (this.#places + this.#preparing < parallelism) this.#startInTurn(slot)
+  }
+
+  #look(slot: StandingSlot): void {
+    const dirty = slot.standing.filter((task) => this.#plan.isDirty(task))
+    if (dirty.length > 0) this.dirty++
+    if (slot.busy) {
+      this.#places++
+      if (slot.live.some(isBeforeTurn)) this.#preparing++
+      this.#unsettled++
+      return
+    }
+    const clean = slot.standing.filter((task) => !dirty.includes(task))
+    const made = newest(slot.tasks.filter((task) => task.origin?.updateId === this.#runId))
+    const settled = made ? this.#follow(slot, made) : []
+    // A pass writes a task only once, so the task whose time is recorded can be stopped only in the next pass.
+    const unrecorded = settled.length > 0 ? made : undefined
+    this.#changes.push([...settled, ...this.#replaced(slot, dirty, clean, unrecorded)])
+    const outcome = this.#outcomeOf(slot, dirty, clean)
+    if (outcome === 'awaited') this.#unsettled++
+    else if (outcome === 'failing') this.failing.push(slot)
+  }
+
+  /**
+   * Says whether the update is done with this slot (`done`), still waits for it (`awaited`), or has failed there
+   * (`failing`). An update is done with a slot as soon as no outdated task runs there: if the new task fails, the
+   * restart policy replaces it. A rollback is done with a slot only when a task with the restored spec runs there. But
+   * if the restart policy had stopped the slot before the rollback, nothing has to run there.
+   */
+  #outcomeOf(slot: StandingSlot, dirty: readonly Task[], clean: readonly Task[]): 'done' | 'awaited' | 'failing' {
+    const keepsOld = dirty.some(isRunning)
+    const runs = clean.some(isRunning)
+    if (!keepsOld && (runs || !isRollingBack(this.#plan.service) || this.#rests(slot))) return 'done'
+    // The old and the new task both run. This pass tells the old task to stop, and the update waits for its end.
+    if (runs) return 'awaited'
+    const next = newest(clean.filter(isLive))
+    if (!next || (next.failures ?? 0) >= FAILURES_TO_GIVE_UP) return 'failing'
+    return isOverdue(this.#plan, next, this.#progressDeadlineMs) ? 'failing' : 'awaited'
+  }
+
+  /**
+   * Whether the slot may stay without a running task: its tasks have completed, or they have ended and this update has
+   * created no task there.
+   */
+  #rests({ standing, tasks }: StandingSlot): boolean {
+    if (standing.every((task) => task.status.state === 'complete')) return true
+    return standing.every(hasEnded) && !tasks.some((task) => task.origin?.updateId === this.#runId)
+  }
+
+  /**
+   * Records when a task that this update created has settled, that is, when it runs or has ended. The slot still counts
+   * as being updated until the update delay has passed since then.
+   */
+  #follow(slot: StandingSlot, made: Task): readonly Change[] {
+    const { nowMs } = this.#plan
+    if (compareTaskStates(made.status.state, 'running') < 0) {
+      // With the failure action `continue`, the update no longer waits for a task that does not run at the progress
+      // deadline.
+      const abandoned =
+        this.#settings.failureAction === 'continue' && isOverdue(this.#plan, made, this.#progressDeadlineMs)
+      if (!isLive(made) || abandoned || awaitsTurn(slot, made)) return []
+      this.#places++
+      this.#unsettled++
+      return []
+    }
+    const settledMs = made.settledAt === undefined ? nowMs : parseTime(made.settledAt)
+    const freeMs = endOfWait(settledMs, this.#settings.delayMs, nowMs)
+    if (freeMs > nowMs) {
+      this.#places++
+      this.#plan.lookAgainAt(freeMs)
+    }
+    return made.settledAt === undefined ? [this.#plan.update(made, { settledAt: formatTime(nowMs) })] : []
+  }
+
+  /** Returns the changes that stop superfluous tasks in a slot with several tasks or an outdated task, and notes what needs a turn. */
+  #replaced(
+    slot: StandingSlot,
+    dirty: readonly Task[],
+    clean: readonly Task[],
+    unrecorded: Task | undefined,
+  ): readonly Change[] {
+    const plan = this.#plan
+    const dismissed = (tasks: readonly Task[]) =>
+      tasks.flatMap((task) => (task === unrecorded ? [] : dismiss(plan, task)))
+    if (dirty.length === 0 && slot.standing.length <= 1) return []
+    if (clean.length === 0) return dismissed(this.#outdated(slot, dirty))
+    // If the new task has lost its node or the node is drained, the restart supervisor first replaces the new task.
+    if (clean.some((task) => task.nodeId !== '' && isInvalidNode(plan.node(task.nodeId)))) return []
+    // The version that has paused the update does not replace a task that works.
+    if (isPaused(plan.service.updateStatus?.State) && dirty.some(isServing)) return dismissed(clean)
+    const runs = newest(clean.filter(isRunning))
+    if (runs) {
+      const stays = (task: Task): boolean =>
+        isMovingIn(plan.service, task) ||
+        (dirty.includes(task) && isServing(task) && (!isServing(runs) || !!this.#holder))
+      if (!isServing(runs) && dirty.some(isServing)) this.#places++
+      return dismissed(slot.standing.filter((task) => task !== runs && !stays(task)))
+    }
+    const next = newest(clean)!
+    if (next.failures && this.#isOfEarlierRun(next)) {
+      this.#startable.push(slot)
+      return []
+    }
+    if (!next.followsPredecessor && this.#settings.order !== 'stop-first') return []
+    if (plan.preparesFirst && dirty.some(isRunning)) {
+      this.#prepare(dirty, next)
+      return []
+    }
+    return !clean.some(mayRun) && this.#mustStay(dirty) ? [] : dismissed(dirty)
+  }
+
+  /** Returns the superfluous tasks of a slot that has only outdated ones. If there are none, the slot may get its new task. */
+  #outdated(slot: StandingSlot, dirty: readonly Task[]): readonly Task[] {
+    // An interrupted update can leave several outdated tasks in the same slot. Only the newest that runs is kept, because it may
+    // take long until this update replaces it, for example if the update is paused.
+    const kept = newest(dirty.filter(isRunning))
+    const superfluous = dirty.filter((task) => task !== kept && (isRunning(task) || awaitsTurn(slot, task)))
+    if (superfluous.length > 0) {
+      this.#unsettled++
+      return superfluous
+    }
+    // If the newest task has failed during this update, the update makes no second attempt, and an old task that still runs is kept.
+    // If the newest task has completed, the old task is stopped.
+    const tried = newest(slot.tasks)
+    const isTried = tried && hasFailed(tried) && !this.#isOfEarlierRun(tried)
+    if (!isTried) this.#startable.push(slot)
+    return isTried && tried.status.state === 'complete' ? dirty : []
+  }
+
+  /** Follows a stop-first successor whose old task still runs. */
+  #prepare(old: readonly Task[], successor: Task): void {
+    const plan = this.#plan
+    const stage = preparationOf(plan, successor)
+    if (hasEnded(successor) || (stage === 'no-node' && this.#mustStay(old))) return
+    if (stage === 'preparing' && isOverdue(plan, successor, this.#progressDeadlineMs)) return
+    this.#preparing++
+    // Its room is still taken by a task that waits in the same way, as when two services exchange their nodes.
+    const givesWayMs = endOfWait(parseTime(successor.meta.updatedAt), ROOM_RETRY_MS, plan.nowMs)
+    if (stage === 'no-node' && givesWayMs > plan.nowMs) plan.lookAgainAt(givesWayMs)
+    else if (stage !== 'preparing') this.#prepared.push({ old, successor })
+  }
+
+  /** Whether a stop-first update has to leave a running task alone, because its successor would get no node. */
+  #mustStay(tasks: readonly Task[]): boolean {
+    const old = this.#settings.order === 'stop-first' ? newest(tasks.filter(isRunning)) : undefined
+    const obstacle = old && this.#plan.room.claim(old)
+    if (obstacle === undefined) return false
+    this.#noRoom ??= obstacle
+    this.#plan.lookAgainAt(this.#plan.nowMs + ROOM_RETRY_MS)
+    return true
+  }
+
+  /**
+   * Whether the task was created before the user's last change of the service. If such a task has failed, this does not count as an attempt
+   * of the current update, even if the spec is the same.
+   */
+  #isOfEarlierRun(task: Task): boolean {
+    return task.specVersion !== this.#plan.service.specVersion
+  }
+
+  #startInTurn(slot: StandingSlot): void {
+    const plan = this.#plan
+    const followsPredecessor = plan.preparesFirst && !plan.startsFirst && slot.standing.some(isRunning)
+    const taken = followsPredecessor ? this.#preparing : this.#places
+    if (taken >= this.#settings.parallelism || plan.isFull || this.#mustStay(slot.standing)) return
+    if (followsPredecessor) this.#preparing++
+    else this.#places++
+    this.#unsettled++
+    // Old tasks that do not run are stopped at once. Otherwise each failed attempt would leave another task.
+    const runsOn = followsPredecessor || plan.startsFirst ? slot.standing.filter(isRunning) : []
+    const stops = slot.standing.filter((task) => !runsOn.includes(task)).flatMap((task) => dismiss(plan, task))
+    const mayStillRun = (task: Task): boolean => mayRun(task) && !isDown(plan.node(task.nodeId))
+    const waits = followsPredecessor || (!plan.startsFirst && stops.length > 0 && slot.standing.some(mayStillRun))
+    const predecessor = newest(runsOn) ?? newest(slot.standing)
+    const created = plan.create({
+      slot: slot.slot,
+      nodeId: slot.nodeId,
+      desiredState: waits ? 'ready' : 'running',
+      followsPredecessor,
+      origin: { kind: 'update', updateId: this.#runId, ...(predecessor ? { predecessorId: predecessor.id } : {}) },
+    })
+    plan.add(created, ...stops)
+  }
+}

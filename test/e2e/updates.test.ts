@@ -1,0 +1,71 @@
+// What a client gets from a service with default update settings while an update or a drain goes wrong: docs/updates.md.
+
+import t from 'tap'
+import type { ServiceJson } from '../../src/api/docker-json.ts'
+import { soakTest } from '../support/soak.ts'
+import { freshCluster } from './support/fresh-cluster.ts'
+import { ask, startLoad } from './support/outside.ts'
+import { tasksOf } from './support/workload.ts'
+
+const WAIT_MS = 180_000
+const PORT = 8080
+const RATE = 20
+
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const { lab } = cluster
+const n1 = lab.host('n1')
+
+const swarmctl = (...args: string[]): Promise<string> => cluster.swarmctl(n1, ...args)
+const availability = (to: string, node: string) => swarmctl('node', 'update', '--detach=false', '--availability', to, node)
+const create = (name: string, ...args: string[]) =>
+  swarmctl('service', 'create', '-q', '--no-resolve-image', '-l', 'io.swarmctl.pull-policy=never', '--name', name, ...args)
+const update = (...args: string[]) => cluster.docker(n1, 'service', 'update', '-d', '--no-resolve-image', ...args)
+const load = () => startLoad(lab, RATE, [`http://${n1.address}:${PORT}/`])
+
+async function runningIds(service: string): Promise<readonly string[]> {
+  const tasks = await tasksOf(cluster, n1, service)
+  return tasks.flatMap(({ ID, Status }) => (Status.State === 'running' ? ID : [])).sort()
+}
+
+function untilUpdate(service: string, state: string): Promise<unknown> {
+  const stateNow = async () => (await cluster.api<ServiceJson>(n1, 'GET', `/services/${service}`)).UpdateStatus?.State
+  return cluster.waitFor(`the update is ${state}`, async () => (await stateNow()) === state, WAIT_MS)
+}
+
+await availability('pause', 'n1')
+await availability('pause', 'n3')
+const HEALTH = ['--health-cmd', 'healthy', '--health-interval', '2s', '--health-start-period', '2m']
+await create('web', '--replicas', '2', '-p', `${PORT}:8080`, '--update-monitor', '1s', ...HEALTH, 'hello:1')
+await availability('active', 'n1')
+await availability('active', 'n3')
+await cluster.waitFor('an answer', () => ask(lab, n1.address, PORT).catch(() => undefined), WAIT_MS)
+
+t.test('a drain of the node that has all replicas loses no request', async (t) => {
+  const clients = load()
+  await availability('drain', 'n2')
+  await cluster.waitFor('both run again', async () => (await runningIds('web')).length === 2, WAIT_MS)
+  const { failures, sent } = await clients.stop()
+  t.strictSame(failures, [], `none of ${sent} was lost`)
+  await availability('active', 'n2')
+})
+
+t.test('an update to an image that does not exist stops no task', async (t) => {
+  const before = await runningIds('web')
+  const clients = load()
+  await update('--image', 'hello:mistyped', '--update-parallelism', '0', 'web')
+  await untilUpdate('web', 'paused')
+  t.strictSame(await runningIds('web'), before)
+  t.strictSame((await clients.stop()).failures, [])
+})
+
+soakTest('a version that dies after its monitor period is rolled back while old tasks run', async (t) => {
+  const settings = ['--replicas', '6', '--init', '--update-failure-action', 'rollback', '--update-monitor', '1s']
+  const program = ['--health-cmd', 'true', '--health-interval', '4s', '-e', 'T=9999', 'busybox', 'sh', '-c', 'sleep $T; exit 1']
+  await create('late', ...settings, ...program)
+  const before = await runningIds('late')
+  await update('--env-add', 'T=8', 'late')
+  await untilUpdate('late', 'rollback_completed')
+  const after = await runningIds('late')
+  t.equal(after.length, 6)
+  t.ok(after.some((id) => before.includes(id)), 'some tasks were never touched')
+})

@@ -1,0 +1,318 @@
+// Updates, rollbacks, drains and rebalancing never make a healthy service worse than its settings allow: docs/updates.md.
+
+import t from 'tap'
+import type { Task, TaskStatus } from '../../src/api/objects.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
+import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
+import { formatTime } from '../../src/lib/clock.ts'
+import { isLive, isServing } from '../../src/manager/orchestrator/slots.ts'
+import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
+
+const OLD = 'ok:v=1'
+const ORDERS = ['stop-first', 'start-first'] as const
+
+function spec(replicas: number, config: UpdateConfig = {}, over: ServiceSpec = {}): ServiceSpec {
+  const UpdateConfig = { Parallelism: 1, ...config }
+  return replicatedSpec(replicas, {
+    UpdateConfig,
+    TaskTemplate: { ContainerSpec: { Image: OLD }, RestartPolicy: {} },
+    ...over,
+  })
+}
+
+async function started(wanted: ServiceSpec, nodes = 3): Promise<SmallCluster> {
+  const cluster = await SmallCluster.start({ nodes })
+  await cluster.create('web', wanted)
+  await cluster.untilRunning('web', wanted.Mode?.Replicated?.Replicas ?? nodes)
+  return cluster
+}
+
+/** All replicas run on n1, and n2 is empty. */
+async function onOneNode(wanted: ServiceSpec): Promise<SmallCluster> {
+  const cluster = await started(wanted, 1)
+  await cluster.addNode('n2')
+  return cluster
+}
+
+const serving = (cluster: SmallCluster): readonly Task[] => cluster.tasks('web').filter(isServing)
+const old = (cluster: SmallCluster): readonly Task[] => serving(cluster).filter((task) => imageOf(task) === OLD)
+const fresh = (cluster: SmallCluster): readonly Task[] => serving(cluster).filter((task) => imageOf(task) !== OLD)
+const onN1 = (cluster: SmallCluster): readonly Task[] => serving(cluster).filter(({ nodeId }) => nodeId === 'n1')
+
+/** The fewest replicas that have served since now. */
+function fewestServing(cluster: SmallCluster): () => number {
+  let fewest = serving(cluster).length
+  cluster.store.subscribe(() => {
+    fewest = Math.min(fewest, serving(cluster).length)
+  })
+  return () => fewest
+}
+
+async function report(cluster: SmallCluster, { id }: Task, change: Partial<TaskStatus>): Promise<void> {
+  const { isNotReady: _was, ...before } = cluster.store.get('task', id)!.status
+  const status = { ...before, timestamp: formatTime(cluster.clock.wallMs() + 1), ...change }
+  await cluster.write([{ kind: 'task-status', taskId: id, status }])
+}
+
+t.test('a version that dies after the monitor period is rolled back while old tasks are left', async (t) => {
+  for (const Order of ORDERS) {
+    for (const end of ['crash', 'exit']) {
+      const cluster = await started(spec(6, { Order, FailureAction: 'rollback' }))
+      const first = old(cluster).map(({ id }) => id)
+      await cluster.setImage('web', `start=4000:${end}=8000`)
+      await cluster.untilUpdate('web', 'rollback_completed')
+      t.ok(old(cluster).filter(({ id }) => first.includes(id)).length >= 2, `${Order}, ${end}`)
+      t.equal(old(cluster).length, 6)
+      await cluster.stop()
+    }
+  }
+})
+
+t.test('one late failure holds the update until that slot serves again', async (t) => {
+  for (const Order of ORDERS) {
+    const cluster = await started(spec(6, { Order, Monitor: nanos(100) }))
+    await cluster.setImage('web', 'start=3000')
+    await cluster.until(() => fresh(cluster).length === 1, 'the first new task')
+    await cluster.clock.advance(1_000)
+    const [victim] = fresh(cluster)
+    const before = old(cluster).length
+    await cluster.kill(victim!)
+    await cluster.clock.advance(7_000)
+    cluster.elect()
+    t.equal(old(cluster).length, before, `${Order}: no further old task has stopped`)
+    t.match(cluster.service('web'), {
+      updateStatus: { State: 'updating', Message: `update holds: the new task of web.${victim!.slot} is down` },
+      updateProgress: { waitsFor: 'new-task' },
+    })
+    await cluster.untilUpdate('web', 'completed')
+    t.equal(fresh(cluster).length, 6)
+    await cluster.stop()
+  }
+})
+
+t.test('a new task that is out of traffic holds the update, up to the progress deadline', async (t) => {
+  const cluster = await started(spec(4, {}, { Labels: { [SERVICE.progressDeadline.label]: '1m' } }))
+  await cluster.setImage('web', 'start=3000')
+  await cluster.until(() => fresh(cluster).length === 1, 'the first new task')
+  await report(cluster, fresh(cluster)[0]!, { isNotReady: true })
+  await cluster.untilUpdate('web', 'paused')
+  t.match(cluster.service('web').updateStatus?.Message, /^update paused after 60s as the new task of web.1 is down$/)
+  t.ok(old(cluster).length >= 2)
+  await cluster.stop()
+})
+
+t.test('a late failure fails the update if the slot gets no other task', async (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: OLD }, RestartPolicy: { Condition: 'none' as const } }
+  const cluster = await started(spec(6, {}, { TaskTemplate }))
+  await cluster.setImage('web', 'start=4000:crash=6000')
+  await cluster.untilUpdate('web', 'paused')
+  t.equal(cluster.service('web').updateProgress?.failedTaskIds.length, 1)
+  await cluster.stop()
+})
+
+t.test('an end that the node has caused fails no update', async (t) => {
+  const cluster = await started(spec(3))
+  await cluster.setImage('web', 'start=1000')
+  for (let ends = 0; ends < 3; ends++) {
+    await cluster.until(() => fresh(cluster).length > 0, 'a new task')
+    await report(cluster, fresh(cluster)[0]!, { state: 'failed', cause: { EndedByNode: true } })
+  }
+  await cluster.untilUpdate('web', 'completed')
+  t.same(cluster.service('web').updateProgress?.failedTaskIds, [])
+  t.notOk(
+    cluster.events.some(({ new: task }) => task?.kind === 'task' && task.failures),
+    'and lengthens no delay',
+  )
+  await cluster.stop()
+})
+
+t.test('what the user has asked for wins over late failures', async (t) => {
+  for (const config of [{ FailureAction: 'continue' as const }, { MaxFailureRatio: 1 }, { Parallelism: 0 }]) {
+    const cluster = await started(spec(6, config))
+    await cluster.setImage('web', 'start=4000:crash=8000')
+    await cluster.untilUpdate('web', 'completed')
+    t.same(old(cluster), [], JSON.stringify(config))
+    await cluster.stop()
+  }
+})
+
+t.test('a program that has always exited with 0 from time to time is still updated', async (t) => {
+  const cluster = await started(spec(6, {}, { TaskTemplate: withImage({ RestartPolicy: {} }, 'v=1:exit=7000') }))
+  await cluster.clock.advance(13_000)
+  await cluster.setImage('web', 'v=2:start=3000:exit=7000')
+  await cluster.untilUpdate('web', 'completed')
+  t.same(cluster.service('web').updateProgress?.failedTaskIds, [])
+  await cluster.stop()
+})
+
+t.test('a scale after a paused update stops no further healthy task', async (t) => {
+  const cluster = await started(spec(4))
+  await cluster.setImage('web', 'broken')
+  await cluster.untilUpdate('web', 'paused')
+  await cluster.clock.advance(30_000)
+  await cluster.scale('web', 5)
+  await cluster.clock.advance(120_000)
+  t.equal(old(cluster).length, 3)
+  await cluster.stop()
+})
+
+t.test('the next update begins with the slot that is down', async (t) => {
+  const cluster = await started(
+    spec(3, {}, { TaskTemplate: withImage({ RestartPolicy: { Delay: nanos(60_000) } }, OLD) }),
+  )
+  await cluster.kill(old(cluster).find(({ slot }) => slot === 3)!)
+  await cluster.clock.advance(1_000)
+  const fewest = fewestServing(cluster)
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.untilUpdate('web', 'completed')
+  t.equal(fewest(), 2)
+  await cluster.stop()
+})
+
+t.test('an image that does not exist costs no replica', async (t) => {
+  for (const Mode of [{ Replicated: { Replicas: 1 } }, { Replicated: { Replicas: 3 } }, { Global: {} }]) {
+    for (const [FailureAction, end] of [
+      ['pause', 'paused'],
+      ['rollback', 'rollback_completed'],
+      ['continue', 'paused'],
+    ] as const) {
+      const cluster = await started(spec(0, { FailureAction }, { Mode }))
+      const before = old(cluster).map(({ id }) => id)
+      await cluster.setImage('web', 'missing')
+      await cluster.untilUpdate('web', end)
+      await cluster.clock.advance(60_000)
+      const live = cluster.tasks('web').filter(isLive)
+      t.same(live.map(({ id }) => id).sort(), before.sort(), `${JSON.stringify(Mode)} ${FailureAction}`)
+      await cluster.stop()
+    }
+  }
+})
+
+t.test('a rejected task tries the other nodes at once', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 8 })
+  for (let n = 1; n < 8; n++) cluster.rejecting.add(`n${n}`)
+  await cluster.create('web', spec(1))
+  await cluster.until(() => serving(cluster).length === 1, 'its start', 2_000)
+  t.match(serving(cluster), [{ nodeId: 'n8', failures: undefined }])
+  await cluster.stop()
+})
+
+t.test('an update succeeds if only some nodes reject the new version', async (t) => {
+  for (const Order of ORDERS) {
+    const cluster = await started(spec(3, { Order }))
+    const fewest = fewestServing(cluster)
+    for (const id of ['n1', 'n2']) cluster.rejecting.add(id)
+    await cluster.setImage('web', 'ok:v=2')
+    await cluster.untilUpdate('web', 'completed')
+    t.same(fresh(cluster).map(({ nodeId }) => nodeId), ['n3', 'n3', 'n3'])
+    t.equal(fewest(), Order === 'stop-first' ? 2 : 3)
+    await cluster.stop()
+  }
+})
+
+t.test('the old task runs while its successor pulls, and the two never overlap', async (t) => {
+  const cluster = await started(
+    spec(2, { Delay: nanos(600_000) }, { Labels: { [SERVICE.progressDeadline.label]: '1m' } }),
+  )
+  let overlaps = 0
+  cluster.store.subscribe(() => {
+    const up = cluster.tasks('web').filter(({ status }) => status.state === 'starting' || status.state === 'running')
+    if (new Set(up.map(({ slot }) => slot)).size < up.length) overlaps++
+  })
+  await cluster.setImage('web', 'stop=5000')
+  await cluster.until(() => cluster.service('web').updateStatus?.State === 'completed', 'the end', 1_500_000)
+  await cluster.setImage('web', 'ok:v=3')
+  await cluster.until(() => cluster.service('web').updateStatus?.State === 'completed', 'the end', 1_500_000)
+  t.equal(overlaps, 0, 'also after a successor has waited longer for its turn than any time limit')
+  for (const id of ['n1', 'n2', 'n3']) cluster.stallOn(id)
+  await cluster.setImage('web', 'ok:v=4')
+  await cluster.untilUpdate('web', 'paused')
+  t.equal(serving(cluster).length, 2)
+  await cluster.stop()
+})
+
+t.test('below feature level 12 the old task stops at once, as the next leader expects', async (t) => {
+  const cluster = await SmallCluster.start({ cluster: { featureLevel: 11 } })
+  await cluster.create('web', spec(2))
+  await cluster.untilRunning('web', 2)
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.untilUpdate('web', 'completed')
+  await cluster.setAvailability(serving(cluster)[0]!.nodeId, 'drain')
+  await cluster.clock.advance(5_000)
+  t.notOk(cluster.events.some(({ new: task }) => task?.kind === 'task' && task.followsPredecessor))
+  t.equal(fresh(cluster).length, 2)
+  await cluster.stop()
+})
+
+t.test('a drain moves as many replicas at a time as an update replaces', async (t) => {
+  for (const [Parallelism, least] of [
+    [1, 3],
+    [2, 2],
+    [0, 0],
+  ] as const) {
+    const cluster = await onOneNode(spec(4, { Parallelism }, { TaskTemplate: withImage({}, 'start=5000') }))
+    const fewest = fewestServing(cluster)
+    await cluster.setAvailability('n1', 'drain')
+    await cluster.clock.advance(2_000)
+    cluster.elect()
+    await cluster.until(() => onN1(cluster).length === 0 && serving(cluster).length === 4, 'all have moved')
+    t.equal(fewest(), least, `parallelism ${Parallelism}`)
+    await cluster.stop()
+  }
+})
+
+t.test('a drain whose successors fail keeps the other replicas until its deadline', async (t) => {
+  for (const [fault, left] of [
+    ['failOn', 2],
+    ['stallOn', 3],
+  ] as const) {
+    const cluster = await onOneNode(spec(3))
+    cluster[fault]('n2')
+    await cluster.setAvailability('n1', 'drain')
+    await cluster.clock.advance(295_000)
+    t.equal(onN1(cluster).length, left, fault)
+    await cluster.clock.advance(10_000)
+    t.same(onN1(cluster), [])
+    await cluster.stop()
+  }
+})
+
+t.test('a drain without another node stops the tasks at once, as in Docker', async (t) => {
+  const cluster = await started(spec(3), 1)
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.clock.advance(2_000)
+  t.same(serving(cluster), [])
+  await cluster.setAvailability('n1', 'active')
+  await cluster.untilRunning('web', 3)
+  await cluster.stop()
+})
+
+t.test('a drain that is called off leaves the tasks that have not moved alone', async (t) => {
+  const cluster = await onOneNode(spec(3, {}, { TaskTemplate: withImage({}, 'start=5000') }))
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.clock.advance(2_000)
+  await cluster.setAvailability('n1', 'active')
+  await cluster.clock.advance(500)
+  t.equal(cluster.tasks('web').filter(isLive).length, 3)
+  await cluster.untilRunning('web', 3)
+  t.equal(onN1(cluster).length, 2)
+  await cluster.stop()
+})
+
+t.test('an update and a drain together take no more replicas than one of them', async (t) => {
+  for (const gapMs of [0, 100, 3_000, 6_000]) {
+    for (const isDrainFirst of [true, false]) {
+      const cluster = await started(spec(6, {}, { TaskTemplate: withImage({}, 'v=1:start=2000') }))
+      const fewest = fewestServing(cluster)
+      const steps = [() => cluster.setAvailability('n1', 'drain'), () => cluster.setImage('web', 'v=2:start=2000')]
+      for (const step of isDrainFirst ? steps : steps.toReversed()) {
+        await step()
+        await cluster.clock.advance(gapMs)
+      }
+      await cluster.untilUpdate('web', 'completed')
+      await cluster.untilRunning('web', 6, 'v=2:start=2000')
+      t.same([fewest(), onN1(cluster).length], [5, 0], `${gapMs} ms, drain first: ${isDrainFirst}`)
+      await cluster.stop()
+    }
+  }
+})
