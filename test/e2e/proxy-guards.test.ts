@@ -1,22 +1,26 @@
 // Our own labels for guards, headers and tasks that speak HTTPS, with the real Caddy.
 
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import fc from 'fast-check'
 import t from 'tap'
 import { WebSocket, WebSocketServer } from 'ws'
 import { regexOf } from '../../src/api/http/go-regex.ts'
 import { orElse } from '../../src/api/http/route-values.ts'
+import { PROXY_FOLDER } from '../../src/api/http/site.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate } from '../../src/manager/http/web-certificates.ts'
+import { PASSWORD_SOCKET } from '../../src/worker/proxy/caddy-basic-auth.ts'
+import { PasswordSockets } from '../../src/worker/proxy/password-sockets.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
 import { aConfig, aSecret } from '../support/objects.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
-import { ask, realProxy } from '../support/real-proxy.ts'
+import { ask, open, realProxy } from '../support/real-proxy.ts'
 import { soakTest } from '../support/soak.ts'
-import { authServer, login, routed } from './support/label-cases.ts'
+import { authServer, login, routed, WEAK_USERS } from './support/label-cases.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
@@ -88,6 +92,44 @@ t.test('forward auth decides, and only its headers reach the task', current, asy
   t.equal(String(await once(client, 'message')), 'hello,false')
   client.terminate()
   sockets.close()
+})
+
+t.test('no connection is used again if its request could go on to another server', current, async (t) => {
+  const connections: Record<string, number> = {}
+  for (const [name, status] of Object.entries({ login: 200, guarded: 200, failing: 500, pages: 200 })) {
+    const { server } = await tasks.start(name, (_, response) =>
+      response.writeHead(status, { 'content-length': 0 }).end(),
+    )
+    server.on('connection', () => {
+      connections[name] = (connections[name] ?? 0) + 1
+    })
+  }
+  await serve({
+    guarded: own('a.test', { 'forward-auth': 'http://login:8080' }),
+    failing: routed('b', { 'errors.status': '500', 'errors.service': 'pages' }),
+    login: {},
+    pages: { 'traefik.http.services.pages.loadbalancer.server.port': '8080' },
+  })
+  for (let round = 0; round < 3; round++) {
+    t.same([(await ask('https://a.test')).status, (await ask('https://b.test')).status], [200, 500])
+  }
+  t.same(connections, { login: 3, guarded: 1, failing: 3, pages: 3 })
+})
+
+t.test('a connection to the worker ends with its check of a password', current, async (t) => {
+  const worker = new PasswordSockets()
+  await worker.open('proxy', PROXY_FOLDER)
+  t.teardown(() => worker.close('proxy'))
+  await tasks.start('stream', (_, response) => response.write('begun'))
+  await serve({ stream: routed('a', { 'basicauth.users': `${ANN},${WEAK_USERS}` }) })
+  const sockets = (): number => readFileSync('/proc/net/unix', 'utf8').split(PASSWORD_SOCKET).length
+  const before = sockets()
+  // The worker refuses ann, whose hash Caddy then checks. She has more open answers than Caddy has connections to the worker.
+  for (const user of ['bob', 'ann', 'ann', 'ann', 'bob']) {
+    const answer = await open('https://a.test', login(`${user}:open`))
+    t.teardown(() => void answer.destroy())
+    t.same([answer.statusCode, sockets()], [200, before], user)
+  }
 })
 
 soakTest('a route is closed while its auth server is missing or broken', current, async (t) => {

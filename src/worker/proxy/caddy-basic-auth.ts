@@ -2,6 +2,7 @@
 
 import type { Step } from '../../api/http/route.ts'
 import { PROXY_FOLDER } from '../../api/http/site.ts'
+import { UNPOOLED } from './caddy-forward.ts'
 import { literal, removeFromRequest, setInRequest } from './caddy-headers.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 
@@ -35,7 +36,7 @@ export function basicAuthRoutes(step: Extract<Step, { kind: 'basic-auth' }>): re
     handler: 'reverse_proxy',
     upstreams: [{ dial: `unix/${PROXY_FOLDER}/${PASSWORD_SOCKET}` }],
     // Few connections keep a flood of guesses from crowding out the worker's other duties.
-    transport: { protocol: 'http', max_conns_per_host: 2, keep_alive: { idle_timeout: '4s' } },
+    transport: { protocol: 'http', max_conns_per_host: 2, keep_alive: UNPOOLED },
     rewrite: { method: 'GET', uri: '/check?' },
     headers: { request: { delete: ['*'], set } },
     handle_response: [

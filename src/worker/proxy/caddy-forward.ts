@@ -14,6 +14,12 @@ const RETRY_MS = 5_000
 const PEER_TIMEOUT_MS = 30_000
 /** A request fails if the back end closes its idle connection just then. Node.js and Apache do so after 5 s. */
 const POOLED = { idle_timeout: '4s', max_idle_conns_per_host: 64 } as const
+/**
+ * For a server after which the same request may reach another one. Caddy 2.11 keeps the address to dial in a variable of
+ * the request. If an open connection becomes free first, the request goes on, and the dial that it has started reaches the
+ * next server. That connection would enter this server's pool, where an application's 200 could count as a login.
+ */
+export const UNPOOLED = { enabled: false } as const
 const NOT_CONNECTED = '^dial |no upstreams available$'
 /** Without this, Caddy repeats every GET that has failed, also one that a task has received. */
 const ONLY_UNSENT: readonly object[] = [{ not: [{}] }]
@@ -27,22 +33,23 @@ const NO_GUESSED_TYPE = {
   set: { 'Content-Type': ['application/octet-stream'] },
 } as const
 
+export interface Forwarding {
+  readonly changes: HeaderChanges
+  /** false: another server may be asked after the task, see `UNPOOLED` */
+  readonly isLastServer: boolean
+}
+
 /**
  * The first attempt may use an open connection. If the task closes that one, Go's transport repeats a safe request at
  * the same address, so a refused connection can also mean that the request has crashed the task. Later attempts
  * therefore use only new connections, and end with the first task that accepts one.
  */
-export function forward(to: Backend, dialect: Dialect, changes: HeaderChanges): readonly object[] {
+export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }: Forwarding): readonly object[] {
   const backend = { ...to, changes }
   if (backend.proxyProtocol && dialect === '2.6') return page(UNAVAILABLE.html)
   // Caddy keeps the body for another attempt only if it has a time for attempts.
-  const first = reverseProxy(backend, dialect, POOLED, '1ns')
-  const later = reverseProxy(
-    backend,
-    dialect,
-    { enabled: false },
-    `${Math.min(backend.timeoutMs ?? RETRY_MS, RETRY_MS)}ms`,
-  )
+  const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, '1ns')
+  const later = reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? RETRY_MS, RETRY_MS)}ms`)
   const fail = { handler: 'error', status_code: '{http.error.status_code}', error: '{http.error.message}' }
   const errors = [...whenMatches('unsent', '{http.error.message}', NOT_CONNECTED, 'yes', [later]), { handle: [fail] }]
   return [{ handler: 'subroute', routes: [{ handle: [first] }], errors: { routes: errors } }]
@@ -51,7 +58,7 @@ export function forward(to: Backend, dialect: Dialect, changes: HeaderChanges): 
 /** The start of a handler that asks a server other than the route's tasks. */
 export function forwardToPeer({ serviceId = '', origin, port, protocol, tls }: Peer): object {
   const backend = { serviceId, port, protocol, tls, timeoutMs: PEER_TIMEOUT_MS, compress: false, changes: {} }
-  const proxy = reverseProxy(backend, 'current', POOLED, `${RETRY_MS}ms`)
+  const proxy = reverseProxy(backend, 'current', UNPOOLED, `${RETRY_MS}ms`)
   if (serviceId) return proxy
   return { ...proxy, dynamic_upstreams: undefined, upstreams: [{ dial: `${new URL(origin).hostname}:${port}` }] }
 }

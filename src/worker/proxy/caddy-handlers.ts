@@ -3,8 +3,8 @@
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend, SiteRoute } from '../../api/http/site.ts'
 import { logAs } from './caddy-access-log.ts'
-import { forward } from './caddy-forward.ts'
-import { type HeaderChanges, lateChanges } from './caddy-headers.ts'
+import { type Forwarding, forward } from './caddy-forward.ts'
+import { lateChanges } from './caddy-headers.ts'
 import type { CaddyRoute, Dialect } from './caddy-routes.ts'
 import { stepRoutes } from './caddy-steps.ts'
 import { adoptSharedCookie, hasCookieOf } from './caddy-sticky.ts'
@@ -12,13 +12,13 @@ import { adoptSharedCookie, hasCookieOf } from './caddy-sticky.ts'
 export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialect: Dialect): readonly CaddyRoute[] {
   // If only one of the two services set a cookie, all clients would end up there.
   const main = { ...backend, sticky: backend.sticky ?? canary?.backend.sticky }
-  const changes = lateChanges(steps)
+  const forwarding = { changes: lateChanges(steps), isLastServer: !steps.some(({ kind }) => kind === 'error-pages') }
   return [
     { handle: [logAs({ route: url ?? '', service: backend.service ?? '' })] },
     ...steps.flatMap((step, index) => stepRoutes(step, index, dialect)),
     ...adoptSharedCookie(main),
-    ...(canary ? canaryRoutes(main, canary, dialect, changes) : []),
-    { handle: forward(main, dialect, changes) },
+    ...(canary ? canaryRoutes(main, canary, dialect, forwarding) : []),
+    { handle: forward(main, dialect, forwarding) },
   ]
 }
 
@@ -27,7 +27,7 @@ function canaryRoutes(
   main: Backend,
   { backend, percent }: NonNullable<SiteRoute['canary']>,
   dialect: Dialect,
-  changes: HeaderChanges,
+  forwarding: Forwarding,
 ): readonly CaddyRoute[] {
   const canary = { ...backend, sticky: main.sticky && STICKY_COOKIE }
   const choose = (isChosen: boolean): readonly object[] => [{ handler: 'vars', canary: isChosen ? 'yes' : 'no' }]
@@ -41,7 +41,7 @@ function canaryRoutes(
     ...(main.sticky && percent < 100 ? byCookie : []),
     {
       match: [{ vars: { canary: ['yes'] } }],
-      handle: [logAs({ service: backend.service ?? '' }), ...forward(canary, dialect, changes)],
+      handle: [logAs({ service: backend.service ?? '' }), ...forward(canary, dialect, forwarding)],
     },
   ]
 }

@@ -20,7 +20,8 @@ export class PasswordSockets {
     if (this.#servers.has(taskId)) return
     const server = createServer({ maxHeaderSize: MAX_HEADER }, (request, response) => {
       const user = userOf(request)
-      response.writeHead(user ? 204 : 401, user ? { [USERS_HEADER]: user } : {}).end()
+      // With a body, even an empty one in chunks, Caddy would hold one of its few connections until the request ends.
+      response.writeHead(user ? 204 : 401, user ? { [USERS_HEADER]: user } : { 'Content-Length': 0 }).end()
     }).unref()
     // The container can write to the folder, so the socket gets its mode outside. The path of a descriptor is short
     // enough for a socket.
