@@ -238,6 +238,10 @@ export class ClusterNode {
     return this.#identity.value.nodeId
   }
 
+  get identity(): Identity {
+    return this.#identity.value
+  }
+
   /** This node's manager, once it is a member of the consensus group; undefined before, and on workers. */
   get manager(): Manager | undefined {
     return this.#managerRole.manager

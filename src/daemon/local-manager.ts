@@ -311,6 +311,6 @@ function recordStore({ directory, disk, clock }: LocalManagerOptions): LevelReco
   return new LevelRecordStore(raftDirectory(directory), { clock, onFull: () => disk.full() })
 }
 
-function raftDirectory(directory: string): string {
+export function raftDirectory(directory: string): string {
   return join(directory, 'raft')
 }

@@ -17,10 +17,13 @@ import type { ClusterState } from './api/node-state.ts'
 import { notInSwarm, notManager, swarmExists } from './api/node-state.ts'
 import { restoredNode } from './backup/restored-node.ts'
 import { ClusterNode } from './cluster-node.ts'
+import { EarlierState } from './earlier-state.ts'
 import type { Identity } from './identity/identity.ts'
 import { IdentityFile } from './identity/identity-file.ts'
 import { joinCluster } from './identity/join-cluster.ts'
 import { type Membership, MembershipFile, newMembership, newRaftId } from './identity/membership-file.ts'
+import { RecordKeyFile } from './identity/record-key-file.ts'
+import { raftDirectory } from './local-manager.ts'
 import type { Machine } from './machine.ts'
 import { newCluster } from './new-cluster.ts'
 import { NodeRunner } from './node-runner.ts'
@@ -52,6 +55,7 @@ export class Swarmd {
   readonly #directory: string
   readonly #identityFile: IdentityFile
   readonly #membershipFile: MembershipFile
+  readonly #earlier: EarlierState
   readonly #runner: NodeRunner
   /** While a join is in progress: the node id that this machine has received from the cluster. */
   #joiningAs: string | undefined
@@ -70,6 +74,14 @@ export class Swarmd {
     this.#directory = join(options.dataRoot, 'swarm')
     this.#identityFile = new IdentityFile(this.#directory, options.random)
     this.#membershipFile = new MembershipFile(this.#directory)
+    this.#earlier = new EarlierState({
+      directory: this.#directory,
+      raftLog: raftDirectory(this.#directory),
+      raftKey: new RecordKeyFile(this.#directory, options.random).path,
+      nodeFiles: [this.#identityFile.path, this.#membershipFile.path],
+      clock,
+      log,
+    })
     this.fatal = new Promise((_, reject) => {
       this.#stop = reject
     })
@@ -156,6 +168,7 @@ export class Swarmd {
     return this.#turns.take(async () => {
       if (this.node && request.forceNewCluster) return this.#forceNewCluster(this.node, request)
       if (this.node || this.#locked) throw swarmExists()
+      await this.#earlier.refuseRaftLog()
       const { hostRoutes, clock, random, log } = this.#options
       const { identity, membership, state } = newCluster({
         request,
@@ -164,7 +177,7 @@ export class Swarmd {
         wallMs: clock.wallMs(),
         random,
       })
-      await this.#begin(identity, membership, state)
+      await this.#begin(identity, membership, { first: state })
       const { nodeId, clusterId } = identity
       log.info({ nodeId, clusterId }, 'swarm initialized')
       return nodeId
@@ -175,10 +188,11 @@ export class Swarmd {
   restore(request: RestoreRequest): Promise<string> {
     return this.#turns.take(async () => {
       if (this.node || this.#locked) throw swarmExists()
+      await this.#earlier.refuseRaftLog()
       const { clock, random, log } = this.#options
       const addresses = this.#chooseAddresses(request)
       const { identity, membership, state } = restoredNode({ request, addresses, wallMs: clock.wallMs(), random })
-      await this.#begin(identity, membership, state)
+      await this.#begin(identity, membership, { first: state })
       const { nodeId, clusterId } = identity
       log.warn({ nodeId, clusterId, index: request.backup.index }, 'swarm restored from a backup')
       return nodeId
@@ -200,13 +214,7 @@ export class Swarmd {
       })
       this.#joiningAs = identity.nodeId
       try {
-        const node = await this.#begin(identity, newMembership(addresses, managers, ''), undefined)
-        await this.#runner.waitUntil(() => role === 'worker' || node.manager !== undefined, JOIN_TIMEOUT_MS)
-        await Promise.race([node.registered, sleep(clock, REGISTER_TIMEOUT_MS)])
-      } catch (error) {
-        // A slow join continues in the background; a failed one leaves nothing on disk.
-        if (errorCode(error) !== 'JOIN_TIMEOUT') await this.#forget()
-        throw error
+        await this.#begin(identity, newMembership(addresses, managers, ''), { role })
       } finally {
         this.#joiningAs = undefined
       }
@@ -222,7 +230,7 @@ export class Swarmd {
       node?.announceLeave()
       await this.#runner.stop()
       if (node) await this.#runner.removeContainers(node)
-      await this.#forget()
+      await this.#forget(() => rm(this.#directory, { recursive: true, force: true }))
     })
   }
 
@@ -243,12 +251,13 @@ export class Swarmd {
   /** Makes this manager the only manager of its cluster, without asking the others. If that fails, the manager continues as before. */
   async #forceNewCluster(running: ClusterNode, request: InitRequest): Promise<string> {
     const before = await this.#membershipFile.read()
-    if (!running.manager || !before) throw notManager()
+    if (!running.manager) throw notManager()
+    if (!before) throw missingFile(this.#membershipFile.path)
     const addresses = this.#addressesAgain(request, before)
+    // A manager that could not start again from its disk must not become the only one.
+    if (!(await this.#identityFile.read())) throw missingFile(this.#identityFile.path)
     await this.#runner.stop()
-    const identity = await this.#identityFile.load(this.#identityFile.unlockKey)
-    if (!identity) throw notInSwarm()
-    const { nodeId } = identity
+    const { identity, nodeId } = running
     const { random, log } = this.#options
     const managers = [{ nodeId, address: addresses.advertise }]
     const membership = newMembership(addresses, managers, newRaftId(nodeId, random))
@@ -326,36 +335,42 @@ export class Swarmd {
   }
 
   /**
-   * Writes this machine's new identity and membership to disk and starts the node. After a failure, nothing is left on disk.
-   * @param first the first state of a new cluster; undefined if this machine joins a cluster
+   * Writes this machine's new identity and membership to disk and starts the node. After a failure, the disk has what it had before.
+   * @param how `first` is the first state of a new cluster; `role` is that of a machine that joins one
    */
-  async #begin(identity: Identity, membership: Membership, first: BackupState | undefined): Promise<ClusterNode> {
+  async #begin(
+    identity: Identity,
+    membership: Membership,
+    how: { readonly first: BackupState } | { readonly role: 'manager' | 'worker' },
+  ): Promise<void> {
     this.#runner.clearFailure()
+    const earlier = await this.#earlier.setAside()
     try {
       await this.#identityFile.save(identity)
       await this.#membershipFile.write(membership)
       const node = this.#newNode(identity, membership)
-      if (first) await node.bootstrap(first)
+      if ('first' in how) await node.bootstrap(how.first)
       this.#runner.start(node)
-      if (first) {
+      if ('first' in how)
         await this.#runner.waitUntil(() => node.manager?.isLeader === true && node.keysAreSettled, INIT_TIMEOUT_MS)
-        await Promise.race([node.registered, sleep(this.#options.clock, REGISTER_TIMEOUT_MS)])
-      }
-      return node
+      else await this.#runner.waitUntil(() => how.role === 'worker' || node.manager !== undefined, JOIN_TIMEOUT_MS)
+      await Promise.race([node.registered, sleep(this.#options.clock, REGISTER_TIMEOUT_MS)])
     } catch (error) {
-      await this.#forget()
+      const continuesInBackground = 'role' in how && errorCode(error) === 'JOIN_TIMEOUT'
+      await (continuesInBackground ? earlier.retire() : this.#forget(earlier.putBack))
       throw error
     }
+    await earlier.retire()
   }
 
-  /** Stops the node and deletes everything that this machine has stored about its cluster. */
-  async #forget(): Promise<void> {
+  /** Stops the node and deletes its identity. @param clearDisk deletes the rest of what the node has stored */
+  async #forget(clearDisk: () => Promise<void>): Promise<void> {
     const { node } = this
     await this.#runner.stop()
     // Even a node whose join failed may have received tasks.
     if (node) await this.#runner.removeContainers(node)
     await this.#identityFile.remove()
-    await rm(this.#directory, { recursive: true, force: true })
+    await clearDisk()
     this.#runner.clearFailure()
     this.#locked = false
     this.#options.onChange()
@@ -382,4 +397,11 @@ export class Swarmd {
       timer.cancel()
     }
   }
+}
+
+function missingFile(path: string): CodedError {
+  return new CodedError(
+    'STATE_UNREADABLE',
+    `${path} is missing, so this manager could not start again. Restore the file first`,
+  )
 }

@@ -1,7 +1,7 @@
 // A cluster's keys and certificates with real processes: autolock across restarts, root rotation across elections, and a cluster that has
 // lost its majority.
 
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
@@ -270,6 +270,66 @@ t.test('a manager whose majority is lost continues alone, and the others return 
   await n1.restartSwarmd()
   await reachableManagers(n2)
   t.equal(await cluster.docker(n2, 'config', 'ls', '-q'), kept)
+})
+
+t.test('a manager that has lost a file keeps its Raft log through every refused command', async (t) => {
+  const directory = join(n2.paths.swarmdData, 'swarm')
+  const lose = (name: string): (() => void) => {
+    const [path, away] = [join(directory, name), join(n2.paths.swarmdData, name)]
+    renameSync(path, away)
+    return () => renameSync(away, path)
+  }
+  const refuses = async (args: readonly string[], stderr: RegExp) =>
+    t.match(await n2.swarmctl(['swarm', ...args]), { code: 1, stderr })
+  const force = ['init', '--force-new-cluster']
+  const configs = await cluster.docker(n2, 'config', 'ls', '-q')
+
+  const findIdentity = lose('identity.json')
+  await refuses(force, /identity.json is missing/)
+  writeFileSync(join(directory, 'identity.json'), '{')
+  await refuses(force, /cannot read this node's identity/)
+  t.equal(await cluster.docker(n2, 'config', 'ls', '-q'), configs, 'the manager runs on')
+  findIdentity()
+
+  const token = (await cluster.docker(n1, 'swarm', 'join-token', '-q', 'manager')).trim()
+  await n2.killSwarmd()
+  const findMembership = lose('membership.json')
+  await n2.startSwarmd()
+  const stored = () => [readdirSync(join(directory, 'raft')), fileOf(n2, 'raft.key'), fileOf(n2, 'identity.json')]
+  const before = stored()
+  await refuses(force, /has the Raft log of a swarm.*membership.json is missing/)
+  await refuses(['init'], /has the Raft log of a swarm/)
+  t.same(stored(), before)
+  findMembership()
+  await n2.restartSwarmd()
+  await reachableManagers(n2)
+  t.equal(await cluster.docker(n2, 'config', 'ls', '-q'), configs)
+
+  // A join can fail after the cluster has accepted it. n3 is a manager of the lost majority.
+  const log = join(n3.paths.swarmdData, 'swarm', 'raft')
+  const files = readdirSync(log)
+  renameSync(join(log, '../identity.json'), join(log, '../lost.json'))
+  await n3.startSwarmd()
+  const joinAt = (address: string) =>
+    n3.swarmctl([
+      'swarm',
+      'join',
+      '--token',
+      token,
+      '--listen-addr',
+      address,
+      '--advertise-addr',
+      n3.address,
+      n1.address,
+    ])
+  t.match(await joinAt(`${n1.address}:2377`), { code: 1, stderr: /listen/ })
+  t.same(readdirSync(log), files)
+  t.match(await joinAt('0.0.0.0:2377'), { code: 0 })
+  const kept = readdirSync(join(log, '..')).filter((name) => name.startsWith('earlier-'))
+  t.same(
+    kept.map((name) => readdirSync(join(log, '..', name, 'raft'))),
+    [files],
+  )
 })
 
 soakTest('a kept earlier state can be listed and restored', async (t) => {

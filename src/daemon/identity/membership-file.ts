@@ -50,23 +50,23 @@ export function newRaftId(nodeId: string, random: Random): string {
 }
 
 export class MembershipFile {
-  readonly #path: string
+  readonly path: string
 
   constructor(directory: string) {
-    this.#path = join(directory, 'membership.json')
+    this.path = join(directory, 'membership.json')
   }
 
   /** @throws {CodedError} STATE_UNREADABLE */
   async read(): Promise<Membership | undefined> {
-    const value = await readJson(this.#path)
+    const value = await readJson(this.path)
     if (value === undefined) return undefined
     if (typeof value !== 'object' || value === null || !('format' in value) || value.format !== FORMAT) {
-      throw new CodedError('STATE_UNREADABLE', `${this.#path} has a format that this version of swarmd does not know`)
+      throw new CodedError('STATE_UNREADABLE', `${this.path} has a format that this version of swarmd does not know`)
     }
     return value as unknown as Membership
   }
 
   async write(membership: Membership): Promise<void> {
-    await writeFileDurably(this.#path, `${JSON.stringify({ format: FORMAT, ...membership }, undefined, 2)}\n`, 0o600)
+    await writeFileDurably(this.path, `${JSON.stringify({ format: FORMAT, ...membership }, undefined, 2)}\n`, 0o600)
   }
 }

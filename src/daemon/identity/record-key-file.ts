@@ -23,11 +23,11 @@ export interface StoredKeys {
 }
 
 export class RecordKeyFile {
-  readonly #path: string
+  readonly path: string
   readonly #random: Random
 
   constructor(directory: string, random: Random) {
-    this.#path = join(directory, FILE_NAME)
+    this.path = join(directory, FILE_NAME)
     this.#random = random
   }
 
@@ -62,7 +62,7 @@ export class RecordKeyFile {
     const plain = lines.join('')
     const sealed = unlockKeys.map((key) => seal(key, CONTEXT, plain, this.#random))
     const text = sealed.length === 0 ? plain : `${JSON.stringify({ format: SEALED_FORMAT, sealed })}\n`
-    await writeFileDurably(this.#path, text, 0o600)
+    await writeFileDurably(this.path, text, 0o600)
   }
 
   newKey(): RecordKey {
@@ -72,13 +72,13 @@ export class RecordKeyFile {
 
   /** Deletes the keys. Records that were encrypted with them cannot be read any more. */
   async remove(): Promise<void> {
-    await rm(this.#path, { force: true })
-    await rm(`${this.#path}.new`, { force: true })
+    await rm(this.path, { force: true })
+    await rm(`${this.path}.new`, { force: true })
   }
 
   async #read(): Promise<string | undefined> {
     try {
-      return await readFile(this.#path, 'utf8')
+      return await readFile(this.path, 'utf8')
     } catch (error) {
       if (errorCode(error) === 'ENOENT') return undefined
       throw this.#unreadable(`cannot be read: ${errorMessage(error)}`, error)
@@ -112,6 +112,6 @@ export class RecordKeyFile {
   }
 
   #unreadable(why: string, cause?: unknown): CodedError {
-    return new CodedError('STATE_UNREADABLE', `${this.#path} ${why}`, { cause })
+    return new CodedError('STATE_UNREADABLE', `${this.path} ${why}`, { cause })
   }
 }
