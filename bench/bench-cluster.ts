@@ -3,9 +3,11 @@
  * equal hosts and are formed with the same API requests, sent to different sockets.
  */
 import { readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { callApi } from '../lab/engine-api.ts'
 import type { Lab } from '../lab/lab.ts'
-import type { LabHost, Target } from '../lab/lab-host.ts'
+import { type LabHost, swarmctlProgram, type Target } from '../lab/lab-host.ts'
+import { readState } from '../lab/state.ts'
 import { cpuMs, pidsOf, residentMiB } from './usage.ts'
 
 const CONTROL_PORT = 2377
@@ -66,6 +68,12 @@ export class BenchCluster {
 
   socket(host: LabHost): string {
     return this.to === 'engine' ? host.paths.engineSocket : host.paths.swarmdSocket
+  }
+
+  /** The words that run the swarmctl of this cluster's own build. */
+  swarmctlArgv(): readonly string[] {
+    const swarmd = readState(this.lab.dir)?.hosts[0]?.swarmd?.program
+    return [process.execPath, swarmd ? join(dirname(swarmd), 'swarmctl.mjs') : swarmctlProgram]
   }
 
   /** Sends an API request and parses the answer. @throws for a status of 400 or more, with the error text */

@@ -1,15 +1,15 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, failover, loss, overlay, start,
- *                 spread, tables, dns, placement or scale; may be repeated;
+ *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, requests, failover, loss,
+ *                 overlay, start, spread, tables, dns, placement or scale; may be repeated;
  *                 endurance (ten minutes of full load), routes and stack run only if they are named
  *   --runs N      number of runs of each measure (default 5)
  *   --quick       a first impression in about five minutes
  *   --no-docker   without the comparison
  *   --save        also keeps the results of a run that is quick, partial or without the comparison
  *   --swarmd FILE another build of swarmd
- *   --against FILE compares with this build of swarmd instead of Docker's Swarm; stack also uses the swarmctl.mjs beside it
+ *   --against FILE compares with this build of swarmd instead of Docker's Swarm; stack and requests also use the swarmctl.mjs beside it
  *   --workers N   a size for scale, a multiple of 100; may be repeated
  *   --profile DIR saves V8's profiles of each step of scale there
  *   --lab NAME    another name for the labs, so that two benches can run at the same time
@@ -17,6 +17,7 @@
 import { parseArgs } from 'node:util'
 import { contained } from '../lab/contained.ts'
 import { Lab } from '../lab/lab.ts'
+import { trustRegistry } from '../test/e2e/support/registry.ts'
 import { BenchCluster } from './bench-cluster.ts'
 import { coldWrites } from './cold-writes.ts'
 import { command } from './command.ts'
@@ -26,6 +27,7 @@ import { endurance } from './endurance.ts'
 import { failover } from './failover.ts'
 import { idle } from './idle.ts'
 import { loss } from './loss.ts'
+import { lostRequests } from './lost-requests.ts'
 import { describeMachine, gitRevision, loadNow } from './machine.ts'
 import type { Bench, Figure, Measure, Product } from './measure.ts'
 import { newLabOf } from './new-lab.ts'
@@ -49,13 +51,13 @@ import { writes } from './writes.ts'
  * daemons have done anything.
  */
 const MEASURES: readonly Measure[] = [
-  ...[standing, idle, command, coldWrites, writes, secrets, deploy, update, failover, loss],
+  ...[standing, idle, command, coldWrites, writes, secrets, deploy, update, lostRequests, failover, loss],
   ...[overlay, start, spreading, tables, dns, placement, scale],
   ...[endurance, routes, stack],
 ]
 
 /** Time limits of the whole bench. A measure in progress may take longer than its share. */
-const LIMIT_MINUTES = { full: 35, quick: 8 } as const
+const LIMIT_MINUTES = { full: 45, quick: 10 } as const
 /** The part of these minutes that is kept for starting the labs and for rounds that take longer than planned. */
 const OTHER_MINUTES = 2
 /** In a quick run, each measure gets this fraction of its normal time. */
@@ -130,7 +132,7 @@ async function prepare(options: Options): Promise<Omit<Bench, 'hasTime'>> {
   const isUnused = options.measures.every(({ hasOwnLab }) => hasOwnLab)
   const hosts = isUnused ? { managers: 1, workers: 0, images: false as const } : { managers: 3, workers: 2 }
   const lab = (name: string, swarmd: { program?: string } | false) =>
-    Lab.up({ name, ...hosts, swarmd, log: (line) => say(`  ${name}: ${line}`) })
+    Lab.up({ name, ...hosts, swarmd, engineArgs: trustRegistry(name), log: (line) => say(`  ${name}: ${line}`) })
   const formTheirs = async ({ title, swarmd }: Product): Promise<BenchCluster> =>
     BenchCluster.form(await lab(theirLabOf(labName), swarmd), swarmd ? 'swarmd' : 'engine', title)
   const peer = peerOf(options)

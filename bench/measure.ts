@@ -10,6 +10,8 @@ export interface Sample {
   readonly n: number
   /** the value of all rounds together; it replaces the median where rare, slow rounds belong to the result */
   readonly overall?: number
+  /** for a count of some things: the number of all */
+  readonly outOf?: number
 }
 
 export interface Figure {

@@ -103,7 +103,8 @@ function targetText(figure: Figure): string {
 
 /** The value, with the minimum and maximum in brackets. */
 function text(sample: Sample, unit: string): string {
-  const { min, max, n } = sample
+  const { min, max, n, outOf } = sample
+  if (outOf !== undefined) return `${shownValue(sample)} of ${outOf}`
   const spread = n > 1 ? ` (${short(min)}–${short(max)})` : ''
   return `${short(shownValue(sample))}${unit === '/s' ? '' : ' '}${unit}${spread}`
 }

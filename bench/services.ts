@@ -94,12 +94,22 @@ export async function updated(
   const { Version } = await cluster.api<ServiceObject>(host, 'GET', path)
   const startedMs = performance.now()
   await cluster.api(host, 'POST', `${path}/update?version=${Version.Index}`, spec)
+  await updateEnd(cluster, host, serviceId, state)
+  return performance.now() - startedMs
+}
+
+/** Waits until the service's update has ended. @throws if it did not end in `state` */
+export async function updateEnd(
+  cluster: BenchCluster,
+  host: LabHost,
+  service: string,
+  state: 'completed' | 'rollback_completed',
+): Promise<void> {
   const ended = await until(`the update is ${state}`, async () => {
-    const { UpdateStatus } = await cluster.api<ServiceObject>(host, 'GET', path)
+    const { UpdateStatus } = await cluster.api<ServiceObject>(host, 'GET', `/services/${service}`)
     return ENDED.has(UpdateStatus?.State ?? '') && UpdateStatus?.State
   })
   if (ended !== state) throw new Error(`${cluster.title}: the update ended as ${ended}, not as ${state}`)
-  return performance.now() - startedMs
 }
 
 const ENDED: ReadonlySet<string> = new Set(['completed', 'rollback_completed', 'paused', 'rollback_paused'])

@@ -3,9 +3,7 @@
  * otherwise take nearly all of the time.
  */
 import { writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { swarmctlProgram } from '../lab/lab-host.ts'
-import { readState } from '../lab/state.ts'
+import { join } from 'node:path'
 import { type BenchCluster, until } from './bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sides, Values } from './measure.ts'
 import { containers } from './services.ts'
@@ -39,13 +37,10 @@ function stackFile(version: number): string {
   return JSON.stringify({ services: Object.fromEntries(services), networks })
 }
 
-/** Runs the swarmctl of the cluster's own build. */
 async function swarmctl(cluster: BenchCluster, ...args: readonly string[]): Promise<Cost> {
-  const swarmd = readState(cluster.lab.dir)?.hosts[0]?.swarmd?.program
-  const program = swarmd ? join(dirname(swarmd), 'swarmctl.mjs') : swarmctlProgram
   const env = (await cluster.leader()).clientEnv(cluster.to)
   const [startMs, cpuMs] = [performance.now(), cluster.cpuMs()]
-  const clientMs = await processorMs([process.execPath, program, ...args], env)
+  const clientMs = await processorMs([...cluster.swarmctlArgv(), ...args], env)
   return { elapsedMs: performance.now() - startMs, daemonsMs: cluster.cpuMs() - cpuMs, clientMs }
 }
 

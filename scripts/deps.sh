@@ -118,6 +118,7 @@ lab_programs() {
     need ssh openssh-client
     need ssh-keygen openssh-client
     have sshd || [ -x $openssh/usr/sbin/sshd ] || unpack_openssh=1
+    have docker-registry || need_unpacked docker-registry docker-registry
     have caddy || need_unpacked caddy caddy # 2.6, the oldest that a user may set
     from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
   fi
@@ -151,7 +152,6 @@ lab_programs() {
     need socat socat
     need sysctl procps
     need tcpdump tcpdump
-    have docker-registry || need_unpacked docker-registry docker-registry
     have promtool || need_unpacked promtool promtool
     have pebble || need_unpacked pebble pebble # an ACME server for tests
   fi

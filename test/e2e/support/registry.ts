@@ -1,6 +1,7 @@
 // A real registry with a password (Debian's docker-registry), on the client of a lab. It ends with the lab.
 
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { findServer } from '../../../lab/image-sources.ts'
@@ -22,6 +23,7 @@ export function trustRegistry(labName: string): readonly string[] {
 export class Registry {
   readonly address: string
   readonly #folder: string
+  #server: ChildProcess | undefined
 
   private constructor(lab: Lab) {
     this.address = `${lab.clientAddress}:${PORT}`
@@ -42,10 +44,19 @@ export class Registry {
     }
     writeFileSync(join(folder, 'config.yml'), JSON.stringify(config))
     const [program = '', ...args] = lab.clientArgv([findServer('docker-registry'), 'serve', join(folder, 'config.yml')])
-    spawn(program, args, { stdio: 'ignore' }).unref()
+    registry.#server = spawn(program, args, { stdio: 'ignore' })
+    registry.#server.unref()
     const retry = ['--retry', '8', '--retry-connrefused']
     await must(lab.clientArgv(['curl', '-sS', '--noproxy', '*', ...retry, `http://${registry.address}/`]))
     return registry
+  }
+
+  /** Connections are refused from now on. The next `start` finds the images again. */
+  async stop(): Promise<void> {
+    const server = this.#server
+    this.#server = undefined
+    server?.ref()
+    if (server?.kill('SIGKILL')) await once(server, 'exit')
   }
 
   /** Earlier logins stop working. */
