@@ -7,18 +7,19 @@ import { withEndedRun, withRun, withStartedRun } from '../cron/run-history.ts'
 import { deployedRun, hasWorkingTask } from '../cron/run-result.ts'
 import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
 import { openRun } from '../orchestrator/job-runs.ts'
+import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
 import { type ControlContext, proposeCurrent } from './context.ts'
 import { find } from './lookup.ts'
 
 export function listJobs(view: StoreView): readonly Service[] {
-  return view.list('service').filter(({ jobStatus, preStartOf }) => jobStatus && !preStartOf)
+  return view.list('service').filter((service) => hasRuns(service) && !service.preStartOf)
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT, INVALID_ARGUMENT */
 export function findJob(view: StoreView, input: string): Service {
   const service = find(view, 'service', input)
-  if (service.jobStatus) return service
+  if (hasRuns(service)) return service
   const message = `service ${service.spec.Name} is no job: its mode is neither replicated-job nor global-job`
   throw new CodedError('INVALID_ARGUMENT', message)
 }
@@ -62,6 +63,10 @@ export async function resumeJob(context: ControlContext, input: string): Promise
     if (pausedBy === undefined) return job
     return withState(job, { pausedBy: undefined, settledMs: Math.max(settledMs, context.clock.wallMs()) })
   })
+}
+
+function hasRuns({ spec, schedule }: Service): boolean {
+  return isJob(spec) || schedule !== undefined
 }
 
 function scheduled(job: Service): Service {

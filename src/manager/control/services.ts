@@ -1,6 +1,7 @@
 // Creates, updates, rolls back, removes and lists services.
 
 import { storedServiceSpec } from '../../api/defaults.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import type { Service } from '../../api/objects.ts'
 import { ADMIN, type Rights } from '../../api/people/rights.ts'
@@ -16,6 +17,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { checkSchedule, scheduleWarnings } from '../cron/schedule-checks.ts'
 import { withSchedule } from '../cron/with-schedule.ts'
 import { certificateWarnings } from '../http/overruled-certificates.ts'
+import { isMigration, withoutRun } from '../orchestrator/migrations.ts'
 import { loginAfterRollback, nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import { withHiddenValues } from '../people/hidden-values.ts'
@@ -245,7 +247,8 @@ function modeName(mode: ServiceMode | undefined): string {
 }
 
 function nextJob({ wallMs }: Writer, current: Service): Service['jobStatus'] {
-  if (current.jobStatus === undefined) return undefined
+  // A one-shot service has the status of a job only from a rollback to its next update.
+  if (current.jobStatus === undefined || !(isJob(current.spec.Mode) || current.schedule)) return undefined
   return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
 }
 
@@ -283,7 +286,7 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
   if (current.previousSpec === undefined) {
     throw managerRefusal('FAILED_PRECONDITION', `service ${current.id} does not have a previous spec`)
   }
-  return {
+  const next: Service = {
     ...current,
     spec: current.previousSpec,
     specVersion: 0,
@@ -299,6 +302,9 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
     registryAuth: loginAfterRollback(current, current.previousSpec, view.tasksOfService(current.id)),
     previousRegistryAuth: current.registryAuth,
   }
+  const isOld = isMigration(wholeView(view), { ...next, specVersion: current.specVersion })
+  if (!isOld || !hasFeature(view.cluster(), 'safeUpdates')) return next
+  return withoutRun({ ...next, jobStatus: next.jobStatus && current.jobStatus })
 }
 
 export async function removeService(context: ControlContext, input: string): Promise<void> {

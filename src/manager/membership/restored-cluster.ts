@@ -2,7 +2,7 @@
 
 import type { BackupState } from '../../api/backup/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
-import type { Node } from '../../api/objects.ts'
+import type { Node, Task } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
@@ -12,6 +12,8 @@ import { maxNodeNumber, nextNodeNumber } from '../allocator/node-number.ts'
 import { certLifeMs, newNode } from '../ca/create-cluster.ts'
 import { trustOf } from '../ca/root-rotation.ts'
 import { packChanges } from '../loop/pack-changes.ts'
+import { isMigration, withoutRun } from '../orchestrator/migrations.ts'
+import { isStarting } from '../orchestrator/slots.ts'
 import { Store } from '../store/store.ts'
 import type { Change, Transaction } from '../store/types.ts'
 import { OWN_FEATURE_LEVEL } from './feature-level.ts'
@@ -82,6 +84,7 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
   apply(store, index, wallMs, awaiting(store, options, node.id))
   for (const transaction of [...newHistory(store, raftId), ...endedReleases(store, wallMs)])
     apply(store, index, wallMs, transaction)
+  for (const transaction of idleMigrations(store)) apply(store, index, wallMs, transaction)
   const identity = { nodeId: node.id, clusterId: cluster.id, role: 'manager' as const }
   const publicKey = readRequest(requestPem)
   const lifeMs = certLifeMs(cluster)
@@ -138,6 +141,19 @@ function endedReleases(store: Store, wallMs: number): readonly Transaction[] {
     ),
     ...hooks.map(({ id }): Transaction => [{ kind: 'remove', objectKind: 'service', id }]),
   ])
+}
+
+/** A migration that the backup shows as unfinished may have run since, and newer ones after it. */
+function idleMigrations(store: Store): readonly Transaction[] {
+  const migrations = store.list('service').filter((service) => isMigration(store, service))
+  const unstarted = migrations.flatMap(({ id }) => store.tasksOfService(id).filter(isStarting))
+  const objects = [
+    ...migrations.map(withoutRun),
+    ...unstarted.map((task): Task => ({ ...task, desiredState: 'shutdown' })),
+  ]
+  return packChanges(
+    objects.map((object): Transaction => [{ kind: 'update', object, expectedVersion: object.meta.version }]),
+  )
 }
 
 function apply(store: Store, index: number, wallMs: number, transaction: Transaction): void {

@@ -14,6 +14,7 @@ import { NodeInfo } from '../scheduler/node-info.ts'
 import { waitsInRoom } from '../scheduler/slot-room.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { asJob } from './job-runs.ts'
+import { isRunningMigration } from './migrations.ts'
 import { serviceKind } from './service-settings.ts'
 import { hasEnded, isLive, isOlder, isRunning } from './slots.ts'
 
@@ -32,8 +33,7 @@ export class ConstraintEnforcer implements Controller {
     const node = view.get('node', nodeId)
     // Only active nodes are checked: the orchestrator empties drained nodes, and paused nodes keep their tasks.
     if (!node || (node.spec.Availability ?? 'active') !== 'active') return NOTHING
-    // A `pre_start` step must not stop halfway.
-    const tasks = view.tasksOfNode(nodeId).filter((task) => isPlaced(task) && !task.standsFor)
+    const tasks = view.tasksOfNode(nodeId).filter((task) => isPlaced(task) && !isRunningMigration(view, task))
     const units = misplaced(node, tasks, view).map((task): readonly Change[] => {
       if (task.attachments.length > 0) {
         const object = { ...task, desiredState: 'shutdown' } as const

@@ -5,6 +5,7 @@ import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/some-of.ts'
 import type { StoreView } from '../store/types.ts'
+import { isMigration } from './migrations.ts'
 import { isHeldByData } from './rebalance-volumes.ts'
 import { isGlobal, isJob, replicas } from './service-settings.ts'
 import { isLive, isRunning } from './slots.ts'
@@ -27,6 +28,7 @@ export function obstacleOf(
 ): Obstacle | undefined {
   const { spec, updateStatus } = service
   if (isJob(spec) || service.schedule) return { kind: 'never', reason: 'it is a job' }
+  if (isMigration(view, service)) return { kind: 'never', reason: 'others wait for its completion' }
   if (isGlobal(spec)) return { kind: 'never', reason: 'it is global: it has a task on every node' }
   const data = localData(service)
   if (data && !volumes) {

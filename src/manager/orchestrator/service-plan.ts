@@ -14,6 +14,7 @@ import { hasUntriedNode } from '../scheduler/untried-node.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { slotsWithData } from '../volumes/seniority.ts'
 import { leavesWithVolumes } from '../volumes/targets.ts'
+import { isMigration, isRunningMigration, isToBeRepeated } from './migrations.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import { shouldRestart } from './restart-policy.ts'
 import { isJob } from './service-settings.ts'
@@ -68,7 +69,7 @@ export class ServicePlan {
 
   /** Whether the task has to leave its node now. On a drained node, a task runs on while its volumes are copied. */
   hasLostNode(task: Task): boolean {
-    if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId))) return false
+    if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId)) || this.isRunningMigration(task)) return false
     return !(task.status.state === 'running' && leavesWithVolumes(this.#view, task))
   }
 
@@ -77,6 +78,16 @@ export class ServicePlan {
     if (task.status.state !== 'rejected' || !isLive(task) || this.isDirty(task)) return false
     const ofSlot = this.#view.tasksOfSlot(task.serviceId, task.slot)
     return shouldRestart(this.service, task, ofSlot) && hasUntriedNode(this.#view, task)
+  }
+
+  /** Whether the service is meant to complete once, see migrations.ts. */
+  get isMigration(): boolean {
+    return isMigration(this.#view, this.service)
+  }
+
+  /** Such a task keeps its node, is not outdated, and ignores a shutdown. A `pre_start` step has its own rules, in step-job.ts. */
+  isRunningMigration(task: Task): boolean {
+    return !task.standsFor && isRunningMigration(this.#view, task)
   }
 
   /** The slots that return to data, the most senior first. */
@@ -101,7 +112,8 @@ export class ServicePlan {
 
   /** Whether the service's spec has changed in a relevant way since the task was created. */
   isDirty(task: Task): boolean {
-    return this.#dirty.has(task, this.node(task.nodeId))
+    if (this.#dirty.has(task, this.node(task.nodeId))) return !this.isRunningMigration(task)
+    return isToBeRepeated(this.#view, this.service, task)
   }
 
   /** A random number from 0 up to 1, to spread events over time. */
@@ -167,6 +179,7 @@ export class ServicePlan {
    */
   stop(task: Task, desiredState: 'shutdown' | 'remove', change: Partial<Task> = {}): readonly Change[] {
     if (compareTaskStates(task.desiredState, desiredState) >= 0) return []
+    if (desiredState === 'shutdown' && this.isRunningMigration(task)) return []
     const update = this.update(task, { ...change, desiredState })
     if (desiredState === 'remove' || compareTaskStates(task.status.state, 'assigned') >= 0) return [update]
     const status = statusAfter(task, { state: 'shutdown', message: 'shutdown' }, this.nowMs)

@@ -60,6 +60,7 @@ function withFailure(
   const failure = { taskId: task.id, slot: slotKey(task) }
   if (failedTaskIds.includes(task.id) || failedSlots.includes(failure.slot) || lateFailure?.taskId === task.id)
     return progress
+  if (task.status.state === 'complete' && plan.isMigration) return progress
   if (isMadeBy(progress, task) && endedEarly(task, monitorMs, plan.nowMs)) return counting(progress, failure)
   if (task.status.state === 'complete' && exitsOnPurpose(plan)) return progress
   if (lateFailure) return counting(counting(progress, failure), lateFailure)
@@ -117,7 +118,8 @@ function byEnd(a: Task, b: Task): number {
 
 export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: UpdateProgress): void {
   const { service } = plan
-  const rollsBack = currentUpdateSettings(service).failureAction === 'rollback'
+  // A rollback would run the old migration again.
+  const rollsBack = currentUpdateSettings(service).failureAction === 'rollback' && !plan.isMigration
   if (rollsBack && !isRollingBack(service) && service.previousSpec) {
     plan.updateService({
       spec: service.previousSpec,

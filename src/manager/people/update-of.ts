@@ -33,6 +33,11 @@ export function updateOf(current: Service, { spec, registryAuth }: Deployed): Up
   return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
 }
 
+/** Whether the specs differ at most by their scale and by forced updates. */
+export function isSameVersion(a: ServiceSpec, b: ServiceSpec): boolean {
+  return a === b || isSameSpec(comparable(a), comparable(b))
+}
+
 export function isSameSpec(a: ServiceSpec, b: ServiceSpec): boolean {
   return a === b || (specsEqual(a, b) && specsEqual(exact(a), exact(b)))
 }

@@ -102,8 +102,8 @@ function problemsOf(
   ]
 }
 
-function runsAsJob({ spec, schedule }: Service): boolean {
-  return isJob(spec) || schedule !== undefined
+function runsAsJob({ spec, jobStatus }: Service): boolean {
+  return isJob(spec) || jobStatus !== undefined
 }
 
 function firstOfEachKey(problems: readonly ProblemJson[]): readonly ProblemJson[] {

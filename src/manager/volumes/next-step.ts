@@ -5,6 +5,7 @@ import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/re
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
+import { isRunningMigration } from '../orchestrator/migrations.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { removed, updated } from './binding.ts'
@@ -73,9 +74,10 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   const reason = reasonToAbandon(view, group, move)
   if (reason) return write(abandonMove(view, group, move, reason, context.nowMs))
   if (isDown(view.get('node', move.toNodeId)) || (move.phase === 'copying' && isUnreported(group))) return REST
-  // A move replaces the tasks that use the volumes, but a `pre_start` step must neither stop halfway nor run twice.
+  // A move replaces the tasks that use the volumes, but a migration must neither stop halfway nor run twice.
   const hasStep = (id: string): boolean =>
-    !isDown(view.get('node', id)) && tasksMounting(view, id, namesOf(group)).some(({ standsFor }) => standsFor)
+    !isDown(view.get('node', id)) &&
+    tasksMounting(view, id, namesOf(group)).some((task) => task.standsFor || isRunningMigration(view, task))
   if (move.phase !== 'copying' && [nodeId, move.toNodeId].some(hasStep)) return REST
   // A reader on the new node would keep the directory that the move replaces.
   const onTarget = move.phase === 'installing' ? tasksMounting(view, move.toNodeId, namesOf(group)) : []
