@@ -367,6 +367,19 @@ t.test('rollback restores an earlier release with its configs', async (t) => {
   t.match(await stack('rollback blog'), { exitCode: 1, stderr: 'no releases found in stack: blog\n' })
 })
 
+t.test('a rollback that only undoes a scale says so, and the next one returns to the earlier version', async (t) => {
+  const { served, store, deploy, stack, imageOf } = await serve(t)
+  for (const image of ['ok:good', 'ok:bad']) await deploy(web(image))
+  await served.swarmctl(['service', 'scale', 'shop_web=2'])
+  t.match(
+    (await stack('rollback shop')).stdout,
+    'This only undoes a scale. The earlier version is release 1: another `swarmctl stack rollback shop` returns to it.\n',
+  )
+  t.same([imageOf('web'), store.byName('service', 'shop_web')?.spec.Mode?.Replicated?.Replicas], ['ok:bad', 1])
+  t.notMatch((await stack('rollback shop')).stdout, 'only undoes')
+  t.equal(imageOf('web'), 'ok:good')
+})
+
 t.test('diff and inspect show what releases consist of', async (t) => {
   const { deploy, stack, served } = await serve(t)
   await deploy('services: {a: {image: ok, environment: {A: 1}}, b: {image: ok}}', '-d')

@@ -32,7 +32,7 @@ export interface DeployRequest extends ReleaseOptions {
 
 /** `POST /swarmd/stacks/{name}/rollback` */
 export interface RollbackRequest extends ReleaseOptions {
-  /** absent: the newest good release that differs from what runs */
+  /** absent: the newest good release that differs from what runs; after one that only undid a scale, the earlier version */
   readonly Number?: number
 }
 
@@ -79,6 +79,11 @@ export interface ReleaseJson {
   readonly Number: number
   readonly Cause: ReleaseCause
   readonly Restores?: number
+  /**
+   * Only on the newest release, if it is a rollback that changes nothing but numbers of replicas. `EarlierVersion`: the release to which the
+   * next rollback returns, if there is one.
+   */
+  readonly UndoesOnlyScale?: { readonly EarlierVersion?: number }
   readonly User: string
   readonly Message: string
   readonly CreatedAt: string

@@ -10,6 +10,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { wholeView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
+import { earlierVersion, undoesOnlyScale } from '../releases/rollback-target.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** The stack's releases, oldest first and without their services. */
@@ -48,6 +49,7 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
     Number: number,
     Cause: cause,
     ...(restores !== undefined && { Restores: restores }),
+    ...(!next && scaleNote(wholeView(view), release)),
     User: user,
     Message: message,
     CreatedAt: meta.createdAt,
@@ -58,6 +60,13 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
     ...(isTakenBack && { TakenBackBy: next.number }),
     Steps: release.steps.map((step) => stepJson(view, stack, step)),
   }
+}
+
+function scaleNote(view: StoreView, { id, stack }: Release): Pick<ReleaseJson, 'UndoesOnlyScale'> {
+  const [history, release] = [view.releasesOf(stack), view.get('release', id)]
+  if (!release || !undoesOnlyScale(view, history, release)) return {}
+  const earlier = earlierVersion(view, history, release)
+  return { UndoesOnlyScale: earlier ? { EarlierVersion: earlier.number } : {} }
 }
 
 function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseStepJson {

@@ -8,10 +8,12 @@ import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { lastGood, releasedServices } from './history.ts'
+import { releasedServices } from './history.ts'
 import { judgedSteps, lateStep, overtakingChange, type Sight } from './judged-steps.ts'
 import { overtaken, replaced } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
+import { partialRelease } from './partial-release.ts'
+import { returnBase } from './return-point.ts'
 import type { StepWatches } from './step-watches.ts'
 import { takeBack } from './take-back.ts'
 
@@ -24,7 +26,7 @@ const REASON_CHARACTERS = { each: 1_000, all: 100_000 }
 export function carryOut(view: StoreView, release: Release, watches: StepWatches, context: ReconcileContext): Decision {
   const { nowMs } = context
   const isRunning = release.state === 'running'
-  const target = release.rollsBackOnFailure ? lastGood(view.releasesOf(release.stack)) : undefined
+  const target = release.rollsBackOnFailure ? returnBase(view.releasesOf(release.stack)) : undefined
   const sight: Sight = {
     view,
     release,
@@ -53,18 +55,21 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
   if (next.transactions.length > 0 && !isLate)
     return { transactions: [...next.transactions, [replaced({ ...release, steps })]] }
 
-  const state = hasFailed && !(isRunning && steps.some(isOpen)) ? 'failed' : steps.every(isDone) ? 'live' : 'running'
-  if (state !== release.state || isLate) return stored(ended({ ...release, steps }, state, nowMs))
+  const part = !release.asker && steps.every(isDone) ? partialRelease(view, release.stack) : undefined
+  const isFailure = part !== undefined || (hasFailed && !(isRunning && steps.some(isOpen)))
+  const state = isFailure ? 'failed' : steps.every(isDone) ? 'live' : 'running'
+  if (state !== release.state || isLate || (part && part !== release.reason))
+    return stored(ended({ ...release, steps }, state, nowMs, part))
   const lookMs = Math.min(judged.nextLookMs, deadlineMs)
   if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
   const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
   return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[replaced({ ...release, steps })]] }
 }
 
-function ended(release: Release, state: ReleaseState, nowMs: number): Release {
+function ended(release: Release, state: ReleaseState, nowMs: number, reason = ''): Release {
   const endedAt = state === 'running' ? '' : formatTime(nowMs)
   // A release that goes on after its failure or its time limit has no limit any more.
-  return { ...release, state, endedAt, reason: '', timeoutMs: 0 }
+  return { ...release, state, endedAt, reason, timeoutMs: 0 }
 }
 
 function stored(release: Release): Decision {

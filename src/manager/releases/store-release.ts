@@ -17,11 +17,13 @@ import { wholeView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { deployOutcome } from './deploy-outcome.ts'
-import { isInPlace, releasedServices, revisionsIn } from './history.ts'
+import { releasedServices, revisionsIn } from './history.ts'
 import { type Content, type Draft, nextTransaction } from './new-release.ts'
 import { outsideChanges, recordOf } from './outside-changes.ts'
+import { partialRelease } from './partial-release.ts'
 import { acceptedSpecs, checkSteps, checkTogether, requireRestorable } from './release-checks.ts'
 import { plannedSteps, restoringSteps } from './release-steps.ts'
+import { rollbackTarget } from './rollback-target.ts'
 import { isSteady } from './step-watches.ts'
 import { redeployed, rightsFor } from './step-writes.ts'
 import { isOfRemovedStack, removalOf } from './trim-history.ts'
@@ -91,11 +93,11 @@ export async function rollBackRelease(
   if (view.servicesOfStack(stack).length === 0)
     throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${stack}`)
   const isRepeated = view.get('release', context.objectId) !== undefined
-  if (checkOnNodes && !isRepeated) await checkOnNodes(targetOf(view, view.releasesOf(stack), request.Number))
+  if (checkOnNodes && !isRepeated) await checkOnNodes(rollbackTarget(view, view.releasesOf(stack), request.Number))
   const judged: Asker = { caller, rights: rightsFor('rollback', rights) }
   const stored = await store(context, caller, stack, (now): Wish => {
     const history = now.releasesOf(stack)
-    const target = targetOf(now, history, request.Number)
+    const target = rollbackTarget(now, history, request.Number)
     requireRestorable(wholeView(now), target)
     const steps = restoringSteps(now, stack, revisionsIn(now, target))
     const newest = history.at(-1)!
@@ -161,26 +163,9 @@ async function store(
 
 function judgedAtOnce(view: StoreView, draft: Draft): Draft {
   const whole = wholeView(view)
+  if (partialRelease(whole, draft.stack)) return draft
   if (![...releasedServices(whole, draft.stack).values()].every((service) => isSteady(whole, service))) return draft
   return { ...draft, state: 'live', steps: draft.steps.map((step) => ({ ...step, state: 'done' })) }
-}
-
-function targetOf(view: StoreView, history: readonly Release[], number: number | undefined): Release {
-  if (number !== undefined) {
-    const release = history.find((one) => one.number === number)
-    if (release) return release
-    const kept = history.map((one) => one.number).join(', ')
-    throw new CodedError('NO_SUCH_OBJECT', `the stack has no release ${number}. It has: ${kept}`)
-  }
-  const isUndone = (release: Release): boolean => release === history.at(-1) || isInPlace(view, release)
-  const good = history.filter(({ state }) => state === 'live')
-  // After a failure, the way back leads to the last good release, even if its services have already returned to it.
-  const target = history.at(-1)?.state === 'live' ? good.findLast((release) => !isUndone(release)) : good.at(-1)
-  if (target) return target
-  throw new CodedError(
-    'FAILED_PRECONDITION',
-    'the stack has no earlier release that was live. "swarmctl stack history" lists all, and a rollback takes the number of any',
-  )
 }
 
 function optionsOf({

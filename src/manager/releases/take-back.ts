@@ -1,53 +1,61 @@
-// Decides to what a failed release returns: to the last good one, with the scale that people or an autoscaler have chosen since.
+// Takes a failed release back. Only the services that it names can change, and a scale that people or an autoscaler have chosen stays.
 
 import type { Release, Revision } from '../../api/objects.ts'
-import type { ServiceMode } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
+import { someOf } from '../../lib/some-of.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
+import { isSameVersion } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { releasedServices, revisionsIn } from './history.ts'
 import { type Draft, nextTransaction } from './new-release.ts'
 import { restoringSteps } from './release-steps.ts'
+import { returnPoint, withScale } from './return-point.ts'
 
-/** One transaction ends the failed release and stores the next one. */
-export function takeBack(view: StoreView, failed: Release, target: Release, context: ReconcileContext): Decision {
+const MAX_NAMED = 3
+
+/** One transaction ends the failed release and stores the next one. @param base from `returnBase` */
+export function takeBack(view: StoreView, failed: Release, base: Release, context: ReconcileContext): Decision {
   const { stack, number, user, asker, isDetached } = failed
-  const revisions = withChosenScale(view, failed, target)
+  const named = new Set(failed.steps.map(({ service }) => service))
+  const revisions = returnPoints(view, failed, base)
+  const others = [...releasedServices(view, stack)].flatMap(([name, service]) => (named.has(name) ? [] : [service]))
+  const contents = [...revisions.values(), ...others]
+  const newer = contents.filter(({ spec }) => {
+    const old = revisionsIn(view, base).get(spec.Name ?? '')
+    return !old || !isSameVersion(old.spec, spec)
+  })
+  const kept = newer.map(({ spec }) => spec.Name ?? '')
   const draft: Draft = {
     id: context.random.id(),
     stack,
     cause: 'take-back',
-    restores: target.number,
+    restores: base.number,
+    ...(kept.length > 0 && { message: `keeps later changes of ${someOf(kept, MAX_NAMED)}` }),
     user,
     ...(asker && { asker }),
     isDetached,
-    steps: restoringSteps(view, stack, revisions),
-    contents: [...revisions.values()],
+    steps: restoringSteps(view, stack, revisions).filter(({ service }) => named.has(service)),
+    contents,
   }
   return {
     transactions: [nextTransaction(view, draft, context, failed)],
-    done: { message: 'release is taken back', fields: { stack, number, to: target.number } },
+    done: { message: 'release is taken back', fields: { stack, number, to: base.number } },
   }
 }
 
-/** A scale is no good release before its tasks run, but it was chosen for the load, which the failure has not changed. */
-function withChosenScale(view: StoreView, failed: Release, target: Release): ReadonlyMap<string, Revision> {
-  const services = releasedServices(view, failed.stack)
-  const byHand = view
-    .releasesOf(failed.stack)
-    .findLast(({ number, cause }) => number > target.number && (cause === 'scale' || cause === 'change'))
-  const [asked, recorded] = [revisionsIn(view, failed), byHand && revisionsIn(view, byHand)]
-  const chosen = (name: string): ServiceMode | undefined => {
-    const service = services.get(name)
-    const isScaled =
-      service && service.specVersion > failed.baseIndex && !specsEqual(service.spec.Mode, asked.get(name)?.spec.Mode)
-    return (isScaled ? service : recorded?.get(name))?.spec.Mode
-  }
+function returnPoints(view: StoreView, failed: Release, base: Release): ReadonlyMap<string, Revision> {
+  const [services, asked] = [releasedServices(view, failed.stack), revisionsIn(view, failed)]
+  const since = view.releasesOf(failed.stack).filter(({ number }) => number > base.number && number < failed.number)
   return new Map(
-    [...revisionsIn(view, target)].map(([name, revision]) => {
-      const Mode = chosen(name)
-      const isOther = Mode?.Replicated && revision.spec.Mode?.Replicated && !specsEqual(Mode, revision.spec.Mode)
-      return [name, isOther ? { ...revision, spec: { ...revision.spec, Mode } } : revision]
+    failed.steps.flatMap(({ service: name }) => {
+      const service = services.get(name)
+      const isScaled =
+        service && service.specVersion > failed.baseIndex && !specsEqual(service.spec.Mode, asked.get(name)?.spec.Mode)
+      const revision = withScale(
+        returnPoint(view, base, since, name, service),
+        isScaled ? service.spec.Mode : undefined,
+      )
+      return revision ? [[name, revision] as const] : []
     }),
   )
 }

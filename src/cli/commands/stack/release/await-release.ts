@@ -101,7 +101,7 @@ async function followTakeBack(context: Context, number: number, options: Awaitin
   const { release } = watched
   if (isLive(release))
     return [
-      `Stack ${release.Stack} has returned to ${target}.`,
+      `Stack ${release.Stack} has returned to ${target}${release.Message && `, and ${printable(release.Message)}`}.`,
       ...note,
       ...(await runningJobs(context, release)),
     ].join('\n')

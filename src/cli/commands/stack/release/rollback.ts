@@ -2,6 +2,7 @@
 
 import type { Context } from '../../../line/command.ts'
 import type { Flags } from '../../../line/flags.ts'
+import { PROGRAM } from '../../../line/program.ts'
 import { serviceLine, warnOfService } from '../planned-services.ts'
 import { awaitRelease } from './await-release.ts'
 import { keptNumber, readHistory } from './history.ts'
@@ -27,6 +28,7 @@ export async function rollBackStack(context: Context, flags: Flags, operands: re
   const { Outcome, Release: release, Warnings } = answer
   if (Outcome === 'new') {
     context.stdout.write(`Rolling back: release ${release.Number} restores release ${release.Restores ?? 0}\n`)
+    if (release.UndoesOnlyScale) context.stdout.write(`${scaleNote(stack, release.UndoesOnlyScale.EarlierVersion)}\n`)
     for (const { Service, ServiceID, Action } of release.Steps) {
       if (Action === 'remove') context.stdout.write(`Removing service ${Service}\n`)
       else if (Action !== 'keep')
@@ -36,4 +38,9 @@ export async function rollBackStack(context: Context, flags: Flags, operands: re
     for (const line of await migrationNote(releases, release)) context.stderr.write(`${line}\n`)
   }
   await awaitRelease(context, answer, () => true, { ...choice, releases, watch })
+}
+
+function scaleNote(stack: string, earlier: number | undefined): string {
+  if (earlier === undefined) return 'This only undoes a scale. The history has no earlier version that was live.'
+  return `This only undoes a scale. The earlier version is release ${earlier}: another \`${PROGRAM} stack rollback ${stack}\` returns to it.`
 }

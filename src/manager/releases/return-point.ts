@@ -1,0 +1,60 @@
+// Decides to what a service returns when a release is taken back: to its last spec that has run well, or that a person has chosen. The
+// stack's last good release does not say it, because a hotfix makes no good release while another service is down.
+
+import type { Release, Revision, Service } from '../../api/objects.ts'
+import type { ServiceMode } from '../../api/spec.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { isSameVersion } from '../people/update-of.ts'
+import type { StoreView } from '../store/types.ts'
+import { differenceOf, lastGood, revisionsIn } from './history.ts'
+
+/** The release at which the search ends. A stack that was never live may have been found as it ran. */
+export function returnBase(history: readonly Release[]): Release | undefined {
+  return lastGood(history) ?? history.findLast(({ asker }) => !asker)
+}
+
+/**
+ * @param since the releases between `base` and the failed one, oldest first
+ * @returns undefined if the service returns to not existing
+ */
+export function returnPoint(
+  view: StoreView,
+  base: Release,
+  since: readonly Release[],
+  name: string,
+  service: Service | undefined,
+): Revision | undefined {
+  const revisionIn = (release: Release): Revision | undefined => revisionsIn(view, release).get(name)
+  const stepIn = (release: Release) => release.steps.find((step) => step.service === name)
+  let scale: ServiceMode | undefined
+  for (const [at, release] of [...since.entries()].reverse()) {
+    const [revision, state] = [revisionIn(release), stepIn(release)?.state]
+    if (release.asker) {
+      if (state === 'done' && isSettled(release)) return withScale(revision, scale)
+      continue
+    }
+    if (!revision) return undefined
+    // A record of changes by hand also holds what deployments have left behind.
+    const deployed = since
+      .slice(0, at)
+      .flatMap((one) => (one.asker && stepIn(one) && revisionIn(one)) || [])
+      .findLast(({ spec }) => isSameVersion(spec, revision.spec))
+    const isKept = service !== undefined && differenceOf(service, revision) !== 'other'
+    const mayBeGood = state === 'done' || (state === 'applied' && at === since.length - 1)
+    if (!deployed && (isKept || mayBeGood)) return withScale(revision, scale)
+    if (!specsEqual(revision.spec.Mode, deployed?.spec.Mode)) scale ??= revision.spec.Mode
+  }
+  return withScale(revisionIn(base), scale)
+}
+
+/** A scale is no good release before its tasks run, but it was chosen for the load, which a failure has not changed. */
+export function withScale(revision: Revision | undefined, Mode: ServiceMode | undefined): Revision | undefined {
+  if (!revision?.spec.Mode?.Replicated || !Mode?.Replicated || specsEqual(Mode, revision.spec.Mode)) return revision
+  return { ...revision, spec: { ...revision.spec, Mode } }
+}
+
+/** Whether the release's changes were meant to stay. One that was overtaken halfway has passed them on to the next. */
+function isSettled({ state, steps, rollsBackOnFailure }: Release): boolean {
+  if (state === 'failed') return !rollsBackOnFailure
+  return steps.every((step) => step.action === 'keep' || step.state === 'done')
+}

@@ -1,0 +1,107 @@
+// To what an automatic rollback and `stack rollback` return, when people have changed the stack in between.
+
+import t from 'tap'
+import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
+
+const TAKES_BACK = { RollbackOnFailure: true }
+const stack = (images: Readonly<Record<string, string>>) =>
+  Object.entries(images).map(([name, image]) => shopService(name, image))
+
+/** The service `side` is down, and stays so. */
+async function withOutage(test: Parameters<typeof ReleasedStack.start>[0]) {
+  const shop = await ReleasedStack.start(test)
+  const side = shopService('side', 'ok', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } })
+  await shop.deploy([side, ...stack({ web: 'ok:v1', work: 'ok:v1' })])
+  await shop.cluster.kill(shop.cluster.running(shop.service('side').id)[0]!)
+  return { shop, side }
+}
+
+t.test('a take-back keeps a hotfix that was made while another service was down', async (t) => {
+  for (const web of ['ok:hotfix', 'ok:v2']) {
+    const { shop, side } = await withOutage(t)
+    await shop.cluster.setImage(shop.service('web').id, 'ok:hotfix')
+    t.equal((await shop.untilRelease(2)).state, 'failed')
+    await shop.deploy([side, ...stack({ web, work: 'broken' })], TAKES_BACK)
+    t.match(await shop.untilRelease(4), { restores: 1, message: 'keeps later changes of web' })
+    t.same(shop.images, { side: 'ok', web: 'ok:hotfix', work: 'ok:v1' })
+  }
+})
+
+t.test('a take-back keeps what an earlier deployment has changed while another service was down', async (t) => {
+  const { shop, side } = await withOutage(t)
+  t.equal((await shop.deploy([side, ...stack({ web: 'ok:v2', work: 'ok:v1' })])).state, 'failed')
+  await shop.deploy([side, ...stack({ web: 'ok:v2', work: 'broken' })], TAKES_BACK)
+  await shop.untilRelease(4)
+  t.same(shop.images, { side: 'ok', web: 'ok:v2', work: 'ok:v1' })
+})
+
+t.test('a take-back leaves the services alone that the failed release does not name', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(stack({ web: 'ok:v1', work: 'ok:v1' }))
+  await shop.submit(stack({ work: 'broken:start-3000' }), TAKES_BACK)
+  await shop.cluster.setImage(shop.service('web').id, 'ok:hotfix')
+  await shop.cluster.create('extra', shopService('extra', 'ok'))
+  t.equal((await shop.untilRelease(3)).state, 'live')
+  t.same(shop.images, { extra: 'ok', web: 'ok:hotfix', work: 'ok:v1' })
+})
+
+t.test('a take-back returns neither to a broken hotfix nor to a broken deployment that was scaled', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(stack({ web: 'ok:v1', work: 'ok:v1' }))
+  await shop.deploy(stack({ web: 'ok:v1', work: 'broken:v2' }))
+  await shop.cluster.setImage(shop.service('web').id, 'broken:hotfix')
+  await shop.cluster.scale(shop.service('work').id, 3)
+  await shop.untilRelease(3)
+  await shop.deploy(stack({ web: 'ok:v3', work: 'broken:v3' }), TAKES_BACK)
+  t.equal((await shop.untilRelease(5)).state, 'live')
+  t.same([shop.images, shop.cluster.running(shop.service('work').id).length], [{ web: 'ok:v1', work: 'ok:v1' }, 3])
+})
+
+t.test('a stack that was found with a service down is taken back too', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  for (const spec of stack({ side: 'broken', web: 'ok:v1' })) await shop.cluster.create(spec.Name!, spec)
+  await shop.untilRelease(1)
+  await shop.deploy(stack({ web: 'broken' }), TAKES_BACK)
+  await shop.pass(30_000)
+  t.equal(shop.images.web, 'ok:v1')
+})
+
+t.test('half of a release that a change by hand has overtaken is no good release', async (t) => {
+  const files = (version: string, migration: string) => [
+    shopJob('migrate', migration),
+    shopService('web', `ok:${version}`, after('migrate:completed')),
+    ...stack({ api: `ok:${version}`, side: 'ok' }),
+  ]
+  const overtaken = async () => {
+    const shop = await ReleasedStack.start(t)
+    await shop.deploy(files('v1', 'exit-100'))
+    await shop.submit(files('v2', 'exit-20000'))
+    await shop.pass(10_000)
+    await shop.cluster.setImage(shop.service('side').id, 'ok:hand')
+    t.match(await shop.untilRelease(3), {
+      state: 'failed',
+      reason: 'the stack runs only a part of release 2, without its change of web',
+    })
+    await shop.cluster.scale(shop.service('api').id, 3)
+    t.equal((await shop.untilRelease(4)).state, 'failed')
+    return shop
+  }
+  const [first, second, third] = [await overtaken(), await overtaken(), await overtaken()]
+  t.match(await first.rollBack(), { state: 'live', restores: 1 })
+
+  await second.deploy(files('v3', 'crash-100'), TAKES_BACK)
+  await second.untilRelease(6)
+  t.same(second.images, { migrate: 'exit-100', web: 'ok:v1', api: 'ok:v1', side: 'ok:hand' })
+
+  await third.cluster.setImage(third.service('web').id, 'ok:v2')
+  t.equal((await third.untilRelease(5)).state, 'live', 'the whole release, completed by hand, is good')
+})
+
+t.test('a rollback that has undone a scale is not undone by the next one', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy(stack({ web: 'ok' }))
+  await shop.cluster.scale(shop.service('web').id, 3)
+  await shop.untilRelease(2)
+  t.match(await shop.rollBack(), { restores: 1 })
+  await t.rejects(shop.rollBack(), /no earlier release/)
+})
