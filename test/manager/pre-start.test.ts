@@ -327,3 +327,30 @@ t.test('a step’s variables are in no error that a viewer reads', async (t) => 
   const spec = stepped('web', 'ok', {}, [{ environment: { A: 'CANARYvalue' } }])
   t.equal(withoutValues('cannot reach CANARYvalue', spec, { role: 'viewer' }), 'cannot reach <hidden>')
 })
+
+t.test('a step that completes on a node that was lost lets its release go on', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const { release } = await shop.submit(web('ok:v1'))
+  const { nodeId } = await runningStep(shop)
+  await shop.cluster.takeDown(nodeId)
+  await shop.endOf(release)
+  await shop.cluster.bringBack(nodeId)
+  await finishStep(shop)
+  await shop.pass(30_000)
+  t.same([shop.summary, stepRuns(shop).length, stepJobs(shop)], [['1 deploy live'], 1, []])
+})
+
+t.test('a deployment runs the steps that a service update or create has skipped, and only once', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.request((context) => createService(context, web('ok:v1')[0]!, ''))
+  for (const image of ['ok:v1', 'ok:v2']) {
+    await shop.cluster.setImage(shop.service('web').id, image)
+    await shop.pass(30_000)
+    const tasks = shop.taskIds('web')
+    t.equal((await deployStepped(shop, web(image))).release.state, 'live')
+    t.same(shop.taskIds('web'), tasks)
+    t.equal((await shop.submit(web(image))).outcome, 'unchanged')
+  }
+  await shop.rollBack()
+  t.equal((await shop.submit(web('ok:v1'))).outcome, 'unchanged', 'a rollback skips no step')
+})

@@ -9,6 +9,7 @@ import { aNetwork, aSecret } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { after, CALLER, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
+import { finishStep, stepped } from './support/stepped-stack.ts'
 
 const pair = (web: string, worker: string) => [shopService('web', web), shopService('worker', worker)]
 const migrated = (migration: string, web: string) => [
@@ -138,6 +139,43 @@ t.test('the same files again try a failed service again, with a true result', as
     t.equal(shop.history.length, 4)
   }
 })
+
+t.test('a release ends if a pre_start step waits for an unchanged service that has failed (seed 930015)', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const web = shopService('web', 'missing')
+  await shop.deploy([web])
+  await shop.deploy([shopService('other', 'ok')])
+  const { release } = await shop.submit([web, stepped('worker', 'ok', after('web:started'))])
+  t.match(await shop.endOf(release), {
+    state: 'failed',
+    steps: [
+      { action: 'keep', state: 'failed' },
+      { state: 'waiting', reason: 'held back, because service web has failed' },
+    ],
+  })
+  shop.cluster.push('missing')
+  await finishStep(shop)
+  await shop.cluster.until(() => shop.history.at(-1)?.state === 'live', 'the recovery')
+})
+
+t.test(
+  'an old crash loop fails a release with its next failure, however short the history (seed 931023)',
+  async (t) => {
+    const shop = await ReleasedStack.start(t)
+    const cluster = shop.cluster.store.cluster()!
+    const object = { ...cluster, spec: { ...cluster.spec, Orchestration: { TaskHistoryRetentionLimit: 2 } } }
+    await shop.cluster.write([{ kind: 'update', object, expectedVersion: cluster.meta.version }])
+    const db = shopService('db', 'broken', { Mode: { Replicated: { Replicas: 1 } } })
+    await shop.deploy([db, shopService('web', 'ok')])
+    await shop.pass(60_000)
+    await shop.cluster.setImage(shop.service('web').id, 'ok:hand')
+    await shop.cluster.until(() => shop.history.length === 2, 'the record')
+    const failures = () => Math.max(...shop.cluster.tasks(shop.service('db').id).map((task) => task.failures ?? 0))
+    const before = failures()
+    await shop.cluster.until(() => shop.history[1]?.state === 'failed', 'the failure', 3_600_000)
+    t.equal(failures(), before + 1)
+  },
+)
 
 t.test('a release fails at its time limit', async (t) => {
   const shop = await ReleasedStack.start(t)

@@ -9,19 +9,29 @@ import { currentRun, keptIterations } from './job-runs.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { jobSize } from './service-settings.ts'
-import { hasEnded, isInvalidNode, isLive, isStarting, newest, type Slot, slotsOf } from './slots.ts'
+import { hasEnded, isDown, isInvalidNode, isLive, isStarting, mayRun, newest, type Slot, slotsOf } from './slots.ts'
 
-/** Returns the tasks of the current iteration, and stops the others. Those of the last runs stay for their logs. */
+/** Returns the tasks of the current iteration, and stops the others, except a migration. Those of the last runs stay for their logs. */
 function currentTasks(plan: ServicePlan, tasks: readonly Task[]): readonly Task[] {
   const iteration = plan.service.jobStatus?.iteration ?? 0
   const kept = keptIterations(plan.service)
   const current: Task[] = []
   for (const task of tasks) {
     if ((task.jobIteration ?? 0) === iteration) current.push(task)
+    else if (plan.isRunningMigration(task)) continue
     else if (!kept.has(task.jobIteration ?? 0)) plan.add(...plan.stop(task, 'remove'))
     else if (!hasEnded(task)) plan.add(...plan.stop(task, 'shutdown'))
   }
   return current
+}
+
+/** Two runs of a migration never overlap, so the next one also waits for a task that a user has stopped. */
+function awaitsEarlierRun(plan: ServicePlan, tasks: readonly Task[]): boolean {
+  const iteration = plan.service.jobStatus?.iteration ?? 0
+  return tasks.some((task) => {
+    if ((task.jobIteration ?? 0) === iteration || !mayRun(task)) return false
+    return plan.isRunningMigration(task) || (!isDown(plan.node(task.nodeId)) && plan.isMigration)
+  })
 }
 
 /** No task starts. One that runs may finish, because it may be a migration, unless its run was stopped or has timed out. */
@@ -49,6 +59,7 @@ export function reconcileReplicatedJob(plan: ServicePlan, tasks: readonly Task[]
     if (slot.tasks.some((task) => task.status.state === 'complete')) completed++
     else if (changed || slot.live.length > 0) active++
   }
+  if (awaitsEarlierRun(plan, tasks)) return
   const open = totalCompletions - used.size
   const missing = Math.min(maxConcurrent - active, totalCompletions - completed - active, open)
   let slot = 0
@@ -62,6 +73,7 @@ export function reconcileReplicatedJob(plan: ServicePlan, tasks: readonly Task[]
 export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): void {
   const slots = new Map(slotsOf(currentTasks(plan, tasks), true).map((slot) => [slot.nodeId, slot]))
   const constraints = constraintsOf(plan.service.spec.TaskTemplate?.Placement?.Constraints)
+  const waits = awaitsEarlierRun(plan, tasks)
   for (const node of plan.nodes()) {
     if (plan.isFull) return
     const slot = slots.get(node.id)
@@ -71,7 +83,7 @@ export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): v
         plan.add(...plan.stop(task, 'shutdown'))
       }
     } else if (slot && !isVacated(slot)) superviseSlot(plan, slot)
-    else if (isCandidate(node) && nodeMeets(node, constraints)) {
+    else if (!waits && isCandidate(node) && nodeMeets(node, constraints)) {
       plan.add(plan.create({ slot: 0, nodeId: node.id, desiredState: 'complete', origin: { kind: 'job' } }))
     }
   }

@@ -8,6 +8,8 @@ import { hasEnded, newest } from '../orchestrator/slots.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
 import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
+import { hasCompletedLate } from './pre-start.ts'
+import { migrationStage } from './running-migration.ts'
 import type { StepWatches } from './step-watches.ts'
 
 export interface Sight {
@@ -53,8 +55,10 @@ export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): 
     const service = services.get(step.service)
     if (step.state === 'done') return step
     if (step.action === 'remove') return service ? step : inState(step, 'done')
-    if (!service || !isApplied(release, step, service)) return step
-    const { stage, nextLookMs: atMs } = look(step, service)
+    if (!service || !isApplied(release, step, service))
+      return hasCompletedLate(view, step) ? inState(step, 'waiting') : step
+    const { stage: seen, nextLookMs: atMs } = look(step, service)
+    const stage = migrationStage(view, release, step, service, seen, nowMs)
     if (stage.kind === 'converged') return inState(step, 'done')
     // A failed step stays failed until its service has recovered.
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)

@@ -7,7 +7,7 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import type { Transaction } from '../store/types.ts'
 import { revisionsIn } from './history.ts'
 import { inState, type Sight } from './judged-steps.ts'
-import { preStartOf } from './pre-start.ts'
+import { awaitedByPreStart, preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
 import { runningMigration } from './running-migration.ts'
 import { holdersIn } from './step-order.ts'
@@ -31,18 +31,22 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
   const revisions = revisionsIn(view, release)
   const holders = holdersIn(judged, (name) => (isRestoring(release.cause) ? undefined : revisions.get(name)?.spec))
   // Removals come first, because they free ports and routes.
-  const removes = judged.some((step) => isWaiting(step) && step.action === 'remove')
+  const migrationOf = (step: ReleaseStep) => runningMigration(view, release, step, services.get(step.service))
+  const removes = judged.some((step) => isWaiting(step) && step.action === 'remove' && !migrationOf(step))
+  const failed = judged.filter(({ state }) => state === 'failed')
 
   const steps = judged.map((step): ReleaseStep => {
     if (!isWaiting(step) || (removes && step.action !== 'remove')) return step
-    const others = holders(step)
+    // An unchanged service holds no step back. But if it has failed, a `pre_start` job would wait for it until its timeout.
+    const awaited = awaitedByPreStart(view, step)
+    const others = [...holders(step), ...failed.filter(({ service }) => awaited.includes(service))]
     if (others.length > 0) {
       held.add(step.service)
       return inState(step, 'waiting', waitText(others))
     }
     const current = services.get(step.service)
-    const migration = runningMigration(view, release, current)
-    if (migration) return inState(step, 'waiting', migration)
+    const migration = migrationOf(step)
+    if (migration) return inState(step, migration.state, migration.reason)
     const hooks = preStartOf(view, release, step, current)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }

@@ -5,6 +5,7 @@ import type { Decision } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { hasEnded, isLive, mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { hasCompletedLate } from './pre-start.ts'
 
 export function removeLeftovers(view: StoreView, stack: string): Decision {
   const history = view.releasesOf(stack)
@@ -31,7 +32,8 @@ function isLeftOver(view: StoreView, history: readonly Release[], { id, preStart
   const release = history[at]
   if (!release) return true
   const step = release.steps.find(({ service }) => service === job.service)
-  if (release === history.at(-1) && release.state !== 'overtaken' && step?.state === 'waiting') return false
+  const goesOn = step !== undefined && (step.state === 'waiting' || hasCompletedLate(view, step))
+  if (release === history.at(-1) && release.state !== 'overtaken' && goesOn) return false
   const hasFailed = task !== undefined && hasEnded(task) && !(task.status.state === 'complete' && isLive(task))
   // Its logs stay through a take-back, which follows at once.
   return !hasFailed || history.slice(at + 1).some(({ cause }) => cause === 'deploy' || cause === 'rollback')

@@ -6,6 +6,7 @@ import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { hasEnded, isDown, isLive, mayRun } from '../orchestrator/slots.ts'
+import { waitsFor } from '../scheduler/dependencies.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import { revisionsIn } from './history.ts'
@@ -45,6 +46,18 @@ export function preStartOf(
   if (!next) return PASSED
   const dependencies = openDependencies(view, release, step.service)
   return { kind: 'next', run: { release, revision, step: next, current, dependencies } }
+}
+
+/** The services for which the step's `pre_start` job waits before it gets a node. */
+export function awaitedByPreStart(view: StoreView, { preStartJobId = '' }: ReleaseStep): readonly string[] {
+  const isPlaced = view.tasksOfService(preStartJobId).some(({ nodeId }) => nodeId !== '')
+  return isPlaced ? [] : (waitsFor(view, view.get('service', preStartJobId))?.services ?? [])
+}
+
+/** Whether the step has failed for the loss of a node, which has since reported that its `pre_start` job has succeeded. */
+export function hasCompletedLate(view: StoreView, { state, taskId = '' }: ReleaseStep): boolean {
+  const task = state === 'failed' ? view.get('task', taskId) : undefined
+  return task?.standsFor !== undefined && task.status.state === 'complete' && isLive(task)
 }
 
 /** undefined if the step has succeeded */

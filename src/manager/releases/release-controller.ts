@@ -5,7 +5,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
-import { isDown } from '../orchestrator/slots.ts'
+import { hasEnded, isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { carryOut } from './carry-out.ts'
 import { nextTransaction } from './new-release.ts'
@@ -41,17 +41,16 @@ export class ReleaseController implements Controller {
       return
     }
     if (old?.kind === 'node' && isDown(old) !== isDown(view.get('node', old.id))) {
-      for (const task of view.tasksOfNode(old.id)) if (task.standsFor) yield stackOf(task) ?? ''
+      for (const task of view.tasksOfNode(old.id)) if (this.#watches.has(stackOf(task) ?? '')) yield stackOf(task)!
       return
     }
     const object = next ?? old
     const stack = stackOf(object)
     if (object?.kind === 'task') {
-      if (
-        stack &&
-        (this.#watches.get(stack)?.touch(object.serviceId) || object.standsFor || object.jobIteration !== undefined)
-      )
-        yield stack
+      const watches = this.#watches.get(stack ?? '')
+      // A step that is not watched yet may wait for the end of a migration.
+      const mayFreeStep = watches !== undefined && (hasEnded(object) || !isLive(object))
+      if (stack && (watches?.touch(object.serviceId) || object.standsFor || mayFreeStep)) yield stack
       return
     }
     const before = stackOf(old)

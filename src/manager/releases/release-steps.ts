@@ -1,16 +1,18 @@
 // Decides what a release does with each service.
 
+import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { runsPreStart } from '../control/pre-start-warnings.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
+import { isMigration } from '../orchestrator/migrations.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { differenceOf, releasedServices } from './history.ts'
+import { differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
 
 export interface PlannedSteps {
   /** An `update` to the same spec runs a job again, or tries a service again whose update has failed. */
@@ -32,9 +34,10 @@ export function plannedSteps(
   const own = specs.map((spec): ReleaseStep => {
     const name = spec.Name ?? ''
     const service = services.get(name)
-    if (runsPreStart(spec, service)) return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
+    if (runsPreStart(spec, service) || (service && hasSkippedPreStart(view, stack, service)))
+      return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')
-    const isRetried = failed.has(name) || isPaused(service.updateStatus?.State)
+    const isRetried = failed.has(name) || isPaused(service.updateStatus?.State) || isInterrupted(view, service)
     return step(name, isRetried || !isSameSpec(service.spec, spec) ? 'update' : 'keep')
   })
   const removals = prune ? surplus(services, own) : []
@@ -59,13 +62,34 @@ export function restoringSteps(
     if (!service) return step(name, 'create')
     if (differenceOf(service, revision) !== 'none' || isPaused(service.updateStatus?.State)) return step(name, 'update')
     // No job runs again, so the outcome of its last run does not count.
-    return isJob(service.spec) ? { ...step(name, 'keep'), state: 'done' } : step(name, 'keep')
+    return isJob(service.spec) || isMigration(view, service)
+      ? { ...step(name, 'keep'), state: 'done' }
+      : step(name, 'keep')
   })
   return [...surplus(services, own), ...own]
 }
 
 function step(service: string, action: ReleaseStep['action']): ReleaseStep {
   return { service, action, state: action === 'keep' ? 'applied' : 'waiting' }
+}
+
+/** Whether the service has got its spec without a release, such as by `service update`, so that its steps have not run. */
+function hasSkippedPreStart(view: StoreView, stack: string, service: Service): boolean {
+  if (releaseSteps(service.spec.Labels).length === 0 || hasRolledBackItself(service)) return false
+  if (service.releaseId === undefined) return true
+  const history = view.releasesOf(stack)
+  // If that release has left the history, the oldest one is the closest to it.
+  const written = history.find(({ id }) => id === service.releaseId) ?? history[0]
+  const revision = written && revisionsIn(view, written).get(service.spec.Name ?? '')
+  return revision !== undefined && differenceOf(service, revision) === 'other'
+}
+
+/** Whether the restore of a backup has left a migration idle before its release saw it complete. */
+function isInterrupted(view: StoreView, { spec, jobStatus, schedule, releaseId = '' }: Service): boolean {
+  const release = jobStatus?.isIdle && !schedule ? view.get('release', releaseId) : undefined
+  return (
+    release?.cause === 'deploy' && release.steps.some(({ service, state }) => service === spec.Name && state !== 'done')
+  )
 }
 
 function failedIn(release: Release | undefined): ReadonlySet<string> {

@@ -1,27 +1,79 @@
-// A new run of a job stops the old one. That is wrong for a job that others depend on, which is usually a migration.
+// How a release treats a job or one-shot service that is a migration: it waits for its end, before and after it changes the service.
 
-import { dependenciesOf } from '../../api/depends-on.ts'
-import type { Release, Service } from '../../api/objects.ts'
-import { compareTaskStates } from '../../api/spec.ts'
+import type { Stage } from '../../api/convergence/service-watch.ts'
+import type { Release, Service, Task } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { parseTime } from '../../lib/clock.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
-import { hasEnded, isDown, isLive } from '../orchestrator/slots.ts'
+import { endOfWait } from '../loop/waits.ts'
+import { isMigration, isRunningMigration } from '../orchestrator/migrations.ts'
+import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
 import { revisionsIn } from './history.ts'
 
-/** Why the deployment must not run the job again yet; undefined if it may. */
-export function runningMigration(view: StoreView, release: Release, job: Service | undefined): string | undefined {
-  if (!job?.jobStatus || release.cause !== 'deploy') return undefined
-  const { Name = '' } = job.spec
+/** A node that was only cut off for a moment reports the end of its migration within this time. */
+const LOST_NODE_PATIENCE_MS = 60_000
+
+/**
+ * Why the step must not remove the service or run it again yet; undefined if it may. A rollback may give it its old spec at once, because
+ * that starts nothing and stops nothing.
+ */
+export function runningMigration(
+  view: StoreView,
+  release: Release,
+  step: ReleaseStep,
+  service: Service | undefined,
+): { readonly state: 'waiting' | 'failed'; readonly reason: string } | undefined {
+  if (!service || (release.cause !== 'deploy' && step.action !== 'remove')) return undefined
   // Deploying a scheduled job stops no run.
-  if (isScheduled(view, revisionsIn(view, release).get(Name)?.spec ?? {})) return undefined
-  const runs = view
-    .tasksOfService(job.id)
-    .filter((task) => isLive(task) && !hasEnded(task) && !isDown(view.get('node', task.nodeId)))
-    .some(({ status }) => compareTaskStates(status.state, 'starting') >= 0)
-  const isAwaited = (): boolean =>
-    [...revisionsIn(view, release).values()].some(({ spec }) =>
-      dependenciesOf(spec.Labels).some(({ service, condition }) => service === Name && condition === 'completed'),
-    )
-  if (!runs || !isAwaited()) return undefined
-  return `its earlier run has not ended; to end it, run \`swarmctl service rm ${Name}\` and deploy again`
+  if (isScheduled(view, revisionsIn(view, release).get(step.service)?.spec ?? {})) return undefined
+  const runs = runsOf(view, service)
+  if (runs.length === 0) return undefined
+  const lost = runs.find((task) => isDown(view.get('node', task.nodeId)))
+  const advice = `to end it, run \`swarmctl service rm ${step.service}\` and deploy again`
+  if (!lost) return { state: 'waiting', reason: `its earlier run has not ended; ${advice}` }
+  const node = nodeName(view, lost.nodeId)
+  return { state: 'failed', reason: `its earlier run may go on on the lost node ${node}; ${advice}` }
+}
+
+/** The stage of an applied step. A service converges as soon as it runs, but a migration only when it is complete. */
+export function migrationStage(
+  view: StoreView,
+  release: Release,
+  { action }: ReleaseStep,
+  service: Service,
+  stage: Stage,
+  nowMs: number,
+): Stage {
+  if (!isMigration(view, service)) return stage
+  if (service.jobStatus?.isIdle) {
+    const hasToRun = release.cause === 'deploy' && action !== 'keep'
+    return hasToRun ? { kind: 'failed', reason: 'it was rolled back or restored, which runs no migration' } : stage
+  }
+  const nodes = runsOf(view, service).flatMap(({ nodeId }) => view.get('node', nodeId) ?? [])
+  const lost = nodes.find(
+    (node) =>
+      isDown(node) &&
+      endOfWait(parseTime(node.downSince || node.meta.updatedAt), LOST_NODE_PATIENCE_MS, nowMs) <= nowMs,
+  )
+  if (lost) {
+    const name = nodeName(view, lost.id)
+    return {
+      kind: 'failed',
+      reason: `it has lost its node ${name}, so its outcome is unknown`,
+      next: `The release goes on if it completes there; \`swarmctl service update --force ${service.spec.Name}\` runs it again`,
+    }
+  }
+  // A task that cannot start, or keeps failing, fails the step as in any service.
+  const isOpen = stage.kind !== 'failed' || nodes.some(isDown) || runsOf(view, service).some(hasBegunItsWork)
+  return nodes.length > 0 && isOpen ? { kind: 'coming', why: '' } : stage
+}
+
+function runsOf(view: StoreView, { id }: Service): readonly Task[] {
+  return view.tasksOfService(id).filter((task) => isRunningMigration(view, task))
+}
+
+function hasBegunItsWork({ status, failures }: Task): boolean {
+  return status.state === 'running' && !failures
 }

@@ -1,6 +1,7 @@
 // Builds the transaction with which a step gives a service its spec, or removes it. The leader acts for the user who asked for the
 // release, so the step passes the same checks and rules as that user's own request would.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { ADMIN, type Rights } from '../../api/people/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
@@ -19,6 +20,7 @@ import {
   type Writer,
 } from '../control/services.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import { isMigrationIn, withoutRun } from '../orchestrator/migrations.ts'
 import { loginAfterRollback } from '../orchestrator/next-login.ts'
 import { judgeChange } from '../people/judge-change.ts'
 import { rightsOf } from '../people/rights-of.ts'
@@ -58,7 +60,7 @@ export function stepWrite(
     const spec = acceptedSpec(view, revision.spec, step.service)
     const created = newService(writer, context.random.id(), spec, revision.registryAuth)
     transaction = creationOf(seen, {
-      ...(isRestoring(release.cause) ? withoutRun(created) : created),
+      ...(isRestoring(release.cause) ? withoutOldRun(view, release, created) : created),
       releaseId: release.id,
     })
   }
@@ -94,13 +96,24 @@ export function redeployed(writer: Writer, current: Service, spec: ServiceSpec, 
   return { ...next, previousSpec, previousSpecVersion, previousRegistryAuth }
 }
 
+/** An update that starts no new run of a job. */
+function keepingRun(current: Service, next: Service): Service {
+  return next.jobStatus ? { ...next, jobStatus: current.jobStatus } : next
+}
+
+/** No job runs in a rollback, nor does a one-shot service that is a migration. */
+function withoutOldRun(view: StoreView, release: Release, service: Service): Service {
+  const isOneShot = hasFeature(view.cluster(), 'safeUpdates') && isMigrationIn(view, release, service.spec)
+  return service.jobStatus || isOneShot ? withoutRun(service) : service
+}
+
 /** The scale is newer than the release, although the service gets its spec only now. */
 function withLaterScale(release: Release, current: Service, spec: ServiceSpec): ServiceSpec {
   const { Mode } = current.spec
   return Mode?.Replicated && changeSince(release, current) === 'scale' ? { ...spec, Mode } : spec
 }
 
-function restored(view: StoreView, writer: Writer, { cause }: Release, current: Service, revision: Revision): Service {
+function restored(view: StoreView, writer: Writer, release: Release, current: Service, revision: Revision): Service {
   const { Mode, TaskTemplate: { ForceUpdate: _forced, ...template } = {} } = revision.spec
   const spec: ServiceSpec =
     differenceOf(current, revision) === 'other'
@@ -108,8 +121,8 @@ function restored(view: StoreView, writer: Writer, { cause }: Release, current: 
       : { ...current.spec, ...(Mode && { Mode }) }
   const offered = { ...current, previousRegistryAuth: revision.registryAuth }
   const login = loginAfterRollback(offered, spec, view.tasksOfService(current.id))
-  const next = withoutRun({ ...redeployed(writer, current, spec, login), jobStatus: current.jobStatus })
-  if (cause !== 'take-back') return next
+  const next = withoutOldRun(view, release, keepingRun(current, redeployed(writer, current, spec, login)))
+  if (release.cause !== 'take-back') return next
   // Without `rollback_config`, a rollback would stop tasks first, although the service's updates lose no request.
   const updateStatus: Service['updateStatus'] =
     spec.RollbackConfig && !next.jobStatus
@@ -117,9 +130,4 @@ function restored(view: StoreView, writer: Writer, { cause }: Release, current: 
       : undefined
   // If this update fails too, it must not roll back to the spec that has failed.
   return { ...next, previousSpec: undefined, previousSpecVersion: undefined, previousRegistryAuth: '', updateStatus }
-}
-
-/** An old migration must not run again. */
-function withoutRun(service: Service): Service {
-  return service.jobStatus ? { ...service, jobStatus: { ...service.jobStatus, isIdle: true } } : service
 }
