@@ -28,6 +28,7 @@ import type { RequestName } from './door/request-name.ts'
 import { RequestTable } from './door/request-table.ts'
 import type { Visit } from './door/visit.ts'
 import { Engine, type EngineAddress } from './engine/engine.ts'
+import { FailedLookUps, lookedUpImage } from './engine/failed-look-ups.ts'
 import { NetworkParts } from './engine/network-parts.ts'
 import { passRaw } from './engine/pass-raw.ts'
 import { passThrough } from './engine/pass-through.ts'
@@ -76,6 +77,7 @@ const KEEP_ALIVE_MS = 120_000
 export class ApiServer {
   readonly #options: ApiServerOptions
   readonly #engine: Engine
+  readonly #lookUps: FailedLookUps
   readonly #events: EventHub
   readonly #table: RequestTable
   readonly #door: Door
@@ -99,6 +101,7 @@ export class ApiServer {
   constructor(options: ApiServerOptions) {
     this.#options = options
     this.#engine = new Engine(options.engine, options.clock)
+    this.#lookUps = new FailedLookUps(this.#engine)
     this.#events = new EventHub(options.cluster, options.clock)
     this.#places = new RoutePlaces(options)
     const context: ServerContext<ClusterAccess> = {
@@ -261,6 +264,7 @@ export class ApiServer {
   /** Hands a request to whoever answers it. Only an admin's reaches the cluster's view, or an engine as it is. */
   async #direct(visit: Visit, request: IncomingMessage, response: ServerResponse, version: number): Promise<void> {
     const { route, rights, name } = visit
+    this.#lookUps.mark(request)
     if (rights.role !== 'admin') {
       if (route && name.object !== 'container') return this.#answer(visit, route, request, response, version)
       return this.#ownTasks.serve(visit, request, response, version)
@@ -269,6 +273,8 @@ export class ApiServer {
       return this.#clusterView.serve(visit, request, response, version)
     if (route) return this.#answer(visit, route, request, response, version)
     if (visit.via === 'forwarded' || isOwnPath(visit.target.path)) throw pageNotFound()
+    const image = lookedUpImage(visit)
+    if (image !== undefined) return this.#lookUps.lookUp(image, request, response)
     return passThrough(this.#engine, request, response, await readExecBody(visit, request))
   }
 

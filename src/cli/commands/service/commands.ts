@@ -124,7 +124,11 @@ async function update(context: Context, flags: Flags, operands: readonly string[
   const image = changed.TaskTemplate?.ContainerSpec?.Image ?? ''
   const auth = flags.on('with-registry-auth') ? await registryAuth(context, image) : ''
   const { spec, warning } = flags.changed('image')
-    ? await resolveImage(context, client, changed, { query: !flags.on('no-resolve-image'), registryAuth: auth })
+    ? await resolveImage(context, client, changed, {
+        query: !flags.on('no-resolve-image'),
+        registryAuth: auth,
+        deployed: service.Spec,
+      })
     : { spec: changed, warning: undefined }
   await postUpdate(context, client, service, spec, {
     rollback,

@@ -1,8 +1,16 @@
 // Pins a service's image to the registry's current digest, so that all nodes run the same image.
 
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
+import {
+  type ImageDigests,
+  isOnlyLocal,
+  keptDigestWarning,
+  withDeployedDigest,
+} from '../../../api/images/deployed-digest.ts'
+import { LIMITS } from '../../../api/limits.ts'
 import { pullPolicy } from '../../../api/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
+import { registryOfImage } from '../../../api/validation/image-reference.ts'
 import type { Distribution } from '../../docker/ask-registry.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { withDefaultTag, withDigest } from '../../docker/reference.ts'
@@ -15,15 +23,19 @@ export interface ImageOptions {
   readonly query: boolean
   /** The X-Registry-Auth header; '' without credentials. */
   readonly registryAuth: string
+  /** The service's present spec. If the look-up fails, its digest stays. */
+  readonly deployed?: ServiceSpec | undefined
+  /** Shared by the look-ups of one command, so that it waits for a silent registry only once. */
+  readonly silentRegistries?: Set<string>
 }
 
 type Lookup =
   | { readonly kind: 'found'; readonly distribution: Distribution }
-  | { readonly kind: 'failed'; readonly explanation: string }
+  | { readonly kind: 'failed'; readonly cause: string; readonly explanation: string }
 
 /**
- * Adds the default tag, the digest and the image's platforms to the spec. If the registry does not answer, the result
- * has a warning instead of the digest, because the nodes may have the image or reach the registry themselves.
+ * Adds the default tag, the digest and the image's platforms to the spec. If the look-up fails, the result has a warning
+ * and the deployed digest, or else the bare tag, because the nodes may have the image or reach the registry themselves.
  */
 export async function resolveImage(
   context: Context,
@@ -47,16 +59,46 @@ export async function resolveImage(
   // A built image is in no registry, and its name already pins it.
   if (!options.query || pullPolicy(spec.Labels) !== 'always' || parseBuiltImage(image))
     return { spec: withImage(image), warning: undefined }
-  const found = await lookUp(context, client, image, options.registryAuth)
-  if (found.kind === 'failed') return { spec: withImage(image), warning: digestWarning(image) + found.explanation }
-  const pinned = withDigest(image, found.distribution.Descriptor?.digest ?? '')
-  return { spec: withImage(pinned, platforms(found.distribution)), warning: undefined }
+  const kept = withDeployedDigest(withImage(image), options.deployed)
+  const found = await (kept ? lookUpInTime : lookUp)(context, client, image, options)
+  if (found.kind === 'found') {
+    const pinned = withDigest(image, found.distribution.Descriptor?.digest ?? '')
+    return { spec: withImage(pinned, platforms(found.distribution)), warning: undefined }
+  }
+  if (kept && !(await hasOnlyLocal(client, image))) return { spec: kept, warning: keptDigestWarning(kept, found.cause) }
+  return { spec: withImage(image), warning: digestWarning(image) + found.explanation }
 }
 
-async function lookUp(context: Context, client: ApiClient, image: string, registryAuth: string): Promise<Lookup> {
+/** An engine may wait for a silent registry for minutes, which is not worth it for a service that has a digest. */
+async function lookUpInTime(
+  context: Context,
+  client: ApiClient,
+  image: string,
+  options: ImageOptions,
+): Promise<Lookup> {
+  const registry = registryOfImage(image)
+  const cause = `${registry} did not answer within ${LIMITS.registrySeconds} s`
+  const silence: Lookup = { kind: 'failed', cause, explanation: `Cause: ${cause}\n` }
+  if (options.silentRegistries?.has(registry)) return silence
+  const late = new AbortController()
+  const timer = context.clock.setTimer(LIMITS.registrySeconds * 1000, () => late.abort())
+  const found = await lookUp(context, client, image, options, late.signal).finally(() => timer.cancel())
+  if (found.kind === 'found' || !late.signal.aborted) return found
+  options.silentRegistries?.add(registry)
+  return silence
+}
+
+async function lookUp(
+  context: Context,
+  client: ApiClient,
+  image: string,
+  { registryAuth }: ImageOptions,
+  signal?: AbortSignal,
+): Promise<Lookup> {
   try {
     const headers = registryAuth === '' ? {} : { 'X-Registry-Auth': registryAuth }
-    const distribution = await client.json<Distribution>('GET', `/distribution/${image}/json`, { headers })
+    const options = { headers, ...(signal && { signal }) }
+    const distribution = await client.json<Distribution>('GET', `/distribution/${image}/json`, options)
     return { kind: 'found', distribution }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
@@ -65,7 +107,16 @@ async function lookUp(context: Context, client: ApiClient, image: string, regist
       return await lookUpHere(context, image, registryAuth)
     // Docker's text suits an image that only the nodes have. Whoever sends a login expects the registry to answer.
     const cause = error.message.replace(/^Error response from daemon: /, '')
-    return { kind: 'failed', explanation: registryAuth === '' ? '' : `Cause: ${cause}\n` }
+    return { kind: 'failed', cause, explanation: registryAuth === '' ? '' : `Cause: ${cause}\n` }
+  }
+}
+
+async function hasOnlyLocal(client: ApiClient, image: string): Promise<boolean> {
+  try {
+    return isOnlyLocal(await client.json<ImageDigests>('GET', `/images/${image}/json`))
+  } catch (error) {
+    if (error instanceof DaemonError) return false
+    throw error
   }
 }
 
@@ -82,7 +133,7 @@ async function lookUpHere(context: Context, image: string, registryAuth: string)
       `For a deployer, swarmctl asks the registry from this machine, ${login}.`,
       ...(image.includes('@') ? [] : ['An unchanged tag will not roll out a new image: deploy a new tag or a digest.']),
     ]
-    return { kind: 'failed', explanation: `${lines.join('\n')}\n` }
+    return { kind: 'failed', cause: error.message, explanation: `${lines.join('\n')}\n` }
   }
 }
 

@@ -124,7 +124,7 @@ async function prepare(
   await requireExternalNetworks(client, stack, wanted.networks.external)
   const specs = services.map(({ Spec }) => Spec)
   const mayOverlap = !wanted.prune && only.length === 0 && specs.some((spec) => writtenVolumes(spec).length > 0)
-  const current = choice.resolve === 'changed' || mayOverlap ? await stackServices(client, stack) : []
+  const current = await stackServices(client, stack)
   for (const text of mayOverlap
     ? renameWarnings(
         specs,

@@ -108,14 +108,17 @@ export async function pinImages(
 ): Promise<{ readonly desired: DesiredStack; readonly warnings: ReadonlyMap<string, string> }> {
   const warnings = new Map<string, string>()
   const services: WantedService[] = []
+  const specs = new Map(current.map(({ Spec }) => [Spec.Name, Spec]))
+  const silentRegistries = new Set<string>()
   for (const service of desired.services) {
     const name = service.Spec.Name ?? ''
-    const label = current.find(({ Spec }) => Spec.Name === name)?.Spec.Labels?.[STACK_IMAGE_LABEL]
+    const known = { deployed: specs.get(name), silentRegistries }
+    const label = known.deployed?.Labels?.[STACK_IMAGE_LABEL]
     const isNew = label === undefined || label !== service.Spec.Labels?.[STACK_IMAGE_LABEL]
     const query = resolve === 'always' || (resolve === 'changed' && isNew)
     const registryAuth = sendAuth ? await authOf(context, service) : ''
-    const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth })
-    const steps = await pinStepImages(context, client, spec, { resolve, sendAuth })
+    const { spec, warning } = await resolveImage(context, client, service.Spec, { query, registryAuth, ...known })
+    const steps = await pinStepImages(context, client, spec, { resolve, sendAuth, ...known })
     if (warning || steps.warning) warnings.set(name, (warning ?? '') + steps.warning)
     services.push({ ...service, Spec: steps.spec, KeepImage: !query })
   }

@@ -1,6 +1,5 @@
 // Pins the images that `pre_start` steps name themselves, as image-digest.ts pins the service's.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -9,32 +8,33 @@ import type { ApiClient } from '../../docker/client.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import type { Context } from '../../line/command.ts'
-import { resolveImage } from '../service/image-digest.ts'
-import { orUndefined } from './stack-objects.ts'
+import { type ImageOptions, resolveImage } from '../service/image-digest.ts'
 
-/** Where the registry is not asked, a step keeps its deployed digest. Otherwise the same file would run the steps again. */
+interface StepImageOptions extends Omit<ImageOptions, 'query' | 'registryAuth'> {
+  readonly resolve: 'always' | 'changed' | 'never'
+  readonly sendAuth: boolean
+}
+
+/** Where the registry is not asked or does not answer, a step keeps its deployed digest. Otherwise the same file would run the steps again. */
 export async function pinStepImages(
   context: Context,
   client: ApiClient,
   spec: ServiceSpec,
-  { resolve, sendAuth }: { readonly resolve: 'always' | 'changed' | 'never'; readonly sendAuth: boolean },
+  { resolve, sendAuth, deployed: current, ...shared }: StepImageOptions,
 ): Promise<{ readonly spec: ServiceSpec; readonly warning: string }> {
   const { Labels: labels = {}, TaskTemplate: task } = spec
   const images = new Set(preStartSteps(labels).flatMap(({ image }) => image ?? []))
   if (images.size === 0) return { spec, warning: '' }
-  const current =
-    resolve === 'always'
-      ? undefined
-      : await orUndefined(client.json<ServiceJson>('GET', `/services/${encodeURIComponent(spec.Name ?? '')}`))
-  const deployed = preStartSteps(current?.Spec.Labels).flatMap(({ image }) => image ?? [])
+  const deployed = preStartSteps(current?.Labels).flatMap(({ image }) => image ?? [])
   const pinned = new Map<string | undefined, string>()
   let warning = ''
   for (const image of images) {
     const kept = deployed.find((one) => [one, one.split('@')[0]].includes(withDefaultTag(image)))
     const query = resolve === 'always' || (resolve === 'changed' && kept === undefined)
     const login = sendAuth ? await registryAuth(context, image) : ''
-    const asked = { Labels: labels, TaskTemplate: { ContainerSpec: { Image: query ? image : (kept ?? image) } } }
-    const found = await resolveImage(context, client, asked, { query, registryAuth: login })
+    const specOf = (Image: string): ServiceSpec => ({ Labels: labels, TaskTemplate: { ContainerSpec: { Image } } })
+    const options = { ...shared, query, registryAuth: login, deployed: kept === undefined ? undefined : specOf(kept) }
+    const found = await resolveImage(context, client, specOf(query ? image : (kept ?? image)), options)
     pinned.set(image, found.spec.TaskTemplate?.ContainerSpec?.Image ?? image)
     warning += found.warning ?? ''
     if (hasCredentials(login) && registryOfImage(image) !== registryOfImage(task?.ContainerSpec?.Image ?? ''))

@@ -1,5 +1,7 @@
 // /services and /tasks.
 
+import { keptDigestWarning, withDeployedDigest } from '../../../api/images/deployed-digest.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { CodedError } from '../../../lib/errors.ts'
@@ -23,6 +25,7 @@ import {
 import { listTasks, TASK_FILTERS } from '../../../manager/control/tasks.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
+import { failedLookUp } from '../engine/failed-look-ups.ts'
 import {
   booleanParameter,
   type Call,
@@ -55,6 +58,15 @@ function waitWarnings({ request }: Call, { view }: ManagerState, service: string
   const job = isDocker ? findOptional(view, 'service', service) : undefined
   if (!job?.schedule || job.spec.Labels?.[STACK_LABEL] !== undefined) return []
   return [`${job.spec.Name} runs on its schedule, not now: without --detach, docker may wait until you press Ctrl-C`]
+}
+
+/** The spec of an update. If its client could not get the digest of the image, the service keeps the one that it has. */
+function postedSpec(call: Call, { view }: ManagerState): { readonly spec: ServiceSpec; readonly warning?: string } {
+  const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
+  const failure = failedLookUp(call)
+  if (!failure || failure.image !== spec.TaskTemplate?.ContainerSpec?.Image) return { spec }
+  const kept = withDeployedDigest(spec, findOptional(view, 'service', call.id)?.spec)
+  return kept ? { spec: kept, warning: keptDigestWarning(kept, failure.cause) } : { spec }
 }
 
 async function list(server: Server, call: Call, state: ManagerState): Promise<void> {
@@ -138,7 +150,7 @@ export function serviceRoutes(server: Server): readonly Route[] {
       action: 'operate',
       object: 'service',
       handle: async (call, state) => {
-        const spec = specForVersion(decodeJson(call, serviceSpecDecoder), call.version)
+        const { spec, warning } = postedSpec(call, state)
         const warnings = await updateService(controlOf(server, state, call), {
           service: call.id,
           version: versionParameter(call, 'service'),
@@ -147,7 +159,7 @@ export function serviceRoutes(server: Server): readonly Route[] {
           registryAuthFrom: parameter(call, 'registryAuthFrom'),
           rollback: parameter(call, 'rollback'),
         }).catch((error: unknown) => explainNetwork(server, call, error))
-        const all = [...warnings, ...waitWarnings(call, state, call.id)]
+        const all = [...warnings, ...(warning ? [warning] : []), ...waitWarnings(call, state, call.id)]
         sendJson(call, 200, { Warnings: all.length > 0 ? all : null })
       },
     },

@@ -126,8 +126,8 @@ export class Engine {
    * @param signal ends the request; without it, an engine that hangs blocks the caller for ever
    * @throws {CodedError} ENGINE_UNREACHABLE
    */
-  get(path: string, method = 'GET', signal?: AbortSignal): Promise<EngineAnswer> {
-    return this.#answer({ method, path, headers: { host: 'docker' }, ...(signal && { signal }) }, '')
+  get(path: string, method = 'GET', signal?: AbortSignal, more: OutgoingHttpHeaders = {}): Promise<EngineAnswer> {
+    return this.#answer({ method, path, headers: { ...more, host: 'docker' }, ...(signal && { signal }) }, '')
   }
 
   /**

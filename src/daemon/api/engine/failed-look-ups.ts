@@ -1,0 +1,71 @@
+// Tells a client that could not get an image's digest from one that does not want it. Both send the bare tag in their update, but only
+// the first has just asked for the digest, on the same connection.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { isOnlyLocal } from '../../../api/images/deployed-digest.ts'
+import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
+import { printable } from '../../../lib/escape-units.ts'
+import type { Visit } from '../door/visit.ts'
+import { type Call, sendText } from '../http/call.ts'
+import type { Engine } from './engine.ts'
+import { asList, asObject, asText, parseJson } from './engine-json.ts'
+
+export interface FailedLookUp {
+  readonly image: string
+  readonly cause: string
+}
+
+/** As a header, the failure reaches the leader with a forwarded update. */
+const HEADER = 'x-swarmd-failed-look-up'
+const CAUSE_CHARACTERS = 500
+
+export class FailedLookUps {
+  readonly #engine: Engine
+  /** the last look-up of each connection, until its next write */
+  readonly #failures = new WeakMap<object, FailedLookUp>()
+
+  constructor(engine: Engine) {
+    this.#engine = engine
+  }
+
+  /** Answers `GET /distribution/{name}/json` with the engine's answer. */
+  async lookUp(image: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { socket, url = '/', headers } = request
+    this.#failures.delete(socket)
+    const gone = new AbortController()
+    response.once('close', () => gone.abort())
+    const login = headers[LOGIN_HEADER]
+    const sent = typeof login === 'string' ? { [LOGIN_HEADER]: paddedLogin(login) } : {}
+    const { status, body } = await this.#engine.get(await this.#engine.versionedUrl(url), 'GET', gone.signal, sent)
+    if (status >= 400 && !(await this.#hasOnlyLocal(image, gone.signal))) {
+      const cause = asText(asObject(parseJson(body)).message) || `status ${status}`
+      this.#failures.set(socket, { image, cause: cause.slice(0, CAUSE_CHARACTERS) })
+    }
+    sendText({ response }, status, 'application/json', body)
+  }
+
+  /** Marks a write that follows a failed look-up, for `failedLookUp`. */
+  mark(request: IncomingMessage): void {
+    const failure = request.method === 'POST' && this.#failures.get(request.socket)
+    if (!failure) return
+    this.#failures.delete(request.socket)
+    request.headers[HEADER] = new URLSearchParams({ ...failure }).toString()
+  }
+
+  async #hasOnlyLocal(image: string, signal: AbortSignal): Promise<boolean> {
+    const path = await this.#engine.versionedPath(41, `/images/${encodeURI(image)}/json`)
+    const { status, body } = await this.#engine.get(path, 'GET', signal)
+    return status === 200 && isOnlyLocal({ RepoDigests: asList(asObject(parseJson(body)).RepoDigests).map(asText) })
+  }
+}
+
+/** The image whose digest the request asks for; undefined for all other requests. */
+export function lookedUpImage({ method, target }: Visit): string | undefined {
+  return method === 'GET' ? /^\/distribution\/(.+)\/json$/.exec(target.path)?.[1] : undefined
+}
+
+export function failedLookUp({ request }: Call): FailedLookUp | undefined {
+  const fields = new URLSearchParams(request.headers[HEADER]?.toString())
+  const image = fields.get('image')
+  return image ? { image, cause: printable((fields.get('cause') ?? '').slice(0, CAUSE_CHARACTERS)) } : undefined
+}
