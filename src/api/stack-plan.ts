@@ -95,6 +95,8 @@ export interface PlannedAction {
   readonly WaitsFor?: readonly string[]
   /** for services: the `pre_start` steps that the release runs first, each as its own image and its command */
   readonly PreStart?: readonly string[]
+  /** for services that a release removes: `last`, or what another service needs of it, as a text such as "port 80/tcp" */
+  readonly Goes?: 'last' | { readonly Before: string; readonly Frees: string }
   /** for services: values that the files do not set, and that the service therefore keeps */
   readonly Kept?: {
     readonly ForceUpdate?: number

@@ -2,7 +2,7 @@
 
 import { TemplateError } from '../../lib/go-text/template/template-error.ts'
 import type { StandsFor } from '../hooks/step-job.ts'
-import type { Driver, Labels, MountSpec, TaskSpec } from '../spec.ts'
+import type { Driver, Labels, MountSpec, ServiceSpec, TaskSpec } from '../spec.ts'
 import { expandText } from '../task-template.ts'
 import type { VolumeStorage } from './record.ts'
 
@@ -57,6 +57,12 @@ export function dataMounts(slot: SlotSpec): readonly DataMount[] {
     if (mount && !found.get(mount.name)?.writes) found.set(mount.name, mount)
   }
   return [...found.values()]
+}
+
+/** The names of the volumes to which the service's first replica writes, without folders of the host. */
+export function writtenVolumes({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): readonly string[] {
+  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
+  return dataMounts(slot).flatMap(({ name, writes, isBind }) => (writes && !isBind ? [name] : []))
 }
 
 function dataMount(

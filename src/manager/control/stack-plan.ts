@@ -25,6 +25,7 @@ import { routeReader } from '../http/service-routes.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { checkInWhole, wholeView } from '../people/scoped-view.ts'
 import { shownActions } from '../people/shown-plan.ts'
+import { withoutClaimsOf } from '../store/assumed-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { addressLabelsProblem } from './address-labels.ts'
 import { containerOptionsProblem } from './container-options.ts'
@@ -41,7 +42,8 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   requireNames(wanted)
   checkStackSize(view, wanted)
   if (stack === ANY_STACK && wanted.Prune) throw refusal('only a stack can be pruned')
-  for (const { Spec } of wanted.Services) requireAllowed(view, Spec)
+  const pruned = withoutPruned(view, stack, wanted)
+  for (const { Spec } of wanted.Services) requireAllowed(pruned, Spec)
   const isOwn = stack === ANY_STACK ? hasWantedName(wanted) : isOfStack(stack)
   const services = view.list('service').filter((service) => isOwn(service) && !service.preStartOf)
   const ownIds = new Set(services.map(({ id }) => id))
@@ -88,6 +90,16 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     StoreVersion: view.index,
     ...(Warnings.length > 0 && { Warnings }),
   }
+}
+
+/** The view in which to check the specs of a deployment: a static address may pass from a pruned service to another one. */
+export function withoutPruned(
+  view: StoreView,
+  stack: string,
+  { Prune, Services }: { readonly Prune?: boolean; readonly Services: readonly { readonly Spec: ServiceSpec }[] },
+): StoreView {
+  const names = new Set(Services.map(({ Spec }) => Spec.Name))
+  return withoutClaimsOf(view, Prune ? view.servicesOfStack(stack).filter(({ spec }) => !names.has(spec.Name)) : [])
 }
 
 /** Stored labels count too, because the files still have the mistake. */

@@ -9,6 +9,7 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import type { PlannedAction, StackPlan, WantedStack } from '../../api/stack-plan.ts'
 import { repositoryOfImage } from '../../api/validation/image-reference.ts'
+import { groupBy } from '../../lib/group-by.ts'
 import { objectsOf, specsOfReleases } from '../control/release-needs.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
@@ -18,6 +19,7 @@ import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 import { releasedServices } from './history.ts'
+import { obstaclesOf } from './obstacles.ts'
 import { checkPreStart } from './pre-start-checks.ts'
 import { naming } from './release-checks.ts'
 import { holdersIn } from './step-order.ts'
@@ -55,14 +57,41 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
     }
   }
   const newest = view.releasesOf(stack).at(-1)
+  const ordered = hasFeature(view.cluster(), 'safeUpdates')
+    ? inRemovalOrder(view, Actions, [...specs.values()])
+    : Actions
   return {
     ...plan,
     Release: { Outcome: outcome, ...(newest?.state === 'running' && { Running: newest.number }) },
-    Actions: withoutNeeded(view, stack, Actions, outcome !== 'unchanged').map((action) => {
+    Actions: withoutNeeded(view, stack, ordered, outcome !== 'unchanged').map((action) => {
       const [step, spec] = [changing.get(action.Name), specs.get(action.Name)]
       return action.Kind === 'service' && step && spec ? withStep(action, step, spec) : action
     }),
   }
+}
+
+/** As in removal-order.ts: services are removed after the others have their specs, or just before the one that needs it. */
+function inRemovalOrder(
+  view: StoreView,
+  actions: readonly PlannedAction[],
+  specs: readonly ServiceSpec[],
+): readonly PlannedAction[] {
+  const isRemoval = ({ Action }: PlannedAction): boolean => Action === 'remove'
+  const removals = actions.filter((action) => isRemoval(action) && action.Kind === 'service')
+  const leaving = removals.flatMap(({ ID = '' }) => view.get('service', ID) ?? [])
+  const obstacles = groupBy(obstaclesOf(view, leaving, specs), ({ holder }) => holder)
+  const timed = removals.map((action): PlannedAction => {
+    const [first] = obstacles.get(action.Name) ?? []
+    return { ...action, Goes: first ? { Before: first.neededBy, Frees: `${first.kind} ${first.name}` } : 'last' }
+  })
+  const before = groupBy(timed, ({ Goes }) => (typeof Goes === 'object' ? Goes.Before : ''))
+  return [
+    ...actions
+      .filter((action) => !isRemoval(action))
+      .flatMap((action) => [...((action.Kind === 'service' && before.get(action.Name)) || []), action]),
+    ...(before.get('') ?? []),
+    ...actions.filter((action) => isRemoval(action) && action.Kind !== 'service'),
+  ]
 }
 
 function stepText({ image, command = [] }: PreStartStep): string {

@@ -3,6 +3,7 @@
 
 import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
 import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
+import { writtenVolumes } from '../../../api/volumes/mounts.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { convertSecrets } from '../../compose/convert-objects.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
@@ -31,7 +32,7 @@ import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice } from './release/deploy-release.ts'
 import { releaseFlags } from './release/release-flags.ts'
 import { releasesFor } from './release/releases-for.ts'
-import { renameWarnings, writtenVolumes } from './renamed-writers.ts'
+import { renameWarnings } from './renamed-writers.ts'
 import { checkStackName, orUndefined, stackServices } from './stack-objects.ts'
 import { waitForServices } from './wait.ts'
 

@@ -61,8 +61,12 @@ export function changeLines(changes: readonly FieldChange[]): readonly string[] 
 }
 
 function remarks(action: ShownAction): string {
-  const { WaitsFor, PreStart } = action
-  return [remark(action), WaitsFor && `waits for ${WaitsFor.join(', ')}`, PreStart && 'runs pre_start first']
+  const { WaitsFor, PreStart, Goes } = action
+  const goes =
+    Goes === 'last'
+      ? 'goes last, when all other services have converged'
+      : Goes && `goes before ${Goes.Before}, which needs its ${Goes.Frees}`
+  return [remark(action), WaitsFor && `waits for ${WaitsFor.join(', ')}`, PreStart && 'runs pre_start first', goes]
     .filter(Boolean)
     .join('; ')
 }

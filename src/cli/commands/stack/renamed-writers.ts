@@ -2,7 +2,7 @@
 
 import { isStepJobName } from '../../../api/hooks/step-job.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { dataMounts } from '../../../api/volumes/mounts.ts'
+import { writtenVolumes } from '../../../api/volumes/mounts.ts'
 
 export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly ServiceSpec[]): readonly string[] {
   const added = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
@@ -18,9 +18,4 @@ export function renameWarnings(wanted: readonly ServiceSpec[], current: readonly
         ),
     ),
   )
-}
-
-export function writtenVolumes({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): readonly string[] {
-  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
-  return dataMounts(slot).flatMap(({ name, writes, isBind }) => (writes && !isBind ? [name] : []))
 }

@@ -1,0 +1,108 @@
+// Finds what a service that a release removes holds, and another service of that release needs.
+
+import { routeUrl } from '../../api/http/route.ts'
+import type { Node, Service, Task } from '../../api/objects.ts'
+import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
+import { staticAddresses } from '../../api/static-addresses.ts'
+import { writtenVolumes } from '../../api/volumes/mounts.ts'
+import { findOptional } from '../control/lookup.ts'
+import { routeClaim, routeReader } from '../http/service-routes.ts'
+import { isDown, isLive } from '../orchestrator/slots.ts'
+import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
+import { Reservations, reservationOf } from '../store/reservations.ts'
+import type { StoreView } from '../store/types.ts'
+
+interface Claim {
+  readonly kind: 'port' | 'route' | 'address' | 'volume'
+  /** for users: "80/tcp" */
+  readonly name: string
+}
+
+export interface Obstacle extends Claim {
+  /** the names of the two services */
+  readonly holder: string
+  readonly neededBy: string
+}
+
+/** @param specs of the services that the release creates or updates */
+export function obstaclesOf(
+  view: StoreView,
+  leaving: readonly Service[],
+  specs: readonly ServiceSpec[],
+): readonly Obstacle[] {
+  const holders = new Map<string, string[]>()
+  for (const service of leaving)
+    for (const key of heldBy(view, service)) holders.set(key, [...(holders.get(key) ?? []), service.spec.Name ?? ''])
+  if (holders.size === 0) return []
+  return specs.flatMap((spec) => {
+    const neededBy = spec.Name ?? ''
+    // What both have today, they can share a little longer.
+    const shared = heldBy(view, view.byName('service', neededBy))
+    return [...claimsOf(view, spec)].flatMap(([key, claim]) =>
+      shared.has(key) ? [] : (holders.get(key) ?? []).map((holder) => ({ ...claim, holder, neededBy })),
+    )
+  })
+}
+
+/** The leaving services without whose reservations a task of the others would get the node that it waits for. */
+export function holdersOfRoom(
+  view: StoreView,
+  leaving: readonly Service[],
+  others: readonly Service[],
+): readonly Service[] {
+  const reserving = leaving
+    .flatMap(({ id }) => view.tasksOfService(id))
+    .filter((task) => Object.values(reservationOf(task)).some((amount) => amount > 0))
+  if (reserving.length === 0) return []
+  const nodes = view.list('node').filter((node) => !isDown(node) && node.spec.Availability === 'active')
+  const [now, without] = [new Reservations(), new Reservations()]
+  for (const task of nodes.flatMap(({ id }) => view.tasksOfNode(id))) for (const sums of [now, without]) sums.add(task)
+  for (const task of reserving) without.subtract(task)
+
+  const freedFor = ({ spec, nodeId }: Task): Node | undefined => {
+    const { NanoCPUs: nanoCpus = 0, MemoryBytes: memoryBytes = 0 } = spec.Resources?.Reservations ?? {}
+    const allowed = nodes.filter((node) =>
+      nodeId === '' ? nodeMeetsExpressions(node, spec.Placement?.Constraints) : node.id === nodeId,
+    )
+    const firstIn = (sums: Reservations) => allowed.find((node) => sums.fits(node, { nanoCpus, memoryBytes }))
+    return firstIn(now) ? undefined : firstIn(without)
+  }
+  const needed = new Set(
+    others.flatMap(({ id }) => {
+      const waiting = view.tasksOfService(id).filter((task) => isLive(task) && task.status.state === 'pending')
+      // The replicas of a service are alike, while each task of a global one has its own node.
+      return [...new Map(waiting.map((task) => [task.nodeId, task])).values()].map((task) => freedFor(task)?.id)
+    }),
+  )
+  const ids = new Set(reserving.filter(({ nodeId }) => needed.has(nodeId)).map(({ serviceId }) => serviceId))
+  return leaving.filter(({ id }) => ids.has(id))
+}
+
+/** With the ports and addresses that the allocator has chosen. */
+function heldBy(view: StoreView, service: Service | undefined): ReadonlySet<string> {
+  if (!service) return new Set()
+  const { ports = [], virtualIps = [] } = service.endpoint ?? {}
+  return new Set([
+    ...claimsOf(view, service.spec).keys(),
+    ...ports.map((port) => `port ${portOf(port)}`),
+    ...virtualIps.map(({ networkId, address }) => `address ${networkId} ${address.split('/')[0]}`),
+  ])
+}
+
+function claimsOf(view: StoreView, spec: ServiceSpec): ReadonlyMap<string, Claim> {
+  const claims = new Map<string, Claim>()
+  const add = (kind: Claim['kind'], name: string, key = name) => claims.set(`${kind} ${key}`, { kind, name })
+  for (const port of spec.EndpointSpec?.Ports ?? []) if (port.PublishedPort) add('port', portOf(port))
+  for (const route of routeReader(view)(spec).routes) {
+    const key = routeClaim(route)
+    if (key !== undefined) add('route', routeUrl(route), key)
+  }
+  for (const { network, addresses } of staticAddresses(spec.Labels))
+    for (const address of addresses) add('address', address, `${findOptional(view, 'network', network)?.id} ${address}`)
+  for (const volume of writtenVolumes(spec)) add('volume', volume)
+  return claims
+}
+
+function portOf({ PublishedPort, Protocol = 'tcp' }: PortConfig): string {
+  return `${PublishedPort}/${Protocol}`
+}

@@ -1,0 +1,67 @@
+// Decides when a release removes a service: after all its other steps have succeeded, so that a failed release leaves the old version
+// serving. A service that is in the way of another one goes at the last moment before that one needs it.
+
+import { hasFeature } from '../../api/feature-levels.ts'
+import type { Service } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { withoutClaimsOf } from '../store/assumed-view.ts'
+import type { StoreView } from '../store/types.ts'
+import { revisionsIn } from './history.ts'
+import type { Sight } from './judged-steps.ts'
+import { holdersOfRoom, type Obstacle, obstaclesOf } from './obstacles.ts'
+import { preStartOf } from './pre-start.ts'
+
+type Holders = (step: ReleaseStep) => readonly ReleaseStep[]
+
+export interface RemovalOrder {
+  /** the steps for which a step waits */
+  readonly holders: Holders
+  /** Whether the step must let a removal go first that is due now. */
+  yields(step: ReleaseStep): boolean
+  /** The store in which to check a step whose `pre_start` runs while the services in its way still serve. */
+  viewFor(step: ReleaseStep): StoreView
+}
+
+/** @param dependencies the order of the steps that remove nothing */
+export function removalOrder(sight: Sight, steps: readonly ReleaseStep[], dependencies: Holders): RemovalOrder {
+  const { view, release, services } = sight
+  const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
+  // What a take-back removes has failed, and serves nobody.
+  if (removals.length === 0 || release.cause === 'take-back' || !hasFeature(view.cluster(), 'safeUpdates')) {
+    const removes = removals.some(({ state }) => state === 'waiting')
+    return { holders: dependencies, yields: ({ action }) => removes && action !== 'remove', viewFor: () => view }
+  }
+  const byName = new Map(steps.map((step) => [step.service, step]))
+  const servicesOf = (some: readonly ReleaseStep[]): readonly Service[] =>
+    some.flatMap(({ service }) => services.get(service) ?? [])
+  const open = steps.filter(({ action, state }) => action !== 'remove' && state !== 'done')
+  const revisions = revisionsIn(view, release)
+  const leaving = servicesOf(removals)
+  const obstacles = obstaclesOf(
+    view,
+    leaving,
+    open.flatMap(({ service }) => revisions.get(service)?.spec ?? []),
+  )
+  // A step may write to the service's volumes, but has no ports, routes or static addresses.
+  const isNeededNow = ({ neededBy, kind }: Obstacle): boolean => {
+    const step = byName.get(neededBy)!
+    if (step.state !== 'waiting' || dependencies(step).length > 0) return false
+    return kind === 'volume' || preStartOf(view, release, step, services.get(neededBy)).kind === 'passed'
+  }
+  const due = new Set([
+    ...obstacles.filter(isNeededNow).map(({ holder }) => holder),
+    ...holdersOfRoom(view, leaving, servicesOf(open)).map(({ spec }) => spec.Name),
+  ])
+  const byNeed = groupBy(obstacles, ({ neededBy }) => neededBy)
+  const inTheWayOf = ({ service }: ReleaseStep): readonly ReleaseStep[] =>
+    (byNeed.get(service) ?? []).map(({ holder }) => byName.get(holder)!)
+  return {
+    holders: (step) => {
+      if (step.action === 'remove') return due.has(step.service) ? [] : open
+      return [...dependencies(step), ...inTheWayOf(step).filter(({ state }) => state === 'failed')]
+    },
+    yields: (step) => inTheWayOf(step).some(({ service }) => due.has(service)),
+    viewFor: (step) => withoutClaimsOf(view, servicesOf(inTheWayOf(step))),
+  }
+}

@@ -1,0 +1,54 @@
+// The store as it would be after changes that nobody has proposed yet, for the checks that come before them.
+
+import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
+import type { StoreView } from './types.ts'
+
+export type StackObject = Network | Secret | Config
+
+/** The services no longer hold their ports, routes and addresses. They can still be found by name and id. */
+export function withoutClaimsOf(view: StoreView, services: readonly Service[]): StoreView {
+  if (services.length === 0) return view
+  const ids = new Set(services.map(({ id }) => id))
+  const stays = ({ id }: StoreObject): boolean => !ids.has(id)
+  return overridden(view, {
+    list: (kind) => (kind === 'service' ? view.list(kind).filter(stays) : view.list(kind)),
+    servicesUsingNetwork: (id) => view.servicesUsingNetwork(id).filter(stays),
+    servicesWithPort: (protocol, port) => view.servicesWithPort(protocol, port).filter(stays),
+    servicePublishing: (protocol, port) => {
+      const holder = view.servicePublishing(protocol, port)
+      return holder && stays(holder) ? holder : undefined
+    },
+  })
+}
+
+/** `add` makes a new object part of the returned view. Lists have the new ones at their end. */
+export function withNewObjects(view: StoreView): { readonly view: StoreView; add(object: StackObject): void } {
+  const added = new Map<string, StoreObject>()
+  const byName = new Map<string, StoreObject>()
+  const byVni = new Map<number | undefined, Network>()
+  const ofKind = <T>(kind: string, object: StoreObject | undefined) =>
+    object?.kind === kind ? (object as T) : undefined
+  return {
+    view: overridden(view, {
+      get: (kind, id) => view.get(kind, id) ?? ofKind(kind, added.get(id)),
+      byName: (kind, name) => view.byName(kind, name) ?? ofKind(kind, byName.get(`${kind}/${name.toLowerCase()}`)),
+      list: (kind) => [...view.list(kind), ...[...added.values()].flatMap((one) => ofKind<never>(kind, one) ?? [])],
+      networkWithVni: (vni) => view.networkWithVni(vni) ?? byVni.get(vni),
+    }),
+    add: (object) => {
+      added.set(object.id, object)
+      byName.set(`${object.kind}/${object.spec.Name?.toLowerCase()}`, object)
+      if (object.kind === 'network') byVni.set(object.allocated?.vni, object)
+    },
+  }
+}
+
+function overridden(view: StoreView, methods: Partial<StoreView>): StoreView {
+  return new Proxy(view, {
+    get: (target, key): unknown => {
+      const member: unknown = Reflect.get(Object.hasOwn(methods, key) ? methods : target, key)
+      // The view's own methods read its private fields.
+      return typeof member === 'function' ? member.bind(target) : member
+    },
+  })
+}
