@@ -9,6 +9,7 @@ import { revisionsIn } from './history.ts'
 import { inState, type Sight } from './judged-steps.ts'
 import { awaitedByPreStart, preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
+import { removalOrder } from './removal-order.ts'
 import { runningMigration } from './running-migration.ts'
 import { holdersIn } from './step-order.ts'
 import { isRestoring, stepWrite } from './step-writes.ts'
@@ -30,22 +31,20 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
   if (!judged.some(isWaiting)) return { steps: judged, transactions, held }
   const revisions = revisionsIn(view, release)
   const holders = holdersIn(judged, (name) => (isRestoring(release.cause) ? undefined : revisions.get(name)?.spec))
-  // Removals come first, because they free ports and routes.
-  const migrationOf = (step: ReleaseStep) => runningMigration(view, release, step, services.get(step.service))
-  const removes = judged.some((step) => isWaiting(step) && step.action === 'remove' && !migrationOf(step))
+  const order = removalOrder(sight, judged, holders)
   const failed = judged.filter(({ state }) => state === 'failed')
 
   const steps = judged.map((step): ReleaseStep => {
-    if (!isWaiting(step) || (removes && step.action !== 'remove')) return step
+    if (!isWaiting(step) || order.yields(step)) return step
     // An unchanged service holds no step back. But if it has failed, a `pre_start` job would wait for it until its timeout.
     const awaited = awaitedByPreStart(view, step)
-    const others = [...holders(step), ...failed.filter(({ service }) => awaited.includes(service))]
+    const others = [...order.holders(step), ...failed.filter(({ service }) => awaited.includes(service))]
     if (others.length > 0) {
       held.add(step.service)
       return inState(step, 'waiting', waitText(others))
     }
     const current = services.get(step.service)
-    const migration = migrationOf(step)
+    const migration = runningMigration(view, release, step, current)
     if (migration) return inState(step, migration.state, migration.reason)
     const hooks = preStartOf(view, release, step, current)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
@@ -53,7 +52,7 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
     if (transactions.length >= MAX_WRITES_PER_LOOK) return step
     try {
       // No hook runs for a spec that would be refused afterwards.
-      const write = stepWrite(view, release, step, current, context)
+      const write = stepWrite(order.viewFor(step), release, step, current, context)
       transactions.push(hooks.kind === 'next' ? stepJobCreation(view, hooks.run, context.nowMs) : write)
       return step
     } catch (error) {
@@ -61,7 +60,7 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
       refused.add(step.service)
       return inState(
         step,
-        removes || error.code === 'FORBIDDEN' ? 'failed' : 'waiting',
+        step.action === 'remove' || error.code === 'FORBIDDEN' ? 'failed' : 'waiting',
         withoutGrpcPrefix(error.message),
       )
     }

@@ -11,6 +11,7 @@ import { revisionsIn } from './history.ts'
 import type { Sight } from './judged-steps.ts'
 import { holdersOfRoom, type Obstacle, obstaclesOf } from './obstacles.ts'
 import { preStartOf } from './pre-start.ts'
+import { runningMigration } from './running-migration.ts'
 
 type Holders = (step: ReleaseStep) => readonly ReleaseStep[]
 
@@ -29,7 +30,9 @@ export function removalOrder(sight: Sight, steps: readonly ReleaseStep[], depend
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
   // What a take-back removes has failed, and serves nobody.
   if (removals.length === 0 || release.cause === 'take-back' || !hasFeature(view.cluster(), 'safeUpdates')) {
-    const removes = removals.some(({ state }) => state === 'waiting')
+    const removes = removals.some(
+      (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),
+    )
     return { holders: dependencies, yields: ({ action }) => removes && action !== 'remove', viewFor: () => view }
   }
   const byName = new Map(steps.map((step) => [step.service, step]))

@@ -12,6 +12,7 @@ import { checkCount } from '../../api/validation/sizes.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type ControlContext, proposeCurrent } from '../control/context.ts'
 import { loginWarnings, specWarnings } from '../control/services.ts'
+import { withoutPruned } from '../control/stack-plan.ts'
 import type { Asker } from '../people/judge-change.ts'
 import { wholeView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
@@ -50,7 +51,7 @@ export async function deployRelease(
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
   const asker = { caller, rights }
   const prune = request.Prune ?? false
-  const specs = acceptedSpecs(view, asker, stack, request.Services)
+  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, request.Services)
   if (specs.length === 0) throw invalidArgument('a release needs a service')
   checkSteps(view, asker, stack, plannedSteps(view, stack, specs, prune).steps, specs)
   checkTogether(view, stack, specs, prune)
