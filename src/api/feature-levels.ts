@@ -60,6 +60,8 @@ export const LEVELS = {
   transferPort: 11,
   /** A successor prepares while the old task runs. An older leader would start it beside that task, or kill a migration. */
   safeUpdates: 12,
+  /** An older leader would ignore the networks, secrets and configs that come with a release, and its clean-up. */
+  releaseObjects: 12,
 } as const
 export type Feature = keyof typeof LEVELS
 

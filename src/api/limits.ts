@@ -31,6 +31,8 @@ export const LIMITS = {
   stackObjects: 10_000,
   /** A release names all its services in one transaction. */
   releaseServices: 2_000,
+  /** Networks, secrets and configs that one deployment may remove. The next one removes further ones. */
+  cleanedObjects: 500,
   /** Digests in a worker's `hello`: one for each of its networks. It gets the sections of further ones again. */
   resumedSections: 10_000,
   /** Of one kind of hook, in one service. */

@@ -118,6 +118,10 @@ export interface StackPlan {
     /** the number of the release that runs now */
     readonly Running?: number
   }
+  /**
+   * The ids for `DeployRequest.CleanUp`. undefined if the client must create and remove networks, secrets and configs itself.
+   */
+  readonly Surplus?: readonly string[]
   /** in the order of execution */
   readonly Actions: readonly PlannedAction[]
   /** references of services to missing objects: `service st_web: secret not found: x` */

@@ -1,6 +1,7 @@
 // `stack deploy`, `history`, `inspect`, `diff` and `rollback` against a leader that carries releases out.
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
 
+import { writeFileSync } from 'node:fs'
 import { createServer, request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
@@ -219,8 +220,7 @@ t.test('a deployment that loses the name of a config to another one gets its own
   served.beforeWrite = other.start
   t.match(await deploy(shop({ web: 'ok:mine' })), {
     exitCode: 0,
-    stdout:
-      /^Creating config shop_conf\.2 .*\nStack shop has changed meanwhile: planning again\nCreating config shop_conf\.3 /,
+    stdout: /^Stack shop has changed meanwhile: planning again\nCreating config shop_conf\.3 /,
   })
   const [used] = store.byName('service', 'shop_web')?.spec.TaskTemplate?.ContainerSpec?.Configs ?? []
   t.equal(atob(store.get('config', used?.ConfigID ?? '')?.spec.Data ?? ''), 'ok:mine')
@@ -235,6 +235,56 @@ t.test('--prune spares an object that another deployment has created meanwhile',
   const { stdout } = await deploy(web('ok'), '--prune', { meanwhile: once(() => create('shop_new')).start })
   t.match(stdout, /is live\nRemoving config shop_old\n$/)
   t.ok(store.byName('config', 'shop_new'))
+})
+
+t.test('the leader cleans up after a release for which nobody waits, and not after a failed one', async (t) => {
+  const { deploy, served, store } = await serve(t)
+  await deploy(web('ok:v1', 'configs: {unused: {content: a}}'))
+  t.match(await deploy(web('broken'), '--prune'), { exitCode: 1 })
+  t.ok(store.byName('config', 'shop_unused'))
+  t.match(await deploy(web('ok:start-3000'), '--prune --detach'), { exitCode: 0, stdout: /is under way\n$/ })
+  t.ok(store.byName('config', 'shop_unused'))
+  served.cluster.elect()
+  await served.pass(10_000)
+  t.same(store.list('config'), [])
+})
+
+t.test('a deployment that changes no service creates and prunes its other objects', async (t) => {
+  const { deploy, store } = await serve(t)
+  await deploy(web('ok', 'configs: {old: {content: a}}'))
+  t.match(await deploy(web('ok', 'configs: {new: {content: a}}'), '--prune'), {
+    exitCode: 0,
+    stdout: /^Creating config shop_new\n[\s\S]*unchanged since release 1\n[\s\S]*Removing config shop_old\n$/,
+  })
+  t.same(
+    store.list('config').map(({ spec }) => spec.Name),
+    ['shop_new'],
+  )
+})
+
+t.test('configs that are larger than a request are sent ahead of their release', async (t) => {
+  const { deploy, served, store } = await serve(t)
+  const file = join(served.folder, 'large')
+  writeFileSync(file, Buffer.alloc(900_000))
+  const configs = ['a', 'b', 'c', 'd'].map((name) => `${name}: {file: "${file}"}`).join(', ')
+  t.match(await deploy(web('ok', `configs: {${configs}}`).replace('deploy:', 'configs: [d], deploy:')), { exitCode: 0 })
+  t.equal(store.count('config'), 4)
+})
+
+t.test('where the leader takes no objects, swarmctl creates and removes them', async (t) => {
+  const { deploy } = await serve(t, LEVELS.releaseObjects - 1)
+  t.match(await deploy(web('ok', 'configs: {old: {content: a}}')), { exitCode: 0, stdout: /Creating config shop_old/ })
+  t.match(await deploy(web('ok:v2'), '--prune'), { exitCode: 0, stdout: /is live\nRemoving config shop_old\n$/ })
+})
+
+t.test('the plan shows when a pruned service goes', async (t) => {
+  const { deploy, stack } = await serve(t)
+  await deploy('services: {a: {image: ok}, db: {image: ok, volumes: ["data:/d"]}}\nvolumes: {data: {}}', '-d')
+  const stdin = 'services: {b: {image: ok}, pg: {image: ok, volumes: ["data:/d"]}}\nvolumes: {data: {}}'
+  t.match(
+    (await stack('plan --resolve-image=never --prune -c - shop', { stdin })).stdout,
+    /\+ service shop_b\n- service shop_db .*; goes before shop_pg, which needs its volume shop_data\n\+ service shop_pg\n- service shop_a .*; goes last/,
+  )
 })
 
 t.test('a request whose answer is lost makes one release', async (t) => {

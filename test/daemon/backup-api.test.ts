@@ -164,14 +164,26 @@ t.test('a stack that was removed comes back, with its secrets and networks; what
   await run('config', 'create', ...labels, 'blog_conf', payload)
   const attached = ['--network', 'blog_net', '--secret', 'blog_key', '--config', 'blog_conf']
   await run('service', 'create', '-d', '--no-resolve-image', ...labels, ...attached, '--name', 'blog_web', 'busybox')
+  await run(
+    'service',
+    'create',
+    '-d',
+    '--no-resolve-image',
+    ...labels,
+    '--mode=replicated-job',
+    '--name=blog_migrate',
+    'busybox',
+  )
   const before = cluster.store.byName('service', 'blog_web')?.spec
   await run('swarm', 'backup', '-o', file, '--recipient', recipient)
-  await run('service', 'rm', 'blog_web')
+  await run('service', 'rm', 'blog_web', 'blog_migrate')
   await run('secret', 'rm', 'blog_key')
   await run('network', 'rm', 'blog_net')
 
   const restored = await run('stack', 'restore', '--from', file, '-i', key, 'blog')
   t.match(restored, /Creating network blog_net\nCreating secret blog_key\nKeeping config blog_conf: it exists\n/)
+  t.match(cluster.store.releasesOf('blog').at(-1), { cause: 'restore' })
+  t.ok(cluster.store.byName('service', 'blog_migrate')?.jobStatus?.isIdle, 'an old migration does not run again')
   const secret = cluster.store.byName('secret', 'blog_key')
   t.equal(Buffer.from(secret?.spec.Data ?? '', 'base64').toString(), 'opens it')
   const network = cluster.store.byName('network', 'blog_net')

@@ -9,7 +9,9 @@ import type { SeededRandom } from '../../src/lib/random.ts'
 import type { ControlContext } from '../../src/manager/control/context.ts'
 import { find } from '../../src/manager/control/lookup.ts'
 import { removeService, updateService } from '../../src/manager/control/services.ts'
-import { deployRelease, removeHistory, rollBackRelease } from '../../src/manager/releases/store-release.ts'
+import { deployWithObjects } from '../../src/manager/releases/release-objects.ts'
+import { removeHistory, rollBackRelease } from '../../src/manager/releases/store-release.ts'
+import { ObjectWatch, withConfig } from './cluster-release-objects.ts'
 import { ReleaseWatch, STACK } from './cluster-release-watch.ts'
 import type { Requests } from './cluster-requests.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
@@ -25,6 +27,7 @@ interface Command {
 export class Pipelines {
   readonly watch: ReleaseWatch
   readonly #cluster: SimulatedCluster
+  readonly objects: ObjectWatch
   readonly #requests: Requests
   readonly #random: SeededRandom
   /** the stack's files as the last deployment had them, by the names of services */
@@ -33,6 +36,7 @@ export class Pipelines {
 
   constructor(cluster: SimulatedCluster, requests: Requests, random: SeededRandom) {
     this.watch = new ReleaseWatch(cluster)
+    this.objects = new ObjectWatch(cluster)
     this.#cluster = cluster
     this.#requests = requests
     this.#random = random
@@ -88,7 +92,9 @@ export class Pipelines {
       text: `stack deploy ${images.join(' ')} ${JSON.stringify({ ...request, Services: undefined })}`,
       perform: async (context) => {
         this.watch.asked(context.objectId, specs)
-        const { outcome, release } = await deployRelease(context, CALLER, STACK, request)
+        const sent = withConfig(context.view, request)
+        this.objects.asked(context.objectId, sent)
+        const { outcome, release } = await deployWithObjects(context, CALLER, STACK, sent)
         this.#cluster.mark(`releases: a deployment is ${outcome}`)
         if (outcome === 'unchanged') this.watch.joined(release, specs, context.view)
       },

@@ -228,6 +228,7 @@ class ClusterSimulation {
         ...this.#guests.complaints(),
         ...(this.#people?.watch.complaints() ?? []),
         ...(this.#pipelines?.watch.complaints() ?? []),
+        ...(this.#pipelines?.objects.complaints() ?? []),
         ...this.#requests.hanging(),
       ]
       if (open.length === 0) {

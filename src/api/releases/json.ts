@@ -1,7 +1,8 @@
 // Requests and answers below /swarmd/stacks/{name}/releases.
 
-import type { ServiceSpec } from '../spec.ts'
-import type { ReleaseCause, ReleaseState, ReleaseStep } from './records.ts'
+import type { SecretSpec, ServiceSpec } from '../spec.ts'
+import type { NetworkCreateBody } from '../validation/object-decoders.ts'
+import type { CleanedObject, ReleaseCause, ReleaseState, ReleaseStep } from './records.ts'
 
 export interface ReleaseOptions {
   /** Any random text. A client that has lost the answer sends it again, and gets the release that its first request has stored. */
@@ -15,11 +16,18 @@ export interface ReleaseOptions {
 }
 
 export interface ReleasedService {
-  /** as for `POST /services/create`; its networks, secrets and configs must exist */
+  /** as for `POST /services/create`; a reference to a secret or config of the same request has no id */
   readonly Spec: ServiceSpec
   /** as the header X-Registry-Auth */
   readonly RegistryAuth?: string
   /** If given, the release is refused when the service's spec has changed since this version (`PlannedAction.Version`). */
+  readonly Version?: number
+}
+
+export interface ReleasedPayload {
+  /** as for `POST /secrets/create` or `/configs/create` */
+  readonly Spec: SecretSpec
+  /** If given, the object of this name exists in this version, and only gets the labels. */
   readonly Version?: number
 }
 
@@ -28,6 +36,14 @@ export interface DeployRequest extends ReleaseOptions {
   /** Other services of the stack stay as they are, unless `Prune` is set. */
   readonly Services: readonly ReleasedService[]
   readonly Prune?: boolean
+  /** The leader creates them before it stores the release. They and the following fields need `LEVELS.releaseObjects`. */
+  readonly Networks?: readonly NetworkCreateBody[]
+  readonly Secrets?: readonly ReleasedPayload[]
+  readonly Configs?: readonly ReleasedPayload[]
+  /** The ids of the stack's networks, secrets and configs that go when the release is live, unless something needs them. */
+  readonly CleanUp?: readonly string[]
+  /** The specs are from a backup, so no job and no `pre_start` step runs. */
+  readonly Restore?: boolean
 }
 
 /** `POST /swarmd/stacks/{name}/rollback` */
@@ -46,6 +62,15 @@ export interface ReleaseAnswer {
   readonly Release: ReleaseJson
   /** by the name of the service */
   readonly Warnings: Readonly<Record<string, readonly string[]>>
+  /** only for `unchanged`: what the request has cleaned up */
+  readonly CleanUp?: readonly CleanedObjectJson[]
+}
+
+export interface CleanedObjectJson {
+  readonly Kind: CleanedObject['kind']
+  readonly Name: string
+  readonly State: CleanedObject['state']
+  readonly Reason?: string
 }
 
 export interface ReleaseStepJson {
@@ -95,5 +120,7 @@ export interface ReleaseJson {
   /** the number of the release that takes this one back */
   readonly TakenBackBy?: number
   readonly Steps: readonly ReleaseStepJson[]
+  /** only for a release that was live */
+  readonly CleanUp?: readonly CleanedObjectJson[]
   readonly Services?: readonly ReleaseServiceJson[]
 }

@@ -16,11 +16,12 @@ export interface RevisionRecord {
 
 /**
  * - `deploy`, `rollback`: a user has asked for the release.
+ * - `restore`: a user has brought services back from a backup.
  * - `take-back`: the release before it has failed.
  * - `change`, `scale`: services were changed one by one, and the leader has recorded the result. `scale` changes only numbers of replicas.
  * - `found`: the stack is older than its history.
  */
-export type ReleaseCause = 'deploy' | 'rollback' | 'take-back' | 'change' | 'scale' | 'found'
+export type ReleaseCause = 'deploy' | 'rollback' | 'restore' | 'take-back' | 'change' | 'scale' | 'found'
 
 /** A release that was live keeps that state, so that it stays a target for rollbacks. */
 export type ReleaseState = 'running' | 'live' | 'failed' | 'overtaken'
@@ -42,6 +43,16 @@ export interface ReleaseStep {
   readonly taskId?: string
 }
 
+/** A network, secret or config that a release removes when it is live. */
+export interface CleanedObject {
+  readonly kind: 'network' | 'secret' | 'config'
+  readonly id: string
+  readonly name: string
+  readonly state: 'waiting' | 'removed' | 'kept'
+  /** for users: why it is kept */
+  readonly reason?: string
+}
+
 export interface ReleaseRecord {
   readonly stack: string
   /** counts from 1 in each stack; the history may have gaps */
@@ -58,6 +69,7 @@ export interface ReleaseRecord {
   readonly revisionIds: readonly string[]
   /** One for each service that the request names or removes, in the order of execution. */
   readonly steps: readonly ReleaseStep[]
+  readonly cleanUp?: readonly CleanedObject[]
   readonly state: ReleaseState
   /** for users: why the release has failed or what has overtaken it, if no step says so */
   readonly reason: string

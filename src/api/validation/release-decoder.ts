@@ -2,8 +2,9 @@
 
 import { printable } from '../../lib/escape-units.ts'
 import { LIMITS } from '../limits.ts'
-import type { DeployRequest, ReleasedService, RollbackRequest } from '../releases/json.ts'
-import { always, type Decoder, flag, list, malformed, object, pointer, taskCount, text } from './decode.ts'
+import type { DeployRequest, ReleasedPayload, ReleasedService, RollbackRequest } from '../releases/json.ts'
+import { always, type Decoder, flag, list, malformed, object, pointer, taskCount, text, texts } from './decode.ts'
+import { configSpecDecoder, networkCreateDecoder, secretSpecDecoder } from './object-decoders.ts'
 import { serviceSpecDecoder } from './service-decoder.ts'
 import { checkCount } from './sizes.ts'
 
@@ -33,12 +34,25 @@ const services: Decoder<readonly ReleasedService[]> = (value, path) => {
   return list(service)(value, path)
 }
 
+const payloads = (decoder: Decoder<ReleasedPayload['Spec']>): Decoder<readonly ReleasedPayload[]> =>
+  list(object<ReleasedPayload>({ Spec: always(decoder, {}), Version: taskCount }))
+
+const cleanUp: Decoder<readonly string[]> = (value, path) => {
+  if (Array.isArray(value)) checkCount('objects in a clean-up', LIMITS.cleanedObjects, value.length)
+  return texts(value, path)
+}
+
 const OPTIONS = { RequestID: text, Message: message, RollbackOnFailure: flag, Detach: flag, TimeoutMs: taskCount }
 
 export const deployDecoder: Decoder<DeployRequest> = object<DeployRequest>({
   ...OPTIONS,
   Services: always(services, []),
   Prune: flag,
+  Networks: list(networkCreateDecoder),
+  Secrets: payloads(secretSpecDecoder),
+  Configs: payloads(configSpecDecoder),
+  CleanUp: cleanUp,
+  Restore: flag,
 })
 
 export const rollbackDecoder: Decoder<RollbackRequest> = object<RollbackRequest>({

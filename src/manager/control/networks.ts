@@ -170,7 +170,8 @@ export async function removeNetwork(
   }
 }
 
-function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<string>): void {
+/** @throws {CodedError} FAILED_PRECONDITION */
+export function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<string>): void {
   const [user] = network.spec.Ingress
     ? view
         .list('service')

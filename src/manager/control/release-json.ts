@@ -1,14 +1,14 @@
 // Finds releases, and renders them for the API.
 
 import type { Release, Revision } from '../../api/objects.ts'
-import type { ReleaseJson, ReleaseServiceJson, ReleaseStepJson } from '../../api/releases/json.ts'
-import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { CleanedObjectJson, ReleaseJson, ReleaseServiceJson, ReleaseStepJson } from '../../api/releases/json.ts'
+import type { CleanedObject, ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { groupBy } from '../../lib/group-by.ts'
-import { wholeView } from '../people/scoped-view.ts'
+import { veiled, wholeView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import { earlierVersion, undoesOnlyScale } from '../releases/rollback-target.ts'
 import type { StoreView } from '../store/types.ts'
@@ -59,6 +59,7 @@ function outline(view: StoreView, release: Release, next: Release | undefined): 
     RollbackOnFailure: release.rollsBackOnFailure,
     ...(isTakenBack && { TakenBackBy: next.number }),
     Steps: release.steps.map((step) => stepJson(view, stack, step)),
+    ...(state === 'live' && release.cleanUp?.length && { CleanUp: cleanUpJson(view, release.cleanUp) }),
   }
 }
 
@@ -67,6 +68,13 @@ function scaleNote(view: StoreView, { id, stack }: Release): Pick<ReleaseJson, '
   if (!release || !undoesOnlyScale(view, history, release)) return {}
   const earlier = earlierVersion(view, history, release)
   return { UndoesOnlyScale: earlier ? { EarlierVersion: earlier.number } : {} }
+}
+
+export function cleanUpJson(view: StoreView, objects: readonly CleanedObject[]): readonly CleanedObjectJson[] {
+  return objects.map(({ kind, name, state, reason }) => ({
+    ...{ Kind: kind, Name: name, State: state },
+    ...(reason && { Reason: veiled(view, reason) }),
+  }))
 }
 
 function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseStepJson {

@@ -64,19 +64,25 @@ export async function updateLabels(
 
 export async function removeUnused(context: ControlContext, kind: Kind, input: string): Promise<void> {
   await proposeRemoval(context, kind, input, (object: Secret | Config, view) => {
-    const mounting = kind === 'secret' ? view.servicesUsingSecret(object.id) : view.servicesUsingConfig(object.id)
-    const users = [...new Set([...mounting, ...servicesRoutingWith(view, object)])]
-    if (users.length > 0) {
-      const names = users.map((service) => service.spec.Name).join(', ')
-      const services = users.length === 1 ? 'service' : 'services'
-      throw invalidArgument(`${kind} '${object.spec.Name}' is in use by the following ${services}: ${names}`)
-    }
-    const label = acmeLabelUsing(view, object)
-    if (label) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by the cluster label ${label}`)
-    const release = releaseAwaiting(view, object.id)
-    if (release) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by ${release}`)
+    requireUnused(view, object)
     return [{ kind: 'remove', objectKind: kind, id: object.id }]
   })
+}
+
+/** @throws {CodedError} INVALID_ARGUMENT */
+export function requireUnused(view: StoreView, object: Secret | Config): void {
+  const { kind } = object
+  const mounting = kind === 'secret' ? view.servicesUsingSecret(object.id) : view.servicesUsingConfig(object.id)
+  const users = [...new Set([...mounting, ...servicesRoutingWith(view, object)])]
+  if (users.length > 0) {
+    const names = users.map((service) => service.spec.Name).join(', ')
+    const services = users.length === 1 ? 'service' : 'services'
+    throw invalidArgument(`${kind} '${object.spec.Name}' is in use by the following ${services}: ${names}`)
+  }
+  const label = acmeLabelUsing(view, object)
+  if (label) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by the cluster label ${label}`)
+  const release = releaseAwaiting(view, object.id)
+  if (release) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by ${release}`)
 }
 
 export const SECRET_FILTERS = ['names', 'name', 'id', 'label']

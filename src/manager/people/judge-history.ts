@@ -41,7 +41,7 @@ export function judgeHistory(
 }
 
 function isDeployment(object: Release | Revision): boolean {
-  return object.kind === 'release' && object.cause === 'deploy'
+  return object.kind === 'release' && (object.cause === 'deploy' || object.cause === 'restore')
 }
 
 /** An operator brings no spec of his own. His request only records the ones that run, before it replaces them. */
@@ -57,6 +57,7 @@ function mayAddRelease(view: StoreView, { caller, rights }: Asker, release: Rele
   switch (cause) {
     case 'deploy':
     case 'rollback':
+    case 'restore':
       return asker !== undefined && isDeepStrictEqual(asker.caller, caller) && covers(rights, asker.rights)
     case 'change':
     case 'scale':

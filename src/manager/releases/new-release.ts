@@ -17,7 +17,7 @@ export interface Draft
     Partial<
       Pick<
         ReleaseRecord,
-        'restores' | 'message' | 'asker' | 'state' | 'rollsBackOnFailure' | 'isDetached' | 'timeoutMs'
+        'restores' | 'message' | 'asker' | 'state' | 'rollsBackOnFailure' | 'isDetached' | 'timeoutMs' | 'cleanUp'
       >
     > {
   readonly id: string

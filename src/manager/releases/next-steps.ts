@@ -11,7 +11,6 @@ import { awaitedByPreStart, preStartOf } from './pre-start.ts'
 import { stepJobCreation } from './pre-start-job.ts'
 import { removalOrder } from './removal-order.ts'
 import { runningMigration } from './running-migration.ts'
-import { holdersIn } from './step-order.ts'
 import { isRestoring, stepWrite } from './step-writes.ts'
 
 /** Checking a spec takes time, and the leader's other loops wait meanwhile. */
@@ -30,8 +29,9 @@ export function nextSteps(sight: Sight, judged: readonly ReleaseStep[], context:
   const [held, refused] = [new Set<string>(), new Set<string>()]
   if (!judged.some(isWaiting)) return { steps: judged, transactions, held }
   const revisions = revisionsIn(view, release)
-  const holders = holdersIn(judged, (name) => (isRestoring(release.cause) ? undefined : revisions.get(name)?.spec))
-  const order = removalOrder(sight, judged, holders)
+  const order = removalOrder(sight, judged, (name) =>
+    isRestoring(release.cause) ? undefined : revisions.get(name)?.spec,
+  )
   const failed = judged.filter(({ state }) => state === 'failed')
 
   const steps = judged.map((step): ReleaseStep => {

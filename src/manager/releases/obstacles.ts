@@ -6,6 +6,7 @@ import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { writtenVolumes } from '../../api/volumes/mounts.ts'
 import { findOptional } from '../control/lookup.ts'
+import { isUpToDate } from '../control/tasks.ts'
 import { routeClaim, routeReader } from '../http/service-routes.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
 import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
@@ -54,7 +55,7 @@ export function holdersOfRoom(
     .flatMap(({ id }) => view.tasksOfService(id))
     .filter((task) => Object.values(reservationOf(task)).some((amount) => amount > 0))
   if (reserving.length === 0) return []
-  const nodes = view.list('node').filter((node) => !isDown(node) && node.spec.Availability === 'active')
+  const nodes = view.list('node').filter((node) => !isDown(node) && (node.spec.Availability ?? 'active') === 'active')
   const [now, without] = [new Reservations(), new Reservations()]
   for (const task of nodes.flatMap(({ id }) => view.tasksOfNode(id))) for (const sums of [now, without]) sums.add(task)
   for (const task of reserving) without.subtract(task)
@@ -69,7 +70,9 @@ export function holdersOfRoom(
   }
   const needed = new Set(
     others.flatMap(({ id }) => {
-      const waiting = view.tasksOfService(id).filter((task) => isLive(task) && task.status.state === 'pending')
+      const waiting = view
+        .tasksOfService(id)
+        .filter((task) => isLive(task) && task.status.state === 'pending' && isUpToDate(view, task))
       // The replicas of a service are alike, while each task of a global one has its own node.
       return [...new Map(waiting.map((task) => [task.nodeId, task])).values()].map((task) => freedFor(task)?.id)
     }),

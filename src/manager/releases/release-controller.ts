@@ -8,6 +8,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { hasEnded, isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { carryOut } from './carry-out.ts'
+import { cleanUpRelease } from './clean-up.ts'
 import { nextTransaction } from './new-release.ts'
 import { outsideChanges, recordOf } from './outside-changes.ts'
 import { removeLeftovers } from './pre-start-leftovers.ts'
@@ -72,6 +73,7 @@ export class ReleaseController implements Controller {
       () => removeLeftovers(view, stack),
       () => this.#carryOut(view, stack, context),
       () => trimHistory(view, stack, context.nowMs),
+      () => cleanUpRelease(view, stack, context),
     ]
     let requeueAtMs: number | undefined
     // Each part needs the history as the one before has left it.

@@ -4,6 +4,7 @@
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { withoutClaimsOf } from '../store/assumed-view.ts'
 import type { StoreView } from '../store/types.ts'
@@ -12,6 +13,7 @@ import type { Sight } from './judged-steps.ts'
 import { holdersOfRoom, type Obstacle, obstaclesOf } from './obstacles.ts'
 import { preStartOf } from './pre-start.ts'
 import { runningMigration } from './running-migration.ts'
+import { holdersIn } from './step-order.ts'
 
 type Holders = (step: ReleaseStep) => readonly ReleaseStep[]
 
@@ -24,8 +26,12 @@ export interface RemovalOrder {
   viewFor(step: ReleaseStep): StoreView
 }
 
-/** @param dependencies the order of the steps that remove nothing */
-export function removalOrder(sight: Sight, steps: readonly ReleaseStep[], dependencies: Holders): RemovalOrder {
+/** @param specOf as for `holdersIn` */
+export function removalOrder(
+  sight: Sight,
+  steps: readonly ReleaseStep[],
+  specOf: (service: string) => ServiceSpec | undefined,
+): RemovalOrder {
   const { view, release, services } = sight
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
   // What a take-back removes has failed, and serves nobody.
@@ -33,9 +39,12 @@ export function removalOrder(sight: Sight, steps: readonly ReleaseStep[], depend
     const removes = removals.some(
       (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),
     )
-    return { holders: dependencies, yields: ({ action }) => removes && action !== 'remove', viewFor: () => view }
+    return {
+      holders: holdersIn(steps, specOf),
+      yields: ({ action }) => removes && action !== 'remove',
+      viewFor: () => view,
+    }
   }
-  const byName = new Map(steps.map((step) => [step.service, step]))
   const servicesOf = (some: readonly ReleaseStep[]): readonly Service[] =>
     some.flatMap(({ service }) => services.get(service) ?? [])
   const open = steps.filter(({ action, state }) => action !== 'remove' && state !== 'done')
@@ -46,7 +55,17 @@ export function removalOrder(sight: Sight, steps: readonly ReleaseStep[], depend
     leaving,
     open.flatMap(({ service }) => revisions.get(service)?.spec ?? []),
   )
-  // A step may write to the service's volumes, but has no ports, routes or static addresses.
+  const byNeed = groupBy(obstacles, ({ neededBy }) => neededBy)
+  // A new service that takes the place of an old one waits for its dependencies as an update does, not in the scheduler.
+  const byName = new Map(
+    steps.map((step): [string, ReleaseStep] => [
+      step.service,
+      byNeed.has(step.service) ? { ...step, action: 'update' } : step,
+    ]),
+  )
+  const holders = holdersIn([...byName.values()], specOf)
+  const dependencies: Holders = ({ service }) => holders(byName.get(service)!)
+  // A `pre_start` step may write to the service's volumes, but has no ports, routes or static addresses.
   const isNeededNow = ({ neededBy, kind }: Obstacle): boolean => {
     const step = byName.get(neededBy)!
     if (step.state !== 'waiting' || dependencies(step).length > 0) return false
@@ -56,7 +75,6 @@ export function removalOrder(sight: Sight, steps: readonly ReleaseStep[], depend
     ...obstacles.filter(isNeededNow).map(({ holder }) => holder),
     ...holdersOfRoom(view, leaving, servicesOf(open)).map(({ spec }) => spec.Name),
   ])
-  const byNeed = groupBy(obstacles, ({ neededBy }) => neededBy)
   const inTheWayOf = ({ service }: ReleaseStep): readonly ReleaseStep[] =>
     (byNeed.get(service) ?? []).map(({ holder }) => byName.get(holder)!)
   return {
@@ -64,7 +82,7 @@ export function removalOrder(sight: Sight, steps: readonly ReleaseStep[], depend
       if (step.action === 'remove') return due.has(step.service) ? [] : open
       return [...dependencies(step), ...inTheWayOf(step).filter(({ state }) => state === 'failed')]
     },
-    yields: (step) => inTheWayOf(step).some(({ service }) => due.has(service)),
+    yields: (step) => inTheWayOf(step).some(({ service, state }) => state === 'waiting' && due.has(service)),
     viewFor: (step) => withoutClaimsOf(view, servicesOf(inTheWayOf(step))),
   }
 }

@@ -85,7 +85,7 @@ export function rightsFor(cause: ReleaseCause, rights: Rights): Rights {
 }
 
 export function isRestoring(cause: ReleaseCause): boolean {
-  return cause === 'rollback' || cause === 'take-back'
+  return cause === 'rollback' || cause === 'restore' || cause === 'take-back'
 }
 
 /** With the same spec, the previous one stays, so that a rollback still leads somewhere. */

@@ -17,6 +17,7 @@ import type { Asker } from '../people/judge-change.ts'
 import { wholeView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { cleanUpOf } from './clean-up.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 import { releasedServices, revisionsIn } from './history.ts'
 import { type Content, type Draft, nextTransaction } from './new-release.ts'
@@ -75,7 +76,8 @@ export async function deployRelease(
     const stepped = new Set(steps.map(({ service }) => service))
     const others = [...releasedServices(now, stack)].flatMap(([name, service]) => (stepped.has(name) ? [] : [service]))
     checkCount('services in a release', LIMITS.releaseServices, steps.length + others.length)
-    return { cause: 'deploy', asker, steps, contents: [...named, ...others], ...optionsOf(request) }
+    const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp) }
+    return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
   })
   if (stored.outcome !== 'busy') await renewLogins(context, stack, named)
   return { ...stored, warnings }

@@ -1,6 +1,8 @@
 // The store as it would be after changes that nobody has proposed yet, for the checks that come before them.
 
+import { subnetsOf } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Service, StoreObject } from '../../api/objects.ts'
+import { CidrTree } from '../../lib/cidr-tree.ts'
 import type { StoreView } from './types.ts'
 
 export type StackObject = Network | Secret | Config
@@ -26,6 +28,7 @@ export function withNewObjects(view: StoreView): { readonly view: StoreView; add
   const added = new Map<string, StoreObject>()
   const byName = new Map<string, StoreObject>()
   const byVni = new Map<number | undefined, Network>()
+  const subnets = new CidrTree<string>()
   const ofKind = <T>(kind: string, object: StoreObject | undefined) =>
     object?.kind === kind ? (object as T) : undefined
   return {
@@ -34,11 +37,17 @@ export function withNewObjects(view: StoreView): { readonly view: StoreView; add
       byName: (kind, name) => view.byName(kind, name) ?? ofKind(kind, byName.get(`${kind}/${name.toLowerCase()}`)),
       list: (kind) => [...view.list(kind), ...[...added.values()].flatMap((one) => ofKind<never>(kind, one) ?? [])],
       networkWithVni: (vni) => view.networkWithVni(vni) ?? byVni.get(vni),
+      subnets: () => ({
+        overlapping: (cidr) => [...view.subnets().overlapping(cidr), ...subnets.overlapping(cidr)],
+        firstFree: (pool, prefix, others = []) => view.subnets().firstFree(pool, prefix, [...others, subnets]),
+      }),
     }),
     add: (object) => {
       added.set(object.id, object)
       byName.set(`${object.kind}/${object.spec.Name?.toLowerCase()}`, object)
-      if (object.kind === 'network') byVni.set(object.allocated?.vni, object)
+      if (object.kind !== 'network') return
+      byVni.set(object.allocated?.vni, object)
+      for (const cidr of subnetsOf(object)) subnets.add(cidr, object.id)
     },
   }
 }

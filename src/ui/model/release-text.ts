@@ -23,6 +23,7 @@ export function summaryOf({ Stack, Cause, Message, Restores, Steps }: Summarised
     change: done('Changed'),
     scale: done('Scaled'),
     rollback: `Rolled back to release ${Restores}`,
+    restore: done('Restored'),
     'take-back': `Taken back to release ${Restores}`,
     found: 'The stack as it was before its first release',
   }

@@ -1,6 +1,6 @@
 // Creates the networks, secrets and configs of a plan with Docker's texts, and removes them again if the deployment is refused.
 
-import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
+import type { SecretSpec } from '../../../api/spec.ts'
 import { type PlannedAction, payloadLabels, type StackPlan } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
@@ -36,6 +36,7 @@ export class CreatedObjects {
   async create(desired: DesiredStack, { Actions }: StackPlan): Promise<void> {
     for (const action of Actions) {
       if (action.Action === 'remove' || action.Action === 'none') continue
+      announceObject(this.#context, action)
       if (action.Kind === 'network') await this.#network(desired, action)
       else if (action.Kind !== 'service') await this.#payload(desired, action.Kind, action)
     }
@@ -62,15 +63,8 @@ export class CreatedObjects {
     }
   }
 
-  async #network(desired: DesiredStack, { Action, Name: name, Changes }: PlannedAction): Promise<void> {
-    if (Action === 'keep') {
-      const fields = Changes.map(({ Path }) => Path).join(', ')
-      this.#context.stderr.write(
-        `network ${name} differs from the Compose file (${fields}) and stays as it is: networks cannot be changed. Remove the stack and deploy it again, or give the network another name.\n`,
-      )
-    }
+  async #network(desired: DesiredStack, { Action, Name: name }: PlannedAction): Promise<void> {
     if (Action !== 'create') return
-    this.#context.stdout.write(`Creating network ${name}\n`)
     const body = desired.networks.own.find(({ Name }) => Name === name)
     const { Id } = await naming(
       `failed to create network ${name}`,
@@ -81,10 +75,7 @@ export class CreatedObjects {
 
   async #payload(desired: DesiredStack, kind: 'secret' | 'config', action: PlannedAction): Promise<void> {
     const { Name: name } = action
-    const specs: readonly (SecretSpec | ConfigSpec)[] = kind === 'secret' ? desired.secrets : desired.configs
-    const spec = specs.find(({ Name }) => Name === action.Base)
-    if (!spec) throw new Error(`the plan has a ${kind} ${name} that nobody wants`)
-    const body = { ...spec, Name: name, Labels: payloadLabels({ ...spec, Name: spec.Name ?? '' }, name) }
+    const body = payloadSpec(desired, action)
     if (action.Action === 'update') {
       const query = { version: String(action.Version ?? 0) }
       const path = `/${kind}s/${encodeURIComponent(action.ID ?? '')}/update`
@@ -98,14 +89,34 @@ export class CreatedObjects {
       )
       return
     }
-    const instead = action.Action === 'rotate' ? ` (in place of ${action.From}, whose contents differ)` : ''
-    this.#context.stdout.write(`Creating ${kind} ${name}${instead}\n`)
     const { ID } = await naming(
       `failed to create ${kind} ${name}`,
       this.#client.json<{ ID: string }>('POST', `/${kind}s/create`, { body }),
     )
     this.add({ kind, id: ID, name })
   }
+}
+
+/** Prints Docker's line for a network, secret or config that is created, and warns of a network that stays as it is. */
+export function announceObject(
+  { stdout, stderr }: Context,
+  { Kind, Name, Action, From, Changes }: PlannedAction,
+): void {
+  if (Kind === 'service') return
+  if (Action === 'create') stdout.write(`Creating ${Kind} ${Name}\n`)
+  if (Action === 'rotate') stdout.write(`Creating ${Kind} ${Name} (in place of ${From}, whose contents differ)\n`)
+  if (Action !== 'keep') return
+  const fields = Changes.map(({ Path }) => Path).join(', ')
+  stderr.write(
+    `network ${Name} differs from the Compose file (${fields}) and stays as it is: networks cannot be changed. Remove the stack and deploy it again, or give the network another name.\n`,
+  )
+}
+
+/** The secret or config of an action, with the name and the labels of its version. */
+export function payloadSpec(desired: DesiredStack, { Kind, Name, Base = '' }: PlannedAction): SecretSpec {
+  const spec = (Kind === 'secret' ? desired.secrets : desired.configs).find((one) => one.Name === Base)
+  if (!spec) throw new Error(`the plan has a ${Kind} ${Name} that nobody wants`)
+  return { ...spec, Name, Labels: payloadLabels({ ...spec, Name: Base }, Name) }
 }
 
 /** After a lost connection, nobody knows what the daemon has done. */

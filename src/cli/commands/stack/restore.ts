@@ -2,18 +2,34 @@
 // unchanged.
 
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
+import { LIMITS } from '../../../api/limits.ts'
 import type { ObjectsByKind } from '../../../api/objects.ts'
+import type { ReleasedService } from '../../../api/releases/json.ts'
 import type { NetworkSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { printable } from '../../../lib/escape-units.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { openBackup } from '../backup-file.ts'
+import { makePlan } from './make-plan.ts'
+import { ReleaseWatch } from './release/release-watch.ts'
+import { fitsOneRequest, type SentRequest } from './release/sent-objects.ts'
+import { StackReleases } from './release/stack-releases.ts'
 import { checkStackName } from './stack-objects.ts'
 
 type Kind = 'network' | 'secret' | 'config' | 'service'
 type Of<K extends Kind> = ObjectsByKind[K]
+type IdOf = (path: '/secrets' | '/configs', id: string | undefined) => string
+
+/** What a backup has of one stack. */
+interface StackBackup {
+  readonly stack: string
+  readonly objects: readonly Of<Exclude<Kind, 'service'>>[]
+  readonly services: readonly Of<'service'>[]
+  readonly isMissing: (object: Of<Kind>) => boolean
+}
 
 export async function restoreStack(context: Context, flags: Flags, [stack = '']: readonly string[]): Promise<void> {
   if (!flags.changed('from')) throw new CliError('--from FILE is necessary: a file of "swarm backup"')
@@ -42,33 +58,85 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
     config: await namesOf(client, '/configs'),
     service: await namesOf(client, '/services'),
   }
-  const missing = ({ kind, spec }: Of<Kind>): boolean => {
-    const { Name = '' } = spec
-    const isThere = there[kind].includes(Name)
-    context.stdout.write(isThere ? `Keeping ${kind} ${Name}: it exists\n` : `Creating ${kind} ${Name}\n`)
-    return !isThere
-  }
-  for (const network of networks) {
-    if (missing(network)) await client.json('POST', '/networks/create', { body: networkBody(network.spec) })
-  }
-  for (const payload of payloads) {
-    if (missing(payload)) await client.json('POST', `/${payload.kind}s/create`, { body: payload.spec })
-  }
+  const isMissing = ({ kind, spec }: Of<Kind>): boolean => !there[kind].includes(spec.Name ?? '')
+  const backup: StackBackup = { stack, objects: [...networks, ...payloads], services, isMissing }
+  const asRelease = services.some(isMissing) && (await takesRestore(client, backup))
+  await (asRelease ? restoreAsRelease : restoreOneByOne)(context, client, backup)
+}
 
-  const names = new Map([...networks, ...payloads].map(({ id, spec }) => [id, spec.Name ?? '']))
+/** Whether the leader restores the services as a release, which runs no migration again. */
+async function takesRestore(client: ApiClient, { stack, services }: StackBackup): Promise<boolean> {
+  const nothing = { Networks: [], Secrets: [], Configs: [], Services: [], Prune: false }
+  const { Surplus, Base } = await makePlan(client, stack, nothing)
+  const present = Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
+  const count = new Set([...present, ...services.map(({ spec }) => spec.Name)]).size
+  return Surplus !== undefined && count <= LIMITS.releaseServices
+}
+
+/** Returns when the services exist, without a wait for their tasks. */
+async function restoreAsRelease(context: Context, client: ApiClient, backup: StackBackup): Promise<void> {
+  const missing = backup.objects.filter(backup.isMissing)
+  const payloads = (kind: Kind) => missing.filter((one) => one.kind === kind).map(({ spec }) => ({ Spec: spec }))
+  const whole: SentRequest = {
+    Services: await missingServices(client, backup),
+    Networks: missing.flatMap((one) => (one.kind === 'network' ? networkBody(one.spec) : [])),
+    Secrets: payloads('secret'),
+    Configs: payloads('config'),
+  }
+  const fits = fitsOneRequest(whole)
+  if (!fits) await createObjects(context, client, backup)
+  const request = fits ? whole : { Services: await missingServices(client, backup) }
+  const releases = new StackReleases(client, context.clock, backup.stack)
+  const watch = new ReleaseWatch(context, releases, { quiet: true, timeoutMs: 0 })
+  const { Release } = await watch.whenFree(() => releases.deploy({ ...request, Restore: true, Detach: true }))
+  for (const object of [...(fits ? backup.objects : []), ...backup.services]) announce(context, backup, object)
+  const refused = (await watch.untilApplied(Release)).Steps.filter(({ ServiceID }) => ServiceID === undefined)
+  const lines = refused.map(
+    ({ Service, Reason = 'another change has come in between' }) =>
+      `failed to create service ${Service}: ${printable(Reason)}`,
+  )
+  if (lines.length > 0) throw new CliError(lines.join('\n'))
+}
+
+async function restoreOneByOne(context: Context, client: ApiClient, backup: StackBackup): Promise<void> {
+  await createObjects(context, client, backup)
+  const missing = new Map((await missingServices(client, backup)).map((service) => [service.Spec.Name, service]))
+  for (const service of backup.services) {
+    announce(context, backup, service)
+    const { Spec: body, RegistryAuth: auth } = missing.get(service.spec.Name) ?? {}
+    if (body) await client.json('POST', '/services/create', { body, headers: auth ? { 'X-Registry-Auth': auth } : {} })
+  }
+}
+
+async function createObjects(context: Context, client: ApiClient, backup: StackBackup): Promise<void> {
+  for (const object of backup.objects) {
+    announce(context, backup, object)
+    const body = object.kind === 'network' ? networkBody(object.spec) : object.spec
+    if (backup.isMissing(object)) await client.json('POST', `/${object.kind}s/create`, { body })
+  }
+}
+
+function announce({ stdout }: Context, { isMissing }: StackBackup, object: Of<Kind>): void {
+  const what = `${object.kind} ${object.spec.Name}`
+  stdout.write(isMissing(object) ? `Creating ${what}\n` : `Keeping ${what}: it exists\n`)
+}
+
+/** A secret or config that does not exist yet gets no id. The leader adds it, if the object comes with the release. */
+async function missingServices(
+  client: ApiClient,
+  { objects, services, isMissing }: StackBackup,
+): Promise<readonly ReleasedService[]> {
+  const names = new Map(objects.map(({ id, spec }) => [id, spec.Name ?? '']))
   const ids = new Map<string, string>()
   for (const path of ['/secrets', '/configs'] as const) {
     for (const { ID, Spec } of await client.json<readonly SecretJson[]>('GET', path))
       ids.set(`${path} ${Spec.Name}`, ID)
   }
-  const idOf = (path: '/secrets' | '/configs', id: string | undefined) =>
-    id === undefined ? undefined : (ids.get(`${path} ${names.get(id)}`) ?? id)
-  for (const service of services) {
-    if (!missing(service)) continue
-    const { spec, registryAuth } = service
-    const headers = registryAuth === '' ? {} : { 'X-Registry-Auth': registryAuth }
-    await client.json('POST', '/services/create', { body: pointedAnew(spec, names, idOf), headers })
-  }
+  const idOf: IdOf = (path, id = '') => (names.has(id) ? (ids.get(`${path} ${names.get(id)}`) ?? '') : id)
+  return services.filter(isMissing).map(({ spec, registryAuth }) => ({
+    Spec: pointedAnew(spec, names, idOf),
+    ...(registryAuth !== '' && { RegistryAuth: registryAuth }),
+  }))
 }
 
 async function namesOf(client: ApiClient, path: string): Promise<readonly string[]> {
@@ -90,33 +158,26 @@ function usedBy({ TaskTemplate, Networks = [] }: ServiceSpec): readonly string[]
 /**
  * Replaces the ids of networks, secrets and configs in the spec, because objects that were created again have new ids.
  */
-function pointedAnew(
-  spec: ServiceSpec,
-  names: ReadonlyMap<string, string>,
-  idOf: (path: '/secrets' | '/configs', id: string | undefined) => string | undefined,
-): object {
-  const onNetworks = (list: ServiceSpec['Networks']) =>
-    list?.map((network) => ({ ...network, Target: names.get(network.Target ?? '') ?? network.Target }))
-  const { ContainerSpec: container } = spec.TaskTemplate ?? {}
-  const credentials = container?.Privileges?.CredentialSpec
+function pointedAnew(spec: ServiceSpec, names: ReadonlyMap<string, string>, idOf: IdOf): ServiceSpec {
+  const onNetworks = ({ Networks }: Pick<ServiceSpec, 'Networks'>) =>
+    Networks && {
+      Networks: Networks.map(({ Target = '', ...rest }) => ({ ...rest, Target: names.get(Target) ?? Target })),
+    }
+  const { TaskTemplate: task = {} } = spec
+  const { Secrets, Configs, Privileges } = task.ContainerSpec ?? {}
+  const credentials = Privileges?.CredentialSpec
+  const ContainerSpec = task.ContainerSpec && {
+    ...task.ContainerSpec,
+    ...(Secrets && { Secrets: Secrets.map((one) => ({ ...one, SecretID: idOf('/secrets', one.SecretID) })) }),
+    ...(Configs && { Configs: Configs.map((one) => ({ ...one, ConfigID: idOf('/configs', one.ConfigID) })) }),
+    ...(credentials?.Config && {
+      Privileges: { ...Privileges, CredentialSpec: { ...credentials, Config: idOf('/configs', credentials.Config) } },
+    }),
+  }
   return {
     ...spec,
-    Networks: onNetworks(spec.Networks),
-    TaskTemplate: {
-      ...spec.TaskTemplate,
-      Networks: onNetworks(spec.TaskTemplate?.Networks),
-      ContainerSpec: container && {
-        ...container,
-        Secrets: container.Secrets?.map((one) => ({ ...one, SecretID: idOf('/secrets', one.SecretID) })),
-        Configs: container.Configs?.map((one) => ({ ...one, ConfigID: idOf('/configs', one.ConfigID) })),
-        Privileges: credentials?.Config
-          ? {
-              ...container.Privileges,
-              CredentialSpec: { ...credentials, Config: idOf('/configs', credentials.Config) },
-            }
-          : container.Privileges,
-      },
-    },
+    ...onNetworks(spec),
+    TaskTemplate: { ...task, ...onNetworks(task), ...(ContainerSpec && { ContainerSpec }) },
   }
 }
 

@@ -17,11 +17,8 @@ const BUILT_IN: ReadonlySet<string> = new Set(['', 'overlay', 'host', 'null', ..
 
 export async function createNetworkRoute(server: ServerContext, call: Call): Promise<void> {
   const body = decodeJson(call, networkCreateDecoder)
-  const ofCluster = !body.ConfigOnly && (body.Driver === 'overlay' || body.Ingress || body.Scope === 'swarm')
-  if (call.rights.role !== 'admin' && !(ofCluster && BUILT_IN.has(body.Driver))) {
-    const message = 'only admins may create a network of one machine, or with a plugin: use --driver overlay'
-    throw new CodedError('FORBIDDEN', message, { details: { rule: 'network' } })
-  }
+  const ofCluster = isOfCluster(body)
+  requireRole(call, body)
   if (ofCluster) requireManager(call.state())
   if (!call.forwarded && !body.ConfigOnly) await checkDriver(server, call, body.Driver, ofCluster)
   if (!ofCluster) return createOnEngine(server, call, body.Name)
@@ -30,6 +27,34 @@ export async function createNetworkRoute(server: ServerContext, call: Call): Pro
     const Id = await createNetwork(controlOf(server, state, call), networkSpecOf(body))
     sendJson(call, 201, { Id, Warning: networkWarnings(state.view, Id).join('; ') })
   })
+}
+
+/** The same checks for a network that comes with a release. @throws {CodedError} */
+export async function checkReleasedNetwork(server: ServerContext, call: Call, body: NetworkCreateBody): Promise<void> {
+  try {
+    requireRole(call, body)
+    if (!isOfCluster(body))
+      throw new CodedError(
+        'FORBIDDEN',
+        `The network ${body.Name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+      )
+    await checkDriver(server, call, body.Driver, true)
+    await checkOnEngine(server, call, body)
+  } catch (error) {
+    if (!(error instanceof CodedError)) throw error
+    const message = `failed to create network ${body.Name}: ${error.message}`
+    throw new CodedError(error.code, message, { details: error.details, cause: error })
+  }
+}
+
+function isOfCluster({ ConfigOnly, Driver, Ingress, Scope }: NetworkCreateBody): boolean {
+  return !ConfigOnly && (Driver === 'overlay' || Ingress || Scope === 'swarm')
+}
+
+function requireRole({ rights }: Call, body: NetworkCreateBody): void {
+  if (rights.role === 'admin' || (isOfCluster(body) && BUILT_IN.has(body.Driver))) return
+  const message = 'only admins may create a network of one machine, or with a plugin: use --driver overlay'
+  throw new CodedError('FORBIDDEN', message, { details: { rule: 'network' } })
 }
 
 /** @throws {CodedError} INVALID_ARGUMENT, FORBIDDEN, NO_SUCH_OBJECT */

@@ -8,20 +8,17 @@ import type { ReleaseAnswer, ReleaseOptions } from '../../../api/releases/json.t
 import { deployDecoder, rollbackDecoder } from '../../../api/validation/release-decoder.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import type { ControlContext } from '../../../manager/control/context.ts'
-import { historyJson, releaseJson } from '../../../manager/control/release-json.ts'
+import { cleanUpJson, historyJson, releaseJson } from '../../../manager/control/release-json.ts'
 import { readingView } from '../../../manager/people/scoped-view.ts'
-import {
-  deployRelease,
-  removeHistory,
-  rollBackRelease,
-  type StoredRelease,
-} from '../../../manager/releases/store-release.ts'
+import { type Deployment, deployWithObjects } from '../../../manager/releases/release-objects.ts'
+import { removeHistory, rollBackRelease } from '../../../manager/releases/store-release.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { booleanParameter, type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'
 import { decodePart, type Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 import { requireBuiltImages } from './lost-images.ts'
+import { checkReleasedNetwork } from './network-create.ts'
 import { specForVersion } from './spec-versions.ts'
 
 type ClusterRoute = Extract<Route, { readonly place: 'manager' | 'leader' }>
@@ -59,7 +56,8 @@ export function releaseRoutes(server: ServerContext<StreamAccess>): readonly Rou
         const request = decodeJson(call, deployDecoder)
         const Services = request.Services.map((one) => ({ ...one, Spec: specForVersion(one.Spec, call.version) }))
         const context = repeatable(controlOf(server, state, call), call, request)
-        answer(call, state, await deployRelease(context, call.caller, call.id, { ...request, Services }))
+        for (const network of request.Networks ?? []) await checkReleasedNetwork(server, call, network)
+        answer(call, state, await deployWithObjects(context, call.caller, call.id, { ...request, Services }))
       },
     },
     {
@@ -114,9 +112,15 @@ function repeatable(
   return { ...context, objectId: hash.digest('hex').slice(0, context.objectId.length) }
 }
 
-function answer(call: Call, { view }: ManagerState, stored: StoredRelease): void {
-  const { outcome, release, warnings } = stored
+function answer(call: Call, { view }: ManagerState, stored: Deployment): void {
+  const { outcome, release, warnings, cleanUp = [] } = stored
   const Release = releaseJson(readingView(view), call.id, String(release.number))
   const Warnings = Object.fromEntries([...warnings].filter(([, texts]) => texts.length > 0))
-  sendJson(call, outcome === 'new' ? 201 : 200, { Outcome: outcome, Release, Warnings } satisfies ReleaseAnswer)
+  const cleaned = cleanUp.length > 0 && { CleanUp: cleanUpJson(view, cleanUp) }
+  sendJson(call, outcome === 'new' ? 201 : 200, {
+    Outcome: outcome,
+    Release,
+    Warnings,
+    ...cleaned,
+  } satisfies ReleaseAnswer)
 }

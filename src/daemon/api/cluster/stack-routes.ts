@@ -1,11 +1,13 @@
 // `POST /swarmd/stacks/{name}/plan`: lists what a deployment would change, without changing anything.
 // `POST /swarmd/plan`: the same for objects of any stack.
 
+import { hasFeature } from '../../../api/feature-levels.ts'
 import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { wantedStackDecoder } from '../../../api/validation/stack-decoder.ts'
 import { planStackDeployment } from '../../../manager/control/stack-plan.ts'
 import { judgePlan } from '../../../manager/people/judge-plan.ts'
+import { surplusObjects } from '../../../manager/releases/clean-up.ts'
 import { withRelease } from '../../../manager/releases/release-plan.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { type Call, decodeJson, sendJson } from '../http/call.ts'
@@ -41,5 +43,7 @@ function sendPlan(call: Call, view: StoreView, stack: string): void {
   const wanted = decodeJson(call, wantedStackDecoder)
   const plan = planStackDeployment(view, stack, wanted)
   if (call.rights.role !== 'admin') judgePlan(view, call, wanted, plan.Actions)
-  sendJson(call, 200, stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan))
+  const surplus = stack !== ANY_STACK &&
+    hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
+  sendJson(call, 200, { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus })
 }

@@ -1,13 +1,15 @@
-// Deploys a plan as a release. swarmctl creates networks, secrets and configs, which change nothing that runs. The leader does the rest.
+// Deploys a plan as a release. The leader gets the networks, secrets and configs with it, and cleans up when it is live. In an older
+// cluster, swarmctl does both itself.
 
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
 import type { BaseObject, StackPlan } from '../../../../api/stack-plan.ts'
 import { compareText } from '../../../../lib/compare-text.ts'
+import { printable } from '../../../../lib/escape-units.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Context } from '../../../line/command.ts'
 import { removeSurplus } from '../carry-out.ts'
-import { CreatedObjects, isRefusal } from '../created-objects.ts'
+import { announceObject, CreatedObjects, isRefusal } from '../created-objects.ts'
 import { type DesiredStack, wantedStack } from '../desired-stack.ts'
 import { makePlan } from '../make-plan.ts'
 import { plannedServices, type ServiceOptions, serviceLine, warnOfService } from '../planned-services.ts'
@@ -15,6 +17,7 @@ import type { Removal } from '../remove.ts'
 import { awaitRelease } from './await-release.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import { ReleaseWatch } from './release-watch.ts'
+import { fitsOneRequest, isNewObject, type SentRequest, sentObjects } from './sent-objects.ts'
 import type { StackReleases } from './stack-releases.ts'
 
 /** Each collision is another deployment's progress, so a few attempts are enough for many at once. */
@@ -39,7 +42,7 @@ export async function deployRelease(
   deployment.announce(answer)
   const names = new Set(desired.services.map(({ Spec }) => Spec.Name))
   if (await awaitRelease(context, answer, (name) => names.has(name), { ...choice, releases, watch }))
-    await deployment.cleanUp()
+    await deployment.cleanUp(answer)
 }
 
 interface Parts {
@@ -63,7 +66,7 @@ class Deployment {
     this.#created = new CreatedObjects(parts.context, parts.client)
   }
 
-  /** Creates the objects and stores the release. A refused deployment removes what it has created. */
+  /** Stores the release with its objects. A refused deployment removes what it has created itself. */
   async store(): Promise<ReleaseAnswer> {
     const { watch, choice } = this.#parts
     try {
@@ -90,11 +93,30 @@ class Deployment {
     }
   }
 
+  /** Says what was removed after the release, or removes it. The release stays live whatever happens here. */
+  async cleanUp(answer: ReleaseAnswer): Promise<void> {
+    try {
+      await (this.#plan.Surplus ? this.#reportCleanUp(answer) : this.#removeSurplus())
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      this.#parts.context.stderr.write(`Keeping unused networks, secrets and configs for now: ${error.message}\n`)
+    }
+  }
+
+  async #reportCleanUp({ Outcome, Release, CleanUp = [] }: ReleaseAnswer): Promise<void> {
+    const { context, watch } = this.#parts
+    const isOfRelease = Outcome === 'new' && this.#plan.Surplus?.length
+    for (const { Kind, Name, State, Reason = '' } of isOfRelease ? await watch.cleanUpOf(Release) : CleanUp) {
+      if (State === 'removed') context.stdout.write(`Removing ${Kind} ${Name}\n`)
+      if (State === 'kept') context.stderr.write(`Keeping ${Kind} ${Name} for now: ${printable(Reason)}\n`)
+    }
+  }
+
   /**
    * Removes the networks, secrets and configs that neither a service nor a kept release needs now. Objects that are newer than the
    * deployment's plan stay, because another deployment is about to use them.
    */
-  async cleanUp(): Promise<void> {
+  async #removeSurplus(): Promise<void> {
     const { context, client, choice } = this.#parts
     const { Base, Actions } = this.#plan
     const actions = new Map(Actions.map(({ ID, Action }) => [ID, Action]))
@@ -102,13 +124,8 @@ class Deployment {
       Kind !== 'service' && (actions.get(ID) === 'remove' || (!actions.has(ID) && !choice.isPlanFixed))
     const ids = new Set(Base.filter(mayGo).map(({ ID }) => ID))
     if (ids.size === 0) return
-    try {
-      const now = await this.#planAgain()
-      await removeSurplus(context, client, { Actions: now.Actions.filter(({ ID = '' }) => ids.has(ID)) })
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error
-      context.stderr.write(`Keeping unused networks, secrets and configs for now: ${error.message}\n`)
-    }
+    const now = await this.#planAgain()
+    await removeSurplus(context, client, { Actions: now.Actions.filter(({ ID = '' }) => ids.has(ID)) })
   }
 
   /** Another deployment may create or remove the same objects. Its own refusals look the same, so only a new plan tells them apart. */
@@ -129,22 +146,41 @@ class Deployment {
   }
 
   async #ask(): Promise<ReleaseAnswer> {
-    const { context, releases, watch, desired, choice } = this.#parts
-    if (!this.#hasObjects) await this.#created.create(desired, this.#plan)
+    const { context, releases, desired } = this.#parts
+    const plan = this.#plan
+    if (plan.Surplus && !this.#hasObjects) {
+      const coming = plan.Actions.filter(isNewObject).map(({ Kind, Name }) => ({ kind: Kind, name: Name, id: '' }))
+      const request = { ...(await this.#request(coming)), ...sentObjects(desired, plan) }
+      if (fitsOneRequest(request)) {
+        const answer = await releases.deploy(request)
+        if (answer.Outcome !== 'busy') for (const action of plan.Actions) announceObject(context, action)
+        return answer
+      }
+    }
+    if (!this.#hasObjects) await this.#created.create(desired, plan)
     this.#hasObjects = true
-    const services = await plannedServices(context, desired, this.#plan, this.#created.all, choice.sendAuth)
-    return await releases.deploy({
+    return await releases.deploy(await this.#request(this.#created.all))
+  }
+
+  /** @param created the plan's new objects; without ids if the leader creates them */
+  async #request(created: readonly Removal[]): Promise<SentRequest> {
+    const { context, watch, desired, choice } = this.#parts
+    const { Surplus, Actions } = this.#plan
+    const services = await plannedServices(context, desired, this.#plan, created, choice.sendAuth)
+    const planned = new Set(Actions.filter(({ Action }) => Action === 'remove').map(({ ID }) => ID))
+    return {
       Services: services.map(({ spec, auth, action: { Version } }) => ({
         Spec: spec,
         ...(auth !== '' && { RegistryAuth: auth }),
         ...(choice.isPlanFixed && Version !== undefined && { Version }),
       })),
       Prune: desired.prune,
+      ...(Surplus && { CleanUp: Surplus.filter((id) => !choice.isPlanFixed || planned.has(id)) }),
       Message: choice.message,
       RollbackOnFailure: choice.rollsBackOnFailure,
       Detach: choice.detach,
       TimeoutMs: watch.timeoutMs,
-    })
+    }
   }
 
   #planAgain(): Promise<StackPlan> {

@@ -1,6 +1,6 @@
 // Waits for releases. The leader carries them out and judges them, so this class only reads.
 
-import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
+import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
 import { sleep } from '../../../../lib/clock.ts'
 import { formatDuration } from '../../../../lib/go-text/fmt.ts'
 import { Standstill, standstillText } from '../../../../lib/standstill.ts'
@@ -77,6 +77,18 @@ export class ReleaseWatch {
         throw new CliError(`${titleOf(release)} is stored, but ${standstillText(RELEASE_PATIENCE_MS)}`)
       await sleep(this.#context.clock, APPLIED_POLL_MS)
       release = (await this.#read(release, () => this.#current(first))) ?? release
+    }
+  }
+
+  /** Waits for the clean-up that follows when a release is live. Empty if it is not live yet. */
+  async cleanUpOf(first: ReleaseJson): Promise<readonly CleanedObjectJson[]> {
+    const endMs = this.#context.clock.nowMs() + RELEASE_PATIENCE_MS
+    for (;;) {
+      const { ID, State, CleanUp = [] } = (await this.find(first.Number)) ?? {}
+      if (ID !== first.ID) return []
+      const goesOn = State === 'live' && CleanUp.some((object) => object.State === 'waiting')
+      if (!goesOn || this.#context.clock.nowMs() >= endMs) return CleanUp
+      await sleep(this.#context.clock, APPLIED_POLL_MS)
     }
   }
 

@@ -1,13 +1,7 @@
 // The requests for the releases of one stack.
 
 import { LEVELS } from '../../../../api/feature-levels.ts'
-import type {
-  DeployRequest,
-  ReleaseAnswer,
-  ReleaseJson,
-  ReleaseStepJson,
-  RollbackRequest,
-} from '../../../../api/releases/json.ts'
+import type { ReleaseAnswer, ReleaseJson, ReleaseStepJson, RollbackRequest } from '../../../../api/releases/json.ts'
 import { type Clock, sleep } from '../../../../lib/clock.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { type ApiClient, DaemonError } from '../../../docker/client.ts'
@@ -16,6 +10,7 @@ import { PatientReader } from '../../../docker/patient-reader.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { orUndefined } from '../stack-objects.ts'
+import type { SentRequest } from './sent-objects.ts'
 
 /** Long enough for the restart of a manager. The release goes on meanwhile. */
 export const RELEASE_PATIENCE_MS = 60_000
@@ -60,7 +55,7 @@ export class StackReleases {
     return orUndefined(this.#client.json<ReleaseJson>('GET', `${this.#path}/releases/${number}`, { query }))
   }
 
-  deploy(request: DeployRequest): Promise<ReleaseAnswer> {
+  deploy(request: SentRequest): Promise<ReleaseAnswer> {
     return this.#ask('releases', request)
   }
 
@@ -72,7 +67,7 @@ export class StackReleases {
    * Repeats the request until it has an answer. The leader knows a repetition by its id.
    * @throws {ConnectionError} if it stays unknown whether the release is stored
    */
-  async #ask(what: string, request: DeployRequest | RollbackRequest): Promise<ReleaseAnswer> {
+  async #ask(what: string, request: SentRequest | RollbackRequest): Promise<ReleaseAnswer> {
     const body = { ...request, RequestID: new SystemRandom().id() }
     const reader = new PatientReader(this.#clock, RELEASE_PATIENCE_MS)
     try {

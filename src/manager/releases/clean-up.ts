@@ -1,0 +1,122 @@
+// Removes the networks, secrets and configs that a deployment has left unused, in the name of the user who asked for it. The request names
+// those that may go. Each goes only if no service and no kept release needs it when the release is live.
+
+import { LIMITS } from '../../api/limits.ts'
+import type { Release } from '../../api/objects.ts'
+import type { Caller } from '../../api/people/caller.ts'
+import { ADMIN } from '../../api/people/rights.ts'
+import type { CleanedObject } from '../../api/releases/records.ts'
+import { STACK_LABEL, type StackPlan, VERSION_OF_LABEL, type WantedStack } from '../../api/stack-plan.ts'
+import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { CodedError } from '../../lib/errors.ts'
+import { withStepRecord } from '../audit/step-record.ts'
+import { type ControlContext, proposeCurrent } from '../control/context.ts'
+import { checkUnused } from '../control/networks.ts'
+import { objectsOf, specsOfReleases } from '../control/release-needs.ts'
+import { requireUnused } from '../control/secrets-configs.ts'
+import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import { type Asker, judgeRemoval } from '../people/judge-change.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import type { StackObject } from '../store/assumed-view.ts'
+import type { Change, StoreView } from '../store/types.ts'
+import { replaced } from './new-release.ts'
+import { actingRights } from './step-writes.ts'
+
+const KINDS = ['secret', 'config', 'network'] as const
+/** A caller's proposer adds a check to each removal, and all must fit into a transaction. */
+const REMOVALS_PER_TRANSACTION = 80
+const REASON_CHARACTERS = 200
+
+/** The ids for `DeployRequest.CleanUp`: replaced versions, and with `Prune` all that the files lack. The oldest are the first to be unused. */
+export function surplusObjects(view: StoreView, wanted: WantedStack, { Stack, Actions }: StackPlan): readonly string[] {
+  const stays = new Set(Actions.flatMap(({ Action, ID }) => (Action === 'remove' ? [] : (ID ?? []))))
+  const named = new Set([
+    ...wanted.Secrets.map(({ Name }) => `secret/${Name}`),
+    ...wanted.Configs.map(({ Name }) => `config/${Name}`),
+  ])
+  return KINDS.flatMap((kind): readonly StackObject[] => view.list(kind))
+    .filter(({ id, spec }) => spec.Labels?.[STACK_LABEL] === Stack && !stays.has(id))
+    .filter(({ kind, spec }) => wanted.Prune || named.has(`${kind}/${spec.Labels?.[VERSION_OF_LABEL] ?? spec.Name}`))
+    .sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
+    .slice(0, LIMITS.cleanedObjects)
+    .map(({ id }) => id)
+}
+
+/** What a release stores of `DeployRequest.CleanUp`. Objects that are gone, or not the stack's, are left out. */
+export function cleanUpOf(view: StoreView, stack: string, ids: readonly string[] = []): Pick<Release, 'cleanUp'> {
+  const cleanUp = KINDS.flatMap((kind) =>
+    [...new Set(ids)].sort(compareText).flatMap((id): readonly CleanedObject[] => {
+      const { Name: name = '', Labels } = view.get(kind, id)?.spec ?? {}
+      return Labels?.[STACK_LABEL] === stack ? [{ kind, id, name, state: 'waiting' }] : []
+    }),
+  )
+  return cleanUp.length > 0 ? { cleanUp } : {}
+}
+
+/** Only the newest release cleans up, because the files of a later one may want the objects again. */
+export function cleanUpRelease(view: StoreView, stack: string, context: ReconcileContext): Decision {
+  const release = view.releasesOf(stack).at(-1)
+  if (release?.state !== 'live' || !release.asker || !release.cleanUp?.some(isWaiting)) return NOTHING
+  const { caller } = release.asker
+  const asker = (): Asker => ({ caller, rights: actingRights(view, release, context.nowMs) })
+  const { cleanUp, removals } = nextRemovals(view, stack, release.cleanUp, asker)
+  const transaction = [replaced({ ...release, cleanUp }), ...removals]
+  return { transactions: [removals.length > 0 ? withStepRecord(view, release, transaction, context) : transaction] }
+}
+
+/** For a deployment that makes no release. */
+export async function cleanUpNow(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  ids: readonly string[] | undefined,
+): Promise<readonly CleanedObject[]> {
+  const asker = (): Asker => ({ caller, rights: context.rights ?? ADMIN })
+  let { cleanUp = [] } = cleanUpOf(context.view, stack, ids)
+  while (cleanUp.some(isWaiting)) {
+    const before = cleanUp
+    await proposeCurrent(context, (view) => {
+      const next = nextRemovals(wholeView(view), stack, before, asker)
+      cleanUp = next.cleanUp
+      return next.removals.length > 0 ? next.removals : undefined
+    })
+  }
+  return cleanUp
+}
+
+/** @returns the list as it is after the removals. Objects that the stack or a release still needs are dropped from it. */
+function nextRemovals(
+  view: StoreView,
+  stack: string,
+  objects: readonly CleanedObject[],
+  asker: () => Asker,
+): { readonly cleanUp: readonly CleanedObject[]; readonly removals: readonly Change[] } {
+  const running = view.servicesOfStack(stack).flatMap(({ spec, previousSpec }) => [spec, previousSpec ?? spec])
+  const needed = objectsOf(view, [...specsOfReleases(view), ...running])
+  const removals: Change[] = []
+  const cleanUp = objects.flatMap((entry): readonly CleanedObject[] => {
+    if (!isWaiting(entry) || removals.length >= REMOVALS_PER_TRANSACTION) return [entry]
+    const object = view.get(entry.kind, entry.id)
+    if (object?.spec.Labels?.[STACK_LABEL] !== stack || needed.has(object.id)) return []
+    try {
+      requireRemovable(view, asker(), object)
+    } catch (error) {
+      if (!(error instanceof CodedError)) throw error
+      return [{ ...entry, state: 'kept', reason: withoutGrpcPrefix(error.message).slice(0, REASON_CHARACTERS) }]
+    }
+    removals.push({ kind: 'remove', objectKind: object.kind, id: object.id, expectedVersion: object.meta.version })
+    return [{ ...entry, state: 'removed' }]
+  })
+  return { cleanUp, removals }
+}
+
+function requireRemovable(view: StoreView, asker: Asker, object: StackObject): void {
+  if (asker.rights.role !== 'admin') judgeRemoval(view, asker, object)
+  if (object.kind === 'network') checkUnused(view, object, new Set())
+  else requireUnused(view, object)
+}
+
+function isWaiting({ state }: CleanedObject): boolean {
+  return state === 'waiting'
+}

@@ -1,0 +1,113 @@
+// A look-up that fails keeps the deployed digest: in swarmctl, and in swarmd for clients that send the bare tag.
+
+import { Agent, request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import t from 'tap'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { ServedCluster } from '../support/served-cluster.ts'
+
+const DIGEST = `sha256:${'a'.repeat(64)}`
+const TAG = 'r.test/ok:1'
+const FILE = `services:
+  web: {image: "${TAG}", pre_start: [{image: "r.test/tool:1", per_replica: true}]}
+  fixed: {image: "${TAG}@${DIGEST}"}`
+
+/** The stack is deployed, and then its registry fails. */
+async function deployed(test: Pick<typeof t, 'teardown'>) {
+  const served = await ServedCluster.start(test)
+  const { store } = served.cluster
+  const found = { Descriptor: { digest: DIGEST }, Platforms: [{ architecture: 'amd64', os: 'linux' }] }
+  for (const image of [TAG, `${TAG}@${DIGEST}`, 'r.test/tool:1'])
+    served.engineAnswers.set(`/distribution/${image}/json`, found)
+  const run = (words: string, stdin = FILE) => served.swarmctl(words.split(' '), { stdin })
+  await run('stack deploy -d -c - shop')
+  served.engineAnswers.clear()
+  const web = () => store.byName('service', 'shop_web')!
+  return { served, store, run, web, image: () => web().spec.TaskTemplate?.ContainerSpec?.Image }
+}
+
+t.test('an unchanged stack changes nothing while its registry fails, and the warning says why', async (t) => {
+  const { run, store, image } = await deployed(t)
+  const specs = store.list('service').map(({ spec }) => spec)
+  t.equal(image(), `${TAG}@${DIGEST}`)
+  const warning = new RegExp(
+    `image ${TAG} could not be accessed .* keeps the deployed digest\\n${DIGEST}.*\\nCause: \\w`,
+  )
+  t.match(await run('stack plan -c - shop'), { exitCode: 0, stderr: warning })
+  t.match(await run('stack deploy -d -c - shop'), { exitCode: 0, stdout: /unchanged since release 1/, stderr: warning })
+  t.match(await run(`service update -d --image ${TAG} shop_web`), { exitCode: 0, stderr: warning })
+  t.same(
+    store.list('service').map(({ spec }) => spec),
+    specs,
+  )
+})
+
+t.test('swarmctl sends the bare tag where the user means it', async (t) => {
+  const cases: Readonly<Record<string, string>> = {
+    '--image r.test/ok:2': 'r.test/ok:2',
+    [`--no-resolve-image --image ${TAG}`]: TAG,
+    [`--label-add io.swarmctl.pull-policy=missing --image ${TAG}`]: TAG,
+  }
+  const { run, image, served } = await deployed(t)
+  const after = async (flags: string) => {
+    await run(
+      `service update -d --label-rm io.swarmctl.pull-policy --no-resolve-image --image ${TAG}@${DIGEST} shop_web`,
+    )
+    await run(`service update -d ${flags} shop_web`)
+    return image()
+  }
+  for (const [flags, wanted] of Object.entries(cases)) t.equal(await after(flags), wanted, flags)
+  served.engineAnswers.set(`/images/${TAG}/json`, { RepoDigests: [`r.test/ok@sha256:${'b'.repeat(64)}`] })
+  t.equal(await after(`--image ${TAG}`), `${TAG}@${DIGEST}`, 'an earlier pull')
+  served.engineAnswers.set(`/images/${TAG}/json`, { RepoDigests: [] })
+  t.equal(await after(`--image ${TAG}`), TAG, 'a loaded image')
+})
+
+t.test('swarmd keeps the digest for a client whose own look-up has just failed', async (t) => {
+  const { served, web, image } = await deployed(t)
+  const { spec } = web()
+  const bare: ServiceSpec = {
+    ...spec,
+    TaskTemplate: {
+      ...spec.TaskTemplate,
+      ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Image: TAG },
+      Placement: {},
+    },
+  }
+  const connect = () => {
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+    t.teardown(() => agent.destroy())
+    const ask = (method: string, path: string, body?: ServiceSpec): Promise<string> =>
+      new Promise((resolve) => {
+        const options = {
+          socketPath: served.socket,
+          agent,
+          method,
+          path,
+          headers: { 'content-type': 'application/json' },
+        }
+        request(options, (answer) => resolve(text(answer))).end(body && JSON.stringify(body))
+      })
+    return {
+      lookUp: () => ask('GET', `/v1.41/distribution/${TAG}/json`),
+      update: (body: ServiceSpec) => ask('POST', `/v1.41/services/shop_web/update?version=${web().meta.version}`, body),
+    }
+  }
+  const [docker, other] = [connect(), connect()]
+  await docker.lookUp()
+  t.match(await docker.update(bare), /keeps the deployed digest.*Cause: \w/)
+  t.same(web().spec, spec)
+  await docker.update(bare)
+  t.equal(image(), TAG, 'a look-up counts once')
+
+  await docker.update(spec)
+  await docker.lookUp()
+  await other.update(bare)
+  t.equal(image(), TAG, 'not for another client')
+
+  await other.update(spec)
+  served.engineAnswers.set(`/images/${TAG}/json`, { RepoDigests: null })
+  await docker.lookUp()
+  await docker.update(bare)
+  t.equal(image(), TAG, 'not for a loaded image')
+})
