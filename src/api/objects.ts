@@ -7,6 +7,7 @@ import type { StandsFor, StepJob } from './hooks/step-job.ts'
 import type { HttpRole } from './http/backend-address.ts'
 import type { ChannelRecord } from './notify/records.ts'
 import type { TaskCause } from './observe/task-cause.ts'
+import type { TaskWait } from './observe/task-wait.ts'
 import type { StoredRecord } from './people/audit.ts'
 import type { StackRecord, UserRecord } from './people/records.ts'
 import type { ReleaseRecord, RevisionRecord } from './releases/records.ts'
@@ -298,6 +299,10 @@ export interface TaskStatus {
   readonly exposedPorts?: readonly number[]
   /** An older follower stores it unread, and an older leader drops it from a worker's report. */
   readonly cause?: TaskCause
+  /** What `error` says about a pending task. Older leaders write only the text. */
+  readonly wait?: TaskWait
+  /** The leader has rejected the task, because its node no longer fits it. */
+  readonly isMisplaced?: true
   /** The task runs, but gets no traffic, because its health check fails and its service asks for that in place of a restart. */
   readonly isNotReady?: true
 }
@@ -429,6 +434,8 @@ export interface TaskOrigin {
   readonly updateId?: string
   /** id of the rebalancing that created this task; the task replaces one on another node */
   readonly rebalanceId?: string
+  /** The predecessor's node is down, drained or removed. */
+  readonly isAfterLostNode?: true
   /** text for users; at most 200 characters */
   readonly detail?: string
 }

@@ -10,13 +10,15 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
  */
 export function statusAfter(
   task: Task,
-  next: { readonly state: TaskState; readonly message: string; readonly error?: string },
+  next: { readonly state: TaskState; readonly message: string; readonly error?: string } & Pick<
+    TaskStatus,
+    'wait' | 'isMisplaced'
+  >,
   nowMs: number,
 ): TaskStatus {
-  const { status } = task
+  const { wait: _outdated, ...status } = task.status
   const beforeMs = parseTime(status.timestamp)
   const sameState = compareTaskStates(next.state, status.state) === 0
   const atMs = sameState && beforeMs >= nowMs ? beforeMs + 1 : nowMs
-  const { state, message, error = '' } = next
-  return { ...status, state, message, error, timestamp: formatTime(atMs) }
+  return { ...status, ...next, error: next.error ?? '', timestamp: formatTime(atMs) }
 }

@@ -43,6 +43,7 @@ export class ConstraintEnforcer implements Controller {
         state: 'rejected',
         message: 'task rejected by constraint enforcer',
         error: 'assigned node no longer meets constraints',
+        isMisplaced: true,
       } as const
       return [{ kind: 'task-status', taskId: task.id, status: statusAfter(task, rejection, nowMs) }]
     })

@@ -134,6 +134,7 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
       kind: 'restart',
       predecessorId: task.id,
       ...inherited(plan, task, lostNode || isRetry),
+      ...(lostNode && { isAfterLostNode: true }),
       detail: reasonOf(plan, task, lostNode),
     },
   })
@@ -264,6 +265,7 @@ function createBeside(plan: ServicePlan, task: Task, how: Pick<NewTask, 'desired
     kind: 'restart',
     predecessorId: task.id,
     ...inherited(plan, task, true),
+    isAfterLostNode: true,
     detail: reasonOf(plan, task, true),
   } as const
   const failures = plan.isDirty(task) ? 0 : (task.failures ?? 0)

@@ -4,6 +4,7 @@
 
 import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { jobSize } from '../orchestrator/service-settings.ts'
 import { isRunning } from '../orchestrator/slots.ts'
@@ -12,6 +13,7 @@ import type { StoreView } from '../store/types.ts'
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */
   readonly text: string
+  readonly wait: TaskWait
   /** names of the services that have to become ready first */
   readonly services: readonly string[]
 }
@@ -23,11 +25,14 @@ export function waitsFor(view: StoreView, service: Service | undefined): Waiting
   const missing = needed.flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
     const what = missingOf(view, one)
-    return what === undefined ? [] : [{ service: one.service, what }]
+    return what === undefined ? [] : [{ Name: one.service, Until: what }]
   })
   if (missing.length === 0) return undefined
-  const parts = missing.map((one) => `service ${one.service} ${one.what}`)
-  return { text: `waiting for ${parts.join(', ')}`, services: missing.map((one) => one.service) }
+  return {
+    text: awaitedText(missing),
+    wait: { For: 'services', Services: missing },
+    services: missing.map(({ Name }) => Name),
+  }
 }
 
 /** Whether `name` is `other`, or depends on it directly or indirectly. */
@@ -40,19 +45,19 @@ function dependsOn(view: StoreView, name: string, other: string): boolean {
   return false
 }
 
-function missingOf(view: StoreView, { service: name, condition }: Dependency): string | undefined {
+function missingOf(view: StoreView, { service: name, condition }: Dependency): AwaitedService['Until'] | undefined {
   const service = view.byName('service', name)
-  if (!service) return 'to be created'
+  if (!service) return 'created'
   if (service.jobStatus?.isIdle || service.schedule) return undefined
   const tasks = view.tasksOfService(service.id)
   switch (condition) {
     case 'started':
-      return tasks.some(hasStarted) ? undefined : 'to start'
+      return tasks.some(hasStarted) ? undefined : condition
     // a task with a health check becomes RUNNING only when it is healthy
     case 'healthy':
-      return tasks.some(isRunning) ? undefined : 'to be healthy'
+      return tasks.some(isRunning) ? undefined : condition
     case 'completed':
-      return hasCompleted(service, tasks) ? undefined : 'to complete'
+      return hasCompleted(service, tasks) ? undefined : condition
   }
 }
 

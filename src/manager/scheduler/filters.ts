@@ -136,7 +136,7 @@ function constraints(task: Task): SharedFilter | undefined {
   }
 }
 
-function platform(task: Task): SharedFilter | undefined {
+export function platform(task: Task): SharedFilter | undefined {
   const wanted = task.spec.Placement?.Platforms ?? []
   if (wanted.length === 0) return undefined
   return {

@@ -7,6 +7,7 @@
 
 import { isEncrypted, occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task, TaskPlacement } from '../../api/objects.ts'
+import type { TaskWait } from '../../api/observe/task-wait.ts'
 import { isToRun } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -125,7 +126,11 @@ export class Scheduler implements Controller {
     if (dependency) {
       this.#dependent.set(serviceId, dependency.services)
       for (const name of dependency.services) this.#awaited.add(name, serviceId)
-      return { transactions: packChanges(waiting.flatMap((task) => left(task, dependency.text, context.nowMs))) }
+      return {
+        transactions: packChanges(
+          waiting.flatMap((task) => left(task, dependency.text, context.nowMs, dependency.wait)),
+        ),
+      }
     }
     const batch = waiting.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)
     const pass = new Pass(this.#map, view, context, (name) =>
@@ -302,7 +307,7 @@ class Pass {
     }
     const filter = volumeFilter(this.#view, task, others)
     if (filter?.waitText) {
-      this.#leave(task, filter.waitText, true)
+      this.#leave(task, filter.waitText, true, { For: 'volume' })
       return
     }
     const filters = filter ? [...others, filter] : others
@@ -322,7 +327,9 @@ class Pass {
     const home = this.#map.get(volume.nodeId)
     const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined
     const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
-    this.#leave(task, waitText(this.#view, volume, obstacle, this.#nowMs), true)
+    this.#leave(task, waitText(this.#view, volume, obstacle, this.#nowMs), true, {
+      For: volume.move ? 'volume-move' : 'volume',
+    })
     this.#lookAgainIn(WAIT_TEXT_MS)
   }
 
@@ -423,9 +430,9 @@ class Pass {
     return isFree
   }
 
-  #leave(task: Task, error: string, dependsOnTasks: boolean): void {
+  #leave(task: Task, error: string, dependsOnTasks: boolean, wait: TaskWait = { For: 'node' }): void {
     this.unplaced = (this.unplaced ?? false) || dependsOnTasks
-    this.units.push(...left(task, error, this.#nowMs))
+    this.units.push(...left(task, error, this.#nowMs, wait))
   }
 }
 
@@ -433,14 +440,14 @@ class Pass {
  * Returns the changes that store with a task why it has no node, and take its addresses back: tasks that may wait for ever must not use up
  * a network. The allocator of every release gives an assigned task the addresses that it lacks.
  */
-function left(task: Task, error: string, nowMs: number): readonly (readonly Change[])[] {
+function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonly (readonly Change[])[] {
   const changes: Change[] = []
   if (hasAddresses(task)) {
     const attachments = task.attachments.map((attachment) => ({ ...attachment, addresses: [] }))
     changes.push({ kind: 'update', object: { ...task, attachments }, expectedVersion: task.meta.version })
   }
   if (task.status.error !== error) {
-    const status = statusAfter(task, { state: 'pending', message: task.status.message, error }, nowMs)
+    const status = statusAfter(task, { state: 'pending', message: task.status.message, error, wait }, nowMs)
     changes.push({ kind: 'task-status', taskId: task.id, status })
   }
   return changes.length > 0 ? [changes] : []

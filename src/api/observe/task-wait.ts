@@ -1,0 +1,28 @@
+// Why the scheduler has not assigned a task. `Status.Err` says it in words; in the API this is the task's field `Status.Wait`.
+
+import type { DependencyCondition } from '../depends-on.ts'
+
+export type TaskWait =
+  | { readonly For: 'node' }
+  /** its data is out of reach or in doubt */
+  | { readonly For: 'volume' }
+  /** its data is on the way to another node */
+  | { readonly For: 'volume-move' }
+  | { readonly For: 'services'; readonly Services: readonly AwaitedService[] }
+
+export interface AwaitedService {
+  readonly Name: string
+  readonly Until: DependencyCondition | 'created'
+}
+
+export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
+  created: 'to be created',
+  started: 'to start',
+  healthy: 'to be healthy',
+  completed: 'to complete',
+}
+
+/** "waiting for service a to start, service b to be healthy" */
+export function awaitedText(services: readonly AwaitedService[]): string {
+  return `waiting for ${services.map(({ Name, Until }) => `service ${Name} ${UNTIL_WORDS[Until]}`).join(', ')}`
+}
