@@ -31,8 +31,9 @@ export function statusCause(state: TaskState, view: CauseView): TaskCause | unde
 }
 
 /** The cause at the moment at which the worker decides to stop an unhealthy container. */
-export function unhealthyCause({ container, secrets }: CauseView): TaskCause | undefined {
-  return container?.failedCheck && { HealthCheck: shownCheck(container.failedCheck, secrets()) }
+export function unhealthyCause({ status, container, secrets }: CauseView): TaskCause | undefined {
+  const check = container?.failedCheck && shownCheck(container.failedCheck, secrets())
+  return check && { HealthCheck: status.state === 'starting' ? { ...check, NeverPassed: true } : check }
 }
 
 /** The values that a task's output must not reveal; undefined if one is unknown, as after a restart of the worker. */

@@ -101,7 +101,9 @@ t.test('failed checks have their outcome and output, without secrets; a plain ki
   await cluster.swarmctl(n1, ...creation('killed', 'sleep 9999', '-d'))
   const { ContainerStatus } = await statusOf(n1, 'killed', ({ State }) => State === 'running')
   await cluster.docker(n1, 'kill', ContainerStatus?.ContainerID ?? '')
-  t.strictSame((await failed(n1, 'sick')).Cause, { HealthCheck: { ExitCode: 1, Output: 'login *** refused' } })
+  t.strictSame((await failed(n1, 'sick')).Cause, {
+    HealthCheck: { ExitCode: 1, Output: 'login *** refused', NeverPassed: true },
+  })
   t.match((await failed(n1, 'late')).Cause, { HealthCheck: { ExitCode: -1, TimeoutMs: 1_000 } })
   const { Err, Cause } = await failed(n1, 'killed')
   t.strictSame({ Err, Cause }, { Err: 'task: non-zero exit (137)', Cause: undefined })

@@ -46,6 +46,11 @@ t.test('the check that has led to a stop stays, whatever the checks during the s
   t.strictSame(statusCause('failed', view({ state: 'running', cause }, killed, { unhealthy: true })), cause)
 })
 
+t.test('a task that is stopped as unhealthy says whether its check has ever passed', async (t) => {
+  t.equal(unhealthyCause(view({ state: 'starting' }, { failedCheck }))?.HealthCheck?.NeverPassed, true)
+  t.strictSame(unhealthyCause(view({ state: 'running' }, { failedCheck })), { HealthCheck: failedCheck })
+})
+
 t.test('only the last check counts, and a timeout is told as such', async (t) => {
   const late = (Output: string) => inspected([{ ExitCode: -1, Output }]).failedCheck
   t.equal(inspected([failedCheck, { ExitCode: 0, Output: 'ok' }]).failedCheck, undefined)

@@ -20,6 +20,8 @@ export interface FailedCheck {
   readonly Output: string
   /** set if the check has timed out */
   readonly TimeoutMs?: number
+  /** set if the task is stopped as unhealthy before any check has passed */
+  readonly NeverPassed?: true
 }
 
 /** Whether a line may quote what the container has printed. Only callers with the right `logs` may read that. */

@@ -81,11 +81,12 @@ function parseCause(value: unknown): TaskCause {
 }
 
 function parseCheck(value: unknown): FailedCheck {
-  const { ExitCode, Output, TimeoutMs } = fields(value, 'check')
+  const { ExitCode, Output, TimeoutMs, NeverPassed } = fields(value, 'check')
   return {
     ExitCode: number(ExitCode, 'exit code'),
     Output: [...text(Output, 'output')].slice(0, LIMITS.checkOutputCharacters).join(''),
     ...(TimeoutMs !== undefined && { TimeoutMs: number(TimeoutMs, 'timeout') }),
+    ...(NeverPassed === true && { NeverPassed }),
   }
 }
 
