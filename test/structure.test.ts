@@ -165,6 +165,19 @@ t.test('every export is used', async (t) => {
   t.same(deadExports([...source, ...['test', 'bench', 'lab'].flatMap(filesBelow).map(read)]), FOR_THE_SIMULATOR)
 })
 
+/** A test of the text in a task's or an update's status. */
+const READS_MESSAGE =
+  /\b(?:[sS]tatus\??\.(?:error|message|Err|Message)|origin\??\.detail|stage\.why)\??\.(?:includes|startsWith|endsWith|match|matchAll)\(|\/\.(?:test|exec)\([\w.?]*[sS]tatus\??\.(?:error|message|Err|Message)\b/
+
+t.test('only the adapter for Docker and older nodes reads facts from our messages', async (t) => {
+  t.match("origin?.detail?.startsWith('node ')", READS_MESSAGE)
+  t.same(
+    source.filter(({ code }) => READS_MESSAGE.test(code)).map(({ path }) => path),
+    // The second one reads the engine's message.
+    ['src/api/convergence/older-texts.ts', 'src/manager/dispatcher/image-sources.ts'],
+  )
+})
+
 t.test('the checks above detect violations', async (t) => {
   const sees = (text: string): readonly string[] =>
     AMBIENT.filter(([, pattern]) => pattern.test(withoutComments(text))).map(([name]) => name)

@@ -1,6 +1,7 @@
 // Responses of the Docker Engine API: the fields that swarmctl reads.
 
 import type { TaskCause } from './observe/task-cause.ts'
+import type { TaskWait } from './observe/task-wait.ts'
 import type {
   EndpointSpec,
   Labels,
@@ -33,6 +34,8 @@ export interface ServiceJson extends ObjectJson {
     readonly VirtualIPs?: readonly { readonly NetworkID?: string; readonly Addr?: string }[]
   }
   readonly UpdateStatus?: UpdateStatus
+  /** Only swarmd sends this field: why the update cannot stop the next old task. */
+  readonly UpdateWaitsFor?: 'node' | 'image' | 'new-task'
   readonly ServiceStatus?: {
     readonly RunningTasks?: number
     readonly DesiredTasks?: number
@@ -61,11 +64,18 @@ export interface TaskJson extends ObjectJson {
     readonly State: TaskState
     readonly Message?: string
     readonly Err?: string
+    /** Only swarmd sends these three fields. See TaskStatus in src/api/objects.ts. */
     readonly Cause?: TaskCause
+    readonly Wait?: TaskWait
+    readonly NotReady?: true
     readonly ContainerStatus?: { readonly ContainerID?: string }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }
   readonly JobIteration?: { readonly Index?: number }
+  /** Only swarmd sends these three fields. See Task and TaskOrigin in src/api/objects.ts. */
+  readonly Failures?: number
+  readonly StartAfter?: string
+  readonly AfterLostNode?: true
 }
 
 export interface NodeJson extends ObjectJson {

@@ -1,12 +1,13 @@
 // Counts the failures of each service's tasks, for metrics. Every manager applies the same entries, so all count alike, whoever leads and
 // whatever the history of tasks keeps. Like any counter of Prometheus, they begin at 0 with the process.
 
+import { isEndedByNode } from '../api/convergence/failure-series.ts'
 import type { Task } from '../api/objects.ts'
 import { parseTime } from '../lib/clock.ts'
 import type { StoreEvent } from './store/types.ts'
 
 export interface Failures {
-  /** tasks that have failed or were rejected */
+  /** tasks that have failed or were rejected, except because of their node */
   readonly failed: number
   /** tasks that the restart policy has created */
   readonly restarts: number
@@ -48,8 +49,8 @@ export class FailureCounts {
   }
 }
 
-function hasFailed({ status }: Task): boolean {
-  return status.state === 'failed' || status.state === 'rejected'
+function hasFailed(task: Task): boolean {
+  return (task.status.state === 'failed' || task.status.state === 'rejected') && !isEndedByNode(task)
 }
 
 function isRestart({ origin }: Task): boolean {

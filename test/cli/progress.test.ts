@@ -222,6 +222,7 @@ function waiting(readings: readonly { readonly state: string; readonly tasks: re
     client: async () => ({ json }),
     interrupted: () => new AbortController().signal,
     clock: {
+      wallMs: () => 0,
       nowMs: () => nowMs,
       setTimer: (delayMs: number, fire: () => void) => {
         nowMs += delayMs

@@ -292,6 +292,61 @@ t.test('a rollback names no error of the tasks that had the old spec long ago', 
   t.match(look(0, 'rollback_completed', old), { reason: /rolled back: task: non-zero exit \(1\)$/ })
 })
 
+t.test('the wait for a volume that is out of reach ends soon, in whatever words', async (t) => {
+  const lost = 'waiting for the volume a, which has left its node since the backup, and no node has reported it'
+  const older = [task('pending', 'running', lost, { NodeID: '' })]
+  t.match(stageAfter([older, older], {}, MINUTE_MS), { kind: 'failed', reason: lost }, 'from an older leader')
+  const typed = (For: 'volume' | 'volume-move') => {
+    const Status = { State: 'pending', Err: 'other words', Wait: { For } } as const
+    const tasks = [task('pending', 'running', '', { NodeID: '', Status })]
+    return stageAfter([tasks, tasks], {}, MINUTE_MS)
+  }
+  t.match(typed('volume'), { kind: 'failed', reason: 'other words' })
+  t.match(typed('volume-move'), { kind: 'coming' })
+})
+
+t.test('an update that holds for an image or a new task gets the time of a start', async (t) => {
+  for (const UpdateWaitsFor of ['image', 'new-task'] as const) {
+    const more = { UpdateStatus: { State: 'updating', Message: 'update waits: for it' }, UpdateWaitsFor } as const
+    t.match(stageAfter([[], []], { more }, 29 * MINUTE_MS), { kind: 'coming', why: 'for it' })
+    t.match(stageAfter([[], []], { more }, 31 * MINUTE_MS), { kind: 'failed', reason: /30m.*: for it$/ })
+  }
+})
+
+t.test('a task that is not ready has not converged', async (t) => {
+  const tasks = [task('running', 'running', '', { Status: { State: 'running', NotReady: true } })]
+  t.match(stageAfter([tasks, tasks], {}, 10_000), { kind: 'coming', why: /not ready/ })
+  t.match(stageAfter([tasks, tasks], {}, 2 * MINUTE_MS), { kind: 'failed', reason: /not ready/ })
+})
+
+t.test('tasks that their node has ended do not end the wait', async (t) => {
+  const rebooted = () => failed('', { Status: { State: 'failed', Err: 'exit 255', Cause: { EndedByNode: true } } })
+  t.match(stageAfter([[rebooted(), rebooted(), rebooted(), task('ready', 'ready')]]), { kind: 'coming' })
+})
+
+t.test('a crash loop ends the wait even if each reading finds a task running', async (t) => {
+  const row = [failed(), failed(), failed()]
+  const trial = task('running', 'running')
+  const same = { options: { before: { Name: 'web', Mode: { Replicated: { Replicas: 1 } } } } }
+  t.match(stageAfter([[...row, trial]], same), { kind: 'verifying' })
+  const crashed = { ...failed(), ID: trial.ID }
+  const readings = [
+    [...row, trial],
+    [...row, crashed, task('running', 'running')],
+  ]
+  t.match(stageAfter(readings, same), { kind: 'failed', reason: /4 times/ })
+  t.match(stageAfter([readings[0]!, readings[0]!], same, 2 * MINUTE_MS), { kind: 'converged' }, 'it has recovered')
+})
+
+t.test('tasks that never become healthy get a hint, also from Docker', async (t) => {
+  const Err = 'task: non-zero exit (137): dockerexec: unhealthy container'
+  const row = (Message: string) => [1, 2, 3].map(() => failed('', { Status: { State: 'failed', Err, Message } }))
+  t.match(stageAfter([[...row('starting'), task('ready', 'ready')]]), { next: /start_period.*\. The cluster keeps/ })
+  t.match(stageAfter([[...row('started'), task('ready', 'ready')]]), { next: /^The cluster keeps/ })
+  const more = { UpdateStatus: { State: 'paused' } } as const
+  t.match(stageAfter([row('starting').slice(2)], { more }), { next: /start_period/ })
+})
+
 t.test('the time in which the daemon stands still does not count', async (t) => {
   const clock = new VirtualClock()
   const reader = new PatientReader(clock)

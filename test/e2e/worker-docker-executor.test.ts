@@ -398,8 +398,15 @@ soakTest(
 t.test('an option that the engine does not support, or an invalid spec, fails the task with the reason', async (t) => {
   const message = (spec: ContainerSpec) => failure(executor.prepare(makeOrder(taskOf(spec)), never))
   t.equal(
-    await message(shell(STEADY, { Healthcheck: { Test: ['CMD', 'true'], StartInterval: 1e9 } })),
-    'Healthcheck.StartInterval needs a Docker Engine with API 1.44 or later: this node’s has 1.41'.replace('’', "'"),
+    await message(
+      shell(STEADY, {
+        Mounts: [{ Type: 'bind', Source: '/tmp', Target: '/t', BindOptions: { ReadOnlyNonRecursive: true } }],
+      }),
+    ),
+    'Mounts.BindOptions.ReadOnlyNonRecursive needs a Docker Engine with API 1.44 or later: this node’s has 1.41'.replace(
+      '’',
+      "'",
+    ),
   )
   t.match(
     await message(shell(STEADY, { Mounts: [{ Type: 'bind', Source: '/no/such', Target: '/x' }] })),

@@ -156,12 +156,24 @@ t.test('tasks that were lost with their node make no crash loop', async (t) => {
 })
 
 t.test('a crash loop ends a minute after its cause, also across an election', async (t) => {
+  const c = await started(t, replicatedSpec(1, { TaskTemplate: RESTARTS }))
+  for (let crash = 0; crash < 3; crash++) {
+    await c.untilRunning('web', 1)
+    await c.kill(c.running('web')[0]!)
+  }
+  c.elect()
+  await c.untilRunning('web', 1)
+  t.same(await listsDuring(c, 55), ['crash-loop service/web'])
+  t.equal((await listsDuring(c, 15)).at(-1), '')
+})
+
+t.test('a loop of rejected tasks ends as soon as one runs', async (t) => {
   const c = await started(t, replicatedSpec(2, { image: 'missing', TaskTemplate: RESTARTS }))
   await c.clock.advance(20_000)
-  c.elect()
+  t.match(listed(c), [/crash-loop/])
   c.push('missing')
   await c.untilRunning('web', 2)
-  t.same(await listsDuring(c, 70), ['crash-loop service/web', ''])
+  t.same(listed(c), [])
 })
 
 t.test('a slot whose restarts are used up is listed at once, with the kill for memory', async (t) => {

@@ -4,16 +4,9 @@
 
 import { groupBy } from '../../lib/group-by.ts'
 import type { ServiceJson, TaskJson } from '../docker-json.ts'
-import {
-  errorOf,
-  hasEnded,
-  isLive,
-  isThere,
-  newestFirst,
-  runsForGood,
-  type SlotState,
-  slotState,
-} from './slot-state.ts'
+import { slotCondition } from './slot-condition.ts'
+import { errorOf, hasEnded, isLive, isThere, newestFirst, type Slot } from './slot-state.ts'
+import { slotTask } from './slot-task.ts'
 
 /** Docker's order of the task states. Tasks in other states (remove, orphaned) are ignored. */
 const RANKS: Readonly<Record<string, number>> = {
@@ -56,14 +49,16 @@ export interface Reading {
   /** Nodes that are not down. */
   readonly activeNodes: ReadonlySet<string>
   readonly rollback: boolean
-  /** Ids of the tasks that had ended before the wait began. */
-  readonly before?: ReadonlySet<string>
+  /** wall time of the managers */
+  readonly wallMs?: number
+  /** Tasks of earlier specs. They tell whether a slot was in a crash loop. */
+  readonly outdated?: readonly TaskJson[] | undefined
 }
 
 export interface Step {
   readonly lines: readonly ProgressLine[]
-  /** The state of each slot that has a task. In a global service, each node counts as a slot. */
-  readonly slots: readonly SlotState[]
+  /** The condition of each slot that has a task. In a global service, each node counts as a slot. */
+  readonly slots: readonly Slot[]
   /** Every slot runs or has completed. */
   readonly converged: boolean
 }
@@ -134,22 +129,21 @@ function currentTasks<K>(tasks: readonly TaskJson[], key: (task: TaskJson) => K)
 }
 
 /**
- * Returns the state of each slot or node. A slot is left out if all its tasks are to be removed. `key` returns the slot
+ * Returns the condition of each slot or node. A slot is left out if all its tasks are to be removed. `key` returns the slot
  * or node of a task.
  */
 function slotsOf<K>(
-  { service, before = new Set() }: Reading,
+  { wallMs = 0, outdated = [] }: Reading,
   tasks: readonly TaskJson[],
   key: (task: TaskJson) => K,
-): readonly SlotState[] {
-  const groups = new Map<K, TaskJson[]>()
-  for (const task of tasks.filter(({ DesiredState }) => rank(DesiredState) > 0)) {
-    const group = groups.get(key(task))
-    if (group) group.push(task)
-    else groups.set(key(task), [task])
-  }
-  const rules = { runsForGood: runsForGood(service.Spec), before }
-  return [...groups.values()].map((group) => slotState(group, rules))
+): readonly Slot[] {
+  const isKept = ({ DesiredState }: TaskJson): boolean => rank(DesiredState) > 0
+  const history = groupBy(outdated.filter(isKept), key)
+  // The callers have left out the tasks of nodes that are down.
+  const sight = { nowMs: wallMs, isNodeDown: () => false }
+  return [...groupBy(tasks.filter(isKept), key)].map(([place, own]) =>
+    slotCondition(own.map(slotTask), { ...sight, history: history.get(place)?.map(slotTask) }),
+  )
 }
 
 class ReplicatedProgress implements ProgressTracker {
@@ -170,7 +164,7 @@ class ReplicatedProgress implements ProgressTracker {
     const reachable = tasks.filter(({ NodeID }) => !NodeID || activeNodes.has(NodeID))
     const bySlot = currentTasks(reachable, (task) => task.Slot ?? 0)
     const slots = slotsOf(reading, reachable, (task) => task.Slot ?? 0)
-    const there = slots.filter(isThere).length
+    const there = slots.filter((slot) => isThere(service.Spec, slot)).length
     if (there !== replicas) this.#done = false
     for (const [slot, task] of bySlot) {
       let number = this.#lineOfSlot.get(slot)
@@ -218,7 +212,7 @@ class GlobalProgress implements ProgressTracker {
       this.#started = true
     }
     const slots = slotsOf(reading, tasks, (task) => task.NodeID ?? '')
-    const there = slots.filter(isThere).length
+    const there = slots.filter((slot) => isThere(reading.service.Spec, slot)).length
     if (there !== slots.length) this.#done = false
     for (const [node, task] of byNode) {
       if (this.#done || byNode.size > MAX_LINES) continue

@@ -3,16 +3,31 @@
 // readings, does no input or output, and gets the time as an argument.
 
 import { isDeepStrictEqual } from 'node:util'
+import { parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../docker-json.ts'
 import { hookTimeMs } from '../hooks/task-hooks.ts'
+import { type AwaitedService, awaitedText } from '../observe/task-wait.ts'
 import { drainTimeMs } from '../service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
-import { updateWaitReason } from '../update-wait.ts'
-import { isVolumeWait } from '../volumes/json.ts'
+import { FAILURES_IN_A_LOOP } from './failure-series.ts'
+import { updateWait } from './older-texts.ts'
 import { type ProgressLine, type ProgressTracker, progressTracker, type Step } from './progress.ts'
-import { errorOf, FAILURES_TO_GIVE_UP, hasEnded, isLive, monitorNs, newestFirst } from './slot-state.ts'
+import { failureHint, type SlotWait, taskWait } from './slot-condition.ts'
+import {
+  errorOf,
+  hasEnded,
+  isDone,
+  isLive,
+  isThere,
+  mayExit,
+  monitorNs,
+  newestFirst,
+  reasonOf,
+  type Slot,
+} from './slot-state.ts'
+import { errorLine, slotTask } from './slot-task.ts'
 
 /**
  * How long a command waits for a node, port or address for the tasks. The service's stop grace period is added to this time,
@@ -22,19 +37,25 @@ const PLACEMENT_PATIENCE_MS = 30_000
 const DEFAULT_GRACE_NS = 10e9
 /** A new global service gets its first task within this time. If it has no task then, no node fits. */
 const FIRST_TASKS_MS = 2_000
+/** The managers end a crash loop at a moment that a reader cannot foresee exactly. */
+const LEAST_TRIAL_MS = 250
 
 export interface Reading {
   readonly service: ServiceJson
   /** Only the tasks that match the service's current spec. */
   readonly tasks: readonly TaskJson[]
+  /** The service's other tasks, as of any moment since its spec has changed. */
+  readonly outdated?: readonly TaskJson[] | undefined
   readonly nodes: readonly NodeJson[]
+  /** The reader's wall time. Without it, or if it is behind, the newest time in the tasks stands for it. */
+  readonly wallMs?: number
   /** By name: whether the command still waits for another service of the same stack. */
   readonly isAwaited?: ReadonlyMap<string, boolean>
 }
 
 export type Stage =
   /** Not all tasks run yet. `why` is the reason, or '' if no reason is known. */
-  | { readonly kind: 'coming'; readonly why: string }
+  | { readonly kind: 'coming'; readonly why: string; readonly wait?: SlotWait }
   /**
    * All tasks run, and must stay up for another `leftMs`. 0: the command only waits for the managers to complete the
    * update.
@@ -62,6 +83,13 @@ export interface WatchOptions {
   readonly rollbackWanted?: boolean
   /** The caller has its own timeout, so this class does not limit the wait. */
   readonly hasDeadline?: boolean
+  /** The caller looks only once, so a task that runs after one or two failures need not outlive them. */
+  readonly isGlance?: boolean
+}
+
+interface Lack {
+  readonly why: string
+  readonly wait: SlotWait
 }
 
 export class ServiceWatch {
@@ -78,6 +106,11 @@ export class ServiceWatch {
   /** The reason for the rollback. It is kept here, because the status of a completed rollback does not contain it. */
   #trouble = ''
   #problem = ''
+  #hint: string | undefined
+  /** Tasks that were seen running in a crash loop. */
+  readonly #onTrial = new Set<string>()
+  /** The managers' wall time, less the caller's time. */
+  #wallOffsetMs = Number.NEGATIVE_INFINITY
   readonly #standstill = new Standstill()
 
   constructor(options: WatchOptions) {
@@ -93,12 +126,14 @@ export class ServiceWatch {
     const isNew = ({ ID }: TaskJson): boolean => !this.#before.has(ID)
     // The tasks of an earlier attempt at the same spec say nothing about an update that is yet to begin.
     const tasks = this.#remember(reading).filter((task) => isNew(task) || !awaitsUpdate(service))
-    this.#problem = problemOf(isRollingBack ? reading.tasks.filter(isNew) : reading.tasks) || this.#problem
+    const troubled = lastTroubled(isRollingBack ? reading.tasks.filter(isNew) : reading.tasks)
+    if (troubled)
+      [this.#problem, this.#hint] = [errorOf(troubled) || this.#problem, failureHint(slotTask(troubled)) ?? this.#hint]
     if (state === 'rollback_started') {
       if (!this.#wasRollingBack) this.#trouble = [message, this.#problem].filter(Boolean).join(' - ')
       this.#wasRollingBack = true
     }
-    const end = (reason: string): Look => ({ lines: [], stage: { kind: 'failed', reason }, isRollingBack })
+    const end = (reason: string): Look => ({ lines: [], stage: failure(reason, this.#hint), isRollingBack })
     if (state === 'rollback_paused') return end(`service rollback paused: ${message}`)
     if (state === 'rollback_completed' && !this.#options.rollbackWanted) {
       // `#trouble` is empty if the rollback ended between two readings. In this case the last error of a task is the
@@ -110,32 +145,50 @@ export class ServiceWatch {
     this.#tracker ??= progressTracker(service)
     if (!this.#tracker) return end('unrecognized service mode')
     const activeNodes = new Set(reading.nodes.filter(({ Status }) => Status?.State !== 'down').map(({ ID }) => ID))
-    const step = this.#tracker.next({ service, tasks, activeNodes, rollback: isRollingBack, before: this.#before })
+    const wallMs = this.#wallMs(reading, nowMs)
+    const known = new Set(tasks.map(({ ID }) => ID))
+    const outdated = reading.outdated?.filter(({ ID }) => !known.has(ID))
+    const step = this.#tracker.next({ service, tasks, outdated, activeNodes, rollback: isRollingBack, wallMs })
     // The managers pause an update if a task ends early. The pause is no failure if every slot has completed its work.
-    const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every(({ kind }) => kind === 'complete')
+    const isWorkDone = step.converged && step.slots.length > 0 && step.slots.every((slot) => isDone(service.Spec, slot))
     if (state === 'paused' && !isWorkDone) return end(`service update paused: ${message}`)
-    const stage = step.converged ? this.#there(service, step, nowMs) : this.#coming(reading, step, nowMs)
+    if (!step.converged) this.#convergedAtMs = undefined
+    const stage =
+      this.#failed(service, step) ??
+      (step.converged ? this.#there(service, step, nowMs, wallMs) : this.#coming(reading, step, nowMs, wallMs))
     return { lines: step.lines, stage: this.#stalled(reading, stage, nowMs) ?? stage, isRollingBack }
+  }
+
+  #wallMs({ tasks, wallMs = 0 }: Reading, nowMs: number): number {
+    for (const { CreatedAt = '', UpdatedAt = CreatedAt } of tasks)
+      this.#wallOffsetMs = Math.max(this.#wallOffsetMs, (parseTime(UpdatedAt) || 0) - nowMs)
+    return Math.max(wallMs, nowMs + this.#wallOffsetMs)
   }
 
   /** Ends a wait whose cause nobody reports. undefined: it goes on. */
   #stalled({ service, tasks, nodes, isAwaited }: Reading, stage: Stage, nowMs: number): Stage | undefined {
     const states = tasks.map(({ ID, DesiredState, Status }) => `${ID} ${DesiredState} ${Status.State}`).sort()
-    const awaited = tasks.flatMap(({ Status }) => dependenciesIn(Status.Err)).some(({ name }) => isAwaited?.get(name))
+    const awaited = tasks
+      .flatMap((task) => servicesOf(taskWait(slotTask(task), nowMs)))
+      .some(({ Name }) => isAwaited?.get(Name))
     const lastedMs = this.#standstill.lastedMs(
       `${stage.kind} ${awaited} ${service.UpdateStatus?.State} ${states.join()}`,
       nowMs,
     )
-    const isOpen = stage.kind === 'coming' || stage.kind === 'verifying'
+    const isOpen = stage.kind === 'coming' || (stage.kind === 'verifying' && stage.leftMs === 0)
     if (!isOpen || awaited || this.#options.hasDeadline || this.#unplacedSinceMs !== undefined) return undefined
     const down = new Set(nodes.filter(({ Status }) => Status?.State === 'down').map(({ ID }) => ID))
     const live = tasks.filter((task) => isLive(task) && !hasEnded(task) && !down.has(task.NodeID ?? ''))
     // A job works as long as it needs.
     if (service.JobStatus && live.some(({ Status }) => Status.State === 'running')) return undefined
-    const isStarting = live.some(({ Status }) => Status.State !== 'running')
+    const held = updateWait(service)
+    const isStarting = held !== undefined || live.some(({ Status }) => Status.State !== 'running')
     const limitMs = (isStarting ? STANDSTILL_MS : PLACEMENT_PATIENCE_MS) + plannedPauseMs(service)
     if (lastedMs < limitMs) return undefined
-    const why = (isStarting ? problemOf(live) : idleReason(nodes)) || (service.Problem?.Message ?? '')
+    const unready = stage.kind === 'coming' && stage.wait?.For === 'readiness' ? stage.why : ''
+    const why =
+      (held?.reason ?? (isStarting ? problemOf(live) : unready || idleReason(nodes))) ||
+      (service.Problem?.Message ?? '')
     return {
       kind: 'failed',
       reason: `${standstillText(limitMs)}${isStarting ? '' : ', and no task is starting'}${why && `: ${why}`}`,
@@ -160,107 +213,141 @@ export class ServiceWatch {
     this.#ended = [...tasks.filter(hasEnded), ...forgotten].toSorted(newestFirst).filter(({ Slot, NodeID }) => {
       const place = Slot ? String(Slot) : (NodeID ?? '')
       places.set(place, (places.get(place) ?? 0) + 1)
-      return places.get(place)! <= FAILURES_TO_GIVE_UP
+      return places.get(place)! <= FAILURES_IN_A_LOOP
     })
     return [...tasks, ...this.#ended.filter(({ ID }) => !known.has(ID))]
   }
 
-  #there(service: ServiceJson, { slots }: Step, nowMs: number): Stage {
+  /** A failure from before the wait does not end it, because its cause may be gone. */
+  #failed(service: ServiceJson, { slots }: Step): Stage | undefined {
+    const ref = service.Spec.Name ?? service.ID
+    for (const slot of slots) {
+      // During an update, the wait goes on: the managers now pause, continue or roll back the update.
+      if (slot.kind === 'given-up' && !isUpdating(service)) {
+        const next = `Its restart policy does not start it again: \`swarmctl service update --force ${ref}\` does`
+        return failure(`a task failed: ${reasonOf(slot.ended)}`, failureHint(slot.ended), next)
+      }
+      if (!isLooping(service.Spec, slot)) continue
+      const { last, timesWithSpec: times } = slot.series
+      // With a short restart delay, each reading may find a task running.
+      const hasFailed = this.#onTrial.delete(last?.id ?? '') || !slot.serving
+      if (slot.serving) this.#onTrial.add(slot.serving.id)
+      if (!last || !hasFailed || times < FAILURES_IN_A_LOOP || this.#before.has(last.id)) continue
+      const reason = `a task ${last.status.state === 'complete' ? 'ended' : 'failed'} ${times} times in a row: ${reasonOf(last)}`
+      return failure(
+        reason,
+        failureHint(last),
+        `The cluster keeps trying: \`swarmctl service ps ${ref}\` shows its tasks`,
+      )
+    }
+    return undefined
+  }
+
+  #there(service: ServiceJson, { slots }: Step, nowMs: number, wallMs: number): Stage {
     this.#unplacedSinceMs = undefined
     this.#convergedAtMs ??= nowMs
-    const state = service.UpdateStatus?.State
-    const leftMs = Math.max(0, monitorNs(service.Spec) / 1e6 - (nowMs - this.#convergedAtMs))
+    const { Spec: spec, UpdateStatus: { State: state } = {} } = service
+    const monitorLeftMs = Math.max(0, monitorNs(spec) / 1e6 - (nowMs - this.#convergedAtMs))
     const isProven =
       service.JobStatus !== undefined ||
       state === 'completed' ||
-      slots.every(({ kind }) => kind === 'complete') ||
-      isDeepStrictEqual(service.Spec, this.#options.before)
-    const isUpdating = state === 'updating' || state === 'rollback_started'
-    if (isUpdating || (!isProven && leftMs > 0)) return { kind: 'verifying', leftMs }
+      slots.every((slot) => isDone(spec, slot)) ||
+      isDeepStrictEqual(spec, this.#options.before)
+    const trialLeftMs = slots.reduce((most, slot) => Math.max(most, this.#trialEndMs(spec, slot) - wallMs), 0)
+    if (isUpdating(service) || (!isProven && monitorLeftMs > 0))
+      return { kind: 'verifying', leftMs: Math.max(monitorLeftMs, trialLeftMs) }
+    if (trialLeftMs > 0) return { kind: 'verifying', leftMs: Math.max(trialLeftMs, LEAST_TRIAL_MS) }
     return { kind: 'converged', isRolledBack: state === 'rollback_completed' }
   }
 
-  #coming(reading: Reading, { slots }: Step, nowMs: number): Stage {
+  /** The wall time at which a task that runs after failures of its slot has shown that it lasts; 0 if it need not. */
+  #trialEndMs(spec: ServiceSpec, slot: Slot): number {
+    if (isLooping(spec, slot)) return slot.recoversAtMs ?? 0
+    const isWorking = slot.ended?.status.state === 'complete' && mayExit(spec)
+    return slot.kind === 'serving' && !isWorking && !this.#options.isGlance ? slot.provenAtMs : 0
+  }
+
+  #coming(reading: Reading, { slots }: Step, nowMs: number, wallMs: number): Stage {
     const { service, tasks } = reading
-    this.#convergedAtMs = undefined
     this.#startedAtMs ??= nowMs
-    const isUpdating = service.UpdateStatus?.State === 'updating' || service.UpdateStatus?.State === 'rollback_started'
-    for (const slot of slots) {
-      if (slot.kind === 'failing') {
-        const ref = service.Spec.Name ?? service.ID
-        return {
-          kind: 'failed',
-          reason: `a task ${slot.how} ${slot.times} times in a row: ${slot.reason}`,
-          next: `The cluster keeps trying: \`swarmctl service ps ${ref}\` shows its tasks`,
-        }
-      }
-      // During an update, the wait goes on: the managers now pause, continue or roll back the update.
-      if (slot.kind === 'given up' && !isUpdating) {
-        const ref = service.Spec.Name ?? service.ID
-        return {
-          kind: 'failed',
-          reason: `a task failed: ${slot.reason}`,
-          next: `Its restart policy does not start it again: \`swarmctl service update --force ${ref}\` does`,
-        }
-      }
-    }
-    const waits = tasks.filter(
-      ({ Status, DesiredState }) =>
-        ['new', 'pending'].includes(Status.State) && !['remove', 'shutdown'].includes(DesiredState),
-    )
-    const isStarting = slots.filter(({ kind }) => kind === 'coming').length > waits.length
-    const held = isUpdating ? updateWaitReason(service.UpdateStatus?.Message) : undefined
-    const unplaced = held ?? (isStarting ? undefined : this.#unplaced(reading, waits, slots.length, nowMs))
-    if (unplaced === undefined) {
+    const missing = slots.filter((slot) => !isThere(service.Spec, slot) && slot.kind !== 'given-up')
+    const waits = missing.flatMap(({ task }): readonly Lack[] => {
+      const wait = taskWait(task, wallMs)
+      if (!wait || wait.For === 'restart-delay') return []
+      return [{ wait, why: wait.For === 'readiness' ? notReadyText(errorLine(task)) : task.status.error }]
+    })
+    const held = isUpdating(service) ? updateWait(service) : undefined
+    const lack: Lack | undefined =
+      held?.waitsFor === 'node'
+        ? { why: held.reason, wait: { For: 'node' } }
+        : missing.length > waits.length
+          ? undefined
+          : this.#lack(reading, waits, slots.length, nowMs)
+    if (lack === undefined) {
       this.#unplacedSinceMs = undefined
-      return { kind: 'coming', why: problemOf(tasks) }
+      return { kind: 'coming', ...waits[0], why: held?.reason ?? waits[0]?.why ?? problemOf(tasks) }
     }
     this.#unplacedSinceMs ??= nowMs
     if (this.#options.hasDeadline || nowMs - this.#unplacedSinceMs < PLACEMENT_PATIENCE_MS + graceMs(service)) {
-      return { kind: 'coming', why: unplaced }
+      return { kind: 'coming', ...lack }
     }
-    const when = held || unplaced.startsWith('no suitable node') ? 'a node fits' : 'they can'
-    const next = isUpdating
-      ? `The update goes on as soon as ${held ? when : 'its tasks can start'}; \`swarmctl service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
+    const when = lack.wait.For === 'node' ? 'a node fits' : 'they can'
+    const next = isUpdating(service)
+      ? `The update goes on as soon as ${held?.waitsFor === 'node' ? when : 'its tasks can start'}; \`swarmctl service rollback ${service.Spec.Name ?? service.ID}\` takes it back`
       : `The tasks start as soon as ${when}`
-    return { kind: 'failed', reason: unplaced, next }
+    return { kind: 'failed', reason: lack.why, next }
   }
 
   /** Explains what the missing tasks lack, such as a node, a port or an address. undefined: they need only time. */
-  #unplaced(
+  #lack(
     { service, nodes, isAwaited }: Reading,
-    waits: readonly TaskJson[],
+    waits: readonly Lack[],
     slots: number,
     nowMs: number,
-  ): string | undefined {
-    const errors = waits.map(({ Status }) => Status.Err ?? '')
-    const mayCome = ({ name, what }: Dependency) =>
-      isAwaited?.get(name) || (what !== 'to be created' && (what === 'to complete' || !isAwaited?.has(name)))
-    const isLack = (text: string) => {
-      const needed = dependenciesIn(text)
-      if (needed.length > 0) return !needed.every(mayCome)
-      // Other waits, such as that for the move of a volume, end by themselves.
-      return text.startsWith('waiting ') ? isVolumeWait(text) : text !== ''
-    }
-    if (errors.length > 0) {
-      if (!errors.every(isLack)) return undefined
-      return service.Problem?.Code === 'START_FIRST_BLOCKED' ? `${errors[0]}: ${service.Problem.Message}` : errors[0]
+  ): Lack | undefined {
+    const mayCome = ({ Name, Until }: AwaitedService) =>
+      isAwaited?.get(Name) || (Until !== 'created' && (Until === 'completed' || !isAwaited?.has(Name)))
+    const endsByItself = ({ wait }: Lack): boolean =>
+      wait.For === 'services' ? wait.Services.every(mayCome) : wait.For === 'volume-move' || wait.For === 'readiness'
+    const [first] = waits
+    if (first) {
+      if (waits.some(endsByItself)) return undefined
+      const { Code, Message } = service.Problem ?? {}
+      return Code === 'START_FIRST_BLOCKED' ? { ...first, why: `${first.why}: ${Message}` } : first
     }
     const { Global, GlobalJob } = service.Spec.Mode ?? {}
     const isLate = nowMs - (this.#startedAtMs ?? nowMs) >= FIRST_TASKS_MS
-    return slots === 0 && isLate && (Global || GlobalJob) ? nowhere(service.Spec, nodes) : undefined
+    if (slots > 0 || !isLate || !(Global || GlobalJob) || updateWait(service)) return undefined
+    return { why: nowhere(service.Spec, nodes), wait: { For: 'node' } }
   }
 }
 
-export interface Dependency {
-  readonly name: string
-  readonly what: string
+/** Why a service will not start: it waits for one of the `failed` services. undefined if it does not. */
+export function failedDependency(stage: Stage, failed: ReadonlySet<string>): string | undefined {
+  const other = servicesOf(stage.kind === 'coming' ? stage.wait : undefined).find(({ Name }) => failed.has(Name))
+  return other && `${awaitedText([other])}, which failed`
 }
 
-/** Reads a task's error such as "waiting for service a to start, service b to be healthy". */
-export function dependenciesIn(error = ''): readonly Dependency[] {
-  if (!error.startsWith('waiting for service ')) return []
-  return [...error.matchAll(/service (\S+) (to [^,]+)/g)].map(([, name = '', what = '']) => ({ name, what }))
+function servicesOf(wait: SlotWait | undefined): readonly AwaitedService[] {
+  return wait?.For === 'services' ? wait.Services : []
+}
+
+function failure(reason: string, hint: string | undefined, next?: string): Stage {
+  // The callers end `next` with a full stop.
+  const advice = [hint, next].filter(Boolean).join(' ').replace(/\.$/, '')
+  return { kind: 'failed', reason, ...(advice && { next: advice }) }
+}
+
+function isLooping(spec: ServiceSpec, slot: Slot): slot is Extract<Slot, { readonly kind: 'failing' }> {
+  return slot.kind === 'failing' && !(slot.series.last?.status.state === 'complete' && mayExit(spec))
+}
+
+function isUpdating({ UpdateStatus: status }: ServiceJson): boolean {
+  return status?.State === 'updating' || status?.State === 'rollback_started'
+}
+
+function notReadyText(error: string): string {
+  return `a task runs, but is not ready${error && `: ${error}`}`
 }
 
 function awaitsUpdate({ Spec, PreviousSpec, UpdateStatus, JobStatus }: ServiceJson): boolean {
@@ -313,8 +400,12 @@ function nowhere({ TaskTemplate: task }: ServiceSpec, nodes: readonly NodeJson[]
 
 /** The latest error of any task, or '' if no task has an error. */
 function problemOf(tasks: readonly TaskJson[]): string {
-  const latest = tasks
+  const latest = lastTroubled(tasks)
+  return latest ? errorOf(latest) : ''
+}
+
+function lastTroubled(tasks: readonly TaskJson[]): TaskJson | undefined {
+  return tasks
     .filter(({ Status }) => Status.Err || Status.Cause)
     .toSorted((a, b) => compareText(b.Status.Timestamp ?? '', a.Status.Timestamp ?? ''))[0]
-  return latest ? errorOf(latest) : ''
 }

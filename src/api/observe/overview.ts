@@ -32,8 +32,9 @@ export interface OverviewService {
   readonly Stack: string
   readonly Mode: 'replicated' | 'global' | 'job'
   readonly Image: string
-  /** as in `service ls` */
+  /** slots with a task that serves, as in `status` */
   readonly Running: number
+  /** as in `service ls` */
   readonly Desired: number
   /** only for a job: the tasks of its last run that have succeeded */
   readonly Completed?: number
@@ -56,6 +57,8 @@ export interface OverviewTask {
   readonly Slot: number
   readonly State: TaskState
   readonly DesiredState: TaskState
+  /** the task runs, but does not serve */
+  readonly NotReady?: true
   /** an update would replace the task */
   readonly Outdated?: true
   /** how many tasks of the slot have failed in a row before it */

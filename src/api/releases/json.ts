@@ -80,6 +80,7 @@ export interface ReleaseStepJson {
   readonly Action: ReleaseStep['action']
   readonly State: ReleaseStep['state']
   readonly Reason?: string
+  readonly TimedOut?: true
   /** the task whose output explains the failure */
   readonly TaskID?: string
 }

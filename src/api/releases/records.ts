@@ -39,6 +39,8 @@ export interface ReleaseStep {
   readonly preStartJobId?: string
   /** for users: what the step waits for, or why it has failed */
   readonly reason?: string
+  /** The release's timeout has failed the step. */
+  readonly timedOut?: true
   /** the task whose output explains the failure */
   readonly taskId?: string
 }

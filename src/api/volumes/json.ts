@@ -80,8 +80,3 @@ export interface VolumeClaimJson {
   readonly Node?: string
   readonly Slots?: readonly { readonly Service?: string; readonly Slot?: number }[]
 }
-
-/** Whether a task's error says that the task waits for a volume that is out of reach. The wait for a move does not count. */
-export function isVolumeWait(error: string): boolean {
-  return /^waiting for (a choice|.*?, which (has the|has not reported|was removed from|exists only))\b/.test(error)
-}

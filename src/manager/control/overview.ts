@@ -7,6 +7,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
+import { servingCount } from '../problems/slot-conditions.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { serviceStatus } from './services.ts'
 
@@ -112,7 +113,7 @@ function overviewNode({ id, spec, role, description, status }: Node, leaderId: s
 
 function overviewService(view: StoreView, service: Service): OverviewService {
   const { id, spec, meta, endpoint, updateStatus } = service
-  const { RunningTasks, DesiredTasks, CompletedTasks = 0 } = serviceStatus(view, service)
+  const { DesiredTasks, CompletedTasks = 0 } = serviceStatus(view, service)
   const networks = (spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => view.get('network', Target))
   return {
     ID: id,
@@ -120,7 +121,7 @@ function overviewService(view: StoreView, service: Service): OverviewService {
     Stack: spec.Labels?.[STACK_LABEL] ?? '',
     Mode: isJob(spec) ? 'job' : spec.Mode?.Global ? 'global' : 'replicated',
     Image: spec.TaskTemplate?.ContainerSpec?.Image ?? '',
-    Running: RunningTasks,
+    Running: servingCount(view, service),
     Desired: DesiredTasks,
     ...(isJob(spec) && { Completed: CompletedTasks }),
     Update: updateStatus?.State ?? '',
@@ -150,6 +151,7 @@ function overviewTasks(view: StoreView, service: Service): readonly OverviewTask
       Slot: task.slot,
       State: task.status.state,
       DesiredState: task.desiredState,
+      ...(task.status.state === 'running' && task.status.isNotReady && { NotReady: true }),
       ...(isOutdated(task) && { Outdated: true }),
       ...(task.failures ? { Failures: task.failures } : {}),
     }))

@@ -85,6 +85,7 @@ function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseSte
     Action: step.action,
     State: step.state,
     ...(step.reason && { Reason: step.reason }),
+    ...(step.timedOut && { TimedOut: true }),
     ...(step.taskId && { TaskID: step.taskId }),
   }
 }

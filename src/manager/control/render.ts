@@ -1,6 +1,7 @@
 // Stored objects as Docker's JSON, with fields in Docker's order. Specs are stored in Docker's format already
 // (decode.ts and defaults.ts), so they are copied.
 
+import { followsLostNode } from '../../api/convergence/older-texts.ts'
 import {
   DEFAULT_DATA_PATH_PORT,
   DEFAULT_SUBNET_SIZE,
@@ -17,6 +18,7 @@ import { errorCode } from '../../lib/errors.ts'
 import { tlsInfo } from '../../lib/x509-node.ts'
 import { trustOf } from '../ca/root-rotation.ts'
 import { backoffText } from '../orchestrator/restart-backoff.ts'
+import { isUnderWay } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
 import { encodedOnce, withField } from './encoding.ts'
 
@@ -60,6 +62,11 @@ function withPrivileges(spec: ServiceSpec): object {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, Privileges } } }
 }
 
+function updateWaitsFor({ updateStatus, updateProgress }: Service): Pick<ServiceJson, 'UpdateWaitsFor'> {
+  const waits = isUnderWay(updateStatus?.State) && updateProgress?.waitsSince !== undefined
+  return waits ? { UpdateWaitsFor: updateProgress.waitsFor ?? 'node' } : {}
+}
+
 function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
   return {
     ...head(stored),
@@ -67,6 +74,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     ...(stored.previousSpec === undefined ? {} : { PreviousSpec: withPrivileges(stored.previousSpec) }),
     Endpoint: endpoint(stored.endpoint),
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
+    ...updateWaitsFor(stored),
     ...(stored.problem === undefined
       ? {}
       : { Problem: { Code: stored.problem.code, Message: stored.problem.message, Since: stored.problem.since } }),
@@ -126,6 +134,8 @@ export function taskJson(stored: Task): TaskJson {
       ...(status.message === '' ? {} : { Message: status.message }),
       ...withError(stored),
       ...(status.cause && { Cause: status.cause }),
+      ...(status.state === 'pending' && status.wait && { Wait: status.wait }),
+      ...(status.state === 'running' && status.isNotReady && { NotReady: true as const }),
       ...(status.container === undefined
         ? {}
         : {
@@ -140,6 +150,9 @@ export function taskJson(stored: Task): TaskJson {
     DesiredState: stored.desiredState,
     ...(stored.genericResources.length === 0 ? {} : { GenericResources: stored.genericResources }),
     ...(stored.jobIteration === undefined ? {} : { JobIteration: version(stored.jobIteration) }),
+    ...(stored.failures ? { Failures: stored.failures } : {}),
+    ...(stored.startAfter === '' ? {} : { StartAfter: stored.startAfter }),
+    ...(stored.origin?.kind === 'restart' && followsLostNode(stored.origin) && { AfterLostNode: true as const }),
   })
 }
 

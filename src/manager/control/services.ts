@@ -28,6 +28,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
 import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
+import { engineWarnings } from './engine-warnings.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
 import { find } from './lookup.ts'
 import { skippedStepsWarning } from './pre-start-warnings.ts'
@@ -206,7 +207,14 @@ function routeLabels({ Labels = {} }: ServiceSpec): unknown {
 export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   // A route may use the middleware of a hidden service.
   const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => veiled(view, text))
-  return [...new Set([...serviceWarnings(spec, before), ...scheduleWarnings(view, spec, before), ...ofRoutes])]
+  return [
+    ...new Set([
+      ...serviceWarnings(spec, before),
+      ...scheduleWarnings(view, spec, before),
+      ...engineWarnings(view, spec),
+      ...ofRoutes,
+    ]),
+  ]
 }
 
 export function loginWarnings(
@@ -350,7 +358,7 @@ export function serviceStatus(view: StoreView, service: Service): ServiceStatus 
   for (const task of view.tasksOfService(service.id)) {
     if (job !== undefined && task.jobIteration !== job.iteration) continue
     // A task on a node that is down does not count as running: it is replaced, although nobody reports its end.
-    if (task.status.state === 'running' && !isDown(view.get('node', task.nodeId))) running++
+    if (task.status.state === 'running' && !task.status.isNotReady && !isDown(view.get('node', task.nodeId))) running++
     if (job !== undefined && task.status.state === 'complete') completed++
     if (!everywhere) continue
     if (task.desiredState === 'running') desired++

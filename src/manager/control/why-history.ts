@@ -1,6 +1,7 @@
 // The history in `swarmctl why`, derived from the tasks in the store: why each task was created, which nodes the
 // scheduler could choose from, how the task ended, and which task replaced it.
 
+import { isMisplaced } from '../../api/convergence/older-texts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
@@ -77,7 +78,7 @@ export function taskEvents(view: StoreView, task: Task): readonly WhyEventJson[]
 }
 
 function reporterOf(view: StoreView, { status, nodeId }: Task): string {
-  if (status.state === 'orphaned' || status.message.endsWith('by constraint enforcer')) return 'manager'
+  if (status.state === 'orphaned' || isMisplaced(status)) return 'manager'
   return `node ${hostname(view, nodeId)}`
 }
 
@@ -85,7 +86,9 @@ function stateText(task: Task): string {
   const { state, message } = task.status
   // The message of a running task ("started") adds nothing to its state.
   const says = compareTaskStates(state, 'running') > 0 || state === 'preparing' ? message : ''
-  const text = errorOf(task) || says
+  const text = [errorOf(task) || says, task.status.cause?.EndedByNode && '(ended by its node)']
+    .filter(Boolean)
+    .join(' ')
   return text && text !== state ? `${state}: ${text}` : state
 }
 

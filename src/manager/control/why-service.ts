@@ -1,13 +1,15 @@
 // `swarmctl why` for a service: how many of its tasks run, why the others do not, the state of its update, and the last
 // events.
 
+import { failureHint, taskWait } from '../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { isVolumeWait } from '../../api/volumes/json.ts'
 import type { WhyJson } from '../../api/why.ts'
 import { asJob } from '../orchestrator/job-runs.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../orchestrator/service-settings.ts'
-import { hasEnded, isLive, isRunning, newest, slotsOf } from '../orchestrator/slots.ts'
+import { hasEnded, isLive, isOlder, isRunning } from '../orchestrator/slots.ts'
+import { loopText } from '../problems/failure-text.ts'
+import { isLoop, type JudgedSlot, slotConditions } from '../problems/slot-conditions.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { volumeLines } from '../volumes/problems.ts'
@@ -17,7 +19,7 @@ import { errorOf, lastFailure } from './why-failure.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from './why-history.ts'
 import { jobAccount } from './why-job.ts'
 import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
-import { restText, taskWaits } from './why-task.ts'
+import { restText, taskObstacles, taskWaits } from './why-task.ts'
 import { updateAccount, updateEvents } from './why-update.ts'
 
 const MAX_WAITS = 4
@@ -31,6 +33,7 @@ export function whyService(
 ): WhyJson {
   const { nowMs, limit } = options
   const tasks = view.tasksOfService(service.id)
+  const slots = slotConditions(view, service, nowMs).toSorted((a, b) => a.task.slot - b.task.slot)
   const update = updateAccount(view, service, tasks, nowMs)
   const job = jobAccount(view, service, nowMs)
   const waiting = tasks.filter(awaitsNode)
@@ -43,15 +46,19 @@ export function whyService(
         ]
       : []),
     ...waiting
+      .filter((task) => ['volume', 'volume-move'].includes(taskWait(task, nowMs)?.For ?? ''))
       .map(({ status }) => status.error)
-      .filter(isVolumeWait)
       .slice(0, MAX_LINES),
     ...job.because,
     ...update.because,
     ...rebalancing(view, service, nowMs),
-    ...failing(view, tasks),
+    ...loops(view, slots),
+    ...restarting(view, slots),
+    ...hints(slots),
+    ...unready(view, slots),
+    ...draining(view, slots),
     ...(update.because.length > 0 ? [] : unchecked(view, tasks)),
-    ...resting(view, asJob(service), tasks),
+    ...resting(view, asJob(service), slots),
     ...whyRoutes(view, service, nowMs),
     ...volumes(view, service, nowMs),
   ]
@@ -65,7 +72,7 @@ export function whyService(
     Kind: 'service',
     ID: service.id,
     Name: service.spec.Name ?? '',
-    Now: job.now ?? nowText(asJob(service), tasks),
+    Now: job.now ?? nowText(asJob(service), tasks, slots),
     Because: because,
     Waits: waits,
     ...(placement ? { Placement: placement } : {}),
@@ -74,8 +81,8 @@ export function whyService(
   }
 }
 
-function nowText(service: Service, tasks: readonly Task[]): string {
-  const running = tasks.filter(isRunning).length
+function nowText(service: Service, tasks: readonly Task[], slots: readonly JudgedSlot[]): string {
+  const running = slots.filter(({ serving }) => serving).length
   const { updateStatus } = service
   const update = updateStatus ? `; ${updateStatus.Message || updateStatus.State}` : ''
   if (isJob(service.spec)) {
@@ -83,9 +90,8 @@ function nowText(service: Service, tasks: readonly Task[]): string {
     const done = tasks.filter(
       (task) => (task.jobIteration ?? 0) === iteration && task.status.state === 'complete',
     ).length
-    const runs = tasks.filter((task) => isLive(task) && task.status.state === 'running').length
     const wanted = isGlobal(service.spec) ? 'one on each node' : `${jobSize(service.spec).totalCompletions}`
-    return `${done} completed of ${wanted}, ${runs} running`
+    return `${done} completed of ${wanted}, ${running} running`
   }
   const wanted = isGlobal(service.spec) ? 'one on each node that may run it' : `${replicas(service.spec)}`
   return `${running} running of ${wanted}${update}`
@@ -115,38 +121,60 @@ function rebalancing(view: StoreView, service: Service, nowMs: number): readonly
   return [[`it is being rebalanced as ${Cause}: ${Done} of ${Planned} tasks moved`, ...moves, ...waits].join('; ')]
 }
 
-/** Slots whose tasks keep failing, with the last failure of each. */
-function failing(view: StoreView, tasks: readonly Task[]): readonly string[] {
-  const restarted = tasks.filter((task) => isLive(task) && !isRunning(task) && task.origin?.kind === 'restart')
-  const lines = restarted
-    .slice(0, MAX_LINES)
-    .map((task) => `${slotName(view, task)} is being restarted: ${task.origin?.detail ?? ''}`)
-  return restarted.length > MAX_LINES ? [...lines, `and ${restarted.length - MAX_LINES} more`] : lines
+function loops(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  return few(slots.filter(isLoop), (loop) => {
+    const now = loop.recoversAtMs === undefined ? '' : '; its new task has not run for long yet'
+    return `${slotName(view, loop.task)} keeps failing (${loop.series.times} times in a row): ${loopText(loop)}${now}`
+  })
+}
+
+function restarting(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  const restarted = slots.filter(
+    ({ task, serving }) =>
+      !serving && isLive(task) && task.status.state !== 'running' && task.origin?.kind === 'restart',
+  )
+  return few(restarted, ({ task }) => `${slotName(view, task)} is being restarted: ${task.origin?.detail ?? ''}`)
+}
+
+/** A failure needs no advice once a later task serves. */
+function hints(slots: readonly JudgedSlot[]): ReadonlySet<string> {
+  const open = slots.filter(({ serving, ended }) => ended && (!serving || isOlder(serving, ended)))
+  return new Set(open.flatMap(({ ended }) => failureHint(ended) ?? []))
+}
+
+function unready(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  const tasks = slots.map(({ task }) => task).filter((task) => isRunning(task) && task.status.isNotReady)
+  return few(
+    tasks,
+    (task) => `${slotName(view, task)}: ${[...taskObstacles(view, task), errorOf(task)].filter(Boolean).join(': ')}`,
+  )
+}
+
+function draining(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  const tasks = slots
+    .flatMap(({ serving }) => serving ?? [])
+    .filter(({ nodeId }) => view.get('node', nodeId)?.spec.Availability === 'drain')
+  return few(tasks, (task) => `${slotName(view, task)}: ${taskObstacles(view, task).join('; ')}`)
 }
 
 /** Tasks that do not count as running, because their health check has not succeeded yet. */
 function unchecked(view: StoreView, tasks: readonly Task[]): readonly string[] {
   const starting = tasks.filter((task) => isLive(task) && task.status.state === 'starting' && task.status.cause)
-  const lines = starting.slice(0, MAX_LINES).map((task) => `${slotName(view, task)} is starting: ${errorOf(task)}`)
-  return starting.length > MAX_LINES ? [...lines, `and ${starting.length - MAX_LINES} more`] : lines
+  return few(starting, (task) => `${slotName(view, task)} is starting: ${errorOf(task)}`)
 }
 
 /** Slots whose tasks are not restarted any more. */
-function resting(view: StoreView, service: Service, tasks: readonly Task[]): readonly string[] {
+function resting(view: StoreView, service: Service, slots: readonly JudgedSlot[]): readonly string[] {
   if (isJob(service.spec)) return []
-  const byNode = isGlobal(service.spec)
-  const place = (task: Task) => (byNode ? task.nodeId : task.slot)
-  const served = new Set(tasks.filter((task) => isLive(task) && !hasEnded(task)).map(place))
-  const left = tasks.filter((task) => !served.has(place(task)))
-  const resting = slotsOf(left, byNode).flatMap((slot) => {
-    const last = newest(slot.tasks)
-    const rests = last !== undefined && hasEnded(last) && last.desiredState !== 'remove'
-    return rests && !shouldRestart(service, last, slot.tasks) ? [last] : []
-  })
-  const lines = resting.slice(0, MAX_LINES).map((task) => {
-    const { state } = task.status
+  const rests = ({ task, tasks, serving }: JudgedSlot) =>
+    !serving && hasEnded(task) && !shouldRestart(service, task, tasks)
+  return few(slots.filter(rests), ({ task }) => {
     const error = errorOf(task)
-    return `${slotName(view, task)} ${state}${error ? ` (${error})` : ''} and is not restarted: ${restText(task)}`
+    return `${slotName(view, task)} ${task.status.state}${error ? ` (${error})` : ''} and is not restarted: ${restText(task)}`
   })
-  return resting.length > MAX_LINES ? [...lines, `and ${resting.length - MAX_LINES} more`] : lines
+}
+
+function few<T>(all: readonly T[], line: (one: T) => string): readonly string[] {
+  const lines = all.slice(0, MAX_LINES).map(line)
+  return all.length > MAX_LINES ? [...lines, `and ${all.length - MAX_LINES} more`] : lines
 }

@@ -1,5 +1,6 @@
 // `swarmctl why` for a task: its state, what it waits for, what happens after its end, and the history of its slot.
 
+import { failureHint } from '../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
@@ -36,6 +37,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
     ...(placement ? [placementSummary(placement)] : []),
     ...taskObstacles(view, task),
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
+    ...[failureHint(task) ?? []].flat(),
     `${whyMade(view, task)}`,
     ...(task.placement ? [placementText(view, task)] : []),
     ...view.volumesOfSlot(task.serviceName, task.slot).flatMap((volume) => volumeLines(view, volume, options.nowMs)),
@@ -80,6 +82,12 @@ export function taskObstacles(view: StoreView, task: Task): readonly string[] {
   if (state === 'new') return ['it waits for addresses and ports']
   if (task.nodeId && isDown(node))
     return [`node ${hostname(view, task.nodeId)} is down, so its last report may be outdated`]
+  if (state === 'running' && task.status.isNotReady)
+    return ['it runs, but gets no traffic until its health check succeeds']
+  if (state === 'running' && node?.spec.Availability === 'drain')
+    return [
+      `node ${hostname(view, task.nodeId)} is drained; the task runs on until it is its turn and its successor is ready`,
+    ]
   const before = compareTaskStates(state, 'running') < 0 && compareTaskStates(state, 'assigned') >= 0
   if (before && task.desiredState === 'ready') return [waitText(view, task)]
   if (state === 'starting' && (task.status.cause || task.spec.ContainerSpec?.Healthcheck?.Test?.length)) {
@@ -93,6 +101,11 @@ function waitText(view: StoreView, task: Task): string {
     const backoff = backoffText(view.get('service', task.serviceId), task)
     return backoff || `it starts when the restart delay is over: ${task.startAfter}`
   }
+  const old = view.get('task', task.origin?.predecessorId ?? '')
+  if (old && isRunning(old)) {
+    const isPrepared = task.status.state === 'ready'
+    return `task ${old.id} runs on ${isPrepared ? 'until the update or move may stop it' : `while node ${hostname(view, task.nodeId)} prepares this one`}`
+  }
   const stopping = slotTasks(view, task).find((one) => one.id !== task.id && !isLive(one) && mayRun(one))
   return stopping ? `it starts when task ${stopping.id} has stopped` : 'it starts when the previous task has stopped'
 }
@@ -103,7 +116,7 @@ export function taskWaits(view: StoreView, task: Task, nowMs: number): readonly 
   const delayMs = startsAtMs(view.get('service', task.serviceId), task)
   const inRow = isBackingOff(task) ? `, ${ordinal(task.failures ?? 0)} failure in a row` : ''
   if (delayMs > nowMs) return [{ For: `${For} (restart delay${inRow})`, Until: formatTime(delayMs) }]
-  if (hasEnded(task)) return []
+  if (hasEnded(task) || slotTasks(view, task).some(isRunning)) return []
   const stopping = slotTasks(view, task).filter((one) => !isLive(one) && mayRun(one))
   const stopMs = startsAtLatestMs(task, stopping)
   if (stopMs <= nowMs) return []

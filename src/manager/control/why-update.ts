@@ -14,6 +14,11 @@ import { errorOf } from './why-failure.ts'
 import { hostname, slotName } from './why-history.ts'
 
 const MAX_LINES = 4
+const HOLDS = {
+  node: 'a node fits its successor',
+  image: 'the node of its successor has the image',
+  'new-task': 'the new task that is down runs again',
+} as const
 
 export interface UpdateAccount {
   readonly because: readonly string[]
@@ -54,12 +59,13 @@ function underWay(
   failures: readonly string[],
 ): UpdateAccount {
   const settings = currentUpdateSettings(service)
-  const { id, failedTaskIds, totalSlots, lastSlotDoneAt } = service.updateProgress!
+  const { id, failedTaskIds, totalSlots, lastSlotDoneAt, waitsSince, waitsFor = 'node' } = service.updateProgress!
   const made = tasks.filter((task) => task.origin?.updateId === id && isLive(task))
   const starting = made.filter((task) => compareTaskStates(task.status.state, 'running') < 0)
   const allowed = Math.floor(settings.maxFailureRatio * totalSlots)
   const because = [
     `${dirtyText(view, service, tasks)}; ${settings.order}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
+    ...(waitsSince ? [`since ${waitsSince}, the next old task runs on until ${HOLDS[waitsFor]}`] : []),
     ...starting.slice(0, MAX_LINES).map((task) => {
       const { state, timestamp } = task.status
       const error = errorOf(task)

@@ -60,7 +60,8 @@ interface Judged {
   readonly ofUpdates: ProblemJson[]
 }
 
-function* judge(view: StoreView, services: readonly Service[], { nowMs, hasLeader }: ProblemFacts): Steps<Judged> {
+function* judge(view: StoreView, services: readonly Service[], facts: ProblemFacts): Steps<Judged> {
+  const { nowMs, hasLeader } = facts
   const judged: Judged = { counts: [], ofReplicas: [], ofJobs: [], ofUpdates: [] }
   const note = (list: ProblemJson[], find: () => ProblemJson | undefined): void => {
     const problem = hasLeader && find()
@@ -73,7 +74,7 @@ function* judge(view: StoreView, services: readonly Service[], { nowMs, hasLeade
     else if (service) {
       const count = replicaCount(view, service, nowMs)
       judged.counts.push(count)
-      note(judged.ofReplicas, () => serviceProblem(view, count, nowMs))
+      note(judged.ofReplicas, () => serviceProblem(view, count, facts))
       note(judged.ofUpdates, () => updateProblem(view, service, nowMs))
     }
   }

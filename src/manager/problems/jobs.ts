@@ -5,13 +5,13 @@ import type { Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { deployedRun, tasksOfIteration } from '../cron/run-result.ts'
-import { hasEnded, isLive, isStarting, newest } from '../orchestrator/slots.ts'
+import { isLive, newest } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
-import { crashLoopOf } from './crash-loop.ts'
 import { failureText, loopText } from './failure-text.ts'
 import { lateSlot } from './late-slot.ts'
 import { command, type Finding, ofService, oldest } from './problem.ts'
-import { stuck } from './services.ts'
+import { oldestLoop, stuck } from './services.ts'
+import { isLoop, slotConditions } from './slot-conditions.ts'
 
 export function jobProblem(view: StoreView, job: Service, nowMs: number): ProblemJson | undefined {
   // The release reports a failed `pre_start` step. Who pauses a job knows about it.
@@ -50,12 +50,12 @@ function failed(view: StoreView, job: Service): Finding | undefined {
 /** Without a limit of attempts a job never fails for good, and it waits for a node without end. */
 function stalled(view: StoreView, job: Service, nowMs: number): Finding | undefined {
   const { Name = '' } = job.spec
-  const open = view.tasksOfService(job.id).filter((task) => isLive(task) && task.status.state !== 'complete')
-  const loop = oldest(open.flatMap((task) => crashLoopOf(view, task, nowMs) ?? []))
-  const waiting = open.filter((task) => isStarting(task) || hasEnded(task))
+  const open = slotConditions(view, job, nowMs).filter(({ task }) => isLive(task) && task.status.state !== 'complete')
+  const loop = oldestLoop(open.filter(isLoop))
+  const waiting = open.filter(({ serving }) => !serving)
   // The tasks of a large job may take turns on full nodes.
   const late =
-    waiting.length < open.length ? undefined : oldest(waiting.flatMap((task) => lateSlot(view, job, task, nowMs) ?? []))
+    waiting.length < open.length ? undefined : oldest(waiting.flatMap((slot) => lateSlot(view, job, slot, nowMs) ?? []))
   if (!loop && !late) return undefined
   return {
     Kind: 'job-failed',
@@ -64,7 +64,7 @@ function stalled(view: StoreView, job: Service, nowMs: number): Finding | undefi
     Cause: loop ? loopText(loop) : (job.problem?.message ?? late?.cause() ?? ''),
     Advice: 'Remove the cause, or change the job.',
     Command: command('why', '--type', 'service', Name),
-    Since: (loop ?? late)?.since ?? '',
+    Since: (loop?.series ?? late)?.since ?? '',
   }
 }
 

@@ -1,17 +1,20 @@
 // Decides whether a slot without a running task is late. Updates, drains and deployments leave slots empty for a while.
 
+import { wasDown } from '../../api/convergence/failure-series.ts'
+import { taskWait } from '../../api/convergence/slot-condition.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
-import { isVolumeWait } from '../../api/volumes/json.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { slotName } from '../control/why-history.ts'
 import { awaitsNode } from '../control/why-placement.ts'
 import { restText, taskObstacles } from '../control/why-task.ts'
+import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { stopGraceMs } from '../orchestrator/service-settings.ts'
 import { hasEnded, isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { failureText } from './failure-text.ts'
+import type { JudgedSlot } from './slot-conditions.ts'
 
 export interface LateSlot {
   readonly since: string
@@ -23,39 +26,62 @@ export const STALLED_PATIENCE_MS = 30_000
 /** for a task on its way: its image is pulled, its health check has not passed yet, its dependencies start */
 export const STARTING_PATIENCE_MS = 5 * 60_000
 
-/** @param task the newest of its slot */
-export function lateSlot(view: StoreView, service: Service, task: Task, nowMs: number): LateSlot | undefined {
+/** @param isStillListed the service was short of replicas at the last look, so no new attempt gets patience */
+export function lateSlot(
+  view: StoreView,
+  service: Service,
+  slot: JudgedSlot,
+  nowMs: number,
+  isStillListed = false,
+): LateSlot | undefined {
+  const { task } = slot
   if (!isLive(task)) return { since: task.meta.updatedAt, cause: () => restingText(view, task) }
-  const before = view.get('task', task.origin?.predecessorId ?? '')
+  const before = predecessorOf(view, task)
+  const cause = () => (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before)
   const first = firstAttempt(view, task)
+  const isUnready = task.status.state === 'running'
   // The restart delay after a success is the pause that the user has asked for.
-  const since = (before?.status.state === 'complete' && task.startAfter) || first.meta.createdAt
+  const since = isUnready
+    ? task.meta.updatedAt
+    : (before?.status.state === 'complete' && task.startAfter) || first.meta.createdAt
+  if (isStillListed || hadGivenUp(service, slot, predecessorOf(view, first))) return { since, cause }
   // A task that has waited long for its node or its volume still needs time to start.
-  const placedAt = task.failures ? since : (task.placement?.at ?? since)
+  const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
   const waitedMs = nowMs - Math.max(parseTime(since), parseTime(placedAt))
-  if (waitedMs < STALLED_PATIENCE_MS || waitedMs < patienceMs(view, service, task, before)) return undefined
-  return {
-    since,
-    cause: () => (isUnallocated(service, task) && service.problem?.message) || waitingText(view, task, before),
-  }
+  if (waitedMs < STALLED_PATIENCE_MS || waitedMs < patienceMs(view, service, task, nowMs)) return undefined
+  return { since, cause }
 }
 
-/** Attempts that fail at their start do not renew the patience. */
+function predecessorOf(view: StoreView, task: Task): Task | undefined {
+  return view.get('task', task.origin?.predecessorId ?? '')
+}
+
+/** Attempts that fail at their start, or are replaced before they serve, do not renew the patience. */
 function firstAttempt(view: StoreView, task: Task): Task {
-  const before = task.failures ? view.get('task', task.origin?.predecessorId ?? '') : undefined
-  return before?.failures ? firstAttempt(view, before) : task
+  const before = predecessorOf(view, task)
+  return before && ((task.failures && before.failures) || wasDown(before)) ? firstAttempt(view, before) : task
 }
 
-function patienceMs(view: StoreView, service: Service, task: Task, before: Task | undefined): number {
+/** A new attempt does not mend a slot whose restarts were used up, until it serves. */
+function hadGivenUp(service: Service, { tasks }: JudgedSlot, before: Task | undefined): boolean {
+  if (before?.status.state !== 'failed' && before?.status.state !== 'rejected') return false
+  const isRestarted = tasks.some(({ origin }) => origin?.kind === 'restart' && origin.predecessorId === before.id)
+  return !isRestarted && !shouldRestart(service, before, tasks)
+}
+
+function patienceMs(view: StoreView, service: Service, task: Task, nowMs: number): number {
   const { StartPeriod = 0 } = task.spec.ContainerSpec?.Healthcheck ?? {}
   const startingMs = STARTING_PATIENCE_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + stopGraceMs(task.spec)
   if (isUnallocated(service, task)) return STALLED_PATIENCE_MS
-  if (!awaitsNode(task) || task.status.error === '') return startingMs
-  if (isVolumeWait(task.status.error) && view.volumesOfService(task.serviceName).some(isOnItsWay))
+  const wait = taskWait(task, nowMs)?.For
+  if (wait === 'readiness') return parseTime(task.meta.createdAt) + StartPeriod / 1e6 - parseTime(task.meta.updatedAt)
+  if (wait !== 'node' && wait !== 'volume' && wait !== 'volume-move') return startingMs
+  if (wait === 'volume-move' || (wait === 'volume' && view.volumesOfService(task.serviceName).some(isOnItsWay)))
     return Number.POSITIVE_INFINITY
   // The predecessor may hold the port or the memory that the task needs.
+  const before = predecessorOf(view, task)
   const isHeldUp = before !== undefined && mayRun(before) && view.get('node', before.nodeId)?.status.state === 'ready'
-  return isHeldUp || task.status.error.startsWith('waiting for service ') ? startingMs : STALLED_PATIENCE_MS
+  return isHeldUp ? startingMs : STALLED_PATIENCE_MS
 }
 
 function isUnallocated({ problem }: Service, { status }: Task): boolean {
@@ -72,6 +98,8 @@ function restingText(view: StoreView, task: Task): string {
 }
 
 function waitingText(view: StoreView, task: Task, before: Task | undefined): string {
+  if (task.status.isNotReady)
+    return withCause(`${slotName(view, task)} runs, but is not ready`, task.status.cause, 'without-output')
   const failed = hasEnded(task) ? task : task.failures && before
   if (failed && !awaitsNode(task)) return `${slotName(view, task)} has failed: ${failureText(failed)}`
   const [obstacle = task.status.state] = taskObstacles(view, task)

@@ -1,4 +1,4 @@
-// Remembers when problems began. The store forgets old tasks and runs, so the beginning that it shows of a long series moves on.
+// Remembers when problems began, and which slots were down. The store forgets old tasks and runs, so the beginning that it shows of a long series moves on.
 
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
@@ -6,16 +6,36 @@ import type { StoreView } from '../store/types.ts'
 
 const FORGET_AFTER_MS = 24 * 3_600_000
 
+/** After a longer time without a look, a slot may have served in between. */
+const OUTAGE_GAP_MS = 5 * 60_000
+
 const OF_STORE = new WeakMap<StoreView, Onsets>()
 
 export class Onsets {
   readonly #known = new Map<string, { readonly since: string; readonly seenMs: number }>()
+  /** by service id: the slots that had no serving task when the service was last seen in trouble */
+  readonly #outages = new Map<string, { readonly slots: ReadonlySet<string>; readonly seenMs: number }>()
 
   /** All who read the list on one manager share one memory, so that they agree. */
   static of(store: StoreView): Onsets {
     const onsets = OF_STORE.get(store) ?? new Onsets()
     OF_STORE.set(store, onsets)
     return onsets
+  }
+
+  /** The slots that `noteOutage` got last. */
+  outage(serviceId: string, nowMs: number): ReadonlySet<string> | undefined {
+    const known = this.#outages.get(serviceId)
+    return known && nowMs - known.seenMs < OUTAGE_GAP_MS ? known.slots : undefined
+  }
+
+  noteOutage(serviceId: string, slots: readonly string[], nowMs: number): void {
+    this.#outages.delete(serviceId)
+    if (slots.length > 0) this.#outages.set(serviceId, { slots: new Set(slots), seenMs: nowMs })
+    for (const [id, { seenMs }] of this.#outages) {
+      if (nowMs - seenMs < OUTAGE_GAP_MS) break
+      this.#outages.delete(id)
+    }
   }
 
   /** A problem that reaches back to its last sighting is the same one, so it keeps its `Since`. */

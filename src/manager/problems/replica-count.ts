@@ -5,10 +5,12 @@ import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { isGlobal, replicas, restartSettings } from '../orchestrator/service-settings.ts'
-import { hasEnded, isDown, isInvalidNode, isLive, isRunning, newest, slotsOf } from '../orchestrator/slots.ts'
+import { hasEnded, isInvalidNode, isLive } from '../orchestrator/slots.ts'
+import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
+import { platform } from '../scheduler/filters.ts'
 import type { StoreView } from '../store/types.ts'
-import { type CrashLoop, crashLoopOf, isShortLived } from './crash-loop.ts'
+import { type CrashLoop, isLoop, isShortLived, type JudgedSlot, slotConditions } from './slot-conditions.ts'
 
 export interface ReplicaCount {
   readonly service: Service
@@ -16,46 +18,41 @@ export interface ReplicaCount {
   readonly desired: number
   /** slots that run and are in no crash loop */
   readonly steady: number
-  /** the newest task of each slot in which none runs */
-  readonly lacking: readonly Task[]
+  /** slots in which no task serves */
+  readonly lacking: readonly JudgedSlot[]
   readonly loops: readonly CrashLoop[]
 }
 
 export function replicaCount(view: StoreView, service: Service, nowMs: number): ReplicaCount {
-  const tasks = view.tasksOfService(service.id)
   const byNode = isGlobal(service.spec)
-  const placeOf = (task: Task): string | number => (byNode ? task.nodeId : task.slot)
-  const running = new Set<string | number>()
-  const loops = new Map<string | number, CrashLoop>()
-  for (const task of tasks) {
-    if (!isLive(task)) continue
-    if (isRunning(task) && !isDown(view.get('node', task.nodeId))) running.add(placeOf(task))
-    const loop = crashLoopOf(view, task, nowMs)
-    if (loop) loops.set(placeOf(task), loop)
+  const loops: CrashLoop[] = []
+  const lacking: JudgedSlot[] = []
+  let [running, steady, finished] = [0, 0, 0]
+  for (const slot of slotConditions(view, service, nowMs)) {
+    const { task, tasks, serving } = slot
+    if (serving) {
+      running++
+      if (!isLoop(slot)) steady++
+    } else if (byNode && !isWantedOnNode(view, service, task)) continue
+    else if (hasFinished(view, service, task, tasks)) finished++
+    else if (isLive(task) || !shouldRestart(service, task, tasks)) lacking.push(slot)
+    if (isLoop(slot)) loops.push(slot)
   }
-  const lacking: Task[] = []
-  let finished = 0
-  const others = tasks.filter((task) => task.desiredState !== 'remove' && !running.has(placeOf(task)))
-  for (const slot of slotsOf(others, byNode)) {
-    const last = newest(slot.live) ?? newest(slot.tasks)!
-    if (byNode && !isWantedOnNode(view, service, last)) continue
-    if (hasFinished(view, service, last, slot.tasks)) finished++
-    else if (isLive(last) || !shouldRestart(service, last, slot.tasks)) lacking.push(last)
-  }
-  const desired = byNode ? running.size + lacking.length : Math.max(replicas(service.spec) - finished, 0)
+  const desired = byNode ? running + lacking.length : Math.max(replicas(service.spec) - finished, 0)
   return {
     service,
-    running: Math.min(running.size, desired),
+    running: Math.min(running, desired),
     desired,
-    steady: running.size - [...loops.keys()].filter((place) => running.has(place)).length,
-    lacking: running.size < desired ? lacking : [],
-    loops: desired > 0 ? [...loops.values()] : [],
+    steady,
+    lacking: running < desired ? lacking : [],
+    loops: desired > 0 ? loops : [],
   }
 }
 
 /** Servers exit with 0 too, for example on SIGTERM. So that code means done work only where a spec says that the task is meant to end. */
 function hasFinished(view: StoreView, service: Service, last: Task, slotTasks: readonly Task[]): boolean {
-  if (last.status.state !== 'complete' || shouldRestart(service, last, slotTasks)) return false
+  if (last.status.state !== 'complete' || last.status.cause?.EndedByNode || shouldRestart(service, last, slotTasks))
+    return false
   if (cronjobOf(service.spec) || (restartSettings(last.spec).condition === 'none' && isShortLived(last))) return true
   return awaitedToComplete(view.list('service')).has(service.spec.Name ?? '')
 }
@@ -77,6 +74,6 @@ function awaitedToComplete(services: readonly Service[]): ReadonlySet<string> {
 function isWantedOnNode(view: StoreView, { spec }: Service, last: Task): boolean {
   const node = view.get('node', last.nodeId)
   if (!node || isInvalidNode(node) || node.spec.Availability === 'pause') return false
-  if (!hasEnded(last) && last.status.error.includes('unsupported platform')) return false
+  if (!hasEnded(last) && platform(last)?.check(nodeInfoOf(node, view)) === false) return false
   return nodeMeets(node, constraintsOf(spec.TaskTemplate?.Placement?.Constraints))
 }

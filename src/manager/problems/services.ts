@@ -1,38 +1,47 @@
 // Services that lack replicas, keep failing, or do not get what their spec asks for.
 
+import { failureHint } from '../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { countText } from '../../lib/count-text.ts'
 import { restartSettings } from '../orchestrator/service-settings.ts'
-import { isLive } from '../orchestrator/slots.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
-import { isShortLived } from './crash-loop.ts'
 import { loopText } from './failure-text.ts'
 import { type LateSlot, lateSlot, STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
-import { command, type Finding, ofService, oldest } from './problem.ts'
+import { command, type Finding, ofService, oldest, type ProblemFacts } from './problem.ts'
 import type { ReplicaCount } from './replica-count.ts'
+import { type CrashLoop, isShortLived, type JudgedSlot } from './slot-conditions.ts'
 
+const AT_ONCE_MS = 5_000
 const AFTER_EXIT_0 =
   'A server needs the restart condition any. One-shot work belongs in a job; if it is done, remove the service or scale it to 0.'
 
-export function serviceProblem(view: StoreView, count: ReplicaCount, nowMs: number): ProblemJson | undefined {
-  const { service } = count
-  const finding = crashLoop(count) ?? missingReplicas(view, count, nowMs) ?? stuck(service, nowMs)
+export function serviceProblem(
+  view: StoreView,
+  count: ReplicaCount,
+  { nowMs, onsets }: ProblemFacts,
+): ProblemJson | undefined {
+  const { service, lacking } = count
+  const outage = crashLoop(count) ?? missingReplicas(view, count, nowMs, onsets?.outage(service.id, nowMs))
+  onsets?.noteOutage(service.id, outage ? lacking.map(placeOf) : [], nowMs)
+  const finding = outage ?? stuck(service, nowMs)
   if (!finding) return undefined
   const paused = isPaused(service.updateStatus?.State) ? ', and its update is paused' : ''
   return ofService(view, service, { ...finding, Summary: `${finding.Summary}${paused}` })
 }
 
 function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding | undefined {
-  const loop = oldest(loops)
+  const loop = oldestLoop(loops)
   if (!loop) return undefined
   const { Name = '' } = service.spec
-  const { ended, since } = loop
-  const hasOutput = ended?.status.state !== 'rejected'
-  const mayBeIntended = loops.every((one) => one.mayBeIntended)
-  const advice = hasOutput ? 'Read what its tasks printed last.' : 'Correct the service, or the node that rejects it.'
+  const { last, since } = loop.series
+  const hasOutput = last?.status.state !== 'rejected'
+  const mayBeIntended = loops.every(({ series }) => series.how === 'exit-0' && series.longestLifeMs >= AT_ONCE_MS)
+  const advice =
+    failureHint(last) ??
+    (hasOutput ? 'Read what its tasks printed last.' : 'Correct the service, or the node that rejects it.')
   return {
     Kind: 'crash-loop',
     Severity: steady === 0 && !mayBeIntended ? 'critical' : 'warning',
@@ -44,20 +53,35 @@ function crashLoop({ service, loops, steady, desired }: ReplicaCount): Finding |
   }
 }
 
-function missingReplicas(view: StoreView, count: ReplicaCount, nowMs: number): Finding | undefined {
+export function oldestLoop(loops: readonly CrashLoop[]): CrashLoop | undefined {
+  return oldest(loops.map((loop) => ({ loop, since: loop.series.since })))?.loop
+}
+
+function placeOf({ task }: JudgedSlot): string {
+  return String(task.slot || task.nodeId)
+}
+
+/** @param listed the slots that were down when the service was last listed */
+function missingReplicas(
+  view: StoreView,
+  count: ReplicaCount,
+  nowMs: number,
+  listed: ReadonlySet<string> | undefined,
+): Finding | undefined {
   const { service, running, desired, lacking } = count
   if (running >= desired) return undefined
   const { Name = '' } = service.spec
-  const late =
-    oldest(lacking.flatMap((task) => lateSlot(view, service, task, nowMs) ?? [])) ?? withoutTasks(count, nowMs)
+  const lateSlots = lacking.flatMap((slot) => lateSlot(view, service, slot, nowMs, listed?.has(placeOf(slot))) ?? [])
+  const late = oldest(lateSlots) ?? withoutTasks(count, nowMs)
   if (!late) return undefined
-  const hasExited = lacking.length > 0 && lacking.every((task) => !isLive(task) && task.status.state === 'complete')
+  const hasExited = lacking.length > 0 && lacking.every(({ kind }) => kind === 'complete')
+  const [hint] = lacking.flatMap(({ ended }) => failureHint(ended) ?? [])
   return {
     Kind: 'replicas-missing',
-    Severity: running === 0 && !(hasExited && lacking.every(mayBeOneShot)) ? 'critical' : 'warning',
+    Severity: running === 0 && !(hasExited && lacking.every(({ task }) => mayBeOneShot(task))) ? 'critical' : 'warning',
     Summary: `${Name} runs ${running} of ${countText(desired, 'replica')}`,
     Cause: late.cause(),
-    Advice: hasExited ? AFTER_EXIT_0 : 'Remove the cause, or change the service.',
+    Advice: hasExited ? AFTER_EXIT_0 : (hint ?? 'Remove the cause, or change the service.'),
     Command: command('why', '--type', 'service', Name),
     Since: late.since,
   }

@@ -1,6 +1,8 @@
 // Updates of single services that wait, are paused, or were rolled back.
 
-import type { Service } from '../../api/objects.ts'
+import { isEndedByNode } from '../../api/convergence/failure-series.ts'
+import { failureHint } from '../../api/convergence/slot-condition.ts'
+import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { newest } from '../orchestrator/slots.ts'
@@ -8,8 +10,19 @@ import { isPaused, isUnderWay } from '../orchestrator/update-run.ts'
 import { hasRolledBackItself } from '../releases/history.ts'
 import type { StoreView } from '../store/types.ts'
 import { failureText } from './failure-text.ts'
-import { STALLED_PATIENCE_MS } from './late-slot.ts'
+import { STALLED_PATIENCE_MS, STARTING_PATIENCE_MS } from './late-slot.ts'
 import { command, type Finding, isRecent, ofService } from './problem.ts'
+
+/** A pull and a restart take their time, as the start of any task does. */
+const WAITS = {
+  node: { what: 'a node', patienceMs: STALLED_PATIENCE_MS, remedy: 'Make room for the new tasks' },
+  image: { what: 'its image', patienceMs: STARTING_PATIENCE_MS, remedy: 'Check that the nodes can pull the image' },
+  'new-task': {
+    what: 'a new task that is down',
+    patienceMs: STARTING_PATIENCE_MS,
+    remedy: 'Remove the cause of its failure',
+  },
+} as const
 
 export function updateProblem(view: StoreView, service: Service, nowMs: number): ProblemJson | undefined {
   const finding = paused(view, service) ?? rolledBack(view, service, nowMs) ?? waiting(service, nowMs)
@@ -28,7 +41,8 @@ function paused(view: StoreView, service: Service): Finding | undefined {
     Severity: 'warning',
     Summary: `the ${State === 'paused' ? 'update' : 'rollback'} of ${Name} is paused`,
     Cause: causeOf(view, service),
-    Advice: `Update the service again${canRollBack ? ', or roll it back' : ''}.`,
+    Advice:
+      failureHint(lastFailed(view, service)) ?? `Update the service again${canRollBack ? ', or roll it back' : ''}.`,
     Command: canRollBack ? command('service', 'rollback', Name) : command('why', '--type', 'service', Name),
     Since: StartedAt,
   }
@@ -45,7 +59,7 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
     Severity: 'warning',
     Summary: `the update of ${Name} has failed and was rolled back`,
     Cause: causeOf(view, service),
-    Advice: 'Correct the change and update the service again.',
+    Advice: failureHint(lastFailed(view, service)) ?? 'Correct the change and update the service again.',
     Command: command('service', 'ps', '--no-trunc', Name),
     Since: StartedAt,
   }
@@ -53,22 +67,27 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
 
 function waiting({ spec: { Name = '' }, updateStatus, updateProgress }: Service, nowMs: number): Finding | undefined {
   const since = isUnderWay(updateStatus?.State) ? updateProgress?.waitsSince : undefined
-  if (since === undefined || nowMs - parseTime(since) < STALLED_PATIENCE_MS) return undefined
+  const { what, patienceMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
+  if (since === undefined || nowMs - parseTime(since) < patienceMs) return undefined
   return {
     Kind: 'service-stuck',
     Severity: 'warning',
-    Summary: `the update of ${Name} waits for a node`,
+    Summary: `the update of ${Name} waits for ${what}`,
     Cause: updateStatus?.Message ?? '',
-    Advice: 'Make room for the new tasks, or roll the service back.',
+    Advice: `${remedy}, or roll the service back.`,
     Command: command('why', '--type', 'service', Name),
     Since: since,
   }
 }
 
-function causeOf(view: StoreView, { id, updateStatus: { StartedAt = '', Message = '' } = {} }: Service): string {
+function causeOf(view: StoreView, service: Service): string {
+  const last = lastFailed(view, service)
+  return last ? failureText(last) : (service.updateStatus?.Message ?? '')
+}
+
+function lastFailed(view: StoreView, { id, updateStatus: { StartedAt = '' } = {} }: Service): Task | undefined {
   const failed = view
     .tasksOfService(id)
     .filter(({ status, meta }) => ['failed', 'rejected'].includes(status.state) && meta.createdAt >= StartedAt)
-  const last = newest(failed)
-  return last ? failureText(last) : Message
+  return newest(failed.filter((task) => !isEndedByNode(task)))
 }

@@ -1,6 +1,6 @@
 // Reads from the services and their tasks how far each step of a release has come.
 
-import { dependenciesIn, type Stage } from '../../api/convergence/service-watch.ts'
+import { failedDependency, type Stage } from '../../api/convergence/service-watch.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -83,11 +83,11 @@ export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): 
 export function lateStep({ view, services }: Sight, step: ReleaseStep, reason: string): ReleaseStep {
   const service = step.state === 'applied' ? services.get(step.service) : undefined
   const task = service && newest(view.tasksOfService(service.id).filter(failsItsFirstCheck))
-  return { ...inState(step, 'failed', reason), ...(task && { taskId: task.id }) }
+  return { ...inState(step, 'failed', reason), timedOut: true, ...(task && { taskId: task.id }) }
 }
 
 export function inState(
-  { reason: _reason, taskId: _task, ...step }: ReleaseStep,
+  { reason: _reason, taskId: _task, timedOut: _timedOut, ...step }: ReleaseStep,
   state: ReleaseStep['state'],
   reason?: string,
 ): ReleaseStep {
@@ -109,6 +109,5 @@ function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId 
 
 function failureOf(stage: Stage, failed: ReadonlySet<string>, takesBack: boolean): string | undefined {
   if (stage.kind === 'failed') return stage.next && !takesBack ? `${stage.reason}. ${stage.next}` : stage.reason
-  const other = stage.kind === 'coming' ? dependenciesIn(stage.why).find(({ name }) => failed.has(name)) : undefined
-  return other && `waiting for service ${other.name} ${other.what}, which failed`
+  return failedDependency(stage, failed)
 }

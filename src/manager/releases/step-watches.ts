@@ -2,7 +2,6 @@
 // only delay a verdict.
 
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
-import { errorOf, FAILURES_TO_GIVE_UP } from '../../api/convergence/slot-state.ts'
 import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withoutOutput } from '../../api/observe/task-cause.ts'
@@ -10,8 +9,7 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import { serviceJson, taskJson } from '../control/render.ts'
 import { isUpToDate } from '../control/tasks.ts'
 import { isToBeRepeated } from '../orchestrator/migrations.ts'
-import { isDown, isLive, isRunning, mayRun } from '../orchestrator/slots.ts'
-import { crashLoopOf } from '../problems/crash-loop.ts'
+import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
@@ -26,6 +24,7 @@ interface Watched {
   readonly watch: ServiceWatch
   /** A watch follows one run of a job. */
   readonly iteration: number | undefined
+  outdated?: readonly TaskJson[]
   stage: Stage
   elapsedMs: number
   lookedAtMs: number
@@ -61,16 +60,17 @@ export class StepWatches {
     return (step, service) => {
       const known = this.#watched.get(service.id)
       const isCurrent = known !== undefined && known.iteration === service.jobStatus?.iteration
-      const watched = isCurrent ? known : this.#begin(view, release, step, service, nowMs)
+      const watched: Watched = isCurrent ? known : this.#begin(view, release, step, service, nowMs)
       if (nowMs >= watched.lookedAtMs && nowMs < watched.nextLookMs) return watched
       nodes ??= nodesOf(view)
       const tasks = tasksOf(view, service)
+      watched.outdated ??= tasksOf(view, service, false)
       watched.elapsedMs += Math.min(MAX_GAP_MS, Math.max(0, nowMs - watched.lookedAtMs))
       const { stage } = watched.watch.look(
-        { service: serviceJson(service), tasks, nodes, isAwaited },
+        { service: serviceJson(service), tasks, outdated: watched.outdated, nodes, isAwaited, wallMs: nowMs },
         watched.elapsedMs,
       )
-      watched.stage = (stage.kind === 'coming' && crashLoopStage(view, release, service, nowMs)) || stage
+      watched.stage = stage
       watched.lookedAtMs = nowMs
       watched.restsUntilMs = nowMs + Math.floor(tasks.length * REST_MS_PER_TASK)
       watched.nextLookMs = nowMs + Math.min(LOOK_MS, (stage.kind === 'verifying' && stage.leftMs) || LOOK_MS)
@@ -102,44 +102,22 @@ export class StepWatches {
 }
 
 /** Whether the service runs as its spec says, and no update is under way. */
-export function isSteady(view: StoreView, service: Service): boolean {
+export function isSteady(view: StoreView, service: Service, wallMs: number): boolean {
   const json = serviceJson(service)
-  const watch = new ServiceWatch({ before: json.Spec, rollbackWanted: true })
+  const watch = new ServiceWatch({ before: json.Spec, rollbackWanted: true, isGlance: true })
   return (
-    watch.look({ service: json, tasks: tasksOf(view, service), nodes: nodesOf(view) }, 0).stage.kind === 'converged'
+    watch.look({ service: json, tasks: tasksOf(view, service), nodes: nodesOf(view), wallMs }, 0).stage.kind ===
+    'converged'
   )
 }
 
-/**
- * A watch counts only the failures that it sees, and those of an old crash loop are minutes apart. The tasks know the whole count, so one
- * more failure during the release is enough.
- */
-function crashLoopStage(view: StoreView, release: Release, service: Service, nowMs: number): Stage | undefined {
-  for (const task of view.tasksOfService(service.id)) {
-    const isNew = task.meta.createdAt > release.meta.createdAt && isLive(task) && !isRunning(task)
-    const loop =
-      isNew && (task.failures ?? 0) >= FAILURES_TO_GIVE_UP && isUpToDate(view, task)
-        ? crashLoopOf(view, task, nowMs)
-        : undefined
-    // A rejected task gets its successor only when its delay is over, so it may be older than the release.
-    if (!loop || (loop.ended && loop.ended !== task && loop.ended.status.state !== 'failed')) continue
-    const error = loop.ended ? errorOf(taskJson(unquoted(loop.ended))) : ''
-    return {
-      kind: 'failed',
-      reason: `a task failed ${task.failures} times in a row${error && `: ${error}`}`,
-      next: `The cluster keeps trying: \`swarmctl service ps ${service.spec.Name}\` shows its tasks`,
-    }
-  }
-  return undefined
-}
-
 /** A task that was replaced on a lost node keeps its last state, which would hide the completion of its successor. */
-function tasksOf(view: StoreView, service: Service): readonly TaskJson[] {
+function tasksOf(view: StoreView, service: Service, upToDate = true): readonly TaskJson[] {
   const isGivenUp = (task: Task): boolean =>
     task.jobIteration !== undefined && !isLive(task) && mayRun(task) && isDown(view.get('node', task.nodeId))
   return view
     .tasksOfService(service.id)
-    .filter((task) => isUpToDate(view, task) && !isGivenUp(task) && !isToBeRepeated(view, service, task))
+    .filter((task) => isUpToDate(view, task) === upToDate && !isGivenUp(task) && !isToBeRepeated(view, service, task))
     .map((task) => taskJson(unquoted(task)))
 }
 

@@ -154,7 +154,12 @@ async function store(
     if (isOfRemovedStack(view, history)) return history.map(removalOf)
     // What runs now must be in the history, or a failed release could not return to it.
     const changes = outsideChanges(view, stack)
-    if (changes) return nextTransaction(view, judgedAtOnce(view, recordOf(view, stack, changes, random.id())), moment)
+    if (changes)
+      return nextTransaction(
+        view,
+        judgedAtOnce(view, recordOf(view, stack, changes, random.id()), moment.nowMs),
+        moment,
+      )
     const wanted = wish(view)
     if (!('outcome' in wanted)) return nextTransaction(view, { ...wanted, id, stack, user }, moment)
     result = wanted
@@ -164,10 +169,11 @@ async function store(
   return result
 }
 
-function judgedAtOnce(view: StoreView, draft: Draft): Draft {
+function judgedAtOnce(view: StoreView, draft: Draft, nowMs: number): Draft {
   const whole = wholeView(view)
   if (partialRelease(whole, draft.stack)) return draft
-  if (![...releasedServices(whole, draft.stack).values()].every((service) => isSteady(whole, service))) return draft
+  if (![...releasedServices(whole, draft.stack).values()].every((service) => isSteady(whole, service, nowMs)))
+    return draft
   return { ...draft, state: 'live', steps: draft.steps.map((step) => ({ ...step, state: 'done' })) }
 }
 

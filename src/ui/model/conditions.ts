@@ -12,12 +12,13 @@ export interface Condition {
 }
 
 export function taskCondition(task: OverviewTask, node: OverviewNode | undefined): Condition {
-  const { State, DesiredState, Outdated, Failures = 0 } = task
+  const { State, DesiredState, Outdated, NotReady, Failures = 0 } = task
   // A node that is down cannot report, so the stored state still says "running".
   if (node?.State === 'down') return { word: 'lost', tone: 'critical' }
   if (State === 'failed' || State === 'rejected') return { word: State, tone: 'critical' }
   if (DesiredState === 'shutdown' || DesiredState === 'remove') return { word: 'stopping', tone: 'idle' }
   if (State === 'complete') return { word: 'complete', tone: 'idle' }
+  if (NotReady) return { word: 'not ready', tone: 'warning' }
   if (State === 'running') return Outdated ? { word: 'outdated', tone: 'idle' } : { word: 'running', tone: 'good' }
   if (Failures > 0) return { word: 'restarting', tone: 'warning' }
   return task.NodeID === '' ? { word: 'waiting', tone: 'warning' } : { word: 'starting', tone: 'busy' }

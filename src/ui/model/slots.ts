@@ -51,6 +51,7 @@ export function slotsOf(tasks: readonly TaskJson[], picture: Picture): readonly 
 export function conditionOf({ ID, Status }: TaskJson, { tasks, nodes }: Picture): Condition {
   const live = tasks.get(ID)
   if (live) return taskCondition(live, nodes.get(live.NodeID))
+  if (Status.Cause?.EndedByNode) return { word: 'lost', tone: 'idle' }
   if (hasFailed(Status)) return { word: Status.State, tone: 'critical' }
   return { word: Status.State === 'complete' ? 'complete' : 'stopped', tone: 'idle' }
 }

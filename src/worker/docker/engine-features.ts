@@ -33,11 +33,6 @@ const FEATURES: readonly Feature[] = [
     used: (spec) => some(spec.Mounts, (mount) => mount.BindOptions?.ReadOnlyForceRecursive === true),
   },
   {
-    field: 'Healthcheck.StartInterval',
-    since: '1.44',
-    used: (spec) => (spec.Healthcheck?.StartInterval ?? 0) > 0,
-  },
-  {
     field: 'Mounts.VolumeOptions.Subpath',
     since: '1.45',
     used: (spec) => some(spec.Mounts, (mount) => (mount.VolumeOptions?.Subpath ?? '') !== ''),

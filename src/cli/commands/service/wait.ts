@@ -4,6 +4,7 @@
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { sleep } from '../../../lib/clock.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -11,6 +12,8 @@ import { ProgressDisplay } from '../../output/progress-display.ts'
 import { explainedFailure } from '../wait-failure.ts'
 
 const POLL_MS = 200
+/** The line of a task may show the same reason, cut short. */
+const REPEATED_LENGTH = 16
 
 export interface WaitOptions extends WatchOptions {
   readonly quiet: boolean
@@ -28,6 +31,7 @@ export async function waitForService(context: Context, serviceId: string, option
   const reader = new PatientReader(context.clock)
   const watch = new ServiceWatch(options)
   let sinceIndex: number | undefined
+  let outdated: readonly TaskJson[] | undefined
   let shownRollback = ''
   let isVerifying = false
   let isThere = false
@@ -37,7 +41,9 @@ export async function waitForService(context: Context, serviceId: string, option
       const tasks = await client.json<TaskJson[]>('GET', '/tasks', {
         filters: { service: { [service.ID]: true }, '_up-to-date': { true: true } },
       })
-      return { service, tasks, nodes: await client.json<NodeJson[]>('GET', '/nodes') }
+      if (service.PreviousSpec) outdated ??= await otherTasks(client, service, tasks)
+      const nodes = await client.json<NodeJson[]>('GET', '/nodes')
+      return { service, tasks, outdated, nodes, wallMs: context.clock.wallMs() }
     })
     if (reading) {
       const { service } = reading
@@ -66,8 +72,10 @@ export async function waitForService(context: Context, serviceId: string, option
         display?.update({ id: 'verify', action: `${what} to verify that tasks are stable...` })
       } else {
         if (isVerifying) display?.update({ id: 'verify', action: 'Detected task failure' })
-        const isSaid = lines.some(({ action }) => action.startsWith('no suitable node'))
-        if (!isSaid && stage.why.startsWith('no suitable node')) display?.update({ id: 'placement', action: stage.why })
+        const isSaid = lines.some(({ action }) => action.startsWith(stage.why.slice(0, REPEATED_LENGTH)))
+        if (!isSaid && stage.wait?.For === 'node') display?.update({ id: 'placement', action: stage.why })
+        else if (!isSaid && (service.UpdateWaitsFor || stage.wait?.For === 'readiness'))
+          display?.update({ id: 'waiting', action: stage.why })
       }
       isVerifying = isThere
     }
@@ -80,6 +88,17 @@ export async function waitForService(context: Context, serviceId: string, option
       return
     }
   }
+}
+
+/** The tasks of earlier specs. One reading is enough, because only their failures count. */
+async function otherTasks(
+  client: ApiClient,
+  { ID }: ServiceJson,
+  current: readonly TaskJson[],
+): Promise<readonly TaskJson[]> {
+  const known = new Set(current.map((task) => task.ID))
+  const all = await client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [ID]: true } } })
+  return all.filter((task) => !known.has(task.ID))
 }
 
 /** Shortens "rollback completed" to "completed", because the progress line already begins with "rollback:". */

@@ -1,7 +1,7 @@
 // Waits until all services of a deployment have converged and their tasks have stayed up for the monitor period
 // (--update-monitor). The display has one line for each service, and the final error names the services that failed.
 
-import { dependenciesIn } from '../../../api/convergence/service-watch.ts'
+import { failedDependency } from '../../../api/convergence/service-watch.ts'
 import { ANY_STACK } from '../../../api/stack-plan.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
@@ -42,9 +42,10 @@ export async function waitForServices(
     const reading = await reader.read(() => readStack(client, stack))
     if (reading) {
       const { services, tasks, nodes } = reading
+      const wallMs = context.clock.wallMs()
       const isAwaited = new Map(waits.map(({ name, isOpen }) => [name, isOpen]))
       for (const wait of waits.filter(({ isOpen }) => isOpen)) {
-        wait.read(services.get(wait.id), { tasks: tasks.get(wait.id) ?? [], nodes, isAwaited }, reader.nowMs())
+        wait.read(services.get(wait.id), { tasks: tasks.get(wait.id) ?? [], nodes, isAwaited, wallMs }, reader.nowMs())
         display?.update({ id: wait.name, action: wait.line })
       }
       giveUpDependents(waits)
@@ -91,9 +92,7 @@ const failures = (waits: readonly ServiceWait[]) =>
 function giveUpDependents(waits: readonly ServiceWait[]): void {
   const failed = new Set(waits.filter(({ stage }) => stage.kind === 'failed').map(({ name }) => name))
   for (const wait of waits) {
-    const { stage } = wait
-    if (stage.kind !== 'coming') continue
-    const other = dependenciesIn(stage.why).find(({ name }) => failed.has(name))
-    if (other) wait.giveUp(`waiting for service ${other.name} ${other.what}, which failed`)
+    const reason = failedDependency(wait.stage, failed)
+    if (reason) wait.giveUp(reason)
   }
 }

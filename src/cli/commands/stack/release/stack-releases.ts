@@ -1,7 +1,8 @@
 // The requests for the releases of one stack.
 
+import { hasTimedOut } from '../../../../api/convergence/older-texts.ts'
 import { LEVELS } from '../../../../api/feature-levels.ts'
-import type { ReleaseAnswer, ReleaseJson, ReleaseStepJson, RollbackRequest } from '../../../../api/releases/json.ts'
+import type { ReleaseAnswer, ReleaseJson, RollbackRequest } from '../../../../api/releases/json.ts'
 import { type Clock, sleep } from '../../../../lib/clock.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { type ApiClient, DaemonError } from '../../../docker/client.ts'
@@ -100,7 +101,7 @@ export class StackReleases {
 export const isLive = ({ State }: ReleaseJson): boolean => State === 'live' || State === 'superseded'
 
 /** The leader fails the steps that are open at the timeout. */
-export const isLate = ({ Reason = '' }: ReleaseStepJson): boolean => Reason.startsWith('not converged after ')
+export const isLate = hasTimedOut
 
 /** "Release 4 of stack shop" */
 export const titleOf = ({ Number: number, Stack }: ReleaseJson): string => `Release ${number} of stack ${Stack}`

@@ -1,0 +1,116 @@
+// Counts how often the tasks of a slot have failed in a row. A series outlasts updates, drains and lost nodes: only a task that runs ends it.
+
+import { parseTime } from '../../lib/clock.ts'
+import { specsEqual } from '../spec-equality.ts'
+import { followsLostNode, isMisplaced } from './older-texts.ts'
+import { hasExited, type SlotTask, startMs } from './slot-task.ts'
+
+export interface FailureSeries<T extends SlotTask> {
+  readonly times: number
+  /** how many of them have had the spec of the slot's current task */
+  readonly timesWithSpec: number
+  /** the last failed task; undefined if the history of tasks no longer has it */
+  readonly last: T | undefined
+  /** RFC 3339: the first failure that the history still shows */
+  readonly since: string
+  readonly longestLifeMs: number
+  /** `rejected`: no container has run. `exit-0`: each has exited with 0. `error`: anything else. */
+  readonly how: 'rejected' | 'exit-0' | 'error'
+}
+
+/** This many failures in a row are a crash loop. */
+export const FAILURES_IN_A_LOOP = 3
+/** A task that fails after a longer life begins a new series. */
+export const SHORT_LIFE_MS = 10 * 60_000
+/** A task that has run for this long has recovered from quick failures. */
+export const RECOVERY_MS = 60_000
+const DEFAULT_DELAY_NS = 5e9
+
+/**
+ * undefined if the slot has not failed since its last good task.
+ * @param tasks of one slot, the oldest first; the last is the current one
+ */
+export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: number): FailureSeries<T> | undefined {
+  let series = forgottenSeries(tasks[0]!)
+  for (const [at, task] of tasks.entries()) {
+    const next = tasks[at + 1]
+    if (!next && !hasExited(task)) break
+    // The creation of its successor stands for the end of a task.
+    const lifeMs = Math.max(0, (next ? parseTime(next.meta.createdAt) : nowMs) - startMs(task))
+    if (isFailure(task, next, lifeMs)) series = extended(series, task, next, lifeMs)
+    else if (series && hasEndedSeries(series, task, lifeMs)) series = undefined
+  }
+  const isOfOtherSpec = series?.last && !specsEqual(series.last.spec, tasks.at(-1)!.spec)
+  return series && isOfOtherSpec ? { ...series, timesWithSpec: 0 } : series
+}
+
+/** How long after its start a running task has ended the series. */
+export function recoveryMs({ last, longestLifeMs, how }: FailureSeries<SlotTask>, task: SlotTask): number {
+  if (how === 'rejected') return 0
+  const outlivedMs = 2 * longestLifeMs
+  if (!last || specsEqual(last.spec, task.spec)) return Math.max(RECOVERY_MS, outlivedMs)
+  const isOnlyForced = specsEqual({ ...last.spec, ForceUpdate: 0 }, { ...task.spec, ForceUpdate: 0 })
+  // A changed spec is probably the remedy. If its task fails too, the series goes on.
+  return isOnlyForced ? outlivedMs : 0
+}
+
+/** Whether the task has ended because of its node, and not because of its program or spec. */
+export function isEndedByNode({ status }: SlotTask): boolean {
+  return status.cause?.EndedByNode === true || isMisplaced(status)
+}
+
+/** Whether a task that has ended or was told to stop has, as far as its record shows, not served at its end. */
+export function wasDown({ nodeId, status }: SlotTask): boolean {
+  return nodeId === '' || (status.state === 'shutdown' && status.cause?.HealthCheck !== undefined)
+}
+
+/** The restart supervisor counts failures too, which matters when the history has lost the tasks. */
+function forgottenSeries<T extends SlotTask>({ failures = 0, meta }: T): FailureSeries<T> | undefined {
+  if (failures === 0) return undefined
+  return {
+    times: failures,
+    timesWithSpec: failures,
+    last: undefined,
+    since: meta.createdAt,
+    longestLifeMs: 0,
+    how: 'error',
+  }
+}
+
+function isFailure(task: SlotTask, next: SlotTask | undefined, lifeMs: number): boolean {
+  if (!hasExited(task) || isEndedByNode(task) || followsLostNode(next?.origin)) return false
+  if (task.status.state !== 'complete') return true
+  // A program that exits with 0 after a minute, or with a long restart delay, is meant to run now and then.
+  const { Condition, Delay = DEFAULT_DELAY_NS } = task.spec.RestartPolicy ?? {}
+  const isRestarted = (Condition || 'any') === 'any' && task.desiredState !== 'complete'
+  return isRestarted && Delay / 1e6 < RECOVERY_MS && lifeMs < RECOVERY_MS
+}
+
+function extended<T extends SlotTask>(
+  series: FailureSeries<T> | undefined,
+  task: T,
+  next: T | undefined,
+  lifeMs: number,
+): FailureSeries<T> {
+  const { state } = task.status
+  const how = state === 'rejected' ? 'rejected' : state === 'complete' ? 'exit-0' : 'error'
+  const isRemedy = series?.last !== undefined && (series.how === 'rejected' || !specsEqual(series.last.spec, task.spec))
+  const hasLasted = lifeMs > (isRemedy ? Math.max(RECOVERY_MS, 2 * series.longestLifeMs) : SHORT_LIFE_MS)
+  // A task that has spent its long life on its start still has the supervisor's count.
+  const before = hasLasted && !task.failures ? undefined : series
+  const hasSameSpec = before && (!before.last || specsEqual(before.last.spec, task.spec))
+  return {
+    times: (before?.times ?? 0) + 1,
+    timesWithSpec: (hasSameSpec ? before.timesWithSpec : 0) + 1,
+    last: task,
+    since: before?.since ?? (next ?? task).meta.createdAt,
+    longestLifeMs: Math.max(before?.longestLifeMs ?? 0, lifeMs > SHORT_LIFE_MS ? 0 : lifeMs),
+    how: !before?.last || before.how === how ? how : 'error',
+  }
+}
+
+/** @param task has ended without a failure */
+function hasEndedSeries(series: FailureSeries<SlotTask>, task: SlotTask, lifeMs: number): boolean {
+  if (task.status.state === 'complete' && !isEndedByNode(task)) return true
+  return !task.failures && !wasDown(task) && lifeMs > recoveryMs(series, task)
+}

@@ -1,0 +1,65 @@
+// The one place that reads facts from messages. Docker and older versions of swarmd give only the message, so each function takes the typed
+// field if there is one. The patterns describe what released programs write, and must not follow a change of our wording.
+
+import type { ServiceJson } from '../docker-json.ts'
+import type { TaskOrigin, TaskStatus, UpdateProgress } from '../objects.ts'
+import { type AwaitedService, type TaskWait, UNTIL_WORDS } from '../observe/task-wait.ts'
+import type { ReleaseStepJson } from '../releases/json.ts'
+
+export interface UpdateWait {
+  readonly waitsFor: NonNullable<UpdateProgress['waitsFor']>
+  readonly reason: string
+}
+
+/** @param status of a pending task with an error */
+export function schedulerWait({ wait, error }: Pick<TaskStatus, 'wait' | 'error'>): TaskWait {
+  if (wait) return wait
+  if (error.startsWith('waiting for service ')) return { For: 'services', Services: servicesIn(error) }
+  if (/^waiting for the (volume|directory) .* to move to node \S+$/.test(error)) return { For: 'volume-move' }
+  return { For: error.startsWith('waiting for ') ? 'volume' : 'node' }
+}
+
+/** undefined if the update does not hold */
+export function updateWait({ UpdateStatus, UpdateWaitsFor }: ServiceJson): UpdateWait | undefined {
+  const { Message = '' } = UpdateStatus ?? {}
+  const reason = /^(?:update|rollback) waits: (.+)$/s.exec(Message)?.[1]
+  if (UpdateWaitsFor) return { waitsFor: UpdateWaitsFor, reason: reason ?? Message }
+  return reason === undefined ? undefined : { waitsFor: 'node', reason }
+}
+
+/** Whether the task replaces one whose node is down, drained or removed. A node that returns reports such a task as failed. */
+export function followsLostNode(origin: TaskOrigin | undefined): boolean {
+  if (origin?.kind === 'node' || origin?.isAfterLostNode) return true
+  return origin?.kind === 'restart' && origin.detail?.startsWith('node ') === true
+}
+
+/** The error of a predecessor that the history of tasks no longer has. */
+export function predecessorError(origin: TaskOrigin | undefined): string {
+  return (origin?.detail ?? '').replace(/^task \w+ \w+: /, '')
+}
+
+/** Whether the leader has rejected the task, because its node no longer fits it. */
+export function isMisplaced(status: Pick<TaskStatus, 'isMisplaced' | 'message'>): boolean {
+  return status.isMisplaced ?? status.message.endsWith('by constraint enforcer')
+}
+
+/** Whether the task was stopped as unhealthy before its health check had ever passed. */
+export function wasNeverHealthy({ state, message, error, cause }: Pick<TaskStatus, Told>): boolean {
+  if (state !== 'failed') return false
+  return cause?.HealthCheck?.NeverPassed ?? (message === 'starting' && error.includes('unhealthy container'))
+}
+
+/** Whether the release's timeout has ended the step. */
+export function hasTimedOut({ TimedOut, Reason = '' }: ReleaseStepJson): boolean {
+  return TimedOut ?? Reason.startsWith('not converged after ')
+}
+
+type Told = 'state' | 'message' | 'error' | 'cause'
+
+function servicesIn(error: string): readonly AwaitedService[] {
+  const conditions = Object.keys(UNTIL_WORDS) as AwaitedService['Until'][]
+  return [...error.matchAll(/service (\S+) (to [^,]+)/g)].map(([, Name = '', words]) => ({
+    Name,
+    Until: conditions.find((until) => UNTIL_WORDS[until] === words) ?? 'started',
+  }))
+}

@@ -1,0 +1,108 @@
+// The one diagnosis: the condition of a slot, from its tasks. Updates, releases, waiting commands, `why`, `status`, notifications, metrics
+// and the page read it. A slot is the place of one replica; in a global service, each node is a slot.
+
+import type { TaskWait } from '../observe/task-wait.ts'
+import { FAILURES_IN_A_LOOP, type FailureSeries, failureSeries, RECOVERY_MS, recoveryMs } from './failure-series.ts'
+import { schedulerWait, wasNeverHealthy } from './older-texts.ts'
+import { hasExited, isWanted, oldestFirst, type SlotTask, serves, startMs } from './slot-task.ts'
+
+export type SlotWait = TaskWait | { readonly For: 'address' | 'restart-delay' | 'readiness' }
+
+export type SlotCondition<T extends SlotTask> = SlotFacts<T> &
+  (
+    | {
+        readonly kind: 'serving'
+        /** Wall time at which the task has outlived those that failed just before it; 0 if none has. */
+        readonly provenAtMs: number
+      }
+    | { readonly kind: 'starting' }
+    | { readonly kind: 'waiting'; readonly wait: SlotWait }
+    /** A crash loop. It lasts through the moments in which a task runs, so that it does not flap. */
+    | {
+        readonly kind: 'failing'
+        readonly series: FailureSeries<T>
+        /** Wall time at which the loop ends if `task` runs on; undefined if that task does not serve. */
+        readonly recoversAtMs: number | undefined
+      }
+    /** The last task has failed, and the restart policy allows no other. */
+    | { readonly kind: 'given-up'; readonly ended: T }
+    /** The last task has exited with 0, and none follows it. */
+    | { readonly kind: 'complete' }
+  )
+
+export interface SlotFacts<T extends SlotTask> {
+  /** the newest task that was not told to stop, or else the newest of all */
+  readonly task: T
+  /** The task that clients reach. During an update or a drain, it may be older than `task`. */
+  readonly serving: T | undefined
+  /** the newest task that has ended without being stopped */
+  readonly ended: T | undefined
+}
+
+export interface SlotSight<T extends SlotTask> {
+  /** wall time of the managers */
+  readonly nowMs: number
+  readonly isNodeDown: (nodeId: string) => boolean
+  /** further tasks of the slot, which count only for its series of failures */
+  readonly history?: readonly T[] | undefined
+}
+
+const START_PERIOD_HINT =
+  'Its health check gives up before it has ever passed. If the program only starts slowly, raise start_period (--health-start-period).'
+
+/** @param tasks of one slot, in any order; at least one */
+export function slotCondition<T extends SlotTask>(tasks: readonly T[], sight: SlotSight<T>): SlotCondition<T> {
+  const sorted = tasks.toSorted(oldestFirst)
+  const task = sorted.findLast(isWanted) ?? sorted.at(-1)!
+  const serving = sorted.findLast((one) => serves(one) && !sight.isNodeDown(one.nodeId))
+  const ended = sorted.findLast(hasExited)
+  const facts = { task, serving, ended }
+  // The managers create a slot's next task in the same transaction that shuts down the last one.
+  if (!isWanted(task) && ended === task)
+    return ended.status.state === 'complete' ? { ...facts, kind: 'complete' } : { ...facts, kind: 'given-up', ended }
+  if (task.desiredState === 'complete' && task.status.state === 'complete') return { ...facts, kind: 'complete' }
+
+  const all = sight.history ? [...sight.history, ...sorted].sort(oldestFirst) : sorted
+  // Successors that have failed beside a task that serves on have done the slot no harm.
+  const others = serving === task ? all.slice(0, all.indexOf(task)) : all.filter((one) => one !== task)
+  const series = failureSeries([...others, task], sight.nowMs)
+  if (series && series.times >= FAILURES_IN_A_LOOP) {
+    const recoversAtMs = serving === task ? recoveryTimeMs(series, task, sight.nowMs) : undefined
+    if (recoversAtMs === undefined || recoversAtMs > sight.nowMs)
+      return { ...facts, kind: 'failing', series, recoversAtMs }
+  }
+  if (serving) return { ...facts, kind: 'serving', provenAtMs: serving === task ? proofTimeMs(series, task) : 0 }
+  const wait = taskWait(task, sight.nowMs)
+  return wait ? { ...facts, kind: 'waiting', wait } : { ...facts, kind: 'starting' }
+}
+
+/** What keeps a task from serving, besides the time that its start takes. */
+export function taskWait(task: SlotTask, nowMs: number): SlotWait | undefined {
+  const { status } = task
+  if (!isWanted(task)) return undefined
+  if (status.state === 'new' && status.error !== '') return { For: 'address' }
+  if (status.state === 'pending' && status.error !== '') return schedulerWait(status)
+  if (status.state === 'running' && status.isNotReady) return { For: 'readiness' }
+  return task.desiredState === 'ready' && task.startAfter !== '' && startMs(task) > nowMs
+    ? { For: 'restart-delay' }
+    : undefined
+}
+
+/** Advice in whole sentences that follows from how the task has failed; undefined if there is none. */
+export function failureHint(ended: SlotTask | undefined): string | undefined {
+  return ended && wasNeverHealthy(ended.status) ? START_PERIOD_HINT : undefined
+}
+
+function recoveryTimeMs(series: FailureSeries<SlotTask>, task: SlotTask, nowMs: number): number {
+  const atMs = startMs(task) + recoveryMs(series, task)
+  // The supervisor resets its count after a minute of running, which a slow start does not shorten.
+  const isCounted = series.how !== 'rejected' && (task.failures ?? 0) >= FAILURES_IN_A_LOOP
+  return isCounted ? Math.max(atMs, nowMs + 1) : atMs
+}
+
+/** One failure of another spec, or after a long life, says nothing about this task. */
+function proofTimeMs(series: FailureSeries<SlotTask> | undefined, task: SlotTask): number {
+  if (!series || series.how === 'rejected' || series.longestLifeMs >= RECOVERY_MS) return 0
+  if (series.timesWithSpec === 0 && series.times < FAILURES_IN_A_LOOP) return 0
+  return startMs(task) + Math.min(2 * series.longestLifeMs, RECOVERY_MS)
+}

@@ -1,0 +1,66 @@
+// What the diagnosis reads of a task. A task of the store has all of it; a task of the API is converted.
+
+import { parseTime } from '../../lib/clock.ts'
+import type { TaskJson } from '../docker-json.ts'
+import type { Task, TaskStatus } from '../objects.ts'
+import { withCause } from '../observe/task-cause.ts'
+import { compareTaskStates } from '../spec.ts'
+
+export interface SlotTask
+  extends Pick<Task, 'id' | 'nodeId' | 'spec' | 'desiredState' | 'startAfter' | 'failures' | 'origin'> {
+  readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>
+  readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced'>
+}
+
+export function slotTask(task: TaskJson): SlotTask {
+  const { State, Message = '', Err = '', Cause, Wait, NotReady } = task.Status
+  return {
+    id: task.ID,
+    nodeId: task.NodeID ?? '',
+    spec: task.Spec ?? {},
+    desiredState: task.DesiredState,
+    startAfter: task.StartAfter ?? '',
+    failures: task.Failures ?? 0,
+    ...(task.AfterLostNode && { origin: { kind: 'restart', isAfterLostNode: true } }),
+    meta: { createdAt: task.CreatedAt ?? '', version: task.Version?.Index ?? 0 },
+    status: {
+      state: State,
+      message: Message,
+      error: Err,
+      ...(Cause && { cause: Cause }),
+      ...(Wait && { wait: Wait }),
+      ...(NotReady && { isNotReady: true }),
+    },
+  }
+}
+
+/** Whether nobody has told the task to stop. */
+export function isWanted({ desiredState }: SlotTask): boolean {
+  return compareTaskStates(desiredState, 'complete') <= 0
+}
+
+/** Whether the task has ended without being stopped. */
+export function hasExited({ status: { state } }: SlotTask): boolean {
+  return state === 'complete' || state === 'failed' || state === 'rejected'
+}
+
+/** The one meaning of "running": clients reach the task. The caller checks that its node is not down. */
+export function serves(task: SlotTask): boolean {
+  const { state, error, cause, isNotReady } = task.status
+  const isUnhealthy = error !== '' && cause?.HealthCheck !== undefined
+  return state === 'running' && isWanted(task) && task.desiredState !== 'ready' && !isNotReady && !isUnhealthy
+}
+
+/** Wall time. Only the managers' times count, because the clocks of workers may be wrong. */
+export function startMs({ startAfter, meta }: SlotTask): number {
+  return parseTime(startAfter || meta.createdAt)
+}
+
+export function oldestFirst({ meta: a }: SlotTask, { meta: b }: SlotTask): number {
+  return parseTime(a.createdAt) - parseTime(b.createdAt) || a.version - b.version
+}
+
+/** The task's error in one line, led by its cause; empty if it has neither. It quotes a health check's output if the task has that. */
+export function errorLine({ status }: SlotTask): string {
+  return withCause(status.error, status.cause, 'with-output').replaceAll('\n', ' ')
+}

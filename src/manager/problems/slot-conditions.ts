@@ -1,0 +1,43 @@
+// The conditions of a service's slots, from the store.
+
+import { SHORT_LIFE_MS } from '../../api/convergence/failure-series.ts'
+import { type SlotCondition, slotCondition } from '../../api/convergence/slot-condition.ts'
+import { serves, startMs } from '../../api/convergence/slot-task.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import { parseTime } from '../../lib/clock.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { isGlobal } from '../orchestrator/service-settings.ts'
+import { isDown } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+
+export type JudgedSlot = SlotCondition<Task> & { readonly tasks: readonly Task[] }
+export type CrashLoop = Extract<JudgedSlot, { readonly kind: 'failing' }>
+
+/** Leaves out slots that are being removed, and the earlier runs of a job. */
+export function slotConditions(view: StoreView, service: Service, nowMs: number): readonly JudgedSlot[] {
+  const sight = { nowMs, isNodeDown: (id: string) => isDown(view.get('node', id)) }
+  return slotTasks(view, service).map((tasks) => Object.assign(slotCondition(tasks, sight), { tasks }))
+}
+
+/** How many slots have a task that serves. It needs no time, and no look at the history. */
+export function servingCount(view: StoreView, service: Service): number {
+  const isReached = (task: Task): boolean => serves(task) && !isDown(view.get('node', task.nodeId))
+  return slotTasks(view, service).filter((tasks) => tasks.some(isReached)).length
+}
+
+export function isLoop(slot: JudgedSlot): slot is CrashLoop {
+  return slot.kind === 'failing'
+}
+
+/** @param task has ended */
+export function isShortLived(task: Task): boolean {
+  const placedMs = parseTime(task.placement?.at ?? task.meta.createdAt)
+  return parseTime(task.status.timestamp) - Math.max(startMs(task), placedMs) <= SHORT_LIFE_MS
+}
+
+function slotTasks(view: StoreView, { id, spec, jobStatus }: Service): readonly (readonly Task[])[] {
+  const byNode = isGlobal(spec)
+  const isCurrent = ({ desiredState, jobIteration = 0 }: Task): boolean =>
+    desiredState !== 'remove' && (!jobStatus || jobIteration === jobStatus.iteration)
+  return [...groupBy(view.tasksOfService(id).filter(isCurrent), (task) => (byNode ? task.nodeId : task.slot)).values()]
+}
