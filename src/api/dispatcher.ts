@@ -6,6 +6,7 @@
 import type { CleanUpSettings, KeptLogSettings, TaskSocketKind } from './cluster-settings.ts'
 import type { DataPlaneRecord, DataPlaneReport } from './data-plane.ts'
 import type { AccessQuery } from './http/access-log.ts'
+import type { AnswerQuery } from './http/answer-counts.ts'
 import type { SitesMessage } from './http/site.ts'
 import type { KeptQuery } from './logs/kept-logs.ts'
 import type { ProbeRequest } from './network-check.ts'
@@ -336,6 +337,8 @@ export type StreamRequest =
   | { readonly kind: 'task-logs'; readonly taskId: string; readonly options: LogOptions }
   /** the requests of a proxy's task, as `accessLogStream` sends them */
   | { readonly kind: 'access-log'; readonly taskId: string; readonly query: AccessQuery }
+  /** the answers of one service through a proxy's task, as `answerCountStream` sends them */
+  | { readonly kind: 'answer-counts'; readonly taskId: string; readonly query: AnswerQuery }
   /** answered with an encoded UsageReport */
   | { readonly kind: 'usage'; readonly query: UsageQuery }
   /** a test for `swarmctl network check`, answered with a ProbeAnswer in JSON */

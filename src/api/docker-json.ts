@@ -68,6 +68,8 @@ export interface TaskJson extends ObjectJson {
     readonly Cause?: TaskCause
     readonly Wait?: TaskWait
     readonly NotReady?: true
+    /** about a task that runs, but may not serve its clients */
+    readonly Warning?: string
     readonly ContainerStatus?: { readonly ContainerID?: string }
     readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null }
   }

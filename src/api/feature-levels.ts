@@ -62,6 +62,12 @@ export const LEVELS = {
   safeUpdates: 12,
   /** An older leader would ignore the networks, secrets and configs that come with a release, and its clean-up. */
   releaseObjects: 12,
+  /** managers store the ports on which tasks listen */
+  listeningPorts: 12,
+  /** An older worker would kill a task that is not ready, and an older leader would send it traffic. */
+  readiness: 12,
+  /** An older leader would call a release live whatever its tasks answer. */
+  errorRatio: 12,
 } as const
 export type Feature = keyof typeof LEVELS
 

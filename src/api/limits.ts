@@ -39,6 +39,8 @@ export const LIMITS = {
   hookSteps: 20,
   /** Of a failed health check, in its task's status. */
   checkOutputCharacters: 500,
+  /** The lowest TCP ports on which a task listens, in its status. */
+  listeningPorts: 32,
   releaseMessageCharacters: 500,
   /** A registry login in a release: as much as fits into the headers of a request. */
   loginCharacters: 16 * KIB,

@@ -305,6 +305,13 @@ export interface TaskStatus {
   readonly isMisplaced?: true
   /** The task runs, but gets no traffic, because its health check fails and its service asks for that in place of a restart. */
   readonly isNotReady?: true
+  /**
+   * TCP ports on which the program takes connections from outside, from the state `running` on; an ended task keeps them. undefined from
+   * older workers, and for jobs.
+   */
+  readonly listeningPorts?: readonly number[]
+  /** those of the task's `awaitedPorts` on which it does not listen, although its wait has timed out */
+  readonly missedPorts?: readonly number[]
 }
 
 export interface Attachment {
@@ -360,6 +367,8 @@ export interface Task extends Base {
   readonly standsFor?: StandsFor
   /** why the task was created */
   readonly origin?: TaskOrigin
+  /** Without a health check, the task counts as running when it listens on these TCP ports. undefined: its predecessor's are unknown. */
+  readonly awaitedPorts?: readonly number[]
   /**
    * For tasks of an update: when the leader saw that the task was running or had ended (RFC 3339). The update's delay
    * and monitor period begin at this time.

@@ -6,6 +6,8 @@ import type { Task } from './objects.ts'
 import { hasSocketRole } from './people/socket-checks.ts'
 import { SOCKET_ROLE_LABEL } from './people/socket-role.ts'
 import { hasSecretVariables } from './secret-variables.ts'
+import { checksReadiness } from './service-labels.ts'
+import { SERVICE } from './settings/services.ts'
 
 export interface WorkerNeed {
   readonly level: number
@@ -20,6 +22,7 @@ export function workerNeed({
   standsFor,
 }: Pick<Task, 'spec' | 'serviceLabels' | 'standsFor'>): WorkerNeed | undefined {
   if (standsFor) return { level: LEVELS.hooks, what: 'pre_start' }
+  if (checksReadiness(serviceLabels)) return { level: LEVELS.readiness, what: SERVICE.healthCheck.label }
   const hook = taskHookLabel(serviceLabels)
   if (hook !== undefined) return { level: LEVELS.hooks, what: hook }
   if (hasSecretVariables(spec.ContainerSpec)) return { level: LEVELS.secretVariables, what: 'secrets as variables' }

@@ -37,7 +37,9 @@ export interface ReleaseStep {
   readonly runsPreStart?: true
   /** The job of the last of them that has begun. If somebody removes that job, its step must not begin again. */
   readonly preStartJobId?: string
-  /** for users: what the step waits for, or why it has failed */
+  /** The step has failed because of the 5xx answers of its new tasks, and does not recover. */
+  readonly hasTooMany5xx?: true
+  /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
   /** The release's timeout has failed the step. */
   readonly timedOut?: true

@@ -69,14 +69,22 @@ function parseStatus(value: unknown): TaskStatus {
     ports: Array.isArray(status.ports) ? (status.ports as TaskStatus['ports']) : [],
     ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
+    ...(status.isNotReady === true && { isNotReady: true }),
+    ...(Array.isArray(status.listeningPorts) && { listeningPorts: parsePorts(status.listeningPorts) }),
+    ...(Array.isArray(status.missedPorts) && { missedPorts: parsePorts(status.missedPorts) }),
   }
 }
 
+function parsePorts(values: readonly unknown[]): readonly number[] {
+  return values.filter(isPort).slice(0, LIMITS.listeningPorts)
+}
+
 function parseCause(value: unknown): TaskCause {
-  const { OutOfMemory: memory, HealthCheck: check } = fields(value, 'cause')
+  const { OutOfMemory: memory, HealthCheck: check, EndedByNode } = fields(value, 'cause')
   return {
     ...(memory !== undefined && { OutOfMemory: { LimitBytes: number(fields(memory, 'cause').LimitBytes, 'limit') } }),
     ...(check !== undefined && { HealthCheck: parseCheck(check) }),
+    ...(EndedByNode === true && { EndedByNode }),
   }
 }
 
