@@ -21,6 +21,11 @@ export function restartMaxDelayMs(labels: Labels | undefined): number {
   return settingValue(SERVICE.restartMaxDelay, labels)
 }
 
+/** Whether a failing health check takes a task out of traffic, in place of ending it. */
+export function checksReadiness(labels: Labels | undefined): boolean {
+  return settingValue(SERVICE.healthCheck, labels) === 'readiness'
+}
+
 export function pullPolicy(labels: Labels | undefined): PullPolicy {
   return settingValue(SERVICE.pullPolicy, labels)
 }

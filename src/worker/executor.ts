@@ -25,6 +25,8 @@ export interface ObservedContainer {
   readonly failedCheck?: FailedCheck
   /** set if the kernel has killed one of the container's processes for memory */
   readonly outOfMemory?: NonNullable<TaskCause['OutOfMemory']>
+  /** set if the container has exited because its engine or its machine has stopped */
+  readonly isEndedByNode?: true
   /** host-mode ports as the engine has bound them */
   readonly ports: readonly PortConfig[]
   /** TCP ports that the container exposes; undefined if there are none */
@@ -73,8 +75,11 @@ export interface Executor {
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.
    */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
-  /** Waits a moment for the started container to listen on one of these TCP ports. Never throws. */
-  listens?(container: ObservedContainer, ports: readonly number[], signal: AbortSignal): Promise<void>
+  /**
+   * The TCP ports on which the container listens now, in ascending order, without those that only loopback reaches. undefined if it does
+   * not run or cannot be seen. Never throws.
+   */
+  listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined>
   /**
    * Runs the task's hooks of this phase in order, each within its time limit. The first failure is TASK_FAILED, with the hook's last output.
    * An abort ends only the wait: the next call, also that of another process, continues where this one was, and repeats no hook that has

@@ -26,6 +26,10 @@ export interface TaskView {
   readonly dueHooks?: readonly HookPhase[]
   /** the container of a `pre_start` step may exist, and may be writing to the task's volumes */
   readonly hasStep?: boolean
+  /** the program does not listen yet where its predecessor did */
+  readonly awaitsPorts?: boolean
+  /** a failing health check only takes the task out of traffic */
+  readonly checksReadiness?: boolean
 }
 
 type StopReason = 'wanted' | 'unhealthy'
@@ -55,7 +59,7 @@ export type Step =
 const REST: Step = { kind: 'rest' }
 const DRAINING = 'draining'
 export const UNHEALTHY = 'dockerexec: unhealthy container'
-const ALONE = 'the node stopped the task, because it had no contact with the managers for too long'
+export const ALONE = 'the node stopped the task, because it had no contact with the managers for too long'
 const DESTROYED = 'dockerexec: container destroyed'
 
 export function nextStep(view: TaskView): Step {
@@ -91,7 +95,7 @@ function containerStep(view: TaskView): Step {
     if (container === 'unknown') return REST
     if (container === 'absent') return { kind: 'forget' }
     if (container.state !== 'running') return { kind: 'remove', container }
-    const serves = view.drain === 'due' && status.state === 'running' && container.health !== 'unhealthy'
+    const serves = view.drain === 'due' && status.state === 'running' && !failsLiveness(view, container)
     return serves && view.contact !== 'lost' ? { kind: 'drain' } : stop(container)
   }
   const running = typeof container === 'object' && container.state === 'running'
@@ -106,7 +110,7 @@ function containerStep(view: TaskView): Step {
   if (compareTaskStates(desired, 'complete') > 0) {
     if (container === 'unknown') return REST
     if (!running) return report('shutdown', 'shutdown')
-    if (view.drain === 'none' || status.state !== 'running' || container.health === 'unhealthy') return stop(container)
+    if (view.drain === 'none' || status.state !== 'running' || failsLiveness(view, container)) return stop(container)
     return status.message === DRAINING ? { kind: 'drain' } : report('running', DRAINING)
   }
   switch (status.state) {
@@ -155,7 +159,7 @@ function whileStarting(view: TaskView): Step {
     case 'running':
       if (isUnhealthy(view, container)) return { kind: 'stop', container, why: 'unhealthy' }
       if (isDue(view, 'post_start')) return { kind: 'hooks', container, phase: 'post_start' }
-      return container.health === 'starting' ? REST : report('running', 'started')
+      return view.awaitsPorts || !['none', 'healthy'].includes(container.health) ? REST : report('running', 'started')
     case 'exited': {
       const error = exitError(container, view.unhealthy)
       if (error !== '') return failure(view.status, error)
@@ -184,8 +188,12 @@ function whileRunning(view: TaskView): Step {
 }
 
 /** A check that succeeds during `pre_stop` does not bring the task back. */
-function isUnhealthy({ unhealthy }: TaskView, container: ObservedContainer): boolean {
-  return container.health === 'unhealthy' || (unhealthy && container.hasPreStop === true)
+function isUnhealthy(view: TaskView, container: ObservedContainer): boolean {
+  return failsLiveness(view, container) || (view.unhealthy && container.hasPreStop === true)
+}
+
+function failsLiveness({ checksReadiness }: TaskView, { health }: ObservedContainer): boolean {
+  return health === 'unhealthy' && !checksReadiness
 }
 
 function exitError(container: ObservedContainer, unhealthy: boolean): string {

@@ -18,6 +18,10 @@ export interface CauseView {
   readonly container: ObservedContainer | undefined
   /** the container is being stopped because its health check failed */
   readonly unhealthy: boolean
+  /** the worker stops the task because it has no contact with a leader */
+  readonly isFenced?: boolean
+  /** the task runs, but is out of traffic because its health check fails */
+  readonly isNotReady?: boolean
   /** returns undefined while a secret of the task is unknown */
   readonly secrets: () => readonly string[] | undefined
 }
@@ -27,7 +31,14 @@ export function statusCause(state: TaskState, view: CauseView): TaskCause | unde
   const hasEndedByItself = state === 'failed' || state === 'complete'
   const OutOfMemory = view.status.cause?.OutOfMemory ?? (hasEndedByItself ? view.container?.outOfMemory : undefined)
   const HealthCheck = checkOf(state, view)
-  return (OutOfMemory || HealthCheck) && { ...(OutOfMemory && { OutOfMemory }), ...(HealthCheck && { HealthCheck }) }
+  const isByEngine = state === 'failed' && view.container?.isEndedByNode && !view.unhealthy
+  const EndedByNode = view.status.cause?.EndedByNode ?? (view.isFenced || isByEngine)
+  if (!OutOfMemory && !HealthCheck && !EndedByNode) return undefined
+  return {
+    ...(OutOfMemory && { OutOfMemory }),
+    ...(HealthCheck && { HealthCheck }),
+    ...(EndedByNode && { EndedByNode }),
+  }
 }
 
 /** The cause at the moment at which the worker decides to stop an unhealthy container. */
@@ -48,10 +59,13 @@ export function secretsOf(task: Task, order: TaskOrder | undefined): readonly st
   })
 }
 
-function checkOf(state: TaskState, { status, container, unhealthy, secrets }: CauseView): FailedCheck | undefined {
+function checkOf(state: TaskState, view: CauseView): FailedCheck | undefined {
+  const { status, container, unhealthy, isNotReady, secrets } = view
   const reported = status.cause?.HealthCheck
   // Checks during a stop fail because of the stop, so the one that has led to it stays.
   if (unhealthy || isTerminal(status.state) || state === 'shutdown') return reported
+  // The first output stays, because a task may be out of traffic for days, and each new one would be stored.
+  if (isNotReady) return reported ?? (container?.failedCheck && shownCheck(container.failedCheck, secrets()))
   // A program that crashes before its first successful check has not failed because of the check.
   const awaitsCheck = state === 'starting' && status.error === '' && container?.state !== 'exited'
   if (!awaitsCheck) return undefined

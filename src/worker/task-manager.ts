@@ -3,10 +3,10 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { OverlayEndpoint } from '../api/data-plane.ts'
+import { LEVELS } from '../api/feature-levels.ts'
 import { type HookPhase, taskHooks } from '../api/hooks/task-hooks.ts'
 import type { Task, TaskStatus } from '../api/objects.ts'
-import type { TaskCause } from '../api/observe/task-cause.ts'
-import { drainTimeMs } from '../api/service-labels.ts'
+import { checksReadiness, drainTimeMs } from '../api/service-labels.ts'
 import { compareTaskStates, isTerminal } from '../api/spec.ts'
 import { realClock } from '../lib/awake-clock.ts'
 import { type Clock, formatTime, parseTime, type Timer } from '../lib/clock.ts'
@@ -18,7 +18,9 @@ import { Scope, untilAborted } from '../lib/scope.ts'
 import type { DataPlane } from '../overlay/control/client.ts'
 import { type ContainerWatcher, type Executor, type ObservedContainer, type TaskOrder, taskFailed } from './executor.ts'
 import type { Contact, LeaderContact } from './leader-contact.ts'
-import { failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
+import { ALONE, failure, nextStep, type Step, type TaskView, UNHEALTHY } from './next-step.ts'
+import { PortWatch } from './port-watch.ts'
+import type { Welcome } from './session.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
 import { type NodeVolumes, volumeGone } from './volumes/node-volumes.ts'
 import { hasRivalWriter, type RunningTask } from './volumes/rival-writer.ts'
@@ -45,6 +47,9 @@ export interface TaskManagerOptions {
 
 type Effect = Extract<Step, { kind: 'prepare' | 'start' | 'hooks' | 'remove-steps' | 'drain' | 'stop' | 'remove' }>
 
+/** The parts of a status that may change while its state stays. */
+type Facts = Pick<TaskStatus, 'cause' | 'isNotReady' | 'listeningPorts' | 'missedPorts'>
+
 interface Entry {
   readonly taskId: string
   /** Undefined for a container that was found on this node without an assignment. After a restart, the assignment may still arrive. */
@@ -63,6 +68,8 @@ interface Entry {
   retry: Timer | undefined
   /** the next check of the contact with a leader, for a task that needs it */
   watch: Timer | undefined
+  /** set while the container of a task runs that may get traffic */
+  ports: PortWatch | undefined
 }
 
 const RETRY_MS = { first: 200, max: 15_000 }
@@ -105,6 +112,8 @@ export class TaskManager implements ContainerWatcher {
   #confirmed = false
   #isHeld = false
   #withdrawalMaxMs = WITHDRAWAL_MAX_MS
+  /** An older leader drops the ports from a status, and no later leader would ask for that status again. */
+  #leaderKeepsPorts = false
 
   constructor(options: TaskManagerOptions) {
     this.#options = options
@@ -121,6 +130,7 @@ export class TaskManager implements ContainerWatcher {
     for (const entry of this.#entries.values()) {
       entry.retry?.cancel()
       entry.watch?.cancel()
+      entry.ports?.close()
       entry.performing?.abort.abort()
     }
     await this.#scope.close()
@@ -150,8 +160,8 @@ export class TaskManager implements ContainerWatcher {
     this.#changed(entry)
   }
 
-  /** @param tellsWithdrawals whether the manager sends `withdrawn` for each draining task */
-  sessionBegan(tellsWithdrawals: boolean): void {
+  sessionBegan({ tellsWithdrawals, featureLevel = LEVELS.basics }: Welcome): void {
+    this.#leaderKeepsPorts = featureLevel >= LEVELS.listeningPorts
     this.#withdrawalMaxMs = tellsWithdrawals ? WITHDRAWAL_MAX_MS : OLDER_WITHDRAWAL_MAX_MS
     for (const { taskId, performing } of this.#sorted()) if (performing?.kind === 'drain') this.#wake(taskId)
   }
@@ -282,6 +292,7 @@ export class TaskManager implements ContainerWatcher {
       failuresInRow: 0,
       retry: undefined,
       watch: undefined,
+      ports: undefined,
     }
     this.#entries.set(taskId, entry)
     return entry
@@ -344,6 +355,7 @@ export class TaskManager implements ContainerWatcher {
     this.#heldBack.delete(entry)
     this.#abortNeedlessHooks(entry)
     while (!entry.performing && !entry.retry && !this.#scope.signal.aborted) {
+      this.#watchPorts(entry)
       const step = this.#decide(entry)
       const beginsWriting =
         step.kind === 'start' || (step.kind === 'hooks' && step.phase === 'pre_start' && !entry.hasStep)
@@ -353,7 +365,7 @@ export class TaskManager implements ContainerWatcher {
       }
       switch (step.kind) {
         case 'rest':
-          this.#reportCause(entry)
+          this.#reportNews(entry)
           return
         case 'report':
           this.#report(entry, step)
@@ -375,6 +387,22 @@ export class TaskManager implements ContainerWatcher {
           return
       }
     }
+  }
+
+  #watchPorts(entry: Entry): void {
+    const { task, status, container } = entry
+    if (container === 'unknown') return
+    const mayServe = entry.assigned && !isTerminal(status.state) && desiredOf(entry) === 'running'
+    if (!task || !mayServe || task.httpRole === 'proxy' || container === 'absent' || container.state !== 'running') {
+      entry.ports?.close()
+      entry.ports = undefined
+      return
+    }
+    // A worker that has lost its statuses first catches up with its container.
+    if (compareTaskStates(status.state, 'starting') < 0) return
+    const { executor, clock } = this.#options
+    const look = () => executor.listeningPorts(container)
+    entry.ports ??= new PortWatch({ task, container, status, clock, look, onChange: () => this.#poke(entry) })
   }
 
   #abortNeedlessHooks(entry: Entry): void {
@@ -408,6 +436,8 @@ export class TaskManager implements ContainerWatcher {
       contact: this.#contact(entry)?.kind,
       dueHooks: dueHooks(entry),
       hasStep: entry.hasStep,
+      awaitsPorts: entry.ports?.isWaiting === true,
+      checksReadiness: checksReadiness(entry.task?.serviceLabels),
     })
   }
 
@@ -415,10 +445,12 @@ export class TaskManager implements ContainerWatcher {
     const { task, container } = entry
     if (!task) return
     const known = typeof container === 'object' ? container : undefined
-    const cause = statusCause(step.state, this.#causeView(entry))
+    const isSame = step.state === entry.status.state
+    const earliestMs = isSame ? parseTime(entry.status.timestamp) + 1 : 0
+    if (step.state === 'running' && !isSame) entry.ports?.hurry()
     entry.status = {
       state: step.state,
-      timestamp: formatTime(this.#options.clock.wallMs()),
+      timestamp: formatTime(Math.max(earliestMs, this.#options.clock.wallMs())),
       message: step.message,
       error: step.error,
       container: known
@@ -430,7 +462,7 @@ export class TaskManager implements ContainerWatcher {
         : entry.status.container,
       ports: known?.state === 'running' ? known.ports : [],
       ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
-      ...(cause && { cause }),
+      ...this.#facts(entry, step),
     }
     if (step.error !== '') this.#log.info({ taskId: task.id, error: step.error }, 'task failed')
     this.#options.onStatus(task, entry.status, entry.unhealthy)
@@ -445,14 +477,28 @@ export class TaskManager implements ContainerWatcher {
     }
   }
 
-  /** Reports a cause that has come without a change of state: a failed check of a starting task, or late news of a kill for memory. */
-  #reportCause(entry: Entry): void {
+  #facts(entry: Entry, { state, error }: Pick<TaskStatus, 'state' | 'error'>): Facts {
+    const isNotReady = state === 'running' && failsReadiness(entry)
+    const cause = statusCause(state, { ...this.#causeView(entry), isFenced: error === ALONE, isNotReady })
+    const watch = state === 'running' && this.#leaderKeepsPorts ? entry.ports : undefined
+    const { listeningPorts, missedPorts } = watch?.facts ?? entry.status
+    return {
+      ...(cause && { cause }),
+      ...(isNotReady && { isNotReady }),
+      ...(listeningPorts && { listeningPorts }),
+      ...(missedPorts && state === 'running' && { missedPorts }),
+    }
+  }
+
+  /** Reports what has changed without a change of state, such as a failed check, a new port, or late news of a kill for memory. */
+  #reportNews(entry: Entry): void {
     const { task, status, container } = entry
     if (!task || !entry.assigned || this.#isHeld || typeof container !== 'object') return
-    if (!container.failedCheck && !container.outOfMemory) return
-    const cause = statusCause(status.state, this.#causeView(entry))
-    if (!cause || isDeepStrictEqual(cause, status.cause)) return
-    entry.status = withLaterCause(status, cause)
+    if (status.state !== 'running' && !container.failedCheck && !container.outOfMemory) return
+    const { cause: _cause, isNotReady: _ready, listeningPorts: _ports, missedPorts: _missed, ...rest } = status
+    const next = { ...rest, ...this.#facts(entry, status) }
+    if (isDeepStrictEqual(next, status)) return
+    entry.status = later(next)
     this.#options.onStatus(task, entry.status, entry.unhealthy)
   }
 
@@ -463,7 +509,7 @@ export class TaskManager implements ContainerWatcher {
     if ('why' in step && step.why === 'unhealthy' && entry.task && !entry.unhealthy) {
       entry.unhealthy = true
       const cause = unhealthyCause(this.#causeView(entry))
-      if (cause) entry.status = withLaterCause(entry.status, cause)
+      if (cause) entry.status = later({ ...entry.status, cause })
       // Report that the running task is unhealthy, so that managers withdraw its end point.
       if (entry.status.state === 'running')
         entry.status = { ...entry.status, timestamp: formatTime(this.#options.clock.wallMs()), error: UNHEALTHY }
@@ -500,8 +546,6 @@ export class TaskManager implements ContainerWatcher {
       case 'start': {
         if (entry.task) await volumes?.beginWriting(entry.task)
         const started = await executor.start(step.container, signal)
-        const ports = awaitedPorts(entry, started)
-        if (ports.length > 0) await executor.listens?.(started, ports, signal)
         if (entry.task?.httpRole !== 'proxy') return started
         this.#observe(started)
         await this.#options.proxyReady?.(entry.taskId, signal)
@@ -613,8 +657,8 @@ export class TaskManager implements ContainerWatcher {
 const RANK = { created: 0, running: 1, exited: 2 } as const
 
 /** Managers take only a later status of the same state. One millisecond is enough, and users still see since when the state lasts. */
-function withLaterCause(status: TaskStatus, cause: TaskCause): TaskStatus {
-  return { ...status, cause, timestamp: formatTime(parseTime(status.timestamp) + 1) }
+function later(status: TaskStatus): TaskStatus {
+  return { ...status, timestamp: formatTime(parseTime(status.timestamp) + 1) }
 }
 
 function desiredOf(entry: Entry): Task['desiredState'] {
@@ -634,14 +678,9 @@ function hasEndpoint({ task }: Entry): boolean {
   return task?.attachments.some(({ addresses }) => addresses.length > 0) === true
 }
 
-/**
- * A task that replaces a lost one joins a service under load. Without a health check, it would get connections before its program
- * listens, so it counts as running only when it listens on one of these ports.
- */
-function awaitedPorts(entry: Entry, { health, exposedPorts = [] }: ObservedContainer): readonly number[] {
-  const { task } = entry
-  if (task?.origin?.kind !== 'restart' || task.httpRole === 'proxy' || health !== 'none' || !hasEndpoint(entry))
-    return []
-  const published = (task.endpoint?.ports ?? []).filter(({ Protocol = 'tcp' }) => Protocol === 'tcp')
-  return published.length > 0 ? published.flatMap(({ TargetPort }) => TargetPort ?? []) : exposedPorts
+/** An engine that restarts calls every container `starting` again, so only a check that passes brings a task back. */
+function failsReadiness({ task, status, container }: Entry): boolean {
+  if (!checksReadiness(task?.serviceLabels)) return false
+  const health = typeof container === 'object' && container.state === 'running' ? container.health : undefined
+  return health === 'unhealthy' || (status.isNotReady === true && health !== 'healthy')
 }

@@ -59,6 +59,7 @@ const check = (test: string) => ({ Test: ['CMD-SHELL', test], Interval: 200e6, T
 
 const FIXTURES: Readonly<Record<Fixture, ContainerSpec>> = {
   steady: shell(STEADY),
+  listens: shell('httpd -p 127.0.0.1:81; exec httpd -f -p 8080'),
   'exits-0': shell('exit 0'),
   'exits-3': shell('exit 3'),
   prints: shell('echo one; echo two'),

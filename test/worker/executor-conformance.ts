@@ -18,6 +18,8 @@ export type Fixture =
   | 'exits-0'
   | 'exits-3'
   | 'prints'
+  /** on port 8080, and on another one on loopback */
+  | 'listens'
   | 'no-image'
   | 'start-fails'
   | 'turns-healthy'
@@ -99,6 +101,18 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     )
     return outcome
   }
+
+  await t.test('a container tells its listening ports only while it runs', async (t) => {
+    const container = await started('listens')
+    let ports: readonly number[] | undefined
+    await bench.until(() => {
+      void executor.listeningPorts(container).then((found) => (ports = found))
+      return ports?.length === 1
+    }, 'its port')
+    t.same(ports, [8080])
+    await bench.wait(executor.remove(container, never), 'remove')
+    t.equal(await executor.listeningPorts(container), undefined)
+  })
 
   await t.test('a prepared container exists but does not run, and a second prepare returns it', async (t) => {
     const task = bench.task('steady')

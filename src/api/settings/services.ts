@@ -18,7 +18,7 @@ import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../people/soc
 import { stacksProblem } from '../people/user-json.ts'
 import { MAX_ADDRESSES, PUBLISH_LABEL_PREFIX, publishProblem, TARGET_LABEL_PREFIX } from '../publish-addresses.ts'
 import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
-import { formatOf, oneOf } from './formats.ts'
+import { formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 
 const MAX_DRAIN_MS = 3_600_000
@@ -74,6 +74,22 @@ export const SERVICE = {
     help: 'an update fails if a new task does not run within this time; 0s: no limit',
     format: LONG_DURATION,
     byDefault: '0s',
+    role: 'deployer',
+  }),
+  max5xxIncrease: row({
+    label: 'io.swarmctl.update.max-5xx-increase',
+    help: 'a release fails if the share of 5xx answers of its new tasks exceeds that of the old ones by more than this',
+    format: numberFrom(0, 1, /^\d(\.\d{1,6})?$/, ['0.01', '0.05']),
+    unset: 'answers are not judged',
+    level: LEVELS.errorRatio,
+    role: 'deployer',
+  }),
+  healthCheck: row({
+    label: 'io.swarmctl.health-check',
+    help: 'what a failing health check does: liveness replaces the task, readiness only takes it out of traffic',
+    format: oneOf('liveness', 'readiness'),
+    byDefault: 'liveness',
+    level: LEVELS.readiness,
     role: 'deployer',
   }),
   restartMaxDelay: row({

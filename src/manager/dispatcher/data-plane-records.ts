@@ -36,7 +36,8 @@ export function hasEndpoints(task: Task): boolean {
  * Whether the task gets new connections. A running task with an error is unhealthy, and its worker is about to stop it.
  */
 export function isServing(task: Task): boolean {
-  return task.status.state === 'running' && task.status.error === '' && !isToStop(task)
+  const { state, error, isNotReady } = task.status
+  return state === 'running' && error === '' && !isNotReady && !isToStop(task)
 }
 
 /** Whether the task runs but has to stop: the state DRAINING. */
@@ -44,8 +45,9 @@ export function isDraining(task: Task): boolean {
   return task.status.state === 'running' && isToStop(task)
 }
 
+/** The peers of a task that is not ready must still find it, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
-  return compareTaskStates(task.status.state, 'running') < 0 && !isToStop(task)
+  return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
 }
 
 function isToStop(task: Task): boolean {

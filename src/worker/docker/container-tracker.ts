@@ -186,13 +186,15 @@ export class ContainerTracker {
     this.#checkLooks.set(containerId, timer)
   }
 
-  /** Gives an exit with 0 an error if the engine has caused it, so that the task does not count as complete. */
+  /** Marks an exit that the node has caused. One with 0 gets an error too, so that the task does not count as complete. */
   async #withCause(container: ObservedContainer, finishedAt: string): Promise<ObservedContainer> {
-    const { taskId, containerId, state, exitCode, error } = container
-    if (state !== 'exited' || exitCode !== 0 || error !== '' || this.#stopping.has(containerId)) return container
+    const { containerId, state, exitCode, error } = container
+    if (state !== 'exited' || this.#stopping.has(containerId)) return container
     const before = this.#known.get(containerId)?.container
-    if (before?.state === 'exited') return { ...container, error: before.error }
-    return (await this.#exits.wasEnded(taskId, finishedAt)) ? { ...container, error: ENDED_BY_ENGINE } : container
+    const wasEnded =
+      before?.state === 'exited' ? before.isEndedByNode : await this.#exits.wasEnded(container, finishedAt)
+    if (!wasEnded) return container
+    return { ...container, isEndedByNode: true, error: error || (exitCode === 0 ? ENDED_BY_ENGINE : '') }
   }
 
   async #follow(watcher: ContainerWatcher, signal: AbortSignal, connected: () => void): Promise<void> {

@@ -1,11 +1,15 @@
-// Tells whether a container that exited with 0 was ended by its engine. An engine without live-restore sends its containers the stop
-// signal when it shuts down, and records nothing that shows it. But it refuses new connections before it does so. So a program has ended
-// by itself if the same run of the engine still accepts a connection afterwards.
+// Tells whether a container was ended by its engine or its machine. An engine without live-restore sends its containers the stop signal
+// when it shuts down, and records nothing that shows it. But it refuses new connections before it does so. So a program has ended by
+// itself if the same run of the engine still accepts a connection afterwards.
 
 import { type Clock, parseTime } from '../../lib/clock.ts'
+import type { ObservedContainer } from '../executor.ts'
 import { EngineClient } from './engine-client.ts'
 
 export const ENDED_BY_ENGINE = 'the Docker Engine stopped the container when it shut down'
+
+/** SIGKILL, SIGTERM, and the code that an engine gives a container of which it finds no trace, as after a reboot */
+const OUTSIDE_CODES: readonly number[] = [137, 143, 255]
 
 interface EngineRun {
   /** The API has no start time, but the engine creates its default bridge anew at each start. Empty if it has no such bridge. */
@@ -47,9 +51,12 @@ export class EngineExits {
   }
 
   /** Call this when an exit is first seen. @throws {CodedError} ENGINE_UNAVAILABLE while the engine shuts down: ask the next one */
-  async wasEnded(taskId: string, finishedAt: string): Promise<boolean> {
+  async wasEnded({ taskId, exitCode }: ObservedContainer, finishedAt: string): Promise<boolean> {
     const [before, listing] = [this.#listed, this.#listing]
-    if ((before ?? listing)?.hasLiveRestore !== false) return false
+    const run = before ?? listing
+    if (!run) return false
+    // With live-restore, the bridge is new only if no container has survived. A program may still have failed by itself before that.
+    if (run.hasLiveRestore && !(listing?.startedAt && OUTSIDE_CODES.includes(exitCode))) return false
     const finishedMs = parseTime(finishedAt)
     const startedAt = listing && finishedMs < listing.seenMs ? listing.startedAt : await this.#askStart()
     // Without a bridge, a lost connection is the only sign of a restart.

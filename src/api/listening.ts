@@ -1,0 +1,33 @@
+// What managers and workers both know about the TCP ports on which tasks listen.
+
+import type { TaskStatus } from './objects.ts'
+import type { EndpointSpec } from './spec.ts'
+
+/** How long a new task without a health check may take to listen where its predecessor did. */
+export const LISTEN_MAX_MS = 60_000
+/** A program that has listened on other ports for this long has probably moved to them. */
+export const MOVED_AFTER_MS = 10_000
+
+/** The container's TCP ports that are published, in either mode. */
+export function targetPorts(endpoint: EndpointSpec | undefined): readonly number[] {
+  const published = (endpoint?.Ports ?? []).filter(({ Protocol = 'tcp' }) => Protocol === 'tcp')
+  return [...new Set(published.flatMap(({ TargetPort }) => TargetPort ?? []))]
+}
+
+/** Whether the kernel may have chosen the port, so that the next start of the program gets another one. */
+export function mayBeRandom(port: number): boolean {
+  return port >= 32_768 && port <= 60_999
+}
+
+/** "port 80", "ports 80, 443" */
+export function portsText(ports: readonly number[]): string {
+  return `${ports.length === 1 ? 'port' : 'ports'} ${ports.join(', ')}`
+}
+
+/** The warning about a task whose wait has timed out; '' for any other task. */
+export function listenWarning({ missedPorts, listeningPorts = [] }: TaskStatus): string {
+  if (!missedPorts) return ''
+  const advice =
+    listeningPorts.length > 0 ? `it listens on ${portsText(listeningPorts)}` : 'a slow program needs a health check'
+  return `not listening on ${portsText(missedPorts)}, but the task gets traffic after a timeout: ${advice}`
+}

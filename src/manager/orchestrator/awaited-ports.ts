@@ -1,0 +1,99 @@
+// Decides on which TCP ports a new task should listen before it gets traffic: those of the task that it replaces. The predecessor may be
+// on another node and may be forgotten soon, so the new task carries them.
+
+import { targetPorts } from '../../api/listening.ts'
+import type { Service, Task, TaskOrigin } from '../../api/objects.ts'
+import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { routeReader } from '../http/service-routes.ts'
+import type { StoreView } from '../store/types.ts'
+import { isJob } from './service-settings.ts'
+import { isRunning, newest } from './slots.ts'
+
+/** Tasks that are known to listen. `moved` and `bySlot` run the service's present program. */
+interface Listeners {
+  readonly running: Task | undefined
+  /** It listens, but not where its predecessor did. */
+  readonly moved: Task | undefined
+  readonly bySlot: ReadonlyMap<number | string, Task | undefined>
+}
+
+/** For the new tasks of one service in one pass. */
+export class AwaitedPorts {
+  readonly #view: StoreView
+  readonly #service: Service
+  readonly #sameByVersion = new Map<number, boolean>()
+  #listeners: Listeners | undefined
+
+  constructor(view: StoreView, service: Service) {
+    this.#view = view
+    this.#service = service
+  }
+
+  /** The field for the new task. It is left out if the predecessor's worker is too old to tell its ports. */
+  of({ predecessorId }: TaskOrigin): Pick<Task, 'awaitedPorts'> {
+    const { spec, httpRole } = this.#service
+    if (isJob(spec) || httpRole === 'proxy') return {}
+    const model = this.#modelFor(this.#view.get('task', predecessorId ?? ''))
+    const ports = model && portsOf(model)
+    return ports ? { awaitedPorts: this.#followingSpec(model, ports) } : {}
+  }
+
+  /** The task that tells best where the new one will listen. */
+  #modelFor(predecessor: Task | undefined): Task | undefined {
+    const { running, moved, bySlot } = this.#survey()
+    // An added replica joins a service under load too.
+    if (!predecessor) return running
+    if (this.#hasSameProgram(predecessor)) return predecessor
+    // A rollback returns to a program that the slot knows. And once a task has waited in vain, the other slots need not do so.
+    return bySlot.get(slotKey(predecessor)) ?? moved ?? predecessor
+  }
+
+  #survey(): Listeners {
+    if (this.#listeners) return this.#listeners
+    const all = this.#view.tasksOfService(this.#service.id).filter(({ status }) => status.listeningPorts?.length)
+    const same = all.filter((task) => this.#hasSameProgram(task))
+    this.#listeners = {
+      running: newest(same.filter(isRunning)) ?? newest(all.filter(isRunning)),
+      moved: same.find(({ status }) => status.missedPorts),
+      bySlot: new Map([...groupBy(same, slotKey)].map(([key, tasks]) => [key, newest(tasks)])),
+    }
+    return this.#listeners
+  }
+
+  #hasSameProgram({ spec, specVersion }: Task): boolean {
+    const isSame =
+      this.#sameByVersion.get(specVersion) ??
+      specsEqual(spec.ContainerSpec, this.#service.spec.TaskTemplate?.ContainerSpec)
+    this.#sameByVersion.set(specVersion, isSame)
+    return isSame
+  }
+
+  /** If the spec names another port in place of one of these, the program is expected there. */
+  #followingSpec(model: Task, ports: readonly number[]): readonly number[] {
+    const { spec, specVersion } = this.#service
+    if (model.specVersion === specVersion) return ports
+    const before = this.#namedPorts(model.endpoint?.spec, model.serviceLabels)
+    const now = this.#namedPorts(spec.EndpointSpec, spec.Labels)
+    const added = now.filter((port) => !before.includes(port))
+    const kept = ports.filter((port) => now.includes(port) || !before.includes(port))
+    return added.length > 0 && kept.length < ports.length ? [...new Set([...kept, ...added])] : ports
+  }
+
+  #namedPorts(endpoint: EndpointSpec | undefined, Labels: Labels = {}): readonly number[] {
+    const routes = this.#service.httpRole ? routeReader(this.#view)({ Labels }).routes : []
+    return [...targetPorts(endpoint), ...routes.flatMap(({ port }) => port ?? [])]
+  }
+}
+
+function slotKey({ slot, nodeId }: Task): number | string {
+  return slot || nodeId
+}
+
+/** A task that has never counted as running passes on what it has waited for. */
+function portsOf({ status, awaitedPorts }: Task): readonly number[] | undefined {
+  const { state, listeningPorts, container } = status
+  const hasStarted = compareTaskStates(state, 'running') >= 0 && container !== undefined
+  return listeningPorts ?? awaitedPorts ?? (hasStarted ? undefined : [])
+}

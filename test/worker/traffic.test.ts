@@ -1,0 +1,208 @@
+// When a worker lets a task have traffic: once it listens where its predecessor did, and with a readiness check only while that passes.
+
+import t from 'tap'
+import type { Assigned } from '../../src/api/dispatcher.ts'
+import { LEVELS } from '../../src/api/feature-levels.ts'
+import type { Task } from '../../src/api/objects.ts'
+import { SERVICE } from '../../src/api/settings/services.ts'
+import { workerNeed } from '../../src/api/worker-needs.ts'
+import { isServing } from '../../src/manager/dispatcher/data-plane-records.ts'
+import type { ObservedContainer } from '../../src/worker/executor.ts'
+import { listenWait } from '../../src/worker/listen-wait.ts'
+import type { Behaviour } from '../sim/simulated-engine.ts'
+import { world } from './agent-world.ts'
+import { makeTask } from './task-factory.ts'
+
+const assigned = (task: Task): Assigned => ({ kind: 'task', task })
+const successor = (over: Partial<Task> = {}): Task => ({
+  ...makeTask({ id: 'a' }),
+  origin: { kind: 'update', predecessorId: 'old' },
+  awaitedPorts: [80],
+  ...over,
+})
+const READINESS = { [SERVICE.healthCheck.label]: 'readiness' }
+
+function worker(task: Task, behaviour: Behaviour, featureLevel: number = LEVELS.listeningPorts) {
+  const made = world({ behaviour: () => behaviour })
+  const m1 = made.manager('m1')
+  m1.featureLevel = featureLevel
+  m1.assigned = [assigned(task)]
+  const reports = () => m1.heardOf('status').flatMap(({ updates }) => updates.map(({ status }) => status))
+  return { ...made, ...made.startAgent([m1]), m1, reports, status: () => m1.statuses.get(task.id)! }
+}
+
+t.test('a successor stays starting until it listens, and its ports come with the report that it runs', async (t) => {
+  const { clock, status, reports, stop } = worker(successor(), { listensAfterMs: 20_000 })
+  await clock.advance(20_000)
+  t.equal(status().state, 'starting')
+  await clock.advance(600)
+  t.match(status(), { state: 'running', listeningPorts: [80], missedPorts: undefined })
+  await clock.advance(300_000)
+  t.same(
+    reports().map(({ state }) => state),
+    ['starting', 'running'],
+  )
+  await stop()
+})
+
+t.test('neither a successor that listens at once nor one of a program that never listened is delayed', async (t) => {
+  for (const ports of [[80], []]) {
+    const { clock, reports, stop } = worker(successor({ awaitedPorts: ports }), { ports })
+    await clock.advance(200)
+    t.match(reports(), [{ state: 'running', listeningPorts: ports }])
+    await stop()
+  }
+})
+
+t.test('after a minute the task runs with a warning, which ends when it listens', async (t) => {
+  const { clock, status, stop } = worker(successor(), { listensAfterMs: 90_000 })
+  await clock.advance(59_000)
+  t.equal(status().state, 'starting')
+  await clock.advance(2_000)
+  t.match(status(), { state: 'running', error: '', missedPorts: [80] })
+  await clock.advance(60_000)
+  t.match(status(), { listeningPorts: [80], missedPorts: undefined })
+  await stop()
+})
+
+t.test('the wait goes on after a restart of the worker', async (t) => {
+  const { clock, status, stop, startAgent, m1 } = worker(successor(), { listensAfterMs: 20_000 })
+  await clock.advance(5_000)
+  await stop()
+  const next = startAgent([m1])
+  await clock.advance(14_000)
+  t.equal(status().state, 'starting')
+  await clock.advance(2_000)
+  t.equal(status().state, 'running')
+  await next.stop()
+})
+
+t.test('an exit or a stop ends the wait at once, and the task never counts as running', async (t) => {
+  const crashed = worker(successor(), { ports: [], exit: { afterMs: 3_000, code: 1 } })
+  await crashed.clock.advance(3_300)
+  t.same(
+    crashed.reports().map(({ state }) => state),
+    ['starting', 'failed'],
+  )
+  await crashed.stop()
+
+  const stopped = worker(successor(), { ports: [] })
+  await stopped.clock.advance(3_000)
+  stopped.m1.assign([assigned(successor({ desiredState: 'shutdown' }))])
+  await stopped.clock.advance(100)
+  t.same(
+    stopped.reports().map(({ state }) => state),
+    ['starting', 'shutdown'],
+  )
+  await stopped.stop()
+})
+
+t.test('a task from before an upgrade reports its ports to the first leader that keeps them', async (t) => {
+  const { clock, status, stop, startAgent, m1, engine } = worker(makeTask({ id: 'a' }), {}, LEVELS.keptLogs)
+  await clock.advance(5_000)
+  t.match(status(), { state: 'running', listeningPorts: undefined })
+  await stop()
+  m1.featureLevel = LEVELS.listeningPorts
+  const next = startAgent([m1])
+  await clock.advance(1_000)
+  t.same(status().listeningPorts, [80])
+  engine.crash('a', 1)
+  await clock.advance(100)
+  t.match(status(), { state: 'failed', listeningPorts: [80], cause: undefined })
+  await next.stop()
+})
+
+t.test('how long a task waits for ports that it does not open', (t) => {
+  const published = (TargetPort: number) => ({
+    endpoint: { spec: { Ports: [{ TargetPort }] }, ports: [], virtualIps: [] },
+  })
+  const outcome = (task: Task, ports: readonly number[], container: Partial<ObservedContainer> = {}): string => {
+    for (let ms = 0; ; ms += 1_000) {
+      const listening = { ports, ageMs: ms, steadyMs: ms }
+      const wait = listenWait(task, { health: 'none', ...container } as ObservedContainer, listening)
+      if (wait.kind === 'over') return `${ms / 1e3} s${wait.missed.map((port) => `, missed ${port}`).join('')}`
+    }
+  }
+  t.equal(outcome(successor(), [], { health: 'starting' }), '0 s', 'a health check decides by itself')
+  t.equal(outcome(successor({ awaitedPorts: [80, 9090] }), [9090]), '60 s, missed 80', 'one of two')
+  t.equal(outcome(successor(), [8080]), '10 s, missed 80', 'another port')
+  t.equal(outcome(successor(), [8080], { exposedPorts: [8080] }), '0 s', 'another port that the image names')
+  t.equal(outcome(successor(published(80)), [8080], { exposedPorts: [8080] }), '60 s, missed 80', 'a published one')
+  t.equal(outcome(successor({ httpRole: 'backend' }), [9090]), '60 s, missed 80', 'one that a route may name')
+  t.equal(outcome(successor(), [41_000]), '60 s, missed 80', 'a random port is no sign of a move')
+  t.equal(outcome(successor({ awaitedPorts: [80, 40_000] }), [80, 41_000]), '0 s', 'a random port for another')
+  t.equal(outcome(successor({ awaitedPorts: [80, 40_000] }), [80]), '10 s', 'a random port that is missing')
+  t.equal(outcome(successor({ awaitedPorts: [50_051], ...published(50_051) }), [41_000]), '60 s, missed 50051')
+  const serviceLabels = { [SERVICE.progressDeadline.label]: '20s' }
+  t.equal(outcome(successor({ serviceLabels }), []), '10 s, missed 80', 'half of the progress deadline')
+  const { awaitedPorts: _known, ...ofOlderNode } = successor()
+  t.equal(outcome(ofOlderNode, []), '0 s')
+  t.equal(outcome({ ...ofOlderNode, ...published(80) }, []), '10 s')
+  t.equal(outcome({ ...ofOlderNode, ...published(80) }, [80]), '0 s')
+  t.end()
+})
+
+t.test('with a readiness check, a task leaves traffic and returns in the same container', async (t) => {
+  const task = makeTask({ id: 'a', serviceLabels: READINESS })
+  const { clock, status, reports, stop, startAgent, m1, engine } = worker(task, {
+    health: [
+      { afterMs: 1_000, verdict: 'healthy' },
+      { afterMs: 5_000, verdict: 'unhealthy', output: 'no database' },
+      { afterMs: 6_000, verdict: 'unhealthy', output: 'still none' },
+      { afterMs: 20_000, verdict: 'starting' },
+      { afterMs: 30_000, verdict: 'healthy' },
+    ],
+  })
+  const serves = () => isServing({ ...task, status: status() })
+  await clock.advance(4_000)
+  t.ok(serves())
+  await clock.advance(6_000)
+  t.match(status(), {
+    state: 'running',
+    error: '',
+    isNotReady: true,
+    cause: { HealthCheck: { Output: 'no database' } },
+  })
+  t.equal(reports().filter(({ isNotReady }) => isNotReady).length, 1)
+  await stop()
+  const next = startAgent([m1])
+  await clock.advance(15_000)
+  t.notOk(serves(), 'neither a restart of the worker nor one of the checks brings it back')
+  await clock.advance(6_000)
+  t.ok(serves())
+  t.equal(status().cause, undefined)
+  t.match(engine.containers(), [{ state: 'running' }])
+  t.equal(workerNeed(task)?.level, LEVELS.readiness)
+  await next.stop()
+})
+
+t.test('with a readiness check, a task that was never healthy stays starting', async (t) => {
+  const { clock, status, stop } = worker(makeTask({ id: 'a', serviceLabels: READINESS }), {
+    health: [
+      { afterMs: 1_000, verdict: 'unhealthy', output: 'no database' },
+      { afterMs: 100_000, verdict: 'healthy' },
+    ],
+  })
+  await clock.advance(99_000)
+  t.match(status(), { state: 'starting', error: '', cause: { HealthCheck: { Output: 'no database' } } })
+  await clock.advance(2_000)
+  t.match(status(), { state: 'running', isNotReady: undefined })
+  await stop()
+})
+
+t.test('a task that its engine or a lost contact has ended says so, beside the usual error', async (t) => {
+  const restarted = worker(makeTask({ id: 'a' }), {})
+  await restarted.clock.advance(1_000)
+  restarted.engine.goDown()
+  restarted.engine.goUp()
+  await restarted.clock.advance(1_000)
+  t.match(restarted.status(), { state: 'failed', error: 'task: non-zero exit (255)', cause: { EndedByNode: true } })
+  await restarted.stop()
+
+  const fenced = worker({ ...makeTask({ id: 'a' }), stopAloneAfterMs: 3_000 }, {})
+  await fenced.clock.advance(1_000)
+  fenced.m1.answersHeartbeats = false
+  await fenced.until(() => fenced.status().state === 'failed', 'the end of the fenced task')
+  t.match(fenced.status(), { error: /no contact/, cause: { EndedByNode: true } })
+  await fenced.stop()
+})
