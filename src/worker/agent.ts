@@ -471,7 +471,7 @@ export class Agent {
   }
 
   #onWelcome(welcome: Welcome, { session, manager, via }: ManagerSession, { tasks }: Running): void {
-    tasks.sessionBegan(welcome.tellsWithdrawals === true)
+    tasks.sessionBegan(welcome)
     this.#stop.sessionBegan(welcome, session)
     this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= LEVELS.dataPlane
     if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))

@@ -59,7 +59,7 @@ import { ImagePuller } from './image-puller.ts'
 import { routeIngressReplies } from './ingress-replies.ts'
 import { Limiter } from './limiter.ts'
 import { lines } from './lines.ts'
-import { listens } from './listens.ts'
+import { listeningPorts } from './listening-ports.ts'
 import { LocalNetworks } from './local-networks.ts'
 import { engineLogOptions, type LogDriverOptions } from './log-rotation.ts'
 import { NetworkFiles } from './network-files.ts'
@@ -415,8 +415,8 @@ export class DockerExecutor implements Executor {
     }
   }
 
-  listens(container: ObservedContainer, ports: readonly number[], signal: AbortSignal): Promise<void> {
-    return listens(container, ports, this.#options.clock, signal)
+  listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined> {
+    return listeningPorts(container)
   }
 
   runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
