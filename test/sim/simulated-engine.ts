@@ -6,6 +6,7 @@ import type { Task } from '../../src/api/objects.ts'
 import type { NodeDescription, PortConfig } from '../../src/api/spec.ts'
 import { type Clock, formatTime, type Timer } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
+import { ENDED_BY_ENGINE } from '../../src/worker/docker/engine-exits.ts'
 import type { ContainerWatcher, ObservedContainer } from '../../src/worker/executor.ts'
 import { SimulatedHooks } from './simulated-hooks.ts'
 
@@ -18,6 +19,8 @@ export interface Behaviour {
   /** if set, the container's start fails with this error */
   readonly startError?: string
   readonly startMs?: number
+  /** when the program begins to accept connections; at its start by default */
+  readonly listensAfterMs?: number
   readonly exit?: { readonly afterMs: number; readonly code: number; readonly outOfMemory?: true }
   /** results of the container's health check, in order; undefined: it has no health check */
   readonly health?: readonly {
@@ -29,6 +32,8 @@ export interface Behaviour {
   /** how long the container runs on after the stop signal, and its exit code; by default it ends at once with 0 */
   readonly stop?: { readonly afterMs: number; readonly code: number }
   readonly output?: readonly string[]
+  /** the TCP ports on which the program listens; 80 by default */
+  readonly ports?: readonly number[]
 }
 
 interface SimulatedContainer {
@@ -41,6 +46,7 @@ interface SimulatedContainer {
   /** timers of the container's script, cancelled when the container ends */
   timers: Timer[]
   whenEnded: (() => void)[]
+  startedMs?: number
 }
 
 const DEFAULT_GRACE_MS = 10_000
@@ -96,7 +102,10 @@ export class SimulatedEngine {
     if (!options.liveRestore) for (const hooks of this.#hooks.values()) hooks.kill()
     if (!options.liveRestore)
       for (const container of this.#containers.values())
-        if (container.view.state === 'running') this.#end(container, 255, 'silent')
+        if (container.view.state === 'running') {
+          container.view = { ...container.view, isEndedByNode: true }
+          this.#end(container, 255, 'silent')
+        }
   }
 
   goUp(): void {
@@ -107,7 +116,7 @@ export class SimulatedEngine {
   crash(taskId: string, exitCode: number, error = ''): void {
     const container = this.#ofTask(taskId)
     if (container?.view.state !== 'running') return
-    container.view = { ...container.view, error }
+    container.view = { ...container.view, error, ...(error === ENDED_BY_ENGINE && { isEndedByNode: true }) }
     this.#end(container, exitCode)
   }
 
@@ -188,6 +197,7 @@ export class SimulatedEngine {
     const container = this.#containers.get(containerId)
     if (!container) return undefined
     if (container.view.state !== 'created') return container.view
+    container.startedMs = this.#clock.nowMs()
     this.onMoment(container.task.id, 'start')
     this.onState(container.task, 'running')
     const { health, exit, output } = container.behaviour
@@ -207,6 +217,14 @@ export class SimulatedEngine {
         this.#end(container, exit.code)
       })
     return container.view
+  }
+
+  /** undefined unless the container runs */
+  listeningPorts(containerId: string): readonly number[] | undefined {
+    const container = this.#containers.get(containerId)
+    if (container?.view.state !== 'running') return undefined
+    const { ports = [80], listensAfterMs = 0 } = container.behaviour
+    return this.#clock.nowMs() >= (container.startedMs ?? 0) + listensAfterMs ? ports : []
   }
 
   hooksOf(taskId: string): SimulatedHooks | undefined {

@@ -80,6 +80,10 @@ export class SimulatedExecutor implements Executor {
     return started
   }
 
+  async listeningPorts({ containerId }: ObservedContainer): Promise<readonly number[] | undefined> {
+    return this.#engine.listeningPorts(containerId)
+  }
+
   async runHooks({ taskId }: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {
     this.#check()
     await this.#engine.runHooks(taskId, phase, signal)
