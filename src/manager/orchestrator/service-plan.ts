@@ -14,6 +14,7 @@ import { hasUntriedNode } from '../scheduler/untried-node.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { slotsWithData } from '../volumes/seniority.ts'
 import { leavesWithVolumes } from '../volumes/targets.ts'
+import { AwaitedPorts } from './awaited-ports.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from './migrations.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import { shouldRestart } from './restart-policy.ts'
@@ -41,6 +42,7 @@ export class ServicePlan {
   readonly #cluster: Cluster | undefined
   readonly #random: Random
   readonly #dirty: DirtyTasks
+  readonly #ports: AwaitedPorts
   readonly #units: (readonly Change[])[] = []
   #changes = 0
   #requeueAtMs: number | undefined
@@ -56,6 +58,7 @@ export class ServicePlan {
     this.#cluster = view.cluster()
     this.#random = random
     this.#dirty = new DirtyTasks(service)
+    this.#ports = new AwaitedPorts(view, service)
   }
 
   node(nodeId: string): Node | undefined {
@@ -166,7 +169,7 @@ export class ServicePlan {
 
   create(request: Omit<NewTask, 'id'>): Change {
     const object = newTask(this.service, this.#cluster, { id: this.newId(), ...request }, this.nowMs)
-    return { kind: 'create', object: withRejections(this.#view, object) }
+    return { kind: 'create', object: withRejections(this.#view, { ...object, ...this.#ports.of(request.origin) }) }
   }
 
   update(task: Task, change: Partial<Task>): Change {
