@@ -10,6 +10,7 @@ import {
 } from '../../api/defaults.ts'
 import { pressureText } from '../../api/disk-pressure.ts'
 import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
+import { listenWarning } from '../../api/listening.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
 import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
 import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
@@ -114,7 +115,9 @@ export const encodeLegacyService = encodedOnce((stored: Service) =>
  */
 function withError(task: Task): { readonly Err?: string } {
   const waits = task.status.error === '' && task.desiredState === 'ready'
-  const error = waits ? backoffText(undefined, task) : task.status.error || (task.volumeNotice ?? '')
+  const error = waits
+    ? backoffText(undefined, task)
+    : task.status.error || listenWarning(task.status) || (task.volumeNotice ?? '')
   return error === '' ? {} : { Err: error }
 }
 
@@ -136,6 +139,7 @@ export function taskJson(stored: Task): TaskJson {
       ...(status.cause && { Cause: status.cause }),
       ...(status.state === 'pending' && status.wait && { Wait: status.wait }),
       ...(status.state === 'running' && status.isNotReady && { NotReady: true as const }),
+      ...(status.missedPorts && { Warning: listenWarning(status) }),
       ...(status.container === undefined
         ? {}
         : {

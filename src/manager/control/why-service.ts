@@ -20,6 +20,7 @@ import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from
 import { jobAccount } from './why-job.ts'
 import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
 import { restText, taskObstacles, taskWaits } from './why-task.ts'
+import { whyTraffic } from './why-traffic.ts'
 import { updateAccount, updateEvents } from './why-update.ts'
 
 const MAX_WAITS = 4
@@ -58,6 +59,7 @@ export function whyService(
     ...unready(view, slots),
     ...draining(view, slots),
     ...(update.because.length > 0 ? [] : unchecked(view, tasks)),
+    ...whyTraffic(view, tasks).slice(0, MAX_LINES),
     ...resting(view, asJob(service), slots),
     ...whyRoutes(view, service, nowMs),
     ...volumes(view, service, nowMs),

@@ -4,6 +4,7 @@
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { sleep } from '../../../lib/clock.ts'
+import { printable } from '../../../lib/escape-units.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { PatientReader } from '../../docker/patient-reader.ts'
 import type { Context } from '../../line/command.ts'
@@ -60,6 +61,8 @@ export async function waitForService(context: Context, serviceId: string, option
         throw await explainedFailure(context, said, [{ id: service.ID, name: service.Spec.Name ?? '', sinceIndex }])
       }
       if (stage.kind === 'converged') {
+        for (const warning of new Set(reading.tasks.flatMap(({ Status }) => Status.Warning ?? [])))
+          context.stderr.write(`Warning: ${printable(warning)}\n`)
         if (service.JobStatus) display?.message(service.JobStatus.Scheduled ? 'job scheduled' : 'job complete')
         else display?.update({ id: 'verify', action: `Service ${serviceId} converged` })
         return
