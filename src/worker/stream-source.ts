@@ -10,6 +10,7 @@ import { engineAnswer } from './engine-answer.ts'
 import type { Executor } from './executor.ts'
 import { keptLogStream, type LogStreamOptions, taskLogStream } from './logs/log-streams.ts'
 import { accessLogStream } from './proxy/access-log-stream.ts'
+import { answerCountStream } from './proxy/answer-count-stream.ts'
 import type { ProxyKeeper } from './proxy/proxy-keeper.ts'
 import type { TaskManager } from './task-manager.ts'
 import type { UsageMonitor } from './usage/usage-monitor.ts'
@@ -60,6 +61,14 @@ export async function* streamSource(
           'NO_ACCESS_LOG',
           `an older swarmd has started its proxy: run "swarmctl service update --force ${PROXY_SERVICE}"`,
         )
+      return
+    }
+    case 'answer-counts': {
+      const container = tasks.container(request.taskId)
+      const folder = container && (await executor.accessLogFolder?.(container))
+      const isRunning = (): boolean => tasks.container(request.taskId)?.state === 'running'
+      if (container && !folder) throw new CodedError('NO_ACCESS_LOG', 'its proxy writes no access log')
+      if (folder) yield* answerCountStream({ folder, isRunning, clock }, request.query, signal)
       return
     }
     case 'usage':

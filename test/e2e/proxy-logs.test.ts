@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { text as streamText } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
 import t from 'tap'
 import { run } from '../../lab/run.ts'
@@ -17,6 +18,7 @@ import { SystemClock } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { accessLogStream } from '../../src/worker/proxy/access-log-stream.ts'
+import { answerCountStream } from '../../src/worker/proxy/answer-count-stream.ts'
 import { LOG_FOLDER } from '../../src/worker/proxy/caddy-access-log.ts'
 import { RequestCounter } from '../../src/worker/proxy/request-counter.ts'
 import { ANN } from '../support/htpasswd.ts'
@@ -174,6 +176,20 @@ t.test('the metrics have a series for each route, whatever the host', { skip }, 
     t.match(text, line)
   sites = labelSites({ web: { [HTTP]: 'a.test' } }).sites
   await until(() => counter.counts.length === 2)
+})
+
+t.test('the answers of a service are counted by task, and those before a release apart', { skip }, async (t) => {
+  const sinceMs = clock.wallMs() + 1
+  await setTimeout(2)
+  const before = written().length
+  for (const path of ['/', '/missing', '/crash']) await ask(`https://a.test${path}`)
+  await until(() => written().length === before + 3)
+  const counts = async (beganMs: number): Promise<string> => {
+    const source = { folder: LOG_FOLDER, isRunning: () => false, clock }
+    return streamText(answerCountStream(source, { service: 'web', sinceMs, beganMs }, stop.signal))
+  }
+  t.match(await counts(sinceMs), /^\{"\d+\.\d+\.\d+":\{"requests":3,"errors":1\}\}\n$/)
+  t.same(JSON.parse(await counts(Infinity)), { earlier: { requests: 3, errors: 1 } })
 })
 
 soakTest(

@@ -14,6 +14,7 @@ import {
   UNAVAILABLE,
 } from '../../api/http/route.ts'
 import { orElse } from '../../api/http/route-values.ts'
+import { targetPorts } from '../../api/listening.ts'
 import type { Service } from '../../api/objects.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
@@ -121,7 +122,7 @@ function entryOf(
   const failed = (message: string): undefined => void problems.push(message)
   const resolve = () => ({ steps: resolvedSteps(view, service.spec, route), tls: taskTrust(view, service.spec, route) })
   const { steps, tls } = orElse(resolve, failed) ?? { steps: [UNAVAILABLE], tls: undefined }
-  const usual = route.options.protocol === 'https' ? HTTPS_PORT : DEFAULT_PORT
+  const port = portOfRoute(route, ports)
   problems.push(
     ...portMistakes(
       route,
@@ -129,10 +130,14 @@ function entryOf(
     ),
   )
   const given = orElse(() => givenCertificate(view, service.spec, route), failed)
-  if (route.port === undefined && ports.length > 1 && !ports.includes(usual))
+  if (route.port === undefined && ports.length > 1 && !ports.includes(port))
     problems.push(`the container has the ports ${ports.join(', ')}: name one of them in the route`)
-  const port = route.port ?? (ports.length === 1 ? ports[0]! : usual)
   return { service, route, steps, port, tls, isActive: owner === service, given, problems }
+}
+
+/** @param ports see `portsOf` */
+export function portOfRoute({ port, options }: Route, ports: readonly number[]): number {
+  return port ?? (ports.length === 1 ? ports[0]! : options.protocol === 'https' ? HTTPS_PORT : DEFAULT_PORT)
 }
 
 /** Without its server, forward auth answers 503, and error pages are left out. */
@@ -162,9 +167,8 @@ function withPeers(
 
 /** The container's TCP ports that the service publishes, or else those that its image exposes. */
 function portsOf(view: StoreView, { id, spec }: Service): readonly number[] {
-  const published = (spec.EndpointSpec?.Ports ?? []).filter(({ Protocol = 'tcp' }) => Protocol === 'tcp')
-  if (published.length > 0) return [...new Set(published.flatMap(({ TargetPort }) => TargetPort ?? []))]
-  return exposedPorts(view, id)
+  const published = targetPorts(spec.EndpointSpec)
+  return published.length > 0 ? published : exposedPorts(view, id)
 }
 
 function exposedPorts(view: StoreView, serviceId: string): readonly number[] {

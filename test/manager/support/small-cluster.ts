@@ -332,6 +332,7 @@ export class SmallCluster {
     const status: TaskStatus = {
       ...task.status,
       ...(cause && { cause }),
+      ...(state === 'running' && portsOf(task)),
       state,
       error,
       message: state,
@@ -345,6 +346,14 @@ export class SmallCluster {
       if (this.store.get('task', task.id)) await this.#report(task, step)
     }
   }
+}
+
+/** `listens=80` in the image: the program listens there, and `listens=0` nowhere. Without it, the worker is too old to tell. */
+function portsOf(task: Task): Pick<TaskStatus, 'listeningPorts' | 'missedPorts'> {
+  const { listens } = behaviourOf(imageOf(task))
+  if (listens === undefined) return {}
+  const missedPorts = task.awaitedPorts?.filter((port) => port !== listens) ?? []
+  return { listeningPorts: listens > 0 ? [listens] : [], ...(missedPorts.length > 0 && { missedPorts }) }
 }
 
 interface Step {

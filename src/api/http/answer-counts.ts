@@ -1,0 +1,30 @@
+// How many answers of a service's tasks were errors, as a proxy's node tells the leader on a node stream: a line of JSON each second.
+
+export interface AnswerQuery {
+  readonly service: string
+  /** wall time; earlier requests do not count */
+  readonly sinceMs: number
+  /** wall time; earlier requests count as `EARLIER`, because their tasks may be gone and their addresses given to others */
+  readonly beganMs: number
+}
+
+export interface Answers {
+  readonly requests: number
+  /** those with a status of 5xx */
+  readonly errors: number
+}
+
+/** The requests since the last line, by `addressKey` of their task, or `EARLIER`. */
+export type AnswerCounts = Readonly<Record<string, Answers>>
+
+export const EARLIER = 'earlier'
+export const NO_ANSWERS: Answers = { requests: 0, errors: 0 }
+
+export function sumOf(a: Answers, b: Answers): Answers {
+  return { requests: a.requests + b.requests, errors: a.errors + b.errors }
+}
+
+/** What a task's ingress address and its `backendAddress` have in common; either may be followed by a port or a prefix length. */
+export function addressKey(address: string): string | undefined {
+  return /^\d{1,3}\.(\d{1,3}\.\d{1,3}\.\d{1,3})\b/.exec(address)?.[1]
+}

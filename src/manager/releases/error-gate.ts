@@ -1,0 +1,44 @@
+// Decides whether the new tasks of a release answer with 5xx more often than the old ones, by more than their service allows.
+
+import type { Answers } from '../../api/http/answer-counts.ts'
+import type { Release } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { SERVICE } from '../../api/settings/services.ts'
+import { settingValue } from '../../api/settings/setting.ts'
+import type { StoreView } from '../store/types.ts'
+import type { AnswerTally } from './answer-tallies.ts'
+import { revisionsIn } from './history.ts'
+
+export type ErrorVerdict =
+  | { readonly kind: 'passed' }
+  | { readonly kind: 'not-judged' | 'failed'; readonly reason: string }
+
+/** for the old tasks and for the new ones */
+const MIN_REQUESTS = 20
+/** The verdict is sought each second, so chance gets many tries. A difference counts from this many standard errors. */
+const MIN_DEVIATIONS = 3
+
+/** undefined if the step is not judged by its answers. A return to an earlier release never is, because it is the way out. */
+export function allowedIncrease(view: StoreView, release: Release, step: ReleaseStep): number | undefined {
+  if (release.cause !== 'deploy' || step.action !== 'update') return undefined
+  return settingValue(SERVICE.max5xxIncrease, revisionsIn(view, release).get(step.service)?.spec.Labels)
+}
+
+export function errorGate({ old, new: fresh }: Pick<AnswerTally, 'old' | 'new'>, allowed: number): ErrorVerdict {
+  const notJudged = (why: string): ErrorVerdict => ({ kind: 'not-judged', reason: `5xx answers not judged: ${why}` })
+  if (Math.min(old.requests, fresh.requests) < MIN_REQUESTS)
+    return notJudged(
+      `too few requests (${fresh.requests} to new tasks, ${old.requests} to old ones; both need ${MIN_REQUESTS})`,
+    )
+  const increase = shareOf(fresh) - shareOf(old)
+  if (increase <= allowed) return { kind: 'passed' }
+  const figures = `${fresh.errors} of ${fresh.requests} requests to new tasks got 5xx, and ${old.errors} of ${old.requests} to old ones`
+  const pooled = (old.errors + fresh.errors) / (old.requests + fresh.requests)
+  const standardError = Math.sqrt(pooled * (1 - pooled) * (1 / old.requests + 1 / fresh.requests))
+  if (increase < MIN_DEVIATIONS * standardError) return notJudged(`too few requests to rule out chance (${figures})`)
+  return { kind: 'failed', reason: `${figures}: more than ${SERVICE.max5xxIncrease.label}=${allowed} allows` }
+}
+
+function shareOf({ requests, errors }: Answers): number {
+  return errors / requests
+}

@@ -1,0 +1,60 @@
+// Judges a step of a release by what the clients of its service get, beyond the states of its tasks.
+
+import { listenWarning } from '../../api/listening.ts'
+import type { Release, Service } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { isRunning } from '../orchestrator/slots.ts'
+import type { StoreView } from '../store/types.ts'
+import { answerTallies, tallyKey } from './answer-tallies.ts'
+import { allowedIncrease, errorGate } from './error-gate.ts'
+import { lastGood, revisionsIn } from './history.ts'
+import { routeGate } from './route-gate.ts'
+
+export interface GateSight {
+  readonly view: StoreView
+  readonly release: Release
+  readonly service: Service
+  /** whether the service's tasks run as its spec says */
+  readonly hasConverged: boolean
+  readonly nowMs: number
+}
+
+/**
+ * The step's next state; undefined if the states of the tasks decide it. A step that is `applied` must be judged again without an event.
+ * The reason of a step that is `done` is a warning.
+ */
+export function gatedStep(step: ReleaseStep, sight: GateSight): ReleaseStep | undefined {
+  const { view, release, service, hasConverged, nowMs } = sight
+  // The counts end with the release, so nothing could show a recovery.
+  if (step.hasTooMany5xx) return step
+  const hasFailed = step.state === 'failed'
+  if (hasFailed && !hasConverged) return undefined
+  const { reason: _reason, taskId: _task, ...bare } = step
+
+  const good = lastGood(view.releasesOf(release.stack))
+  const before = [good && revisionsIn(view, good).get(step.service)?.spec, service.previousSpec]
+  const routes = routeGate(
+    view,
+    service,
+    before.filter((spec) => spec !== undefined),
+    nowMs,
+  )
+  if (routes.kind !== 'passed' && hasFailed) return step
+  if (routes.kind === 'failed') return { ...bare, state: 'failed', reason: routes.reason, taskId: routes.taskId }
+
+  const allowed = allowedIncrease(view, release, step)
+  const tally = answerTallies(view).get(tallyKey(release.id, step.service))
+  const errors = allowed !== undefined && tally ? errorGate(tally, allowed) : undefined
+  if (errors?.kind === 'failed') return { ...bare, state: 'failed', reason: errors.reason, hasTooMany5xx: true }
+
+  if (!hasConverged) return undefined
+  if (routes.kind === 'waits') return { ...bare, state: 'applied', reason: routes.reason }
+  if (tally?.isCurrent === false && !hasFailed) return { ...bare, state: 'applied' }
+  const silent = view.tasksOfService(service.id).find((task) => isRunning(task) && task.status.missedPorts)
+  const warnings = [
+    ...(silent ? [listenWarning(silent.status)] : []),
+    ...(errors?.kind === 'not-judged' ? [errors.reason] : []),
+    ...(allowed !== undefined && !tally ? ['5xx answers not judged: the release had failed before'] : []),
+  ]
+  return warnings.length > 0 ? { ...bare, state: 'done', reason: warnings.join('; ') } : undefined
+}

@@ -1,0 +1,147 @@
+// What clients get from real programs that listen late, move their port, answer with 500 or are not ready, through the real proxy.
+
+import t from 'tap'
+import type { TaskJson } from '../../src/api/docker-json.ts'
+import { freshCluster } from '../e2e/support/fresh-cluster.ts'
+import { Web } from '../e2e/support/web.ts'
+
+const cluster = await freshCluster(t, { workers: ['n2', 'n3'] })
+const { lab } = cluster
+const one = cluster.manager()
+await lab.loadImages('https')
+const web = new Web(cluster)
+await web.set('image=caddy:lab', 'placement=node.hostname==n1')
+
+interface Shop {
+  readonly listensAfterS?: number
+  readonly port?: number
+  readonly routePort?: number
+  readonly status?: number
+  readonly version: string
+}
+
+/** It has a random port and one on loopback from its start. */
+const SERVER = `
+  const [delay, port, status] = process.argv.slice(1).map(Number)
+  process.on('SIGTERM', () => process.exit())
+  const server = () => require('http').createServer((request, response) => response.writeHead(status).end())
+  server().listen(0)
+  server().listen(9000, '127.0.0.1')
+  setTimeout(() => server().listen(port), delay * 1000)
+`
+
+function deploy({ listensAfterS = 0, port = 8080, routePort = 8080, status = 200, version }: Shop) {
+  const service = {
+    image: 'hello:1',
+    entrypoint: ['node', '-e', SERVER, ...[listensAfterS, port, status].map(String)],
+    environment: { VERSION: version },
+    healthcheck: { disable: true },
+    deploy: {
+      replicas: 2,
+      update_config: { order: 'start-first', monitor: '8s' },
+      labels: { 'io.swarmctl.http': `http://shop.test:${routePort}`, 'io.swarmctl.update.max-5xx-increase': '0.05' },
+    },
+  }
+  const file = web.file('shop.json', JSON.stringify({ services: { web: service } }))
+  const flags = ['--resolve-image=never', '--rollback-on-failure', '--detach=false', '-c', file]
+  return one.swarmctl(['-H', `unix://${one.paths.swarmdSocket}`, 'stack', 'deploy', ...flags, 'shop'])
+}
+
+/** The result of the work, and the statuses that a client has got meanwhile. */
+async function underLoad<T>(work: Promise<T>): Promise<readonly [T, readonly string[]]> {
+  const statuses = new Set<string>()
+  let isOver = false
+  const load = async (): Promise<void> => {
+    while (!isOver) {
+      const flags = ['-s', '-m', '20', '--rate', '20/s', '-H', 'Host: shop.test', '-w', '%{http_code} ']
+      const { stdout } = await lab.client(['curl', ...flags, `http://${one.address}/[1-40]`])
+      for (const status of stdout.match(/\b\d{3}\b/g) ?? []) statuses.add(status)
+    }
+  }
+  const [result] = await Promise.all([work.finally(() => (isOver = true)), load()])
+  return [result, [...statuses].sort()]
+}
+
+async function tasksOf(service: string): Promise<readonly TaskJson[]> {
+  return cluster.api(one, 'GET', `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`)
+}
+
+t.test('a release without requests is live, and says that its answers were not judged', async (t) => {
+  t.match(await deploy({ version: '1' }), { code: 0 })
+  t.match(await deploy({ version: '2' }), { code: 0, stderr: /shop_web: 5xx answers not judged: too few requests/ })
+  await web.until(200, 'http://shop.test')
+})
+
+t.test('a program that listens late behind the proxy loses no request, and its answers are judged', async (t) => {
+  const [result, statuses] = await underLoad(deploy({ version: '3', listensAfterS: 12 }))
+  t.match(result, { code: 0, stderr: /^(?!.*Warning)/s })
+  t.same(statuses, ['200'])
+})
+
+t.test('a route with a wrong port fails its release, which is taken back', async (t) => {
+  t.match(await deploy({ version: '3', listensAfterS: 12, routePort: 8081 }), {
+    code: 1,
+    stderr: /now cannot connect: no task listens on port 8081, only on ports 8080, \d+\n.*has returned to release 3/s,
+  })
+  await web.until(200, 'http://shop.test')
+})
+
+t.test('new tasks that answer with 500 fail their release, which is taken back', async (t) => {
+  const [result] = await underLoad(deploy({ version: '4', status: 500 }))
+  t.match(result, { code: 1, stderr: /requests to new tasks got 5xx, and 0 of \d+ to old ones.*has returned/s })
+  await web.swarmctl('stack', 'rm', 'shop')
+})
+
+t.test('a program that moves its port is updated with a warning', async (t) => {
+  const command = (port: number) => `exec httpd -f -p ${port}`
+  const flags = ['-q', '--no-resolve-image', '--init', '--update-monitor=5s']
+  await web.swarmctl('service', 'create', ...flags, '--name=moves', 'busybox', 'sh', '-c', command(80))
+  const update = ['service', 'update', ...flags, '--args', `sh -c '${command(81)}'`, 'moves']
+  const warning = 'not listening on port 80, but the task gets traffic after a timeout: it listens on port 81'
+  t.match(await one.swarmctl(['-H', `unix://${one.paths.swarmdSocket}`, ...update]), { code: 0, stderr: warning })
+  t.match(await web.swarmctl('service', 'ps', '--no-trunc', 'moves'), warning)
+  t.match(await web.swarmctl('why', 'moves'), warning)
+  await web.swarmctl('service', 'rm', 'moves')
+})
+
+t.test('a task whose readiness check fails leaves its published port, and returns', async (t) => {
+  const check = ['--health-cmd=test ! -e /tmp/sick', '--health-interval=1s', '--health-retries=1']
+  const flags = ['-q', '--no-resolve-image', '--init', '--label=io.swarmctl.health-check=readiness', '-p=8090:80']
+  await web.swarmctl('service', 'create', ...flags, ...check, '--name=ready', 'busybox', 'httpd', '-f')
+  const [id = ''] = await web.tasks('ready', 1)
+  const answers = async () => (await lab.client(['curl', '-s', '-m', '2', `http://${one.address}:8090/`])).code === 0
+  await web.waitFor('it answers', answers)
+  await web.swarmctl('exec', id, 'touch', '/tmp/sick')
+  await web.waitFor('it gets no traffic', async () => !(await answers()))
+  t.match(await web.swarmctl('why', 'ready'), /not ready/)
+  await web.swarmctl('exec', id, 'rm', '/tmp/sick')
+  await web.waitFor('it answers again', answers)
+  t.same(
+    (await tasksOf('ready')).map(({ ID }) => ID),
+    [id],
+  )
+  await web.swarmctl('service', 'rm', 'ready')
+})
+
+t.test('a task says that its node has ended it, with any exit code, but not after its own crash', async (t) => {
+  const n3 = lab.host('n3')
+  const flags = ['-q', '--no-resolve-image', '--init', '--constraint=node.hostname==n3', '--restart-delay=1s']
+  await web.swarmctl('service', 'create', ...flags, '--name=ends', 'busybox', 'sleep', '1d')
+  const faults: readonly (readonly [string, (id: string) => Promise<unknown>, true | undefined])[] = [
+    ['a crash', (id) => web.swarmctl('exec', id, 'kill', '1').catch(() => {}), undefined],
+    ['a restart of the engine', () => n3.stopEngine().then(() => n3.startEngine()), true],
+    ['a kill of the engine', () => n3.killEngine().then(() => n3.startEngine()), true],
+    ['a power loss', () => n3.powerOff().then(() => n3.boot()), true],
+  ]
+  for (const [what, cause, EndedByNode] of faults) {
+    const [id = ''] = await web.tasks('ends', 1)
+    await cause(id)
+    const { Status } = await web.waitFor('the task has ended', async () =>
+      (await tasksOf('ends')).find(({ ID, Status }) => ID === id && Status.State !== 'running'),
+    )
+    // If the node was down for long, managers have given up its task first.
+    if (Status.State === 'shutdown') continue
+    t.match(Status, { State: 'failed', Err: /^task: non-zero exit \(\d+\)$/ }, what)
+    t.equal(Status.Cause?.EndedByNode, EndedByNode, what)
+  }
+})
