@@ -23,6 +23,7 @@ import type { Sender } from './notify/sender.ts'
 import { findProblems } from './problems/find-problems.ts'
 import { Onsets } from './problems/onsets.ts'
 import type { ProblemFacts } from './problems/problem.ts'
+import { AnswerWatch } from './releases/answer-watch.ts'
 import type { Store } from './store/store.ts'
 import type { Proposer } from './store/types.ts'
 import { NodeOrders } from './volumes/node-orders.ts'
@@ -122,7 +123,8 @@ export class Leadership {
     const mustYield = () => dispatcher.areReturning
     this.#loops = createControlLoops({ ...shared, allocator: this.#allocator, volumeKeeper: keeper, mustYield })
     const loops = [dispatcher, new RoleManager({ ...shared, consensus }), ...web, surveyor, keeper, ...this.#loops]
-    for (const loop of [...loops, ...this.#notifiers(shared)])
+    const answers = new AnswerWatch({ ...shared, open: (...stream) => dispatcher.openStream(...stream) })
+    for (const loop of [answers, ...loops, ...this.#notifiers(shared)])
       scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))
   }
 

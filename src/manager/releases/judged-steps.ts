@@ -7,6 +7,7 @@ import type { ReleaseStep } from '../../api/releases/records.ts'
 import { hasEnded, newest } from '../orchestrator/slots.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
+import { gatedStep } from './gated-step.ts'
 import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
 import { hasCompletedLate } from './pre-start.ts'
 import { migrationStage } from './running-migration.ts'
@@ -59,6 +60,10 @@ export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): 
       return hasCompletedLate(view, step) ? inState(step, 'waiting') : step
     const { stage: seen, nextLookMs: atMs } = look(step, service)
     const stage = migrationStage(view, release, step, service, seen, nowMs)
+    const hasConverged = stage.kind === 'converged'
+    const gated = stage.kind === 'failed' ? undefined : gatedStep(step, { view, release, service, hasConverged, nowMs })
+    if (gated?.state === 'applied' || (gated && atMs <= nowMs)) nextLookMs = Math.min(nextLookMs, atMs)
+    if (gated) return gated
     if (stage.kind === 'converged') return inState(step, 'done')
     // A failed step stays failed until its service has recovered.
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)

@@ -20,6 +20,7 @@ const DROPPED: readonly string[] = [
 const APPENDED = {
   route: '{http.vars.route}',
   service: '{http.vars.service}',
+  upstream: '{http.reverse_proxy.upstream.hostport}',
   agent: '{http.request.header.User-Agent}',
   referer: '{http.request.header.Referer}',
 } as const

@@ -46,6 +46,8 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
   const watched = detach ? { release: await watch.untilApplied(stored), open: [] } : await watch.follow(stored)
   const { release } = watched
   if (isLive(release)) {
+    for (const { Service, Reason } of release.Steps)
+      if (Reason) context.stderr.write(`Warning: ${Service}: ${printable(Reason)}\n`)
     context.stdout.write(`${titleOf(release)} is live\n`)
     return true
   }
