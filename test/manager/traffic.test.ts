@@ -79,7 +79,7 @@ t.test(
     await shop.deploy(web('v1:listens-80'))
     const warning = 'not listening on port 80, but the task gets traffic after a timeout: it listens on port 8080'
     t.match(await shop.deploy(web('v2:listens-8080')), { state: 'live', steps: [{ reason: warning }] })
-    t.same(awaited(shop).sort(), [[80], [8080]])
+    t.same(awaited(shop).map(String).sort(), ['80', '8080'])
     t.match(taskJson(running(shop).find(({ status }) => status.missedPorts)!).Status, {
       Err: warning,
       Warning: warning,

@@ -104,12 +104,8 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
 
   await t.test('a container tells its listening ports only while it runs', async (t) => {
     const container = await started('listens')
-    let ports: readonly number[] | undefined
-    await bench.until(() => {
-      void executor.listeningPorts(container).then((found) => (ports = found))
-      return ports?.length === 1
-    }, 'its port')
-    t.same(ports, [8080])
+    while ((await executor.listeningPorts(container))?.length === 0) await bench.elapse(50)
+    t.same(await executor.listeningPorts(container), [8080])
     await bench.wait(executor.remove(container, never), 'remove')
     t.equal(await executor.listeningPorts(container), undefined)
   })
