@@ -27,6 +27,8 @@ export const LIMITS = {
   /** One variable with its name, or one argument: 32 pages of 4 KiB, less the closing zero. */
   argumentBytes: 128 * KIB - 1,
   networkSubnets: 256,
+  /** The images that one node is told to fetch for updates. Further ones follow as updates end. */
+  nextImages: 100,
   /** Of each kind: services, networks, secrets and configs. */
   stackObjects: 10_000,
   /** A release names all its services in one transaction. */

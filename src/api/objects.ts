@@ -286,6 +286,13 @@ export interface PortStatus {
   readonly Ports?: readonly PortConfig[]
 }
 
+export interface NextImageReport {
+  /** the service's `specVersion` whose image was fetched */
+  readonly specVersion: number
+  /** why the node lacks the image; '' if it has it */
+  readonly error: string
+}
+
 export interface TaskStatus {
   readonly state: TaskState
   /** RFC 3339 */
@@ -312,6 +319,8 @@ export interface TaskStatus {
   readonly listeningPorts?: readonly number[]
   /** those of the task's `awaitedPorts` on which it does not listen, although its wait has timed out */
   readonly missedPorts?: readonly number[]
+  /** whether the node has the image of the task's successor; read it with `nextImageOn` */
+  readonly nextImage?: NextImageReport
 }
 
 export interface Attachment {

@@ -4,6 +4,7 @@
 
 import type { LogOptions } from '../api/dispatcher.ts'
 import type { HookPhase } from '../api/hooks/task-hooks.ts'
+import type { NextImage } from '../api/images/next-image.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { NodeDescription, Platform, PortConfig } from '../api/spec.ts'
@@ -46,6 +47,13 @@ export interface TaskOrder {
   readonly registryAuth: string
 }
 
+export interface MissingImage {
+  readonly kind: 'missing'
+  readonly problem: string
+  /** The registry has answered, and does not have the image or refuses the login. */
+  readonly isRefused: boolean
+}
+
 export interface ContainerWatcher {
   /**
    * Called with all containers of this node's tasks after each connection to the engine. A container that is not in the list does not
@@ -70,6 +78,8 @@ export interface Executor {
   watch(watcher: ContainerWatcher, signal: AbortSignal): Promise<void>
   /** Creates the task's container with its image, files and mounts. If the container already exists, returns it. */
   prepare(order: TaskOrder, signal: AbortSignal): Promise<ObservedContainer>
+  /** Gets an image as `prepare` would. @returns undefined if the engine has it now. An executor without this method needs no images. */
+  fetchImage?(order: NextImage, signal: AbortSignal): Promise<MissingImage | undefined>
   /**
    * Starts a created container, without waiting until it is healthy. Does nothing if the container was started before. If the engine
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { OverlayEndpoint } from '../api/data-plane.ts'
 import { LEVELS } from '../api/feature-levels.ts'
 import { type HookPhase, taskHooks } from '../api/hooks/task-hooks.ts'
-import type { Task, TaskStatus } from '../api/objects.ts'
+import type { NextImageReport, Task, TaskStatus } from '../api/objects.ts'
 import { checksReadiness, drainTimeMs } from '../api/service-labels.ts'
 import { compareTaskStates, isTerminal } from '../api/spec.ts'
 import { realClock } from '../lib/awake-clock.ts'
@@ -214,6 +214,14 @@ export class TaskManager implements ContainerWatcher {
 
   status(taskId: string): TaskStatus | undefined {
     return this.#entries.get(taskId)?.status
+  }
+
+  /** Adds the result of a prefetch to the status of a running task. */
+  reportNextImage(taskId: string, nextImage: NextImageReport): void {
+    const entry = this.#entries.get(taskId)
+    if (!entry?.task || entry.status.state !== 'running' || isDeepStrictEqual(entry.status.nextImage, nextImage)) return
+    entry.status = { ...entry.status, nextImage, timestamp: formatTime(parseTime(entry.status.timestamp) + 1) }
+    this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
   }
 
   /** Ids of all tasks that may still have a container or files on this node. */

@@ -66,6 +66,7 @@ export type ClusterProperty =
   | 'a kept release can be restored'
   | 'a node gets only images that its tasks may run'
   | 'a worker sends only images whose names prove them'
+  | 'an image of a registry goes only to a service that has run it, as a copy'
   | 'a node gets one image at a time'
   | 'an image arrives whole or not at all'
   | 'a link joins the nodes that the leader has named'

@@ -3,7 +3,7 @@
 import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
 import { LIMITS } from '../../api/limits.ts'
-import type { TaskStatus } from '../../api/objects.ts'
+import type { NextImageReport, TaskStatus } from '../../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
 import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
@@ -66,6 +66,7 @@ function parseStatus(value: unknown): TaskStatus {
       status.container === undefined
         ? undefined
         : (withText(fields(status.container, 'container'), 'ContainerID') as TaskStatus['container']),
+    ...(status.nextImage !== undefined && { nextImage: parseNextImage(status.nextImage) }),
     ports: Array.isArray(status.ports) ? (status.ports as TaskStatus['ports']) : [],
     ...(Array.isArray(status.exposedPorts) && { exposedPorts: status.exposedPorts.filter(isPort).slice(0, MAX_NAMES) }),
     ...(status.cause !== undefined && { cause: parseCause(status.cause) }),
@@ -86,6 +87,11 @@ function parseCause(value: unknown): TaskCause {
     ...(check !== undefined && { HealthCheck: parseCheck(check) }),
     ...(EndedByNode === true && { EndedByNode }),
   }
+}
+
+function parseNextImage(value: unknown): NextImageReport {
+  const { specVersion, error } = fields(value, 'nextImage')
+  return { specVersion: number(specVersion, 'specVersion'), error: text(error, 'error') }
 }
 
 function parseCheck(value: unknown): FailedCheck {
@@ -240,7 +246,12 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         attachmentId: text(message.attachmentId, 'attachmentId'),
       }
     case 'image-request':
-      return { kind: 'image-request', taskId: text(message.taskId, 'taskId').slice(0, MAX_ID) }
+      return {
+        kind: 'image-request',
+        taskId: text(message.taskId, 'taskId').slice(0, MAX_ID),
+        ...(message.isRegistryDown === true && { isRegistryDown: true }),
+        ...(message.isNext === true && { isNext: true }),
+      }
     case 'programmed':
       return { kind: 'programmed', sequence: number(message.sequence, 'sequence') }
     case 'resync':

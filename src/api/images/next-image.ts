@@ -1,0 +1,50 @@
+// While a service is updated, the nodes of its outdated tasks fetch the new image ahead of their turn.
+
+import { LEVELS } from '../feature-levels.ts'
+import type { Node, Service, Task } from '../objects.ts'
+import type { PullPolicy } from '../service-labels.ts'
+import { isToRun } from '../spec.ts'
+
+/** All that a node needs to get the image of a service. */
+export interface WantedImage {
+  readonly serviceId: string
+  readonly image: string
+  /** as the header X-Registry-Auth contains it; never written to a worker's disk */
+  readonly registryAuth: string
+  readonly policy: PullPolicy
+}
+
+/** The leader's order to fetch an image. */
+export interface NextImage extends WantedImage {
+  readonly specVersion: number
+  /** an outdated task of the service on this node, by which the node can ask for the image from another node */
+  readonly taskId: string
+  /** The outdated tasks whose status gets the result. Usually none, because a successor that is `ready` says the same. */
+  readonly reportIn: readonly string[]
+}
+
+export type NextImageState = 'present' | 'fetching' | { readonly failed: string } | 'unknown'
+
+/**
+ * Whether the node of an outdated task has the service's new image. It stays 'fetching' unless the task has a live successor in the state
+ * `new` (`origin.predecessorId`), because only then is the result reported. 'unknown': no result will come, because the image is
+ * unchanged, the task does not run, or its node is too old or not ready.
+ */
+export function nextImageOn(oldTask: Task, service: Service, node: Node | undefined): NextImageState {
+  const canFetch = node?.status.state === 'ready' && (node.olderLevel ?? LEVELS.safeUpdates) >= LEVELS.safeUpdates
+  if (!canFetch || nextImageOf(oldTask, service) === undefined) return 'unknown'
+  const report = oldTask.status.nextImage
+  if (report?.specVersion !== service.specVersion) return 'fetching'
+  return report.error === '' ? 'present' : { failed: report.error }
+}
+
+/** The image that will replace that of the running task; undefined if it is the same, or no update is under way. */
+export function nextImageOf({ spec, status, desiredState }: Task, service: Service): string | undefined {
+  if (!isBeingUpdated(service) || status.state !== 'running' || !isToRun(desiredState)) return undefined
+  const image = service.spec.TaskTemplate?.ContainerSpec?.Image
+  return image === spec.ContainerSpec?.Image ? undefined : image
+}
+
+export function isBeingUpdated({ updateStatus }: Service): boolean {
+  return updateStatus?.State === 'updating' || updateStatus?.State === 'rollback_started'
+}
