@@ -8,6 +8,7 @@ import type { DataPlaneRecord, DataPlaneReport } from './data-plane.ts'
 import type { AccessQuery } from './http/access-log.ts'
 import type { AnswerQuery } from './http/answer-counts.ts'
 import type { SitesMessage } from './http/site.ts'
+import type { NextImage } from './images/next-image.ts'
 import type { KeptQuery } from './logs/kept-logs.ts'
 import type { ProbeRequest } from './network-check.ts'
 import type { NodeOrder, OrderNote } from './node-order.ts'
@@ -104,6 +105,15 @@ export interface ManagerAddress {
   readonly address: string
 }
 
+/** The optional fields are only for a manager with LEVELS.safeUpdates. */
+export interface ImageRequest {
+  readonly taskId: string
+  /** The pull has failed or stalled, and the registry has not refused it. */
+  readonly isRegistryDown?: boolean
+  /** The request is not for the task's own image, but for the one that its service's update brings. */
+  readonly isNext?: boolean
+}
+
 export type WorkerMessage =
   | {
       readonly kind: 'hello'
@@ -172,7 +182,7 @@ export type WorkerMessage =
   | { readonly kind: 'attach'; readonly requestId: string; readonly request: AttachmentRequest }
   | { readonly kind: 'detach'; readonly requestId: string; readonly attachmentId: string }
   /** Asks to get the task's image from another node. Only for a manager with LEVELS.builtImages, which answers with `image`. */
-  | { readonly kind: 'image-request'; readonly taskId: string }
+  | ({ readonly kind: 'image-request' } & ImageRequest)
   /** Asks for a complete set of assignments, because a message was missing or malformed. */
   | { readonly kind: 'resync' }
 
@@ -243,6 +253,8 @@ export type ManagerMessage =
   | { readonly kind: 'attachment'; readonly requestId: string; readonly answer: AttachmentAnswer }
   /** `problem` is why the node still lacks the task's image; '' if it has it now. */
   | { readonly kind: 'image'; readonly taskId: string; readonly problem: string }
+  /** All images that the node is to fetch now; they replace the earlier ones. Only for workers with LEVELS.safeUpdates. */
+  | { readonly kind: 'next-images'; readonly images: readonly NextImage[] }
   /**
    * Tells the worker to open a `/bulk` connection, and to answer `request` there with StreamFrames. The connection goes
    * to this manager, or to `manager` if set. If the worker does not know the kind of request, it answers with an error

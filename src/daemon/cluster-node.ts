@@ -143,7 +143,7 @@ export class ClusterNode {
       },
       beforeRemoval: (container, signal) => this.#logs.beforeRemoval(container, signal),
       endedTasks: () => dataPlane.endedTasks(),
-      imageFromPeer: (taskId, signal) => this.#agent.imageFromPeer(taskId, signal),
+      imageFromPeer: (request, signal) => this.#agent.imageFromPeer(request, signal),
       dockerSocket: async () => (this.#taskSocket === 'engine' ? undefined : options.dockerSocket()),
       ...(options.roleSockets && { roleSockets: options.roleSockets }),
       // swarmd finds plugins only on its own machine, and a remote engine has its plugins elsewhere.

@@ -11,7 +11,9 @@ import type { Manager } from '../manager/manager.ts'
 import { type ImageContents, listedContents } from './api/cluster/image-contents.ts'
 import { copyImage, type ImageSource, imageSource, savedName } from './api/cluster/image-copy.ts'
 import { canRun } from './api/cluster/image-platform.ts'
+import type { Engine } from './api/engine/engine.ts'
 import { type EngineImage, engineImage } from './api/engine/engine-image.ts'
+import { asObject, asText, parseJson } from './api/engine/engine-json.ts'
 import { nodeEngine } from './api/engine/node-engine.ts'
 
 /** A node whose engine hangs must not hold back the nodes after it. */
@@ -22,17 +24,21 @@ export function peerImages(
   manager: () => Pick<Manager, 'store' | 'dispatcher' | 'volumeLoops'>,
   clock: Clock,
 ): ImageCopier {
-  return async (name, from, to, signal) => {
+  return async ({ node: from, name, containerId }, to, signal) => {
     const { store: view, dispatcher } = manager()
     const late = new AbortController()
     const limit = (ms: number) => clock.setTimer(ms, () => late.abort())
     const options = { view, clock, signal: AbortSignal.any([signal, late.signal]) }
     const engineOf = (node: Node) => nodeEngine(node, { ...options, dial: () => dispatcher.tunnel(node.id, undefined) })
     const [source, platform, built] = [engineOf(from), to.description.Platform ?? {}, parseBuiltImage(name)]
+    const isBare = built !== undefined || containerId !== undefined
     const find = async (): Promise<EngineImage | undefined> => {
-      for (const one of new Set([name, ...(built ? variantNames(built) : [])])) {
+      const names = containerId
+        ? await imageOfContainer(source, containerId)
+        : [name, ...(built ? variantNames(built) : [])]
+      for (const one of new Set(names)) {
         const image = await engineImage(source, one)
-        if (image && (!built || canRun(image, platform))) return image
+        if (image && (!isBare || canRun(image, platform))) return image
       }
       return undefined
     }
@@ -43,7 +49,12 @@ export function peerImages(
       timer.cancel()
       timer = limit(COPY_MS)
       const route: ImageRoute = { ...manager().volumeLoops(), nodeIds: [from.id, to.id], signal: options.signal }
-      await copyImage(linkedSource(imageSource(source, image, name), route), engineOf(to), platform, () => {})
+      await copyImage(
+        linkedSource({ ...imageSource(source, image, name), isBare }, route),
+        engineOf(to),
+        platform,
+        () => {},
+      )
       return true
     } catch (error) {
       throw late.signal.aborted ? new CodedError('STREAM_TIMEOUT', 'an engine did not answer in time') : error
@@ -51,6 +62,13 @@ export function peerImages(
       timer.cancel()
     }
   }
+}
+
+/** The image's id; empty if the container is gone. */
+async function imageOfContainer(engine: Engine, containerId: string): Promise<readonly string[]> {
+  const path = await engine.versionedPath(41, `/containers/${encodeURIComponent(containerId)}/json`)
+  const { status, body } = await engine.get(path)
+  return status === 200 ? [asText(asObject(parseJson(body)).Image)] : []
 }
 
 /** Leaves the reading and sending to the nodes, and falls back on `relayed`. */

@@ -5,8 +5,9 @@ import { setMaxListeners } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { DataPlaneProblem } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
-import type { AttachmentRequest, ManagerAddress, ManagerMessage } from '../api/dispatcher.ts'
+import type { AttachmentRequest, ImageRequest, ManagerAddress, ManagerMessage } from '../api/dispatcher.ts'
 import { LEVELS } from '../api/feature-levels.ts'
+import { copyName } from '../api/images/copy-name.ts'
 import { completeRanges } from '../api/node-ranges.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
 import type { Holdings } from '../api/resumption.ts'
@@ -29,6 +30,7 @@ import { DataPlaneLink } from './data-plane-link.ts'
 import { DataPlaneReporter } from './data-plane-reporter.ts'
 import type { WitnessHost } from './departure.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
+import { ImagePrefetcher } from './image-prefetcher.ts'
 import { ImageRequests } from './image-requests.ts'
 import { LeaderContact } from './leader-contact.ts'
 import { NodeLinks } from './links/node-links.ts'
@@ -126,6 +128,7 @@ export class Agent {
   #tasks: TaskManager | undefined
   #proxies: ProxyKeeper | undefined
   #link: DataPlaneLink | undefined
+  #prefetcher: ImagePrefetcher | undefined
   /** Counts the proxy's requests, but only while the agent's owner runs it. */
   readonly requests: RequestCounter
   /** Time from sending a heartbeat to its answer. It shows delays of the manager, the network and this node. */
@@ -212,8 +215,8 @@ export class Agent {
   }
 
   /** Gets a task's image from another node. See `ImageRequests.ask`. */
-  imageFromPeer(taskId: string, signal: AbortSignal): Promise<string> {
-    return this.#images.ask(taskId, signal)
+  imageFromPeer(request: ImageRequest, signal: AbortSignal): Promise<string> {
+    return this.#images.ask(request, signal)
   }
 
   /** This node's tasks, including ended ones. */
@@ -226,9 +229,12 @@ export class Agent {
     return this.#assignments.objects()
   }
 
-  /** Images of this node's tasks, including ended ones. */
+  /** The names that the images of this node's tasks may have, including ended tasks and those that an update will bring. */
   taskImages(): readonly string[] {
-    return this.#assignments.tasks().flatMap((task) => task.spec.ContainerSpec?.Image ?? [])
+    const ofTasks = this.tasks().map(({ serviceId, spec }) => ({ serviceId, image: spec.ContainerSpec?.Image }))
+    return [...ofTasks, ...(this.#prefetcher?.orders ?? [])].flatMap(({ serviceId, image }) =>
+      image === undefined ? [] : [image, copyName(serviceId, image)],
+    )
   }
 
   /** What the managers have told this node's data plane. */
@@ -307,6 +313,13 @@ export class Agent {
       occupancy: () => tasks.occupancy(),
     })
     this.#link = link
+    this.#prefetcher = new ImagePrefetcher({
+      executor,
+      report: (taskId, report) => tasks.reportNextImage(taskId, report),
+      scope,
+      clock,
+      log,
+    })
     const receiver = new AssignmentReceiver({
       assignments: this.#assignments,
       tasks,
@@ -359,6 +372,7 @@ export class Agent {
       await Promise.race([scope.wait(), untilAborted(options.signal)])
     } finally {
       this.#tasks = undefined
+      this.#prefetcher.set([])
       this.#statuses.close()
       await tasks.close()
       storage.giveUp?.()
@@ -445,6 +459,7 @@ export class Agent {
         onEnded: () => {
           this.#attachments.sessionEnded()
           this.#images.sessionEnded()
+          this.#prefetcher?.set([])
           this.#statuses.sessionEnded()
         },
       },
@@ -475,7 +490,7 @@ export class Agent {
     this.#stop.sessionBegan(welcome, session)
     this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= LEVELS.dataPlane
     if (this.#managerKnowsDataPlane) this.#attachments.sessionBegan((message) => session.send(message))
-    this.#images.sessionBegan((message) => session.send(message), (welcome.featureLevel ?? 1) >= LEVELS.builtImages)
+    this.#images.sessionBegan((message) => session.send(message), welcome.featureLevel ?? 1)
     this.#previousSessionId = welcome.sessionId
     this.#picker.connected(welcome.nodes, welcome.heartbeatMs)
     this.#picker.update(welcome.managers)
@@ -504,6 +519,9 @@ export class Agent {
         return
       case 'image':
         this.#images.answered(message.taskId, message.problem)
+        return
+      case 'next-images':
+        this.#prefetcher?.set(message.images)
         return
       case 'sites':
         this.#proxies?.accept(message)

@@ -1,6 +1,7 @@
 // Asks the leader to bring a task's image from another node. A request outlives its session: the next leader is asked again.
 
-import type { WorkerMessage } from '../api/dispatcher.ts'
+import type { ImageRequest, WorkerMessage } from '../api/dispatcher.ts'
+import { LEVELS } from '../api/feature-levels.ts'
 import { stepAborted } from './executor.ts'
 
 type Send = (message: WorkerMessage) => void
@@ -9,12 +10,12 @@ const OLD_LEADER = "the leader's swarmd is too old to bring the image from anoth
 
 export class ImageRequests {
   /** by task */
-  readonly #waiting = new Map<string, (problem: string) => void>()
-  #leader: { readonly send: Send; readonly suppliesImages: boolean } | undefined
+  readonly #waiting = new Map<string, { readonly request: ImageRequest; readonly answer: (problem: string) => void }>()
+  #leader: { readonly send: Send; readonly featureLevel: number } | undefined
 
-  sessionBegan(send: Send, suppliesImages: boolean): void {
-    this.#leader = { send, suppliesImages }
-    for (const taskId of [...this.#waiting.keys()]) this.#send(taskId)
+  sessionBegan(send: Send, featureLevel: number): void {
+    this.#leader = { send, featureLevel }
+    for (const { request } of [...this.#waiting.values()]) this.#send(request)
   }
 
   sessionEnded(): void {
@@ -22,7 +23,7 @@ export class ImageRequests {
   }
 
   answered(taskId: string, problem: string): void {
-    this.#waiting.get(taskId)?.(problem)
+    this.#waiting.get(taskId)?.answer(problem)
   }
 
   /**
@@ -30,7 +31,8 @@ export class ImageRequests {
    * @returns why the engine still lacks the image; '' if it has it now
    * @throws {CodedError} STEP_ABORTED
    */
-  ask(taskId: string, signal: AbortSignal): Promise<string> {
+  ask(request: ImageRequest, signal: AbortSignal): Promise<string> {
+    const { taskId } = request
     if (signal.aborted) return Promise.reject(stepAborted())
     return new Promise((resolve, reject) => {
       const abort = (): void => {
@@ -38,17 +40,20 @@ export class ImageRequests {
         reject(stepAborted())
       }
       signal.addEventListener('abort', abort, { once: true })
-      this.#waiting.set(taskId, (problem) => {
+      const answer = (problem: string): void => {
         signal.removeEventListener('abort', abort)
         this.#waiting.delete(taskId)
         resolve(problem)
-      })
-      this.#send(taskId)
+      }
+      this.#waiting.set(taskId, { request, answer })
+      this.#send(request)
     })
   }
 
-  #send(taskId: string): void {
-    if (this.#leader?.suppliesImages) this.#leader.send({ kind: 'image-request', taskId })
-    else if (this.#leader) this.answered(taskId, OLD_LEADER)
+  /** A leader before LEVELS.safeUpdates ignores `isRegistryDown`, and refuses what it would have to send for that reason. */
+  #send(request: ImageRequest): void {
+    if (!this.#leader) return
+    if (this.#leader.featureLevel >= LEVELS.builtImages) this.#leader.send({ kind: 'image-request', ...request })
+    else this.answered(request.taskId, OLD_LEADER)
   }
 }

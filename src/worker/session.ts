@@ -78,6 +78,7 @@ const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
   'bypassed',
   'sites',
   'image',
+  'next-images',
   'attachment',
   'open-stream',
   'cluster',
@@ -182,6 +183,7 @@ export class Session {
       case 'sites':
       case 'attachment':
       case 'image':
+      case 'next-images':
       case 'open-stream':
       case 'cluster':
         this.#heard()

@@ -106,15 +106,23 @@ t.test(
   },
 )
 
-t.test('a node pulls with the login of its service, also after an update from a user without one', async (t) => {
-  const registry = await Registry.start(lab, 'padded')
-  const image = await registry.publish(n1, 'eng-private:1', 'from the registry')
-  const logs = async (): Promise<string> => (await n1.swarmctl(['service', 'logs', '--raw', 'eng-c'])).stdout
-  const flags = ['-d', '--with-registry-auth']
-  const create = ['service', 'create', ...flags, '--name', 'eng-c', '--constraint', 'node.hostname==n2', image]
-  t.match(await n1.swarmctl(create, { env: registry.loggedIn() }), { code: 0, stderr: /^$/ }, 'the digest is found')
-  await cluster.waitFor('the task runs', async () => (await logs()).includes('from the registry'), WAIT_MS)
-  const next = await registry.publish(n1, 'eng-private:2', 'the next version')
-  t.match(await n1.swarmctl(['service', 'update', ...flags, '--image', next, 'eng-c']), { stderr: /keeps the one/ })
-  await cluster.waitFor('the next task runs', async () => (await logs()).includes('the next version'), WAIT_MS)
-})
+t.test(
+  'a node pulls with the last login of its service, and gets the image from a peer if the registry is down',
+  async (t) => {
+    const registry = await Registry.start(lab, 'padded')
+    const image = await registry.publish(n1, 'eng-private:1', 'from the registry')
+    const logs = async (): Promise<string> => (await n1.swarmctl(['service', 'logs', '--raw', 'eng-c'])).stdout
+    const flags = ['-d', '--with-registry-auth']
+    const create = ['service', 'create', ...flags, '--name', 'eng-c', '--constraint', 'node.hostname==n2', image]
+    t.match(await n1.swarmctl(create, { env: registry.loggedIn() }), { code: 0, stderr: /^$/ }, 'the digest is found')
+    await cluster.waitFor('the task runs', async () => (await logs()).includes('from the registry'), WAIT_MS)
+    const next = await registry.publish(n1, 'eng-private:2', 'the next version')
+    t.match(await n1.swarmctl(['service', 'update', ...flags, '--image', next, 'eng-c']), { stderr: /keeps the one/ })
+    await cluster.waitFor('the next task runs', async () => (await logs()).includes('the next version'), WAIT_MS)
+    await registry.stop()
+    const move = ['--constraint-rm', 'node.hostname==n2', '--constraint-add', 'node.hostname==n1']
+    await cluster.swarmctl(n1, 'service', 'update', '-d', ...move, 'eng-c')
+    const moved = async () => /@n1 +\| the next version/.test((await n1.swarmctl(['service', 'logs', 'eng-c'])).stdout)
+    await cluster.waitFor('the task runs on the other node', moved, WAIT_MS)
+  },
+)

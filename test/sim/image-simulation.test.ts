@@ -15,6 +15,7 @@ t.test(
       t.equal(failure?.message, undefined, `node build/test/sim/main.js images:${seed}`)
       t.ok(copies > 0)
       t.ok(marks['links: direct'])
+      t.ok(marks['images: from a container'])
       digests.push(digest)
     }
     t.equal(new Set(digests).size, new Set(SEEDS).size)

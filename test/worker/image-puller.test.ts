@@ -1,13 +1,18 @@
-// Pulls of images. A small server implements this part of the engine's API, so that the tests decide when a pull ends. test/soak/registry.test.ts
+// Pulls of images, and the way to a peer when they fail. A small server implements this part of the engine's API, so that the tests decide when a pull ends. test/soak/registry.test.ts
 // uses a real registry.
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
+import { copyName } from '../../src/api/images/copy-name.ts'
 import { pullPolicy } from '../../src/api/service-labels.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
+import { silentLog } from '../../src/lib/log.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
+import { ImageFetcher } from '../../src/worker/docker/image-fetcher.ts'
 import { ImagePuller } from '../../src/worker/docker/image-puller.ts'
+import { isPullRefusal } from '../../src/worker/docker/pull-refusal.ts'
+import { PULL_TIMEOUT_MS, PullWatch, STALL_MS } from '../../src/worker/docker/pull-watch.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
 const DIGEST = `sha256:${'b'.repeat(64)}`
@@ -143,4 +148,98 @@ t.test('a pull that nobody waits for any more is cancelled', async (t) => {
   two.abort()
   t.equal(await second, 'STEP_ABORTED')
   await until(() => pulls[0]!.closed)
+})
+
+/** Fetches the image of the service `web`. Its peers bring a copy unless `peerProblem` is set. */
+function fetching(image: string, peerProblem = '') {
+  const asked: boolean[] = []
+  const askPeers = async (isRegistryDown: boolean): Promise<string> => {
+    asked.push(isRegistryDown)
+    if (peerProblem === '') present.add(copyName('web', image))
+    return peerProblem
+  }
+  const wanted = { serviceId: 'web', image, registryAuth: '', policy: 'always' } as const
+  return { asked, result: new ImageFetcher(puller, silentLog).fetch(wanted, askPeers, never) }
+}
+
+async function failPull(error: string): Promise<void> {
+  await until(() => pulls.length === 1)
+  pulls.pop()!.response.end(`${JSON.stringify({ error })}\n`)
+}
+
+t.test('a peer sends the image if the registry fails, and the copy of a digest needs no further pull', async (t) => {
+  const image = `limited:1@${DIGEST}`
+  const first = fetching(image)
+  await failPull('toomanyrequests: You have reached your pull rate limit')
+  t.same(await first.result, { kind: 'present', name: copyName('web', image) })
+  const later = fetching(image)
+  t.same(await later.result, await first.result)
+  t.same([first.asked, later.asked, pulls], [[true], [], []])
+})
+
+t.test('after a refusal, neither a peer nor the earlier copy of a tag counts', async (t) => {
+  present.add(copyName('web', 'revoked:1'))
+  const { asked, result } = fetching('revoked:1')
+  await failPull('unauthorized: authentication required')
+  t.same(await result, { kind: 'missing', problem: 'unauthorized: authentication required', isRefused: true })
+  t.same(asked, [])
+})
+
+t.test('a stalled pull gives way to a peer', async (t) => {
+  const { result } = fetching('hangs:1')
+  await until(() => pulls.length === 1)
+  await clock.advance(STALL_MS)
+  t.same(await result, { kind: 'present', name: copyName('web', 'hangs:1') })
+  await until(() => pulls[0]!.closed)
+})
+
+t.test('without a peer, a stalled pull may still succeed, and fails at its timeout', async (t) => {
+  const [slow, dead] = [fetching('late:1', 'no node'), fetching('dead:1', 'no node')]
+  await until(() => pulls.length === 2)
+  await clock.advance(STALL_MS)
+  await until(() => slow.asked.length + dead.asked.length === 2)
+  present.add('late:1')
+  pulls.find(({ url }) => url.searchParams.get('fromImage') === 'late')!.response.end()
+  t.same(await slow.result, { kind: 'present', name: 'late:1' })
+  await clock.advance(PULL_TIMEOUT_MS.unanswered)
+  t.match(await dead.result, { problem: 'the pull has made no progress for 2 minutes; no node', isRefused: false })
+})
+
+t.test('only a new line is progress, and unpacking is no stall', async (t) => {
+  const events: unknown[] = []
+  const watch = new PullWatch(clock, (afterMs) => events.push(afterMs))
+  void watch.stalled.then((stall) => events.push(stall))
+  watch.heard('{"status":"Extracting","id":"a"}')
+  await clock.advance(3 * STALL_MS)
+  t.same(events, [])
+  for (let times = 0; times < 3; times++) {
+    watch.heard('{"status":"Downloading","progressDetail":{"current":7},"id":"b"}')
+    await clock.advance(STALL_MS / 2)
+  }
+  t.same(events, [{ hasBegun: true }])
+  await clock.advance(PULL_TIMEOUT_MS.begun)
+  t.same(events, [{ hasBegun: true }, PULL_TIMEOUT_MS.begun])
+})
+
+t.test("a registry's refusal is told from its failure, whatever the image is called", async (t) => {
+  const image = 'r.test/forbidden:1'
+  const url = '"https://r.test/v2/forbidden/manifests/1"'
+  for (const text of [
+    `Head ${url}: no basic auth credentials`,
+    `manifest for ${image} not found: manifest unknown: manifest unknown`,
+    `failed to resolve reference "${image}": ${image}: not found`,
+    `unexpected status from HEAD request to ${url}: 401 Unauthorized`,
+    'error parsing HTTP 403 response body: unexpected end of JSON input: ""',
+    'denied: requested access to the resource is denied',
+    'no matching manifest for linux/arm64 in the manifest list entries',
+  ])
+    t.ok(isPullRefusal(image, text, 500), text)
+  for (const text of [
+    `Head ${url}: dial tcp 10.0.0.1:443: connect: connection refused`,
+    `Get ${url}: dial tcp: lookup r.test: no such host`,
+    `unexpected status from HEAD request to ${url}: 429 Too Many Requests`,
+    'received unexpected HTTP status: 503 Service Unavailable',
+  ])
+    t.notOk(isPullRefusal(image, text, 500), text)
+  t.ok(isPullRefusal(image, 'in other words', 404))
 })

@@ -2,21 +2,22 @@
 
 import t from 'tap'
 import type { WorkerMessage } from '../../src/api/dispatcher.ts'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import { ImageRequests } from '../../src/worker/image-requests.ts'
 
 t.test('an older leader gets no request, and the task names the cause', async (t) => {
   const [requests, sent] = [new ImageRequests(), [] as WorkerMessage[]]
-  const answer = requests.ask('t1', new AbortController().signal)
-  requests.sessionBegan((message) => sent.push(message), false)
+  const answer = requests.ask({ taskId: 't1' }, new AbortController().signal)
+  requests.sessionBegan((message) => sent.push(message), LEVELS.builtImages - 1)
   t.match(await answer, /leader's swarmd is too old/)
   t.same(sent, [])
 })
 
 t.test('a task that has ended is not asked for again', async (t) => {
   const [requests, sent, ended] = [new ImageRequests(), [] as WorkerMessage[], new AbortController()]
-  const answer = requests.ask('t1', ended.signal)
+  const answer = requests.ask({ taskId: 't1' }, ended.signal)
   ended.abort()
   await t.rejects(answer, { code: 'STEP_ABORTED' })
-  requests.sessionBegan((message) => sent.push(message), true)
+  requests.sessionBegan((message) => sent.push(message), LEVELS.builtImages)
   t.same(sent, [])
 })

@@ -4,7 +4,7 @@
 
 import { createHash } from 'node:crypto'
 
-const DOMAIN = 'swarmctl.invalid'
+export const RESERVED_DOMAIN = 'swarmctl.invalid'
 const BUILT = /^(swarmctl\.invalid\/[a-z0-9_.-]+\/[a-z0-9_.-]+):([0-9a-z]{25}(?:-[0-9a-z]{25})*)$/
 /** Without `__`, which marks the names that `pathPart` has changed. */
 const PLAIN_PART = /^[a-z0-9]+(?:(?:[._]|-+)[a-z0-9]+)*$/
@@ -41,12 +41,12 @@ export function builtRepository(stack: string, service: string): string {
 
 /** The beginning of the names of a stack's built images, and of no other stack's. */
 export function builtPrefix(stack: string): string {
-  return `${DOMAIN}/${pathPart(stack)}/`
+  return `${RESERVED_DOMAIN}/${pathPart(stack)}/`
 }
 
 /** Whether an engine may find a built image by this name. Its classic store also does so with `docker.io/` in front. */
 export function mayNameBuiltImage(image: string): boolean {
-  return `/${image.toLowerCase()}`.includes(`/${DOMAIN}/`)
+  return `/${image.toLowerCase()}`.includes(`/${RESERVED_DOMAIN}/`)
 }
 
 /** Stacks and services may have names that images must not have, such as `Shop`. */

@@ -35,6 +35,7 @@ import { explainedForOldWorker } from './image-sources.ts'
 import { type ImageCopier, ImageSupply } from './image-supply.ts'
 import { KeptImages } from './kept-images.ts'
 import { Liveness } from './liveness.ts'
+import { NextImageDispatch } from './next-image-dispatch.ts'
 import { NodeWatch } from './node-watch.ts'
 import { type NodeChange, NodeWrites } from './node-writes.ts'
 import { SMALL_UP_TO } from './peer-directory.ts'
@@ -87,6 +88,7 @@ export class Dispatcher {
   readonly #streams: StreamBroker
   readonly #images: ImageSupply
   readonly #keptImages: KeptImages
+  readonly #nextImages: NextImageDispatch
   readonly #writes: NodeWrites
   readonly #watch: NodeWatch
   /** connections whose `hello` is not answered yet */
@@ -142,6 +144,7 @@ export class Dispatcher {
     this.#streams = new StreamBroker(options)
     this.#images = new ImageSupply(options)
     this.#keptImages = new KeptImages(options.view)
+    this.#nextImages = new NextImageDispatch({ ...options, sessions: this.#sessions })
   }
 
   /** The period that `docker info` shows. A node that is silent for this long is down. */
@@ -205,6 +208,7 @@ export class Dispatcher {
       this.#departures.clear()
       this.#dataPlane.clear()
       this.#sites.clear()
+      this.#nextImages.clear()
       await this.#secrets.end()
       await scope.close()
     }
@@ -391,6 +395,7 @@ export class Dispatcher {
     this.#dataPlane.begins(session)
     this.#sites.begins(session, hello.featureLevel)
     this.starts[session.sendComplete(hello.holdings)]++
+    this.#nextImages.begins(session, hello.featureLevel)
     const address = hello.address || remoteHost
     const now = formatTime(this.#clock.wallMs())
     void this.#write(nodeId, (node) => ({
@@ -442,7 +447,7 @@ export class Dispatcher {
         break
       case 'image-request':
         scope.spawn('image', async (signal) => {
-          const problem = await this.#images.supply(nodeId, message.taskId, signal)
+          const problem = await this.#images.supply(nodeId, message, signal)
           // The worker asks the next leader again.
           if (!signal.aborted) session.send({ kind: 'image', taskId: message.taskId, problem })
         })
@@ -507,6 +512,7 @@ export class Dispatcher {
     let clusterChanged = this.#keptImages.observe(events)
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
+    this.#nextImages.observe(events)
     for (const event of events) {
       for (const object of [event.old, event.new]) {
         if (object?.kind === 'task' && object.nodeId && !this.#dataPlane.holdsBack(object.nodeId, object.id))

@@ -1,42 +1,68 @@
 // Decides whether a node may get an image from other nodes, and from which.
 
+import { powerfulLabel } from '../../api/container-labels.ts'
+import type { ImageRequest } from '../../api/dispatcher.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
 import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
+import { copyName } from '../../api/images/copy-name.ts'
+import { nextImageOf } from '../../api/images/next-image.ts'
 import type { Node, Task, TaskStatus } from '../../api/objects.ts'
+import { pullPolicy } from '../../api/service-labels.ts'
 import { TASK_STATES } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
+import { imageHolders, isBorrowedOn } from './image-holders.ts'
+
+export interface ImageOrigin {
+  readonly node: Node
+  /** the name that the image gets on the target, and by which the node has it unless `containerId` is set */
+  readonly name: string
+  /** The image is that of this container, because a tag may have moved, and a copy has no digest. */
+  readonly containerId?: string
+}
 
 export type ImageSources =
   | { readonly kind: 'refused'; readonly reason: string }
-  /** `nodes` may have the image; the most likely one comes first */
-  | { readonly kind: 'allowed'; readonly image: string; readonly target: Node; readonly nodes: readonly Node[] }
+  | {
+      readonly kind: 'allowed'
+      readonly image: string
+      readonly target: Node
+      /** They may have the image; the most likely one comes first. */
+      readonly origins: readonly ImageOrigin[]
+      /** the problem if none of them has it */
+      readonly absence: string
+    }
+
+/** The task that will run the image. */
+type Runner = Pick<Task, 'spec' | 'serviceId' | 'serviceLabels'>
+
+/** Each node that hangs delays the answer. */
+const MAX_HOLDERS = 5
 
 /**
- * A node gets only the image of a task that it has to start. Any node may send a built image, because its name proves its content. Any
- * other image comes from a manager, as with `image push`: a worker must not choose the programs of other nodes.
+ * A node gets only the image of a task that it has to start, or the one that an update will put in a task's place. Any node may send a
+ * built image, because its name proves its content. A pushed image comes from a manager: a worker must not choose the programs of other
+ * services. While the registry is down, an image also comes from the nodes that have run it for the same service.
  */
-export function imageSources(view: StoreView, nodeId: string, taskId: string): ImageSources {
-  const [task, target] = [view.get('task', taskId), view.get('node', nodeId)]
-  if (!target || task?.nodeId !== nodeId || !isWanted(task)) {
-    return { kind: 'refused', reason: 'this node has no such task to start' }
-  }
-  if (!comesFromPeers(task)) return { kind: 'refused', reason: 'the image of this task comes from its registry' }
-  const image = imageOf(task)
+export function imageSources(view: StoreView, nodeId: string, request: ImageRequest): ImageSources {
+  const [task, target] = [view.get('task', request.taskId), view.get('node', nodeId)]
+  const runner = task?.nodeId === nodeId && isWanted(task) && (request.isNext ? successorOf(view, task) : task)
+  if (!target || !runner) return { kind: 'refused', reason: 'this node has no such task to start' }
+  const image = imageOf(runner)
   const isBuilt = parseBuiltImage(image) !== undefined
-  const users = new Set(
-    view
-      .tasksOfService(task.serviceId)
-      .filter((other) => imageOf(other) === image && other.status.container !== undefined)
-      .map((other) => other.nodeId),
-  )
-  const rank = ({ id, role }: Node): number => (users.has(id) ? 0 : role === 'manager' ? 1 : 2)
-  const nodes = view
-    .list('node')
-    // The target may have its own platform's part under that part's name.
-    .filter(({ id, role, status }) => status.state !== 'down' && (isBuilt || (role === 'manager' && id !== nodeId)))
-    .toSorted((one, other) => rank(one) - rank(other) || compareText(one.id, other.id))
-  return { kind: 'allowed', image, target, nodes }
+  const isByName = comesFromPeers(image, pullPolicy(runner.serviceLabels))
+  const isFromHolders = request.isRegistryDown === true && !isBuilt
+  if (!isByName && !isFromHolders) return { kind: 'refused', reason: 'the image of this task comes from its registry' }
+  const origins = [
+    ...(isByName ? originsByName(view, runner, target) : []),
+    ...(isFromHolders ? originsByContainer(view, runner, target) : []),
+  ]
+  const absence = isBuilt
+    ? 'no node that is up has the image: deploy again with --build'
+    : isByName
+      ? 'no manager that is up has the image'
+      : 'no node that may send the image has run it for this service'
+  return { kind: 'allowed', image, target, origins, absence }
 }
 
 /** An older worker asks no other node for a built image, and reports only that it found no registry. */
@@ -47,7 +73,63 @@ export function explainedForOldWorker(task: Task, status: TaskStatus): TaskStatu
   return { ...status, error }
 }
 
-const imageOf = ({ spec }: Task): string => spec.ContainerSpec?.Image ?? ''
+function successorOf(view: StoreView, task: Task): Runner | undefined {
+  const service = view.get('service', task.serviceId)
+  if (!service || nextImageOf(task, service) === undefined) return undefined
+  return { serviceId: service.id, spec: service.spec.TaskTemplate ?? {}, serviceLabels: service.spec.Labels ?? {} }
+}
+
+function originsByName(view: StoreView, runner: Runner, target: Node): readonly ImageOrigin[] {
+  const name = imageOf(runner)
+  const isBuilt = parseBuiltImage(name) !== undefined
+  const users = new Set(
+    view
+      .tasksOfService(runner.serviceId)
+      .filter((other) => imageOf(other) === name && other.status.container !== undefined)
+      .map((other) => other.nodeId),
+  )
+  const rank = ({ id, role }: Node): number => (users.has(id) ? 0 : role === 'manager' ? 1 : 2)
+  // The target may have its own platform's part of a built image under that part's name.
+  const maySend = ({ id, role }: Node): boolean => isBuilt || (role === 'manager' && id !== target.id)
+  return view
+    .list('node')
+    .filter((node) => node.status.state !== 'down' && maySend(node))
+    .toSorted((one, other) => rank(one) - rank(other) || compareText(one.id, other.id))
+    .map((node) => ({ node, name }))
+}
+
+/** The target may be among them: it can have the image for another service of the stack. */
+function originsByContainer(view: StoreView, runner: Runner, target: Node): readonly ImageOrigin[] {
+  const [service, image] = [view.get('service', runner.serviceId), imageOf(runner)]
+  if (!service) return []
+  const name = copyName(service.id, image)
+  // Nothing proves a worker's bytes, and with these rights they would own the cluster.
+  const needsManager = target.role === 'manager' && hasRightsOnNode(runner)
+  const holders = imageHolders(view, service, image).flatMap(({ nodeId, status }) => {
+    const node = view.get('node', nodeId)
+    if (!node || node.status.state === 'down' || (needsManager && node.role !== 'manager')) return []
+    // A task that runs has what the service serves now, also if its tag has moved since an earlier one.
+    const rank = (status.state === 'running' ? 0 : 2) + (node.role === 'manager' ? 0 : 1)
+    return [{ node, rank, containerId: status.container?.ContainerID ?? '' }]
+  })
+  const origins: ImageOrigin[] = []
+  const seen = new Set<string>()
+  for (const { node, containerId } of holders.toSorted((one, other) => one.rank - other.rank)) {
+    if (origins.length === MAX_HOLDERS) break
+    if (!seen.has(node.id) && !isBorrowedOn(view, node.id, service, image)) origins.push({ node, name, containerId })
+    seen.add(node.id)
+  }
+  return origins
+}
+
+function hasRightsOnNode({ spec: { ContainerSpec: container }, serviceLabels }: Runner): boolean {
+  const reachesHost = container?.Mounts?.some(
+    ({ Type = 'bind', VolumeOptions }) => Type === 'bind' || VolumeOptions?.DriverConfig?.Options?.device !== undefined,
+  )
+  return reachesHost || Boolean(container?.CapabilityAdd?.length) || powerfulLabel(serviceLabels) !== undefined
+}
+
+const imageOf = ({ spec }: Pick<Task, 'spec'>): string => spec.ContainerSpec?.Image ?? ''
 
 function isWanted({ desiredState, status }: Task): boolean {
   return TASK_STATES[desiredState] <= TASK_STATES.complete && TASK_STATES[status.state] <= TASK_STATES.running

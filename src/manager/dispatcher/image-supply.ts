@@ -1,13 +1,14 @@
 // On the leader: brings an image to a node that asks for it, from the first of the allowed nodes that can send it.
 
+import type { ImageRequest } from '../../api/dispatcher.ts'
 import type { Node } from '../../api/objects.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { StoreView } from '../store/types.ts'
-import { imageSources } from './image-sources.ts'
+import { type ImageOrigin, type ImageSources, imageSources } from './image-sources.ts'
 
 /** Copies an image between the engines of two nodes. It resolves with false if `from` has no such image for the platform of `to`. */
-export type ImageCopier = (image: string, from: Node, to: Node, signal: AbortSignal) => Promise<boolean>
+export type ImageCopier = (from: ImageOrigin, to: Node, signal: AbortSignal) => Promise<boolean>
 
 export interface ImageSupplyOptions {
   readonly view: StoreView
@@ -23,7 +24,7 @@ export class ImageSupply {
   readonly #options: ImageSupplyOptions
   /** The last copy to each node. A node gets one image at a time, so that the next one can use its layers. */
   readonly #lastTo = new Map<string, Promise<string>>()
-  /** by node and image */
+  /** by node, and by the names that the image may get there */
   readonly #running = new Map<string, Promise<string>>()
 
   constructor(options: ImageSupplyOptions) {
@@ -31,14 +32,15 @@ export class ImageSupply {
   }
 
   /** Never throws. @returns why the node still lacks the task's image; '' if it has it now */
-  supply(nodeId: string, taskId: string, signal: AbortSignal): Promise<string> {
-    const sources = imageSources(this.#options.view, nodeId, taskId)
+  supply(nodeId: string, request: ImageRequest, signal: AbortSignal): Promise<string> {
+    const sources = imageSources(this.#options.view, nodeId, request)
     if (sources.kind === 'refused') return Promise.resolve(sources.reason)
-    const key = `${nodeId} ${sources.image}`
+    if (sources.origins.length === 0) return Promise.resolve(sources.absence)
+    const key = [nodeId, ...new Set(sources.origins.map(({ name }) => name))].join(' ')
     const known = this.#running.get(key)
     if (known) return known
     const work: Promise<string> = (this.#lastTo.get(nodeId) ?? Promise.resolve(''))
-      .then(() => this.#copy(sources.image, sources.nodes, sources.target, signal))
+      .then(() => this.#copy(sources, signal))
       .finally(() => {
         this.#running.delete(key)
         if (this.#lastTo.get(nodeId) === work) this.#lastTo.delete(nodeId)
@@ -48,13 +50,15 @@ export class ImageSupply {
     return work
   }
 
-  async #copy(image: string, nodes: readonly Node[], target: Node, signal: AbortSignal): Promise<string> {
+  async #copy(sources: ImageSources & { kind: 'allowed' }, signal: AbortSignal): Promise<string> {
+    const { image, origins, target, absence } = sources
     const { copyImage, log } = this.#options
     const failures: string[] = []
-    for (const source of nodes) {
+    for (const origin of origins) {
+      const source = origin.node
       if (signal.aborted) return 'the leader has changed'
       try {
-        if (!(await copyImage?.(image, source, target, signal))) continue
+        if (!(await copyImage?.(origin, target, signal))) continue
         log.info({ image, from: source.id, to: target.id }, 'image copied')
         return ''
       } catch (error) {
@@ -63,8 +67,6 @@ export class ImageSupply {
       }
     }
     if (failures.length > 0) return `no node could send the image: ${failures.slice(0, MAX_NAMED_FAILURES).join('; ')}`
-    return nodes.some(({ id }) => id === target.id)
-      ? 'no node that is up has the image: deploy again with --build'
-      : 'no manager that is up has the image'
+    return absence
   }
 }

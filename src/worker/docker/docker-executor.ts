@@ -1,15 +1,15 @@
 // Runs tasks as containers of a real Docker Engine (API 1.41 and later). One event stream reports all changes; nothing is polled.
 
-import type { LogOptions } from '../../api/dispatcher.ts'
+import type { ImageRequest, LogOptions } from '../../api/dispatcher.ts'
 import { stepLogin } from '../../api/hooks/step-login.ts'
 import { type HookPhase, replicaSteps, taskHookLabel } from '../../api/hooks/task-hooks.ts'
-import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
+import type { NextImage, WantedImage } from '../../api/images/next-image.ts'
 import { type Network, type Task, taskName } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
-import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
 import { EGRESS_NETWORK_ID } from '../../overlay/records/desired-state.ts'
@@ -17,6 +17,7 @@ import { hostAddresses } from '../../overlay/report/host-facts.ts'
 import {
   type ContainerWatcher,
   type Executor,
+  type MissingImage,
   type ObservedContainer,
   type TaskOrder,
   taskFailed,
@@ -55,6 +56,7 @@ import { expandContainerSpec } from './expand-spec.ts'
 import { numbered } from './free-port.ts'
 import { hookPlan } from './hook-plan.ts'
 import { HostGateway } from './host-gateway.ts'
+import { type AskPeers, ImageFetcher } from './image-fetcher.ts'
 import { ImagePuller } from './image-puller.ts'
 import { routeIngressReplies } from './ingress-replies.ts'
 import { Limiter } from './limiter.ts'
@@ -87,7 +89,7 @@ export interface DockerExecutorOptions {
   /** directory for runtime state, such as secrets on a memory-backed file system; the engine must see it at the same path */
   readonly execRoot: string
   /** Gets a task's image from another node. It resolves with the reason if it cannot, and with '' otherwise. */
-  readonly imageFromPeer?: (taskId: string, signal: AbortSignal) => Promise<string>
+  readonly imageFromPeer?: (request: ImageRequest, signal: AbortSignal) => Promise<string>
   readonly clock: Clock
   readonly log: Log
   /** Returns the socket for a new container that binds /var/run/docker.sock; undefined: the engine's own socket. */
@@ -119,7 +121,7 @@ export class DockerExecutor implements Executor {
   readonly #options: DockerExecutorOptions
   readonly #engine: EngineClient
   readonly #describer: EngineDescriber
-  readonly #puller: ImagePuller
+  readonly #images: ImageFetcher
   readonly #files: TaskFiles
   readonly #hooks: ContainerHooks
   readonly #passwords = new PasswordSockets()
@@ -146,7 +148,7 @@ export class DockerExecutor implements Executor {
     this.#describer = new EngineDescriber((signal) => this.#askForDescription(signal), options.clock)
     this.#options = options
     this.#engine = new EngineClient(options.engine)
-    this.#puller = new ImagePuller({ engine: this.#engine, clock: options.clock })
+    this.#images = new ImageFetcher(new ImagePuller({ engine: this.#engine, clock: options.clock }), options.log)
     this.#files = new TaskFiles(options.execRoot)
     this.#hooks = new ContainerHooks(this.#engine, this.#files, options.clock)
     this.#gateway = new HostGateway(this.#engine)
@@ -205,6 +207,7 @@ export class DockerExecutor implements Executor {
     const { task } = order
     const asked = task.spec.ContainerSpec
     if (!asked) throw taskFailed('this node runs containers only')
+    if (!asked.Image) throw taskFailed('dockerexec: image required')
     const spec = expandContainerSpec(order, task.httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
     checkFeatures(spec, await this.#engine.apiVersion())
     const networks = await this.#networksOf(order)
@@ -214,14 +217,15 @@ export class DockerExecutor implements Executor {
     const made = this.#tracker.making(task.id)
     let pullProblem = ''
     try {
-      const [held, problem] = await Promise.all([
+      const [held, image] = await Promise.all([
         networks && this.#hold(task.id, networks),
-        this.#getImage(spec.Image ?? '', order, signal),
+        this.#images.fetch(wantedImage(order), this.#peers({ taskId: task.id }, signal), signal),
       ])
-      pullProblem = problem
+      if (image.kind === 'missing') pullProblem = image.problem
       await this.#pullSteps(order, signal)
       // `signal` no longer aborts the step from here on, because a created container must be recorded.
-      return await this.#make(order, spec, held)
+      if (image.kind === 'missing') return await this.#make(order, spec, held)
+      return await this.#make(withImage(order, image.name), { ...spec, Image: image.name }, held)
     } catch (error) {
       this.#forget(task.id)
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
@@ -565,44 +569,27 @@ export class DockerExecutor implements Executor {
     this.#engine.close()
   }
 
-  /** @returns why the engine may lack the task's image; '' if there is no reason */
-  async #getImage(image: string, order: TaskOrder, signal: AbortSignal): Promise<string> {
-    const { imageFromPeer } = this.#options
-    const pullProblem = await this.#pull(image, order, signal)
-    if (!imageFromPeer || !comesFromPeers(order.task) || (await this.#puller.has(image, signal))) return pullProblem
-    const peerProblem = await imageFromPeer(order.task.id, signal)
-    return [pullProblem, peerProblem].filter((problem) => problem !== '').join('; ')
+  async fetchImage(order: NextImage, signal: AbortSignal): Promise<MissingImage | undefined> {
+    const image = await this.#images.fetch(order, this.#peers({ taskId: order.taskId, isNext: true }, signal), signal)
+    return image.kind === 'missing' ? { ...image, problem: noSuchImage(order.image, image.problem) } : undefined
   }
 
-  /**
-   * Pulls a task's image. A failed pull is not fatal, because the engine may already have the image. If it has none, the request to create
-   * the container fails.
-   * @returns the error; '' if there is none
-   */
-  async #pull(image: string, order: TaskOrder, signal: AbortSignal): Promise<string> {
-    try {
-      await this.#puller.pull(image, order.registryAuth, signal, pullPolicy(order.task.serviceLabels))
-      return ''
-    } catch (error) {
-      if (!(error instanceof CodedError) || error.code !== 'IMAGE_PULL_FAILED') throw error
-      this.#options.log.warn({ taskId: order.task.id, image, err: error.message }, 'pulling image failed')
-      return error.message
-    }
+  #peers(request: ImageRequest, signal: AbortSignal): AskPeers | undefined {
+    const { imageFromPeer } = this.#options
+    return imageFromPeer && ((isRegistryDown) => imageFromPeer({ ...request, isRegistryDown }, signal))
   }
 
   /** A missing image rejects the task here, before an update stops the task's predecessor. */
   async #pullSteps(order: TaskOrder, signal: AbortSignal): Promise<void> {
+    const own = wantedImage(order)
     for (const step of replicaSteps(order.task.serviceLabels)) {
       const { image, number } = step
       if (image === undefined) continue
-      const registryAuth = stepLogin(step, order.task.spec.ContainerSpec?.Image ?? '', order.registryAuth)
-      const problem = await this.#pull(image, { ...order, registryAuth }, signal)
-      await this.#engine.json({ method: 'GET', path: `/images/${image}/json`, signal }).catch((error: unknown) => {
-        if (!isEngineError(error, 404)) throw error
-        throw taskFailed(
-          `pre_start step ${number}: ${problem ? `${problem} (${errorMessage(error)})` : errorMessage(error)}`,
-        )
-      })
+      const registryAuth = stepLogin(step, own.image, order.registryAuth)
+      const found = await this.#images.fetch({ ...own, image, registryAuth }, undefined, signal)
+      // The container of such a step is created by the image's own name, so a copy does not help.
+      if (found.kind === 'present' && found.name === image) continue
+      throw taskFailed(`pre_start step ${number}: ${noSuchImage(image, found.kind === 'missing' ? found.problem : '')}`)
     }
   }
 
@@ -636,4 +623,19 @@ export class DockerExecutor implements Executor {
       throw error
     }
   }
+}
+
+function wantedImage({ task: { serviceId, spec, serviceLabels }, registryAuth }: TaskOrder): WantedImage {
+  return { serviceId, image: spec.ContainerSpec?.Image ?? '', registryAuth, policy: pullPolicy(serviceLabels) }
+}
+
+/** The containers of `pre_start` steps are made from the task's spec too. */
+function withImage(order: TaskOrder, Image: string): TaskOrder {
+  const { spec } = order.task
+  return { ...order, task: { ...order.task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Image } } } }
+}
+
+/** As the error of a task whose container the engine could not create. */
+function noSuchImage(image: string, problem: string): string {
+  return problem ? `${problem} (No such image: ${image})` : `No such image: ${image}`
 }

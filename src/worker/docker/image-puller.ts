@@ -11,9 +11,12 @@ import { CodedError } from '../../lib/errors.ts'
 import { stepAborted } from '../executor.ts'
 import { type EngineClient, isEngineError } from './engine-client.ts'
 import { lines } from './lines.ts'
+import { isPullRefusal } from './pull-refusal.ts'
+import { type PullStall, PullWatch } from './pull-watch.ts'
 
 interface Pull {
   readonly done: Promise<void>
+  readonly stalled: Promise<PullStall>
   readonly abort: AbortController
   users: number
   endedMs: number | undefined
@@ -35,9 +38,16 @@ export class ImagePuller {
   /**
    * Resolves when the image is as new as in the registry, or when no pull is needed. The policy `missing` pulls only images that the engine
    * does not have; `never` pulls none.
-   * @throws {CodedError} IMAGE_PULL_FAILED (the engine may still have the image), STEP_ABORTED, ENGINE_UNAVAILABLE
+   * @param onStall called when the pull has made no progress for a while; it goes on until its timeout
+   * @throws {CodedError} IMAGE_PULL_FAILED (with `details.isRefused`; the engine may still have the image), STEP_ABORTED, ENGINE_UNAVAILABLE
    */
-  async pull(image: string, registryAuth: string, signal: AbortSignal, policy: PullPolicy = 'always'): Promise<void> {
+  async pull(
+    image: string,
+    registryAuth: string,
+    signal: AbortSignal,
+    policy: PullPolicy = 'always',
+    onStall?: (stall: PullStall) => void,
+  ): Promise<void> {
     if (policy === 'never' || isImageId(image) || mayNameBuiltImage(image)) return
     if ((policy === 'missing' || image.includes('@')) && (await this.has(image, signal))) return
     const login = paddedLogin(registryAuth)
@@ -49,14 +59,23 @@ export class ImagePuller {
       this.#forgetOld()
       this.#pulls.set(key, pull)
     }
+    void pull.stalled.then(onStall)
     await this.#share(pull, signal)
   }
 
   #begin(image: string, registryAuth: string): Pull {
     const abort = new AbortController()
-    const done = this.#fetch(image, registryAuth, abort.signal)
-    const pull: Pull = { done, abort, users: 0, endedMs: undefined }
+    let timeout: CodedError | undefined
+    const watch = new PullWatch(this.#clock, (afterMs) => {
+      timeout = new CodedError('IMAGE_PULL_FAILED', `the pull has made no progress for ${afterMs / 60_000} minutes`)
+      abort.abort()
+    })
+    const done = this.#fetch(image, registryAuth, watch, abort.signal).catch((error: unknown) => {
+      throw timeout ?? error
+    })
+    const pull: Pull = { done, stalled: watch.stalled, abort, users: 0, endedMs: undefined }
     const end = () => {
+      watch.end()
       pull.endedMs = this.#clock.nowMs()
     }
     done.then(end, end)
@@ -97,8 +116,12 @@ export class ImagePuller {
     }
   }
 
-  async #fetch(image: string, registryAuth: string, signal: AbortSignal): Promise<void> {
+  async #fetch(image: string, registryAuth: string, watch: PullWatch, signal: AbortSignal): Promise<void> {
     const { name, tag } = splitReference(image)
+    const failure = (message: string, cause?: CodedError): CodedError => {
+      const details = { isRefused: isPullRefusal(image, message, cause?.details.status) }
+      return new CodedError('IMAGE_PULL_FAILED', message, { cause, details })
+    }
     let body: Readable
     try {
       body = await this.#engine.stream({
@@ -109,14 +132,14 @@ export class ImagePuller {
         signal,
       })
     } catch (error) {
-      if (error instanceof CodedError && error.code === 'ENGINE_ERROR')
-        throw new CodedError('IMAGE_PULL_FAILED', error.message, { cause: error })
+      if (error instanceof CodedError && error.code === 'ENGINE_ERROR') throw failure(error.message, error)
       throw error
     }
     try {
       for await (const line of lines(body)) {
         const failed = line.includes('"error"') ? (JSON.parse(line) as { error?: string }).error : undefined
-        if (failed) throw new CodedError('IMAGE_PULL_FAILED', failed)
+        if (failed) throw failure(failed)
+        watch.heard(line)
       }
     } catch (error) {
       if (signal.aborted) throw stepAborted()

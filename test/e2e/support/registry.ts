@@ -23,10 +23,12 @@ export function trustRegistry(labName: string): readonly string[] {
 export class Registry {
   readonly address: string
   readonly #folder: string
+  readonly #lab: Lab
   #server: ChildProcess | undefined
 
   private constructor(lab: Lab) {
     this.address = `${lab.clientAddress}:${PORT}`
+    this.#lab = lab
     this.#folder = join(lab.dir, 'docker-config/registry')
   }
 
@@ -43,20 +45,31 @@ export class Registry {
       auth: { htpasswd: { realm: 'lab', path: join(folder, 'htpasswd') } },
     }
     writeFileSync(join(folder, 'config.yml'), JSON.stringify(config))
-    const [program = '', ...args] = lab.clientArgv([findServer('docker-registry'), 'serve', join(folder, 'config.yml')])
-    registry.#server = spawn(program, args, { stdio: 'ignore' })
-    registry.#server.unref()
-    const retry = ['--retry', '8', '--retry-connrefused']
-    await must(lab.clientArgv(['curl', '-sS', '--noproxy', '*', ...retry, `http://${registry.address}/`]))
+    await registry.serve()
     return registry
   }
 
-  /** Connections are refused from now on. The next `start` finds the images again. */
+  /** Starts the server, again after `stop`. */
+  async serve(): Promise<void> {
+    const command = [findServer('docker-registry'), 'serve', join(this.#folder, 'config.yml')]
+    const [program = '', ...args] = this.#lab.clientArgv(command)
+    this.#server = spawn(program, args, { stdio: 'ignore' })
+    this.#server.unref()
+    const retry = ['--retry', '8', '--retry-connrefused']
+    await must(this.#lab.clientArgv(['curl', '-sS', '--noproxy', '*', ...retry, `http://${this.address}/`]))
+  }
+
+  /** Connections are refused from now on. */
   async stop(): Promise<void> {
-    const server = this.#server
-    this.#server = undefined
-    server?.ref()
-    if (server?.kill('SIGKILL')) await once(server, 'exit')
+    const server = this.#server!
+    server.ref()
+    server.kill('SIGKILL')
+    await once(server, 'exit')
+  }
+
+  /** Connections are accepted from now on, and get no answer, until `stop`. */
+  hang(): void {
+    this.#server!.kill('SIGSTOP')
   }
 
   /** Earlier logins stop working. */

@@ -17,6 +17,8 @@ export interface ImageSource {
   readonly image: EngineImage
   /** the name that the copy gets */
   readonly name: string
+  /** Only configuration and layers may pass, because the sender is not trusted. A built image always travels like this. */
+  readonly isBare?: boolean
   /** reads the image at the first call */
   readonly contents: () => Promise<ImageContents>
   /** Loads the planned archive into the engine. @returns as `loadImage` */
@@ -58,8 +60,9 @@ export async function copyImage(
   if (built && !built.fingerprints.includes(fingerprint(wanted))) {
     throw new CodedError('FAILED_PRECONDITION', `not sent: the image is not the one that was built as ${name}`)
   }
+  const isBare = built !== undefined || source.isBare === true
   const isWanted = (found: EngineImage): boolean =>
-    built
+    isBare
       ? found.isComplete !== false && fingerprint(found) === fingerprint(wanted)
       : isSameImage(found, wanted, image.id)
   const find = async (names: readonly string[]): Promise<EngineImage | undefined> => {
@@ -74,7 +77,7 @@ export async function copyImage(
     if (await find([name])) return
     throw new CodedError('UNKNOWN', `the node has the image as ${id}, but not by this name: push it with a tag`)
   }
-  if (built && (await find([name]))) return say({ State: 'present' })
+  if (isBare && (await find([name]))) return say({ State: 'present' })
   const present = await find([image.id, name])
   if (present) {
     await giveName(present)
@@ -83,7 +86,7 @@ export async function copyImage(
   const Total = wanted.layers.length
   let Bytes = 0
   const send = async (common: number): Promise<{ readonly loaded: EngineImage; readonly Layers: number }> => {
-    const plan = built
+    const plan = isBare
       ? planBareArchive(await variant(), common)
       : planArchive(await source.contents(), await variant(), common)
     say({ State: 'sending', Layers: plan.layers, Total })

@@ -1,0 +1,119 @@
+// Tells each node which images to fetch for the updates under way. The orders follow from the store, and are never written to it.
+
+import { isDeepStrictEqual } from 'node:util'
+import { LEVELS } from '../../api/feature-levels.ts'
+import { isBeingUpdated, type NextImage, nextImageOf, nextImageOn } from '../../api/images/next-image.ts'
+import { LIMITS } from '../../api/limits.ts'
+import type { Service, StoreObject, Task } from '../../api/objects.ts'
+import { paddedLogin } from '../../api/registry-login.ts'
+import { pullPolicy } from '../../api/service-labels.ts'
+import { isToRun } from '../../api/spec.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+import type { Session } from './session.ts'
+
+export interface NextImageDispatchOptions {
+  readonly view: StoreView
+  readonly sessions: ReadonlyMap<string, Session>
+  readonly clock: Clock
+}
+
+/** Changes within this time go out together. */
+const GATHER_MS = 50
+
+export class NextImageDispatch {
+  readonly #options: NextImageDispatchOptions
+  /** the last orders of each worker that understands them */
+  readonly #sent = new WeakMap<Session, readonly NextImage[]>()
+  readonly #dirtyNodes = new Set<string>()
+  #timer: Timer | undefined
+
+  constructor(options: NextImageDispatchOptions) {
+    this.#options = options
+  }
+
+  /** A worker begins each session without orders. */
+  begins(session: Session, featureLevel: number): void {
+    if (featureLevel < LEVELS.safeUpdates) return
+    this.#sent.set(session, [])
+    this.#send(session)
+  }
+
+  observe(events: readonly StoreEvent[]): void {
+    const { view, clock } = this.#options
+    for (const { old, new: next } of events) {
+      const object = next ?? old
+      if (object?.kind === 'task') this.#taskChanged(object)
+      else if (object?.kind === 'node') this.#dirtyNodes.add(object.id)
+      else if (object?.kind === 'service' && updateKey(old) !== updateKey(next))
+        for (const { nodeId } of view.tasksOfService(object.id)) this.#dirtyNodes.add(nodeId)
+    }
+    if (this.#dirtyNodes.size > 0) this.#timer ??= clock.setTimer(GATHER_MS, () => this.#flush())
+  }
+
+  clear(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#dirtyNodes.clear()
+  }
+
+  #taskChanged({ serviceId, nodeId, origin }: Task): void {
+    const { view } = this.#options
+    const service = view.get('service', serviceId)
+    if (service && !isBeingUpdated(service)) return
+    this.#dirtyNodes.add(nodeId).add(view.get('task', origin?.predecessorId ?? '')?.nodeId ?? nodeId)
+  }
+
+  #flush(): void {
+    const sessions = [...this.#dirtyNodes].flatMap((nodeId) => this.#options.sessions.get(nodeId) ?? [])
+    this.clear()
+    for (const session of sessions) this.#send(session)
+  }
+
+  #send(session: Session): void {
+    const sent = this.#sent.get(session)
+    if (!sent) return
+    const images = nextImagesOf(this.#options.view, session.nodeId)
+    if (isDeepStrictEqual(images, sent)) return
+    this.#sent.set(session, images)
+    session.send({ kind: 'next-images', images })
+  }
+}
+
+/** Those for which an update waits come first. */
+function nextImagesOf(view: StoreView, nodeId: string): readonly NextImage[] {
+  const node = view.get('node', nodeId)
+  const orders = new Map<string, NextImage>()
+  for (const task of view.tasksOfNode(nodeId)) {
+    const service = view.get('service', task.serviceId)
+    const image = service && nextImageOf(task, service)
+    if (!service || image === undefined) continue
+    const isAwaited = hasUnpreparedSuccessor(view, task) && nextImageOn(task, service, node) !== 'present'
+    // Such a node gets no new task.
+    if (!isAwaited && (node?.spec.Availability ?? 'active') !== 'active') continue
+    const order = orders.get(service.id) ?? orderOf(service, image, task)
+    orders.set(service.id, isAwaited ? { ...order, reportIn: [...order.reportIn, task.id] } : order)
+  }
+  return [...orders.values()]
+    .sort((one, other) => other.reportIn.length - one.reportIn.length)
+    .slice(0, LIMITS.nextImages)
+}
+
+function orderOf({ id, specVersion, spec, registryAuth }: Service, image: string, task: Task): NextImage {
+  const wanted = { serviceId: id, image, registryAuth: paddedLogin(registryAuth), policy: pullPolicy(spec.Labels) }
+  return { ...wanted, specVersion, taskId: task.id, reportIn: [] }
+}
+
+function hasUnpreparedSuccessor(view: StoreView, { id, serviceId, slot }: Task): boolean {
+  return view
+    .tasksOfSlot(serviceId, slot)
+    .some(
+      ({ origin, status, desiredState }) =>
+        origin?.predecessorId === id && status.state === 'new' && isToRun(desiredState),
+    )
+}
+
+/** Changes when the orders for a service change. The updater writes its progress much more often. */
+function updateKey(service: StoreObject | undefined): string {
+  return service?.kind === 'service' && isBeingUpdated(service) ? `${service.specVersion} ${service.registryAuth}` : ''
+}

@@ -1,0 +1,99 @@
+// Gets a service's image into the engine: from its registry, or from another node. A failed pull is not fatal, because the engine may
+// already have the image.
+
+import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
+import { copyName } from '../../api/images/copy-name.ts'
+import type { WantedImage } from '../../api/images/next-image.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { MissingImage } from '../executor.ts'
+import type { ImagePuller } from './image-puller.ts'
+import type { PullStall } from './pull-watch.ts'
+
+/** `name` is the one by which the engine has the image. */
+export type FetchedImage = { readonly kind: 'present'; readonly name: string } | MissingImage
+
+/** Asks for the image from another node. It resolves with the reason if that fails, and with '' otherwise. */
+export type AskPeers = (isRegistryDown: boolean) => Promise<string>
+
+type PullEnd = { readonly kind: 'done' } | MissingImage
+
+const UNANSWERED: MissingImage = { kind: 'missing', problem: 'the registry does not answer', isRefused: false }
+
+export class ImageFetcher {
+  readonly #puller: ImagePuller
+  readonly #log: Log
+
+  constructor(puller: ImagePuller, log: Log) {
+    this.#puller = puller
+    this.#log = log
+  }
+
+  /** @throws {CodedError} STEP_ABORTED, ENGINE_UNAVAILABLE, ENGINE_ERROR */
+  async fetch(wanted: WantedImage, askPeers: AskPeers | undefined, signal: AbortSignal): Promise<FetchedImage> {
+    const { serviceId, image } = wanted
+    const isPinned = image.includes('@')
+    const known = isPinned && (await this.#find([image, copyName(serviceId, image)], signal))
+    if (known) return known
+    const over = new AbortController()
+    const abort = (): void => over.abort()
+    if (signal.aborted) abort()
+    signal.addEventListener('abort', abort)
+    try {
+      const stall = resolvable<PullStall>()
+      const pull = this.#pull(wanted, over.signal, stall.resolve)
+      const first = await Promise.race([pull, stall.promise])
+      // A registry that has begun to send a tag has a newer image than the engine.
+      if ('hasBegun' in first && !(first.hasBegun && (await this.#puller.has(image, signal)))) {
+        const found = await this.#after(UNANSWERED, wanted, askPeers, signal)
+        if (found.kind === 'present') return found
+      }
+      return await this.#after(await pull, wanted, askPeers, signal)
+    } finally {
+      signal.removeEventListener('abort', abort)
+      abort()
+    }
+  }
+
+  async #pull(wanted: WantedImage, signal: AbortSignal, onStall: (stall: PullStall) => void): Promise<PullEnd> {
+    const { serviceId, image, registryAuth, policy } = wanted
+    try {
+      await this.#puller.pull(image, registryAuth, signal, policy, onStall)
+      return { kind: 'done' }
+    } catch (error) {
+      if (!(error instanceof CodedError) || error.code !== 'IMAGE_PULL_FAILED') throw error
+      this.#log.warn({ serviceId, image, err: error.message }, 'pulling image failed')
+      return { kind: 'missing', problem: error.message, isRefused: error.details.isRefused === true }
+    }
+  }
+
+  async #after(
+    end: PullEnd,
+    { serviceId, image, policy }: WantedImage,
+    askPeers: AskPeers | undefined,
+    signal: AbortSignal,
+  ): Promise<FetchedImage> {
+    const own = await this.#find([image], signal)
+    if (own) return own
+    const isRegistryDown = end.kind === 'missing' && !end.isRefused
+    const problems = end.kind === 'missing' ? [end.problem] : []
+    // An earlier copy of a tag comes last, because the service may run a newer image by now.
+    if (askPeers && (isRegistryDown || comesFromPeers(image, policy))) problems.push(await askPeers(isRegistryDown))
+    const found = await this.#find(isRegistryDown ? [image, copyName(serviceId, image)] : [image], signal)
+    const problem = problems.filter((text) => text !== '').join('; ')
+    return found ?? { kind: 'missing', problem, isRefused: end.kind === 'missing' && end.isRefused }
+  }
+
+  async #find(names: readonly string[], signal: AbortSignal): Promise<FetchedImage | undefined> {
+    for (const name of names) if (await this.#puller.has(name, signal)) return { kind: 'present', name }
+    return undefined
+  }
+}
+
+function resolvable<T>(): { readonly promise: Promise<T>; readonly resolve: (value: T) => void } {
+  let resolve: (value: T) => void = () => {}
+  const promise = new Promise<T>((settle) => {
+    resolve = settle
+  })
+  return { promise, resolve }
+}
