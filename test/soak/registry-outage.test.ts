@@ -1,6 +1,7 @@
 // Images while a real registry is down or hangs, and ahead of an update. n1 is the manager; n1 and n3 have the classic image store, n2 has
 // containerd's.
 
+import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { CONTAINERD_STORE } from '../../lab/engine-releases.ts'
 import { Lab } from '../../lab/lab.ts'
@@ -27,6 +28,16 @@ const LOGIN = '--with-registry-auth'
 const NO_HOLDER = 'no node that may send the image has run it for this service'
 const on = (host: LabHost): readonly string[] => ['--constraint', `node.hostname==${host.name}`]
 const test = (title: string, run: (t: Test) => Promise<void>) => t.test(title, { timeout: 600_000 }, run)
+
+/** With a lowest layer of its own: containerd's store cannot export an image whose layer it had unpacked before the pull. */
+async function publish(image: string, text: string): Promise<string> {
+  const flat = join(n1.paths.dir, 'flat.tar')
+  await mustDocker(n1, ['run', '--name', 'flat', '--network', 'none', 'busybox', 'touch', `/${image}`])
+  await mustDocker(n1, ['export', '-o', flat, 'flat'])
+  await mustDocker(n1, ['rm', 'flat'])
+  await mustDocker(n1, ['import', '--change', 'ENV PATH=/bin', flat, 'flat'])
+  return registry.publish(n1, image, text, 'flat')
+}
 
 async function service(...args: string[]): Promise<void> {
   const { code, stderr } = await n1.swarmctl(['service', ...args], { env: registry.loggedIn() })
@@ -74,10 +85,10 @@ const has = async (host: LabHost, image: string): Promise<boolean> =>
   (await host.docker(['image', 'inspect', image], { to: 'engine' })).code === 0
 
 test('a pinned image and a tag pass between both image stores, and a copy serves later tasks', async (t) => {
-  await create('pinned', await registry.publish(n1, 'pinned:1', 'pinned'), LOGIN, ...on(n1))
-  const tag = await registry.publish(n1, 'tagged:1', 'tagged')
+  await create('pinned', await publish('pinned:1', 'pinned'), LOGIN, ...on(n1))
+  const tag = await publish('tagged:1', 'tagged')
   await create('tagged', tag, LOGIN, '--no-resolve-image', ...on(n2))
-  await create('back', await registry.publish(n1, 'back:1', 'back'), LOGIN, ...on(n2))
+  await create('back', await publish('back:1', 'back'), LOGIN, ...on(n2))
   t.match(await imageOf('pinned'), '@sha256:')
   await runs('pinned', n1, 'pinned')
   await runs('tagged', n2, 'tagged')
@@ -105,13 +116,7 @@ test('a pinned image and a tag pass between both image stores, and a copy serves
 
 test('a drain with a registry that hangs moves the task', async (t) => {
   await cluster.swarmctl(n1, 'node', 'update', '--availability', 'pause', 'n2')
-  await create(
-    'drained',
-    await registry.publish(n1, 'drained:1', 'drained'),
-    LOGIN,
-    '--constraint',
-    'node.role==worker',
-  )
+  await create('drained', await publish('drained:1', 'drained'), LOGIN, '--constraint', 'node.role==worker')
   await runs('drained', n3, 'drained')
   registry.hang()
   t.teardown(() => registry.stop().then(() => registry.serve()))
@@ -123,7 +128,7 @@ test('a drain with a registry that hangs moves the task', async (t) => {
 })
 
 test("no peer stands in for a refusal, or sends another service's image", async (t) => {
-  const tag = await registry.publish(n1, 'private:1', 'private')
+  const tag = await publish('private:1', 'private')
   await create('owner', tag, LOGIN, '--mode', 'global', '--constraint', 'node.role==manager')
   await runs('owner', n1, 'private')
   const image = await imageOf('owner')
@@ -149,9 +154,9 @@ test("no peer stands in for a refusal, or sends another service's image", async 
 
 test('the nodes fetch the image of an update before their turn', async (t) => {
   const slowly = ['--mode', 'global', '--update-delay', '1h']
-  await create('ahead', await registry.publish(n1, 'ahead:1', 'first'), LOGIN, ...slowly)
+  await create('ahead', await publish('ahead:1', 'first'), LOGIN, ...slowly)
   for (const host of lab.hosts) await runs('ahead', host, 'first')
-  await service('update', '-d', LOGIN, '--image', await registry.publish(n1, 'ahead:2', 'second'), 'ahead')
+  await service('update', '-d', LOGIN, '--image', await publish('ahead:2', 'second'), 'ahead')
   const image = await imageOf('ahead')
   for (const host of lab.hosts) await cluster.waitFor(`${host.name} has the image`, () => has(host, image), WAIT_MS)
   await registry.stop()
