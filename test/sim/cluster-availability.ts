@@ -1,20 +1,40 @@
-// Checks that an update never removes more replicas than its order, parallelism and failure action allow, while no fault is active. It
-// counts containers that really run and are healthy, whatever the managers believe.
+// Checks that no update, rollback, drain or rebalancing removes more replicas than the service's settings allow, while no fault is active.
+// It counts what serves the client, whatever the managers believe: at each look, and whenever the managers tell a working task to stop.
 
-import type { Service } from '../../src/api/objects.ts'
-import type { ServiceSpec } from '../../src/api/spec.ts'
+import type { Service, Task } from '../../src/api/objects.ts'
+import { compareTaskStates, type ServiceSpec } from '../../src/api/spec.ts'
 import { moveOrder } from '../../src/manager/orchestrator/rebalance-rules.ts'
-import { updateSettings } from '../../src/manager/orchestrator/service-settings.ts'
+import { currentUpdateSettings, updateSettings } from '../../src/manager/orchestrator/service-settings.ts'
 import type { Store } from '../../src/manager/store/store.ts'
-import type { SimMachine } from './cluster-machine.ts'
+import type { StoreEvent, StoreView } from '../../src/manager/store/types.ts'
+import { type Client, placeOf } from './cluster-client.ts'
 import { failsEarly, isSound, versionOf } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
+import type { SimulatedCluster } from './simulated-cluster.ts'
+
+/** What a command may do to the replicas of a service. */
+interface Allowance {
+  readonly command: 'update' | 'drain' | 'rebalancing'
+  readonly order: 'stop-first' | 'start-first'
+  readonly atOnce: number
+  /** replicas whose new tasks may fail */
+  readonly tolerated: number
+}
 
 export class AvailabilityWatch {
+  readonly #cluster: SimulatedCluster
+  readonly #client: Client
+  /** by service, version of its spec and command: the places in which a working task was told to stop */
+  readonly #replaced = new Map<string, Set<string>>()
   /** lowest number of replicas that may run, by service, if it is known */
   readonly #floors = new Map<string, number>()
   /** services that a user is about to change */
   readonly #changing = new Map<string, number>()
+
+  constructor(cluster: SimulatedCluster, client: Client) {
+    this.#cluster = cluster
+    this.#client = client
+  }
 
   /** A user changes nodes, or a fault begins: nothing is checked until the cluster is settled again. */
   forget(): void {
@@ -41,16 +61,51 @@ export class AvailabilityWatch {
     this.#floors.set(name, Math.max(0, floor - lossOf(current, next)))
   }
 
-  look(store: Store, machines: readonly SimMachine[]): void {
-    const healthy = countHealthy(store, machines)
+  /** @throws {ClusterViolation} */
+  observe({ old, new: task }: StoreEvent, view: StoreView): void {
+    if (task?.kind !== 'task' || old?.kind !== 'task') return
+    if (!isWanted(old) || task.desiredState !== 'shutdown' || task.status.state !== 'running') return
+    const service = view.get('service', task.serviceId)
+    const allowance = service && this.#client.works(task.id) && allowanceFor(task, service, view)
+    if (allowance) this.#checkStop(task, service, allowance, view)
+  }
+
+  #checkStop(task: Task, service: Service, { command, order, atOnce, tolerated }: Allowance, view: StoreView): void {
+    const key = `${service.id} ${service.specVersion} ${command}`
+    const replaced = (this.#replaced.get(key) ?? new Set()).add(placeOf(task))
+    this.#replaced.set(key, replaced)
+    const wanted = view.tasksOfService(service.id).filter(isWanted)
+    const up = new Set(wanted.filter(({ id }) => this.#client.seemsToWork(id)).map(placeOf))
+    const down = [...replaced].filter((place) => !up.has(place) && !isDrained(view, place))
+    const isEmptied = !up.has(placeOf(task))
+    const what = `${command}: ${task.serviceName}.${placeOf(task)} is told to stop`
+    this.#cluster.mark(`client: a working task stops for its ${command}`)
+    // A task that stops beside its working successor costs nothing now, but that successor may be the next to die.
+    const goesOn = isEmptied || (command === 'update' && isUnderWay(service) && atOnce < Infinity)
+    const most = (order === 'stop-first' ? atOnce : 0) + tolerated
+    if (goesOn && down.length > most)
+      throw new ClusterViolation(
+        'no task stops while too many are down',
+        `${what}; down: ${down.join()}, ${most} may be`,
+      )
+    const hasImage = ({ nodeId, spec }: Task): boolean =>
+      this.#cluster.machineOf(nodeId)?.engine.images.has(spec.ContainerSpec?.Image ?? '') === true
+    if (isEmptied && order === 'stop-first' && !wanted.some((one) => placeOf(one) === placeOf(task) && hasImage(one)))
+      throw new ClusterViolation('no task stops before its successor has the image', what)
+  }
+
+  /** @throws {ClusterViolation} */
+  look(store: Store): void {
+    // Without the registry, even a sound image may not run.
+    if (this.#cluster.registry.isDown) this.forget()
     for (const service of store.list('service')) {
       const name = service.spec.Name ?? ''
-      const count = healthy.get(service.id) ?? 0
+      const count = this.#client.servingCount(service.id)
       const floor = this.#floors.get(name)
       if (floor !== undefined && count < floor - movedAway(service))
         throw new ClusterViolation(
           'availability during an update',
-          `${count} healthy replicas of ${name}, ${floor} at least (${service.updateStatus?.State ?? 'no update'})`,
+          `${count} serving replicas of ${name}, ${floor} at least (${service.updateStatus?.State ?? 'no update'})`,
         )
       if ((this.#changing.get(name) ?? 0) > 0) continue
       const replicas = settledReplicas(service, store)
@@ -58,6 +113,44 @@ export class AvailabilityWatch {
     }
     for (const name of this.#floors.keys()) if (!store.byName('service', name)) this.#floors.delete(name)
   }
+}
+
+function isWanted({ desiredState }: Task): boolean {
+  return compareTaskStates(desiredState, 'running') <= 0
+}
+
+function isDrained(view: StoreView, nodeId: string): boolean {
+  return view.get('node', nodeId)?.spec.Availability === 'drain'
+}
+
+function isUnderWay({ updateStatus }: Service): boolean {
+  return updateStatus?.State === 'updating' || updateStatus?.State === 'rollback_started'
+}
+
+/** undefined if nothing is promised: the user has asked to go on whatever happens, or the task may have no successor. */
+function allowanceFor(task: Task, service: Service, view: StoreView): Allowance | undefined {
+  const { spec, rebalance } = service
+  const { ContainerSpec, RestartPolicy, Placement } = spec.TaskTemplate ?? {}
+  // Volumes have their own rules and their own judge.
+  if (service.jobStatus || ContainerSpec?.Mounts) return undefined
+  const tasks = view.tasksOfService(service.id)
+  if (isDrained(view, task.nodeId)) {
+    const hasHostPort = spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === 'host')
+    const mayLackRoom = hasHostPort || Placement?.MaxReplicas || Placement?.Constraints
+    if (spec.Mode?.Global || mayLackRoom || RestartPolicy?.Condition === 'none' || !isSound(spec.TaskTemplate))
+      return undefined
+    const { order, parallelism } = updateSettings(spec.UpdateConfig)
+    return { command: 'drain', order, atOnce: parallelism, tolerated: 0 }
+  }
+  if (versionOf(task.spec) === versionOf(spec.TaskTemplate)) {
+    const isMoved = tasks.some(({ origin }) => origin?.kind === 'move' && origin.predecessorId === task.id)
+    if (!isMoved || !rebalance) return undefined
+    return { command: 'rebalancing', order: moveOrder(service), atOnce: rebalance.atOnce, tolerated: 0 }
+  }
+  const { order, parallelism, failureAction, maxFailureRatio } = currentUpdateSettings(service)
+  if (failureAction === 'continue') return undefined
+  const tolerated = Math.floor(maxFailureRatio * new Set(tasks.map(placeOf)).size)
+  return { command: 'update', order, atOnce: parallelism, tolerated }
 }
 
 /** How many replicas a rebalancing may remove at a time, even if it was stopped in the middle. */
@@ -90,21 +183,12 @@ function settledReplicas(service: Service, store: Store): number | undefined {
   if (replicas === undefined || !isSound(spec.TaskTemplate)) return undefined
   if (updateStatus && updateStatus.State !== 'completed' && updateStatus.State !== 'rollback_completed')
     return undefined
-  const live = store.tasksOfService(service.id).filter((task) => task.desiredState === 'running')
+  const live = store.tasksOfService(service.id).filter(isWanted)
   const runs = live.every(
-    (task) => task.status.state === 'running' && versionOf(task.spec) === versionOf(spec.TaskTemplate),
+    (task) =>
+      task.status.state === 'running' &&
+      !isDrained(store, task.nodeId) &&
+      versionOf(task.spec) === versionOf(spec.TaskTemplate),
   )
   return runs && live.length === replicas ? replicas : undefined
-}
-
-function countHealthy(store: Store, machines: readonly SimMachine[]): ReadonlyMap<string, number> {
-  const counts = new Map<string, number>()
-  for (const machine of machines) {
-    for (const container of machine.engine.containers()) {
-      if (container.state !== 'running' || (container.health !== 'none' && container.health !== 'healthy')) continue
-      const task = store.get('task', container.taskId)
-      if (task) counts.set(task.serviceId, (counts.get(task.serviceId) ?? 0) + 1)
-    }
-  }
-  return counts
 }

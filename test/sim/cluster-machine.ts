@@ -79,7 +79,7 @@ export class SimMachine {
   onErase: () => void = () => {}
 
   constructor(options: MachineOptions) {
-    const { host, random } = options
+    const { host, random, registry } = options
     const clock = new StallingClock(options.clock)
     this.host = host
     this.#clock = clock
@@ -95,7 +95,7 @@ export class SimMachine {
         Resources: { NanoCPUs: 4e9, MemoryBytes: 8e9 },
         Engine: { EngineVersion: '28.0.0', Labels: {}, Plugins: [] },
       },
-      behaviour: (task) => behaviourOf(task.spec, programs, options.registry),
+      behaviour: (task) => behaviourOf(task.spec, programs, { host, registry, images: this.engine.images }),
     })
     this.engine.onStopSignal = (taskId) => options.onStopSignal(this, taskId)
     this.dataPlane = new SimulatedDataPlane({ clock })
@@ -175,6 +175,7 @@ export class SimMachine {
     this.loseState()
     this.onErase()
     this.volumes.erase()
+    this.engine.images.clear()
     this.volumes.isOld = false
   }
 

@@ -23,7 +23,7 @@ import { noExternalCa } from '../support/no-external-ca.ts'
 import { drawHookLabels } from './cluster-hooks.ts'
 import { imageIn, loginAt, renewedLogin } from './cluster-logins.ts'
 import type { ClusterProfile } from './cluster-profile.ts'
-import { PROGRAMS, type Registry } from './cluster-programs.ts'
+import { FAILING_LATE, PROGRAMS, type Registry, SLOW_TO_SERVE } from './cluster-programs.ts'
 import { rangeMoves } from './cluster-ranges.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
@@ -55,6 +55,27 @@ function clusterUpdate(text: string, change: (spec: SwarmSpec) => SwarmSpec): Op
     await updateCluster(context, cluster.meta.version, change(cluster.spec), rotate, newToken, noExternalCa)
   }
   return { text, scope: { kind: 'other' }, perform }
+}
+
+export function nodeUpdate({ id, description }: Node, change: Partial<Node['spec']>): Operation {
+  const perform = async (context: OperatorContext) => {
+    const current = context.view.get('node', id)
+    if (!current) throw new CodedError('NOT_FOUND', 'the node was removed')
+    await updateNode(context, context.sight, id, current.meta.version, { ...current.spec, ...change })
+  }
+  return { text: `node update ${description.Hostname} ${JSON.stringify(change)}`, scope: { kind: 'node' }, perform }
+}
+
+export function rebalancing(what: string, request: Parameters<typeof rebalanceOrder>[1]): Operation {
+  const perform = async (context: OperatorContext) => {
+    const { view } = context
+    const map = new ClusterMap()
+    for (const _ of map.build(view)) void _
+    const order = rebalanceOrder(view, request)
+    const planned = [...planRebalance(view, map, order, context.clock.wallMs())].filter((one) => one !== undefined)
+    await beginRebalance(context, order, planned)
+  }
+  return { text: `rebalance ${what}`, scope: { kind: 'other' }, perform }
 }
 
 const ROOT_ROTATION = clusterUpdate('rotate the root', ({ CAConfig, ...spec }) => ({
@@ -126,15 +147,7 @@ export class Operator {
     }
     const AtOnce = this.#random.float() < 0.5 ? 1 + this.#random.below(4) : undefined
     const request = { ...(kind < 0.7 ? { Services: [service.id] } : {}), ...(AtOnce ? { AtOnce } : {}), Volumes: !calm }
-    const perform = async (context: OperatorContext) => {
-      const { view } = context
-      const map = new ClusterMap()
-      for (const _ of map.build(view)) void _
-      const order = rebalanceOrder(view, request)
-      const planned = [...planRebalance(view, map, order, context.clock.wallMs())].filter((one) => one !== undefined)
-      await beginRebalance(context, order, planned)
-    }
-    return { text: `rebalance ${kind < 0.7 ? name : 'everything'}`, scope, perform }
+    return rebalancing(kind < 0.7 ? name : 'everything', request)
   }
 
   #create({ view }: OperatorContext): Operation {
@@ -274,8 +287,9 @@ export class Operator {
   #image(): string {
     const random = this.#random
     const bad = random.float() < this.#profile.badImageRate
-    const sound = this.#pick(['good', 'good', 'good', 'slow', 'stubborn'] as const)!
-    const failing = this.#profile.hasCauses ? (['sick', 'crashy'] as const) : PROGRAMS
+    const { hasClient, hasCauses } = this.#profile
+    const sound = this.#pick(['good', 'good', 'good', 'slow', 'stubborn', ...(hasClient ? SLOW_TO_SERVE : [])])!
+    const failing = hasCauses ? ['sick', 'crashy'] : [...PROGRAMS, ...(hasClient ? FAILING_LATE : [])]
     return imageIn(bad ? this.#pick(failing)! : sound, ++this.#made)
   }
 
@@ -312,7 +326,7 @@ export class Operator {
       const next = { ...spec, TaskTemplate }
       const isPushed = this.#random.float() < 0.7
       const perform = (context: OperatorContext) => {
-        if (isPushed) this.#registry.add(Image)
+        if (isPushed) this.#registry.pushed.add(Image)
         return update(next)(context)
       }
       return { text: `${isPushed ? 'push and ' : ''}update ${name} ${describe(next)}`, scope, image: next, perform }
@@ -369,21 +383,16 @@ export class Operator {
     const node = this.#pick(view.list('node').filter((one) => one.description.Hostname !== undefined))!
     const name = node.description.Hostname ?? node.id
     const scope = { kind: 'node' } as const
-    const change = (spec: Partial<Node['spec']>) => async (context: OperatorContext) => {
-      const current = context.view.get('node', node.id)
-      if (!current) throw new CodedError('NOT_FOUND', 'the node was removed')
-      await updateNode(context, context.sight, node.id, current.meta.version, { ...current.spec, ...spec })
-    }
     const kind = this.#random.float()
-    if (kind < 0.2) return { text: `drain ${name}`, scope, perform: change({ Availability: 'drain' }) }
-    if (kind < 0.3) return { text: `pause ${name}`, scope, perform: change({ Availability: 'pause' }) }
-    if (kind < 0.55) return { text: `activate ${name}`, scope, perform: change({ Availability: 'active' }) }
+    if (kind < 0.2) return nodeUpdate(node, { Availability: 'drain' })
+    if (kind < 0.3) return nodeUpdate(node, { Availability: 'pause' })
+    if (kind < 0.55) return nodeUpdate(node, { Availability: 'active' })
     if (kind < 0.65) {
       const zone = this.#random.float() < 0.5 ? 'a' : 'b'
-      return { text: `label ${name} zone=${zone}`, scope, perform: change({ Labels: { zone } }) }
+      return nodeUpdate(node, { Labels: { zone } })
     }
-    if (kind < 0.75) return { text: `promote ${name}`, scope, perform: change({ Role: 'manager' }) }
-    if (kind < 0.9) return { text: `demote ${name}`, scope, perform: change({ Role: 'worker' }) }
+    if (kind < 0.75) return nodeUpdate(node, { Role: 'manager' })
+    if (kind < 0.9) return nodeUpdate(node, { Role: 'worker' })
     const force = this.#random.float() < 0.5
     return {
       text: `remove node ${name}${force ? ' by force' : ''}`,

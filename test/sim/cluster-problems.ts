@@ -1,5 +1,5 @@
-// Compares the list of problems with a converged cluster: each problem has a reason, and no lack of replicas stays out of it. It draws no
-// random number and lets no time pass, so it changes no run.
+// Checks the list of problems. While no fault is active, it has what the client suffers from. In a converged cluster, each problem has a
+// reason, and no lack of replicas stays out of it. Nothing here draws a random number or lets time pass, so it changes no run.
 
 import type { Service, Task } from '../../src/api/objects.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
@@ -7,16 +7,54 @@ import { atOnce } from '../../src/lib/slices.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
+import type { Client } from './cluster-client.ts'
 import { isSound } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 
 /** longer than every patience, and than a mended mishap is shown */
 const LATER_MS = 2 * 3_600_000
 
+/** less than the minute for which a task has to run to end a crash loop */
+const LOOP_LASTS_MS = 55_000
+
+export class ProblemWatch {
+  readonly #client: Client
+  /** by the ids of services that are listed for a crash loop: their image and replicas when that began */
+  readonly #looping = new Map<string, string>()
+
+  constructor(client: Client) {
+    this.#client = client
+  }
+
+  /** @throws {ClusterViolation} */
+  look(leader: Manager, wallMs: number): void {
+    const listed = new Map(problemsOf(leader, wallMs).map(({ Key, Kind }) => [Key, Kind]))
+    for (const service of leader.store.list('service')) {
+      const { id, spec } = service
+      const replicas = spec.Mode?.Replicated?.Replicas
+      if (!replicas || spec.TaskTemplate?.RestartPolicy?.Condition === 'none') continue
+      const kind = listed.get(`service/${spec.Name}`)
+      const wish = `${spec.TaskTemplate?.ContainerSpec?.Image} ×${replicas}`
+      if (kind === 'crash-loop' && !this.#looping.has(id)) this.#looping.set(id, wish)
+      if (kind) continue
+      // A user who changes the service may have mended the cause, so the count begins again.
+      const loop = this.#client.crashLoop(service, (task) => task.specVersion === service.specVersion, LOOP_LASTS_MS)
+      if (loop) throw new ClusterViolation('a crash loop is listed', loop)
+      if (this.#looping.get(id) === wish && this.#client.placesAtWork(service).size === 0)
+        throw new ClusterViolation('a problem lasts while nothing serves', `${spec.Name} is no longer listed`)
+      this.#looping.delete(id)
+    }
+  }
+}
+
+function problemsOf(leader: Manager, nowMs: number): readonly ProblemJson[] {
+  const facts = { nowMs, hasLeader: true, reachability: (id: string) => leader.reachability(id) }
+  return atOnce(findProblems(leader.store, facts))
+}
+
 export function checkProblems(leader: Manager, wallMs: number): void {
   const { store } = leader
-  const facts = { nowMs: wallMs + LATER_MS, hasLeader: true, reachability: (id: string) => leader.reachability(id) }
-  const problems = atOnce(findProblems(store, facts))
+  const problems = problemsOf(leader, wallMs + LATER_MS)
   const unexplained = problems.find((problem) => !isExplained(store, problem))
   if (unexplained) throw new ClusterViolation('each listed problem has a reason', JSON.stringify(unexplained))
   const keys = new Set(problems.map(({ Key }) => Key))

@@ -2,12 +2,17 @@
 // kinds of faults are left out at random, so that one kind does not always hide another.
 
 import type { SeededRandom } from '../../src/lib/random.ts'
+import type { Scenario } from './cluster-scenarios.ts'
 
 export interface ClusterProfile {
   /** services get hooks */
   readonly hasHooks?: true
   /** engines tell of kills for memory and of the output of health checks */
   readonly hasCauses?: true
+  /** A client judges what really serves. Programs listen late or die late, the registry fails, and nodes are drained while all is calm. */
+  readonly hasClient?: true
+  /** With a client, a run may begin with a scenario. This replaces what the seed would choose for it. */
+  readonly scenario?: Partial<Scenario>
   /** average time between the commands of a stack's pipelines; undefined means that there are none */
   readonly releaseEveryMs?: number
   readonly managers: number
@@ -210,6 +215,7 @@ export function drawReleaseProfile(random: SeededRandom): ClusterProfile {
     stormMs: 40_000 + random.below(60_000),
     operationEveryMs: 8_000,
     peopleEveryMs: Infinity,
+    hasClient: true,
     releaseEveryMs: 2_000 + random.below(10_000),
     startsOld: false,
   }

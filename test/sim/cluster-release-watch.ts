@@ -5,8 +5,10 @@ import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
 import type { Release, Service, Task } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import type { StoreEvent, StoreView } from '../../src/manager/store/types.ts'
+import type { Client } from './cluster-client.ts'
 import { mayWait } from './cluster-dependencies.ts'
-import { failsEarly } from './cluster-programs.ts'
+import { MigrationWatch } from './cluster-migrations.ts'
+import { completes, failsEarly } from './cluster-programs.ts'
 import { type ClusterProperty, ClusterViolation } from './cluster-violation.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
@@ -16,6 +18,8 @@ const MOST_RELEASES = 11
 
 export class ReleaseWatch {
   readonly #cluster: SimulatedCluster
+  readonly #client: Client
+  readonly #migrations: MigrationWatch
   /** by the ids of releases */
   readonly #asked = new Map<string, readonly ServiceSpec[]>()
   /** the last state that each task has had, which outlives its removal */
@@ -23,13 +27,20 @@ export class ReleaseWatch {
   /** by the ids of tasks of `pre_start` steps */
   readonly #hooks = new Map<string, NonNullable<Service['preStartOf']>>()
 
-  constructor(cluster: SimulatedCluster) {
+  constructor(cluster: SimulatedCluster, client: Client) {
     this.#cluster = cluster
+    this.#client = client
+    this.#migrations = new MigrationWatch(cluster, client, (id) => this.#asked.get(id) ?? [])
     cluster.observers.add((event, view) => this.#observe(event, view))
   }
 
   asked(id: string, specs: readonly ServiceSpec[]): void {
     this.#asked.set(id, specs)
+  }
+
+  /** A user removes the stack, and with it what runs. */
+  removing<T>(removal: () => Promise<T>): Promise<T> {
+    return this.#migrations.excusing(removal)
   }
 
   /** The pipeline was told that this release is what it has asked for. */
@@ -82,6 +93,7 @@ export class ReleaseWatch {
       violate('a kept release can be restored', `the revision of ${old.spec.Name} is removed`)
     if (old?.kind === 'release' && !next) this.#cluster.mark('releases: one is removed')
     if (next?.kind === 'release') checkFailedJobs(next, old?.kind === 'release' ? old : undefined, view)
+    if (next?.kind === 'release' && old?.kind === 'release') this.#checkDoneSteps(next, old, view)
     if (next?.kind !== 'release' || (old?.kind === 'release' && old.state === next.state)) return
     this.#cluster.mark(
       `releases: ${next.cause} ${old?.kind === 'release' && old.state === 'failed' ? 'recovers' : next.state}`,
@@ -127,13 +139,29 @@ export class ReleaseWatch {
     const migration = this.#asked.get(release.id)?.find(({ Name }) => Name === `${STACK}_migrate`)
     if (old && migration && (name === `${STACK}_web` || name === `${STACK}_worker`)) {
       this.#cluster.mark('releases: an update follows a migration')
-      if (!completed.some((task) => task.serviceName === migration.Name && task.specVersion > release.baseIndex))
+      // A job runs in each release, a one-shot service once for each spec.
+      const isOfRelease = (task: Task): boolean =>
+        migration.Mode?.ReplicatedJob
+          ? task.specVersion > release.baseIndex
+          : task.spec.ContainerSpec?.Image === imageOf(migration)
+      if (!completed.some((task) => task.serviceName === migration.Name && isOfRelease(task)))
         violate('a release keeps its order', `${name} is updated before the migration of release ${release.number}`)
     }
     if (next.spec.Labels?.[PRE_START_LABEL] === undefined) return
     this.#cluster.mark('releases: a service follows its pre_start')
     if (!completed.some(({ id }) => this.#hooks.get(id)?.releaseId === release.id))
       violate('a release keeps its order', `${name} gets its spec before its pre_start in release ${release.number}`)
+  }
+
+  /** A release is live when all its steps are done, and it watches no step after that. */
+  #checkDoneSteps(next: Release, old: Release, view: StoreView): void {
+    if (!this.#client.isCalm()) return
+    for (const [at, { service: name, state }] of next.steps.entries()) {
+      const service = state === 'done' && old.steps[at]?.state !== 'done' ? view.byName('service', name) : undefined
+      const isExempt = !service || service.specVersion === view.index || completes(service.spec.TaskTemplate)
+      const lack = isExempt ? undefined : this.#client.lackOf(service)
+      if (lack) violate('a live release serves', `release ${next.number} is done with it, but ${lack}`)
+    }
   }
 
   #checkLive(release: Release, view: StoreView): void {
@@ -146,8 +174,7 @@ export class ReleaseWatch {
         violate('a live release is what was asked for', `${release.number}: ${spec.Name} ${why}`)
       if (imageOf(service.spec) !== imageOf(spec)) wrong(`has the image ${imageOf(service.spec)}`)
       if (failsEarly(spec.TaskTemplate)) wrong('cannot run')
-      if (release.cause === 'deploy' && service.jobStatus && !imageOf(spec)?.startsWith('once'))
-        wrong('cannot complete')
+      if (release.cause === 'deploy' && service.jobStatus && !completes(spec.TaskTemplate)) wrong('cannot complete')
     }
   }
 }

@@ -3,15 +3,17 @@
 
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
 import type { Caller } from '../../src/api/people/caller.ts'
+import type { DeployRequest } from '../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
-import type { ControlContext } from '../../src/manager/control/context.ts'
 import { find } from '../../src/manager/control/lookup.ts'
 import { removeService, updateService } from '../../src/manager/control/services.ts'
 import { deployWithObjects } from '../../src/manager/releases/release-objects.ts'
 import { removeHistory, rollBackRelease } from '../../src/manager/releases/store-release.ts'
 import { ObjectWatch, withConfig } from './cluster-release-objects.ts'
+import type { Client } from './cluster-client.ts'
+import type { Operation } from './cluster-operator.ts'
 import { ReleaseWatch, STACK } from './cluster-release-watch.ts'
 import type { Requests } from './cluster-requests.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
@@ -19,9 +21,15 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 const CALLER: Caller = { identity: { kind: 'machine', name: 'ci' }, from: 'swarmd.sock', node: 'm1' }
 const SECOND_NS = 1e9
 
-interface Command {
-  readonly text: string
-  readonly perform: (context: ControlContext) => Promise<unknown>
+export type Command = Pick<Operation, 'text' | 'perform'>
+
+/** A migration that others wait for with `depends_on`. */
+export function migrationSpec(form: 'job' | 'one-shot', Image: string): ServiceSpec {
+  return {
+    Mode:
+      form === 'job' ? { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } } : { Replicated: { Replicas: 1 } },
+    TaskTemplate: { ContainerSpec: { Image }, RestartPolicy: { Condition: 'none' } },
+  }
 }
 
 export class Pipelines {
@@ -32,14 +40,17 @@ export class Pipelines {
   readonly #random: SeededRandom
   /** the stack's files as the last deployment had them, by the names of services */
   readonly #files = new Map<string, ServiceSpec>()
+  /** the same for a whole run, because a service cannot change its mode */
+  readonly #migrationForm: 'job' | 'one-shot'
   #version = 0
 
-  constructor(cluster: SimulatedCluster, requests: Requests, random: SeededRandom) {
-    this.watch = new ReleaseWatch(cluster)
+  constructor(cluster: SimulatedCluster, requests: Requests, client: Client, random: SeededRandom) {
+    this.watch = new ReleaseWatch(cluster, client)
     this.objects = new ObjectWatch(cluster)
     this.#cluster = cluster
     this.#requests = requests
     this.#random = random
+    this.#migrationForm = this.#happens(0.3) ? 'one-shot' : 'job'
   }
 
   operate(): void {
@@ -55,18 +66,46 @@ export class Pipelines {
     } while (this.#happens(0.15))
   }
 
+  deployment(specs: readonly ServiceSpec[], options: Omit<DeployRequest, 'Services'>): Command {
+    const request = { ...options, Services: specs.map((Spec) => ({ Spec })) }
+    const images = specs.map(({ Name, TaskTemplate }) => `${Name}=${TaskTemplate?.ContainerSpec?.Image}`)
+    return {
+      text: `stack deploy ${images.join(' ')} ${JSON.stringify(options)}`,
+      perform: async (context) => {
+        this.watch.asked(context.objectId, specs)
+        const sent = withConfig(context.view, request)
+        this.objects.asked(context.objectId, sent)
+        const { outcome, release } = await deployWithObjects(context, CALLER, STACK, sent)
+        this.#cluster.mark(`releases: a deployment is ${outcome}`)
+        if (outcome === 'unchanged') this.watch.joined(release, specs, context.view)
+      },
+    }
+  }
+
+  rollback(number?: number): Command {
+    return {
+      text: `stack rollback ${number ?? ''}`,
+      perform: (context) => rollBackRelease(context, CALLER, STACK, number === undefined ? {} : { Number: number }),
+    }
+  }
+
+  removal(): Command {
+    return {
+      text: `stack rm ${STACK}`,
+      perform: (context) =>
+        this.watch.removing(async () => {
+          await removeHistory(context, STACK)
+          await Promise.all(context.view.servicesOfStack(STACK).map(({ id }) => removeService(context, id)))
+        }),
+    }
+  }
+
   #draw(): Command {
     const drawn = this.#random.float()
     if (drawn < 0.65 || this.#version === 0) return this.#deployment()
     if (drawn < 0.8) return this.#rollback()
     if (drawn < 0.96) return this.#changeByHand()
-    return {
-      text: `stack rm ${STACK}`,
-      perform: async (context) => {
-        await removeHistory(context, STACK)
-        await Promise.all(context.view.servicesOfStack(STACK).map(({ id }) => removeService(context, id)))
-      },
-    }
+    return this.removal()
   }
 
   #deployment(): Command {
@@ -80,34 +119,17 @@ export class Pipelines {
     const specs = [...this.#files]
       .filter(([name]) => (only ? name === only : !Prune || name !== 'extra'))
       .map(([, spec]) => spec)
-    const request = {
-      Services: specs.map((Spec) => ({ Spec })),
+    return this.deployment(specs, {
       Prune,
       RollbackOnFailure: this.#happens(0.6),
       Detach: this.#happens(0.2),
       TimeoutMs: this.#happens(0.15) ? 5_000 + this.#random.below(20_000) : 0,
-    }
-    const images = specs.map(({ Name, TaskTemplate }) => `${Name}=${TaskTemplate?.ContainerSpec?.Image}`)
-    return {
-      text: `stack deploy ${images.join(' ')} ${JSON.stringify({ ...request, Services: undefined })}`,
-      perform: async (context) => {
-        this.watch.asked(context.objectId, specs)
-        const sent = withConfig(context.view, request)
-        this.objects.asked(context.objectId, sent)
-        const { outcome, release } = await deployWithObjects(context, CALLER, STACK, sent)
-        this.#cluster.mark(`releases: a deployment is ${outcome}`)
-        if (outcome === 'unchanged') this.watch.joined(release, specs, context.view)
-      },
-    }
+    })
   }
 
   #rollback(): Command {
     const history = this.#cluster.leader()?.manager?.store.releasesOf(STACK) ?? []
-    const number = this.#happens(0.4) ? this.#pick(history)?.number : undefined
-    return {
-      text: `stack rollback ${number ?? ''}`,
-      perform: (context) => rollBackRelease(context, CALLER, STACK, number === undefined ? {} : { Number: number }),
-    }
+    return this.rollback(this.#happens(0.4) ? this.#pick(history)?.number : undefined)
   }
 
   #changeByHand(): Command {
@@ -130,7 +152,8 @@ export class Pipelines {
     const isBad = this.#version > 1 && this.#happens(0.15)
     const image = (program: string): string => `${program}:${this.#version}`
     const needs = { migrate: 'db:healthy', web: 'migrate:completed', worker: 'web:started' }[name]
-    const steps = [{ image: image(this.#happens(0.2) ? 'crashy' : 'once') }]
+    const migration = this.#happens(0.15) ? 'lengthy' : 'once'
+    const steps = [{ image: image(this.#happens(0.2) ? 'crashy' : migration) }]
     const base = {
       Name: `${STACK}_${name}`,
       Labels: {
@@ -139,16 +162,14 @@ export class Pipelines {
         ...(name === 'worker' && this.#happens(0.5) && { [PRE_START_LABEL]: JSON.stringify(steps) }),
       },
     }
-    if (name === 'migrate') {
-      const ContainerSpec = { Image: image(isBad ? 'crashy' : 'once') }
-      const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } }
-      return { ...base, Mode, TaskTemplate: { ContainerSpec, RestartPolicy: { Condition: 'none' } } }
-    }
+    if (name === 'migrate')
+      return { ...base, ...migrationSpec(this.#migrationForm, image(isBad ? 'crashy' : migration)) }
+    const programs = isBad ? ['broken', 'missing', 'dying'] : ['good', 'good', 'good', 'slow', 'late', 'big']
     return {
       ...base,
       Mode: { Replicated: { Replicas: 1 + this.#random.below(2) } },
       TaskTemplate: {
-        ContainerSpec: { Image: image(this.#pick(isBad ? ['broken', 'missing'] : ['good', 'good', 'slow'])) },
+        ContainerSpec: { Image: image(this.#pick(programs)) },
         RestartPolicy: { Delay: SECOND_NS / 2 },
       },
       UpdateConfig: {
@@ -157,6 +178,7 @@ export class Pipelines {
         Order: this.#pick(['stop-first', 'start-first']),
         FailureAction: this.#pick(['pause', 'rollback', 'continue']),
       },
+      ...(name === 'web' && { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] } }),
       ...(this.#happens(0.3) && { RollbackConfig: { Parallelism: 0, Monitor: SECOND_NS } }),
     }
   }

@@ -5,25 +5,30 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { renumberMachine } from './cluster-addresses.ts'
 import { AvailabilityWatch } from './cluster-availability.ts'
 import { CauseWatch } from './cluster-causes.ts'
+import { Client } from './cluster-client.ts'
 import { complaints } from './cluster-convergence.ts'
 import { cutAllButOneManager, cutLeader, cutMostWorkers, cutWorkersInTurn } from './cluster-cuts.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
 import { loseMajority, resetEstranged } from './cluster-disaster.ts'
+import { drawDisruption } from './cluster-disruptions.ts'
 import { ClusterFaults } from './cluster-faults.ts'
 import { admit, type Formation, formCluster } from './cluster-formation.ts'
 import { GuestOperator } from './cluster-guests.ts'
 import { HookWatch } from './cluster-hooks.ts'
+import type { SimMachine } from './cluster-machine.ts'
 import { StartingTasksWatch } from './cluster-names.ts'
 import { type Operation, Operator, type OperatorContext } from './cluster-operator.ts'
 import { People } from './cluster-people.ts'
-import { checkProblems } from './cluster-problems.ts'
+import { checkProblems, ProblemWatch } from './cluster-problems.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster-profile.ts'
 import { rebootWorker } from './cluster-reboot.ts'
 import { Pipelines } from './cluster-releases.ts'
 import { Requests } from './cluster-requests.ts'
 import { Rewinds } from './cluster-rewinds.ts'
+import { playScenario } from './cluster-scenarios.ts'
 import { stallLeader, stallWorker } from './cluster-stall.ts'
 import { ClusterViolation, stackOf } from './cluster-violation.ts'
+import { Waits } from './cluster-waits.ts'
 import { DataAdvice } from './data-advice.ts'
 import { DataCommands } from './data-commands.ts'
 import { DataJudge } from './data-judge.ts'
@@ -61,6 +66,8 @@ const CONVERGENCE_MS = 600_000
 const STABLE_LOOKS = 10
 const LOOK_MS = 1_000
 const AVAILABILITY_LOOK_MS = 100
+/** Mean time between two drains, failures of the registry, or their ends. */
+const DISRUPTION_MS = 10_000
 /** Mean time between two commands to the machines themselves. */
 const MACHINE_COMMAND_MS = 2_000
 
@@ -73,7 +80,11 @@ class ClusterSimulation {
   readonly #requests: Requests
   readonly #random: SeededRandom
   readonly #formation: Formation
-  readonly #availability = new AvailabilityWatch()
+  readonly #client: Client
+  readonly #clientRandom: SeededRandom
+  readonly #availability: AvailabilityWatch
+  readonly #waits: Waits
+  readonly #problems: ProblemWatch
   readonly #operator: Operator
   readonly #faults: ClusterFaults
   readonly #rewinds: Rewinds
@@ -97,6 +108,10 @@ class ClusterSimulation {
     const { clock, network, machines } = cluster
     const requests = new Requests(cluster, random.fork())
     this.#cluster = cluster
+    this.#client = new Client(cluster, () => this.#phase === 'calm')
+    this.#availability = new AvailabilityWatch(cluster, this.#client)
+    this.#waits = new Waits(cluster, this.#client)
+    this.#problems = new ProblemWatch(this.#client)
     this.#requests = requests
     this.#random = random.fork()
     this.#formation = { cluster, requests, random: random.fork() }
@@ -116,7 +131,11 @@ class ClusterSimulation {
     if (profile.hasCauses) new CauseWatch(cluster).begin()
     this.#peopleRandom = random.fork()
     if (Number.isFinite(profile.peopleEveryMs)) this.#people = new People(cluster, requests, random.fork())
-    if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, random.fork())
+    if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, this.#client, random.fork())
+    this.#clientRandom = random.fork()
+    cluster.observers.add((event, view) => {
+      if (profile.hasClient && this.#phase === 'calm') this.#availability.observe(event, view)
+    })
   }
 
   async run(): Promise<ClusterSimulationResult> {
@@ -167,16 +186,20 @@ class ClusterSimulation {
     } = cluster.profile
     const isOnlyData = volumeOperationShare === 1
     this.#phase = 'calm'
+    if (!this.#people) this.#lookLater(1)
+    if (cluster.profile.hasClient) {
+      await this.#playScenario()
+      this.#disruptLater()
+    }
     this.#lateMs = cluster.clock.nowMs() + calmMs / 3
     this.#operateLater(0)
     if (!isOnlyData) this.#commandMachineLater()
-    // The watch of availability does not know which services people are changing.
     if (this.#people) this.#letAskLater(this.#people, peopleEveryMs)
     else if (this.#pipelines) this.#letAskLater(this.#pipelines, releaseEveryMs)
-    else this.#lookLater()
     await cluster.advance(calmMs)
     this.#phase = 'stall'
     this.#availability.forget()
+    cluster.registry.isDown = false
     if (stallsLeader) {
       await stallLeader(cluster, this.#random)
       await stallWorker(cluster, this.#random)
@@ -206,6 +229,7 @@ class ClusterSimulation {
     const heal = (): void => {
       this.#phase = 'healed'
       cluster.trace('', 'everything is healed')
+      cluster.registry.isDown = false
       this.#faults.heal()
     }
     if (!losesMajority) return heal()
@@ -258,14 +282,49 @@ class ClusterSimulation {
     }
   }
 
-  #lookLater(): void {
+  #lookLater(number: number): void {
     const cluster = this.#cluster
     cluster.clock.setTimer(AVAILABILITY_LOOK_MS, () => {
-      if (this.#phase !== 'calm') return
-      const leader = cluster.leader()?.manager
-      if (leader) cluster.guard(() => this.#availability.look(leader.store, cluster.machines))
-      if (leader) cluster.guard(() => this.#starting.look(leader.store))
-      this.#lookLater()
+      if (this.#phase === 'storm' || this.#phase === 'healed') return
+      if (this.#phase === 'calm') cluster.guard(() => this.#look(number))
+      this.#lookLater(number + 1)
+    })
+  }
+
+  #look(number: number): void {
+    const { profile, clock } = this.#cluster
+    const leader = this.#cluster.leader()?.manager
+    if (!leader) return
+    // Pipelines do not say which services they are about to change, so no number of replicas is known to be the lowest.
+    if (!this.#pipelines) this.#availability.look(leader.store)
+    if (!this.#pipelines) this.#starting.look(leader.store)
+    if (!profile.hasClient) return
+    this.#client.look()
+    if (number % 2 === 0) this.#waits.look(leader.store)
+    if (number % 10 === 0) this.#problems.look(leader, clock.wallMs())
+  }
+
+  #playScenario(): Promise<void> {
+    return playScenario({
+      cluster: this.#cluster,
+      client: this.#client,
+      waits: this.#waits,
+      pipelines: this.#pipelines,
+      random: this.#clientRandom,
+      ask: (leader, operation) => this.#ask(leader, operation),
+      setCalm: (isCalm) => {
+        this.#phase = isCalm ? 'calm' : 'stall'
+      },
+    })
+  }
+
+  #disruptLater(): void {
+    const cluster = this.#cluster
+    cluster.clock.setTimer(2 * DISRUPTION_MS * this.#clientRandom.float(), () => {
+      if (this.#phase === 'healed') return
+      const leader = this.#phase === 'stall' ? undefined : cluster.leader()
+      if (leader) void this.#ask(leader, drawDisruption(cluster, leader.manager!.store, this.#clientRandom))
+      this.#disruptLater()
     })
   }
 
@@ -315,18 +374,21 @@ class ClusterSimulation {
       return
     }
     const context = this.#requests.contextOf(leader)
-    const { scope, image, text, perform } = this.#draw(context)
+    void this.#ask(leader, this.#draw(context), context)
+  }
+
+  /** Never rejects. */
+  async #ask(leader: SimMachine, operation: Operation, context = this.#requests.contextOf(leader)): Promise<void> {
+    const { scope, image, text, perform } = operation
     if (scope.kind === 'node') this.#availability.forget()
-    if (scope.kind === 'service') {
-      const service = context.view.byName('service', scope.name)
-      if (service && image) this.#availability.updating(scope.name, service, image)
-      else this.#availability.changing(scope.name)
-    }
-    void this.#requests
-      .track(leader, text, () => perform(context))
-      .finally(() => {
-        if (scope.kind === 'service') this.#availability.changed(scope.name)
-      })
+    if (scope.kind !== 'service') return this.#requests.track(leader, text, () => perform(context))
+    const before = context.view.byName('service', scope.name)
+    if (before && image) this.#availability.updating(scope.name, before, image)
+    else this.#availability.changing(scope.name)
+    await this.#requests.track(leader, text, () => perform(context))
+    this.#availability.changed(scope.name)
+    const after = context.view.byName('service', scope.name)
+    if (after) this.#waits.begin(after, before)
   }
 
   #draw(context: OperatorContext): Operation {

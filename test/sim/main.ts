@@ -33,7 +33,7 @@ interface Options {
 const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promise<Outcome>>> = {
   raft: simulate,
   nodes: simulateNodes,
-  cluster: simulateCluster,
+  cluster: (options) => simulateCluster({ ...options, profile: { hasClient: true } }),
   data: (options) => simulateCluster({ ...options, drawProfile: drawDataProfile }),
   people: (options) => simulateCluster({ ...options, drawProfile: drawPeopleProfile }),
   hooks: (options) => simulateCluster({ ...options, profile: { hasHooks: true } }),

@@ -27,7 +27,7 @@ const SETTLE_LIMIT_MS = 120_000
 export class SimulatedCluster {
   readonly clock = new VirtualClock()
   readonly checkers = new ClusterCheckers()
-  readonly registry: Registry = new Set()
+  readonly registry: Registry = { pushed: new Set(), isDown: false }
   readonly observers = new Set<Observer>()
   readonly marks: Record<string, number> = {}
   readonly profile: ClusterProfile

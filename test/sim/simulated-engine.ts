@@ -15,6 +15,8 @@ export interface Behaviour {
   readonly pullMs?: number
   /** True: neither the registry nor the engine has the image. */
   readonly imageMissing?: boolean
+  /** if set, the engine refuses to create the container with this error */
+  readonly createError?: string
   readonly createMs?: number
   /** if set, the container's start fails with this error */
   readonly startError?: string
@@ -35,6 +37,12 @@ export interface Behaviour {
   /** the TCP ports on which the program listens; 80 by default */
   readonly ports?: readonly number[]
 }
+
+/** What happens to a program, whether or not the engine is up to tell of it. `kill`: its container is removed while it runs. */
+export type ProgramEvent =
+  | { readonly kind: 'start'; readonly hasHealthCheck: boolean }
+  | { readonly kind: 'listen' | 'healthy' | 'unhealthy' | 'signal' | 'kill' }
+  | { readonly kind: 'exit'; readonly code: number }
 
 interface SimulatedContainer {
   view: ObservedContainer
@@ -57,6 +65,8 @@ export class SimulatedEngine {
   readonly #clock: Clock
   readonly #behaviour: (task: Task) => Behaviour
   readonly description: NodeDescription
+  /** the images that it has pulled */
+  readonly images = new Set<string>()
   readonly #containers = new Map<string, SimulatedContainer>()
   readonly #watchers = new Set<{ readonly watcher: ContainerWatcher; readonly end: () => void }>()
   /** by task id; those of a removed container stay, because its step may */
@@ -69,6 +79,7 @@ export class SimulatedEngine {
   onState: (task: Task, state: ObservedContainer['state']) => void = () => {}
   /** called at `start`, at `signal`, and before a hook such as `pre_stop 1` */
   onMoment: (taskId: string, moment: string) => void = () => {}
+  onProgram: (task: Task, event: ProgramEvent) => void = () => {}
   /** changes the script of a task's container */
   amend: (task: Task, script: Behaviour) => Behaviour = (_task, script) => script
 
@@ -200,7 +211,11 @@ export class SimulatedEngine {
     container.startedMs = this.#clock.nowMs()
     this.onMoment(container.task.id, 'start')
     this.onState(container.task, 'running')
-    const { health, exit, output } = container.behaviour
+    const { health, exit, output, listensAfterMs } = container.behaviour
+    this.onProgram(container.task, { kind: 'start', hasHealthCheck: health !== undefined })
+    const listen = (): void => this.onProgram(container.task, { kind: 'listen' })
+    if (listensAfterMs) this.#later(container, listensAfterMs, listen)
+    else listen()
     this.#change(container, { state: 'running', pid: 1_000 + this.#made, health: health ? 'starting' : 'none' })
     const time = formatTime(this.#clock.wallMs())
     container.log.push(...(output ?? []).map((line) => ({ line, time })))
@@ -254,6 +269,7 @@ export class SimulatedEngine {
     if (container.view.state === 'running') {
       this.onMoment(container.task.id, 'signal')
       this.onStopSignal(container.view.taskId)
+      this.onProgram(container.task, { kind: 'signal' })
       const { afterMs, code } = container.behaviour.stop ?? { afterMs: 0, code: 0 }
       if (afterMs <= container.graceMs) this.#later(container, afterMs, () => this.#end(container, code))
       else this.#later(container, container.graceMs, () => this.#end(container, 137))
@@ -295,6 +311,8 @@ export class SimulatedEngine {
 
   #change(container: SimulatedContainer, change: Partial<ObservedContainer>): void {
     container.view = { ...container.view, ...change }
+    const { health } = change
+    if (health === 'healthy' || health === 'unhealthy') this.onProgram(container.task, { kind: health })
     if (this.#up) for (const { watcher } of this.#watchers) watcher.onChange(container.view)
   }
 
@@ -303,6 +321,7 @@ export class SimulatedEngine {
     container.timers = []
     container.hooks.kill()
     this.onState(container.task, 'exited')
+    this.onProgram(container.task, { kind: 'exit', code: exitCode })
     const change = { state: 'exited', exitCode, pid: 0, ports: [] } as const
     if (notice === 'told') this.#change(container, change)
     else container.view = { ...container.view, ...change }
@@ -311,7 +330,10 @@ export class SimulatedEngine {
   }
 
   #remove(container: SimulatedContainer): void {
-    if (container.view.state === 'running') this.#end(container, 137)
+    if (container.view.state === 'running') {
+      this.onProgram(container.task, { kind: 'kill' })
+      this.#end(container, 137)
+    }
     this.#containers.delete(container.view.containerId)
     if (this.#up) for (const { watcher } of this.#watchers) watcher.onGone(container.view)
   }

@@ -55,8 +55,10 @@ export class SimulatedExecutor implements Executor {
     const behaviour = this.#engine.behaviourOf(task)
     await this.#wait(behaviour.pullMs ?? DEFAULT_MS.pull, signal)
     this.#check()
-    if (behaviour.imageMissing)
-      throw taskFailed(`manifest unknown (No such image: ${task.spec.ContainerSpec?.Image ?? ''})`)
+    const image = task.spec.ContainerSpec?.Image ?? ''
+    if (behaviour.imageMissing) throw taskFailed(`manifest unknown (No such image: ${image})`)
+    this.#engine.images.add(image)
+    if (behaviour.createError) throw taskFailed(behaviour.createError)
     if ((task.spec.ContainerSpec?.Secrets ?? []).length > 0) this.#files.add(task.id)
     await this.#wait(behaviour.createMs ?? DEFAULT_MS.create)
     this.#check()

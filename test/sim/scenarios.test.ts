@@ -1,0 +1,76 @@
+// One short run for each promise to the clients of a service: a scenario with fixed settings on a small cluster, without faults.
+
+import t from 'tap'
+import type { ClusterProfile } from './cluster-profile.ts'
+import type { Scenario } from './cluster-scenarios.ts'
+import { simulateCluster } from './cluster-simulation.ts'
+
+const ONLY_THE_SCENARIO: Partial<ClusterProfile> = {
+  hasClient: true,
+  managers: 1,
+  workers: 2,
+  lateWorkers: 0,
+  calmMs: 0,
+  stormMs: 0,
+  taskHistory: 5,
+  volumeOperationShare: 0,
+  rebalanceOnJoin: false,
+  stallsLeader: false,
+  rebootsWorker: false,
+  cutsCables: false,
+  losesMajority: false,
+}
+
+const DEFAULTS: Omit<Scenario, 'name'> = {
+  program: 'good',
+  replicas: 3,
+  order: 'stop-first',
+  parallelism: 1,
+  failureAction: 'pause',
+  hasHealthCheck: false,
+  migration: 'job',
+}
+
+type Cases = Readonly<Record<string, Partial<Scenario>>>
+
+const OF_SERVICES: Cases = {
+  'no further task stops while a new one is down': { name: 'late crash', failureAction: 'rollback' },
+  'nor with start-first': { name: 'late crash', order: 'start-first' },
+  'a mistyped tag stops no task': { name: 'missing image', replicas: 1 },
+  'a task runs on while its successor pulls': { name: 'update and rollback', program: 'big', replicas: 2 },
+  'a dead registry stops no task': { name: 'dead registry' },
+  'a new task gets traffic when it listens': { name: 'update and rollback', program: 'late', order: 'start-first' },
+  'a drain moves replicas in turns': { name: 'drain', program: 'late', hasHealthCheck: true },
+  'a drain keeps to start-first': { name: 'drain', program: 'late', order: 'start-first' },
+  'rebalancing waits for the image': { name: 'rebalancing', program: 'big' },
+  'a rejected task tries the other nodes': { name: 'rejection' },
+  'a slot keeps its reserved room through a restart': { name: 'crash beside a waiting neighbour' },
+  'start-first keeps the spread': { name: 'updates in two zones', order: 'start-first' },
+  'tasks without a node leave the addresses to others': { name: 'small network' },
+  'a service returns within 30 s after its dependency': { name: 'lost dependency' },
+  'a command does not exit with 0 in a crash loop': { name: 'deployment in a crash loop' },
+  'a restart ends no problem while nothing serves': { name: 'restart in a crash loop', hasHealthCheck: true },
+}
+
+const OF_STACKS: Cases = {
+  'an automatic rollback lets a job finish': { name: 'automatic rollback during a migration', order: 'start-first' },
+  'a drain lets a job finish': { name: 'drain during a migration' },
+  'a drain lets a one-shot service finish': { name: 'drain during a migration', migration: 'one-shot' },
+  'a job on a lost node gets no second task': { name: 'lost node during a migration', order: 'start-first' },
+  'a rollback runs no old one-shot service': {
+    name: 'rollback after a migration',
+    migration: 'one-shot',
+    order: 'start-first',
+  },
+  'an automatic rollback keeps a hotfix': { name: 'automatic rollback after a hotfix', order: 'start-first' },
+}
+
+for (const [fact, given] of Object.entries({ ...OF_SERVICES, ...OF_STACKS })) {
+  t.test(fact, async (t) => {
+    const scenario = { ...DEFAULTS, ...given }
+    const profile = { ...ONLY_THE_SCENARIO, scenario, ...(fact in OF_STACKS && { releaseEveryMs: 60_000 }) }
+    const { failure, lastEvents, marks } = await simulateCluster({ seed: 1, profile })
+    t.equal(failure ? [failure.message, ...lastEvents].join('\n') : 'passed', 'passed')
+    if (!failure) t.ok(marks[`scenario: ${scenario.name}`], 'the scenario was played')
+  })
+}
