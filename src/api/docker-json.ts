@@ -64,7 +64,7 @@ export interface TaskJson extends ObjectJson {
     readonly State: TaskState
     readonly Message?: string
     readonly Err?: string
-    /** Only swarmd sends these three fields. See TaskStatus in src/api/objects.ts. */
+    /** Only swarmd sends these fields. See TaskStatus in src/api/objects.ts. */
     readonly Cause?: TaskCause
     readonly Wait?: TaskWait
     readonly NotReady?: true
@@ -77,7 +77,9 @@ export interface TaskJson extends ObjectJson {
   /** Only swarmd sends these three fields. See Task and TaskOrigin in src/api/objects.ts. */
   readonly Failures?: number
   readonly StartAfter?: string
+  readonly TurnAt?: string
   readonly AfterLostNode?: true
+  readonly RetriedElsewhere?: true
 }
 
 export interface NodeJson extends ObjectJson {

@@ -16,9 +16,20 @@ const { lab } = cluster
 const n1 = lab.host('n1')
 
 const swarmctl = (...args: string[]): Promise<string> => cluster.swarmctl(n1, ...args)
-const availability = (to: string, node: string) => swarmctl('node', 'update', '--detach=false', '--availability', to, node)
+const availability = (to: string, node: string) =>
+  swarmctl('node', 'update', '--detach=false', '--availability', to, node)
 const create = (name: string, ...args: string[]) =>
-  swarmctl('service', 'create', '-q', '--no-resolve-image', '-l', 'io.swarmctl.pull-policy=never', '--name', name, ...args)
+  swarmctl(
+    'service',
+    'create',
+    '-q',
+    '--no-resolve-image',
+    '-l',
+    'io.swarmctl.pull-policy=never',
+    '--name',
+    name,
+    ...args,
+  )
 const update = (...args: string[]) => cluster.docker(n1, 'service', 'update', '-d', '--no-resolve-image', ...args)
 const load = () => startLoad(lab, RATE, [`http://${n1.address}:${PORT}/`])
 
@@ -60,12 +71,26 @@ t.test('an update to an image that does not exist stops no task', async (t) => {
 
 soakTest('a version that dies after its monitor period is rolled back while old tasks run', async (t) => {
   const settings = ['--replicas', '6', '--init', '--update-failure-action', 'rollback', '--update-monitor', '1s']
-  const program = ['--health-cmd', 'true', '--health-interval', '4s', '-e', 'T=9999', 'busybox', 'sh', '-c', 'sleep $T; exit 1']
+  const program = [
+    '--health-cmd',
+    'true',
+    '--health-interval',
+    '4s',
+    '-e',
+    'T=9999',
+    'busybox',
+    'sh',
+    '-c',
+    'sleep $T; exit 1',
+  ]
   await create('late', ...settings, ...program)
   const before = await runningIds('late')
   await update('--env-add', 'T=8', 'late')
   await untilUpdate('late', 'rollback_completed')
   const after = await runningIds('late')
   t.equal(after.length, 6)
-  t.ok(after.some((id) => before.includes(id)), 'some tasks were never touched')
+  t.ok(
+    after.some((id) => before.includes(id)),
+    'some tasks were never touched',
+  )
 })

@@ -323,7 +323,10 @@ t.test('a stop-first move stops nothing before the new node has the image', asyn
   await cluster.clock.advance(1_000)
   t.match(runOf(cluster), { state: 'stopped', message: /is still assigned after 5 minutes/ })
   t.equal(seen.leastRunning, 6)
-  t.notOk(cluster.store.tasksOfNode('n3').some((task) => task.desiredState === 'ready'), 'the move is called off')
+  t.notOk(
+    cluster.store.tasksOfNode('n3').some((task) => task.desiredState === 'ready'),
+    'the move is called off',
+  )
   await cluster.stop()
 })
 

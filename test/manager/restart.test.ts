@@ -107,7 +107,7 @@ t.test('a waiting task shows its start time and the number of failures', async (
 })
 
 t.test('a missing image is tried less and less often', async (t) => {
-  const cluster = await SmallCluster.start(keepAll)
+  const cluster = await SmallCluster.start({ ...keepAll, nodes: 1 })
   await cluster.create('web', failing('missing'))
   await cluster.until(() => waits(cluster, 'web').length >= 6, 'six restarts', 600_000)
   isBetween(t, waits(cluster, 'web')[5], 60, 80)

@@ -1,11 +1,12 @@
 // Updates, rollbacks, drains and rebalancing never make a healthy service worse than its settings allow: docs/updates.md.
 
 import t from 'tap'
+import { serves } from '../../src/api/convergence/slot-task.ts'
 import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/clock.ts'
-import { isLive, isServing } from '../../src/manager/orchestrator/slots.ts'
+import { isLive, serves } from '../../src/manager/orchestrator/slots.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 const OLD = 'ok:v=1'
@@ -34,7 +35,7 @@ async function onOneNode(wanted: ServiceSpec): Promise<SmallCluster> {
   return cluster
 }
 
-const serving = (cluster: SmallCluster): readonly Task[] => cluster.tasks('web').filter(isServing)
+const serving = (cluster: SmallCluster): readonly Task[] => cluster.tasks('web').filter(serves)
 const old = (cluster: SmallCluster): readonly Task[] => serving(cluster).filter((task) => imageOf(task) === OLD)
 const fresh = (cluster: SmallCluster): readonly Task[] => serving(cluster).filter((task) => imageOf(task) !== OLD)
 const onN1 = (cluster: SmallCluster): readonly Task[] => serving(cluster).filter(({ nodeId }) => nodeId === 'n1')
@@ -204,7 +205,10 @@ t.test('an update succeeds if only some nodes reject the new version', async (t)
     for (const id of ['n1', 'n2']) cluster.rejecting.add(id)
     await cluster.setImage('web', 'ok:v=2')
     await cluster.untilUpdate('web', 'completed')
-    t.same(fresh(cluster).map(({ nodeId }) => nodeId), ['n3', 'n3', 'n3'])
+    t.same(
+      fresh(cluster).map(({ nodeId }) => nodeId),
+      ['n3', 'n3', 'n3'],
+    )
     t.equal(fewest(), Order === 'stop-first' ? 2 : 3)
     await cluster.stop()
   }

@@ -2,9 +2,9 @@
 // scenario may change its leader at any moment.
 
 import t from 'tap'
+import { isBeforeTurn } from '../../src/api/convergence/slot-task.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { serviceWarnings } from '../../src/manager/control/service-warnings.ts'
-import { isBeforeTurn } from '../../src/manager/orchestrator/handover.ts'
 import { isLive } from '../../src/manager/orchestrator/slots.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
@@ -721,7 +721,7 @@ t.test('a monitor period that ends before a health check can fail causes a warni
   }
   t.same(warned({ Monitor: nanos(9_000) }), [
     'the update monitor (9s) is shorter than what the health check takes to find a task unhealthy (10s: start period + ' +
-      'interval × retries): one that turns unhealthy after the monitor does not stop the update; --update-monitor 10s would see it',
+      'interval × retries): one that turns unhealthy after the monitor may come too late to stop the update; --update-monitor 10s would see it',
   ])
   t.match(warned({ Parallelism: 1 }), [/update monitor \(5s\)/], "Docker's default")
   t.match(warned({}, { Interval: nanos(10_000) }), [/30s: start period/], "of the image's check")

@@ -59,16 +59,14 @@ export class Waits {
 
   #exitOf(watch: ServiceWatch, service: Service, view: StoreView): Exit | undefined {
     const tasks = view.tasksOfService(service.id).filter((task) => isUpToDate(view, task))
-    const nodes = view
-      .list('node')
-      .map(
-        ({ id, spec, description, status }): NodeJson => ({
-          ID: id,
-          Spec: spec,
-          Description: description,
-          Status: { State: status.state },
-        }),
-      )
+    const nodes = view.list('node').map(
+      ({ id, spec, description, status }): NodeJson => ({
+        ID: id,
+        Spec: spec,
+        Description: description,
+        Status: { State: status.state },
+      }),
+    )
     const reading = { service: serviceJson(service), tasks: tasks.map((task) => taskJson(task)), nodes }
     const { stage } = watch.look(reading, this.#cluster.clock.nowMs())
     if (stage.kind === 'failed') return { code: 1, reason: stage.reason }

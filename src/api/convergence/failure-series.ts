@@ -59,9 +59,18 @@ export function isEndedByNode({ status }: SlotTask): boolean {
   return status.cause?.EndedByNode === true || isMisplaced(status)
 }
 
+/** Whether the end is no failure of the service: a node has caused it, or has rejected a task that another node may take. */
+export function isExcused(task: SlotTask): boolean {
+  return isEndedByNode(task) || task.isRetriedElsewhere === true
+}
+
 /** Whether a task that has ended or was told to stop has, as far as its record shows, not served at its end. */
 export function wasDown({ nodeId, status }: SlotTask): boolean {
-  return nodeId === '' || (status.state === 'shutdown' && status.cause?.HealthCheck !== undefined)
+  return (
+    nodeId === '' ||
+    status.state === 'rejected' ||
+    (status.state === 'shutdown' && status.cause?.HealthCheck !== undefined)
+  )
 }
 
 /** The restart supervisor counts failures too, which matters when the history has lost the tasks. */
@@ -78,7 +87,7 @@ function forgottenSeries<T extends SlotTask>({ failures = 0, meta }: T): Failure
 }
 
 function isFailure(task: SlotTask, next: SlotTask | undefined, lifeMs: number): boolean {
-  if (!hasExited(task) || isEndedByNode(task) || followsLostNode(next?.origin)) return false
+  if (!hasExited(task) || isExcused(task) || followsLostNode(next?.origin)) return false
   if (task.status.state !== 'complete') return true
   // A program that exits with 0 after a minute, or with a long restart delay, is meant to run now and then.
   const { Condition, Delay = DEFAULT_DELAY_NS } = task.spec.RestartPolicy ?? {}

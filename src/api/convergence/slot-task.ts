@@ -7,7 +7,10 @@ import { withCause } from '../observe/task-cause.ts'
 import { compareTaskStates } from '../spec.ts'
 
 export interface SlotTask
-  extends Pick<Task, 'id' | 'nodeId' | 'spec' | 'desiredState' | 'startAfter' | 'failures' | 'origin'> {
+  extends Pick<
+    Task,
+    'id' | 'nodeId' | 'spec' | 'desiredState' | 'startAfter' | 'turnAt' | 'failures' | 'origin' | 'isRetriedElsewhere'
+  > {
   readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>
   readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced'>
 }
@@ -21,6 +24,8 @@ export function slotTask(task: TaskJson): SlotTask {
     desiredState: task.DesiredState,
     startAfter: task.StartAfter ?? '',
     failures: task.Failures ?? 0,
+    ...(task.TurnAt && { turnAt: task.TurnAt }),
+    ...(task.RetriedElsewhere && { isRetriedElsewhere: true }),
     ...(task.AfterLostNode && { origin: { kind: 'restart', isAfterLostNode: true } }),
     meta: { createdAt: task.CreatedAt ?? '', version: task.Version?.Index ?? 0 },
     status: {
@@ -39,6 +44,11 @@ export function isWanted({ desiredState }: SlotTask): boolean {
   return compareTaskStates(desiredState, 'complete') <= 0
 }
 
+/** Whether the task is prepared beside an old one that has not been told to stop. */
+export function isBeforeTurn({ followsPredecessor, turnAt }: Pick<Task, 'followsPredecessor' | 'turnAt'>): boolean {
+  return followsPredecessor === true && turnAt === undefined
+}
+
 /** Whether the task has ended without being stopped. */
 export function hasExited({ status: { state } }: SlotTask): boolean {
   return state === 'complete' || state === 'failed' || state === 'rejected'
@@ -52,8 +62,8 @@ export function serves(task: SlotTask): boolean {
 }
 
 /** Wall time. Only the managers' times count, because the clocks of workers may be wrong. */
-export function startMs({ startAfter, meta }: SlotTask): number {
-  return parseTime(startAfter || meta.createdAt)
+export function startMs({ startAfter, turnAt, meta }: SlotTask): number {
+  return Math.max(parseTime(startAfter || meta.createdAt), turnAt ? parseTime(turnAt) : 0)
 }
 
 export function oldestFirst({ meta: a }: SlotTask, { meta: b }: SlotTask): number {

@@ -26,8 +26,8 @@ export interface NextImage extends WantedImage {
 export type NextImageState = 'present' | 'fetching' | { readonly failed: string } | 'unknown'
 
 /**
- * Whether the node of an outdated task has the service's new image. It stays 'fetching' unless the task has a live successor in the state
- * `new` (`origin.predecessorId`), because only then is the result reported. 'unknown': no result will come, because the image is
+ * Whether the node of an outdated task has the service's new image. It stays 'fetching' unless the task has a live successor that waits
+ * for an address or for room, because only then is the result reported. 'unknown': no result will come, because the image is
  * unchanged, the task does not run, or its node is too old or not ready.
  */
 export function nextImageOn(oldTask: Task, service: Service, node: Node | undefined): NextImageState {

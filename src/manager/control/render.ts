@@ -156,6 +156,8 @@ export function taskJson(stored: Task): TaskJson {
     ...(stored.jobIteration === undefined ? {} : { JobIteration: version(stored.jobIteration) }),
     ...(stored.failures ? { Failures: stored.failures } : {}),
     ...(stored.startAfter === '' ? {} : { StartAfter: stored.startAfter }),
+    ...(stored.turnAt && { TurnAt: stored.turnAt }),
+    ...(stored.isRetriedElsewhere && { RetriedElsewhere: true as const }),
     ...(stored.origin?.kind === 'restart' && followsLostNode(stored.origin) && { AfterLostNode: true as const }),
   })
 }

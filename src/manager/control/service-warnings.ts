@@ -120,7 +120,7 @@ function monitorWarning(
   if (failureAction === 'continue' || monitorMs >= horizonMs) return []
   return [
     `the ${what} monitor (${monitorMs / 1e3}s) is shorter than what the health check takes to find a task unhealthy ` +
-      `(${horizonMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor does not ` +
-      `stop the ${what}; --${what}-monitor ${horizonMs / 1e3}s would see it`,
+      `(${horizonMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
+      `to stop the ${what}; --${what}-monitor ${horizonMs / 1e3}s would see it`,
   ]
 }

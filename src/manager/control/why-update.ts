@@ -1,12 +1,13 @@
 // Explains the state of an update and what its next step waits for, with the updater's own rules.
 
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyEventJson, WhyWaitJson } from '../../api/why.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { currentUpdateSettings } from '../orchestrator/service-settings.ts'
-import { isLive } from '../orchestrator/slots.ts'
+import { dueMs, isLive } from '../orchestrator/slots.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
@@ -44,7 +45,7 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
 
 function dirtyText(view: StoreView, service: Service, tasks: readonly Task[]): string {
   const judge = new DirtyTasks(storedObject(view, service))
-  const live = tasks.filter(isLive)
+  const live = tasks.filter((task) => isLive(task) && !isBeforeTurn(task))
   const dirty = live.filter((task) =>
     judge.has(storedObject(view, task), wholeView(view).get('node', task.nodeId)),
   ).length
@@ -61,7 +62,8 @@ function underWay(
   const settings = currentUpdateSettings(service)
   const { id, failedTaskIds, totalSlots, lastSlotDoneAt, waitsSince, waitsFor = 'node' } = service.updateProgress!
   const made = tasks.filter((task) => task.origin?.updateId === id && isLive(task))
-  const starting = made.filter((task) => compareTaskStates(task.status.state, 'running') < 0)
+  const isPrepared = (task: Task): boolean => isBeforeTurn(task) && task.status.state === 'ready'
+  const starting = made.filter((task) => compareTaskStates(task.status.state, 'running') < 0 && !isPrepared(task))
   const allowed = Math.floor(settings.maxFailureRatio * totalSlots)
   const because = [
     `${dirtyText(view, service, tasks)}; ${settings.order}, ${Number.isFinite(settings.parallelism) ? `${settings.parallelism} at a time` : 'all at once'}`,
@@ -81,7 +83,7 @@ function underWay(
   ]
   const deadlineMs = progressDeadlineMs(service.spec.Labels)
   const deadlines = starting.flatMap((task): WhyWaitJson[] => {
-    const untilMs = deadlineMs === undefined ? 0 : parseTime(task.meta.createdAt) + deadlineMs
+    const untilMs = deadlineMs === undefined ? 0 : dueMs(task) + deadlineMs
     if (untilMs <= nowMs) return []
     return [{ For: `${slotName(view, task)} to run (progress deadline)`, Until: formatTime(untilMs) }]
   })

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { isBeingUpdated, type NextImage, nextImageOf, nextImageOn } from '../../api/images/next-image.ts'
 import { LIMITS } from '../../api/limits.ts'
+import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { Service, StoreObject, Task } from '../../api/objects.ts'
 import { paddedLogin } from '../../api/registry-login.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
@@ -105,12 +106,12 @@ function orderOf({ id, specVersion, spec, registryAuth }: Service, image: string
 }
 
 function hasUnpreparedSuccessor(view: StoreView, { id, serviceId, slot }: Task): boolean {
+  const isBlocked = (task: Task): boolean =>
+    task.status.state === 'new' ||
+    (task.status.error !== '' && (task.status.state === 'pending' || awaitsAddresses(task)))
   return view
     .tasksOfSlot(serviceId, slot)
-    .some(
-      ({ origin, status, desiredState }) =>
-        origin?.predecessorId === id && status.state === 'new' && isToRun(desiredState),
-    )
+    .some((task) => task.origin?.predecessorId === id && isToRun(task.desiredState) && isBlocked(task))
 }
 
 /** Changes when the orders for a service change. The updater writes its progress much more often. */

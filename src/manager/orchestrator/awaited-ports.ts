@@ -9,14 +9,14 @@ import { groupBy } from '../../lib/group-by.ts'
 import { routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from './service-settings.ts'
-import { isRunning, newest } from './slots.ts'
+import { isRunning, newest, slotKey } from './slots.ts'
 
 /** Tasks that are known to listen. `moved` and `bySlot` run the service's present program. */
 interface Listeners {
   readonly running: Task | undefined
   /** It listens, but not where its predecessor did. */
   readonly moved: Task | undefined
-  readonly bySlot: ReadonlyMap<number | string, Task | undefined>
+  readonly bySlot: ReadonlyMap<string, Task | undefined>
 }
 
 /** For the new tasks of one service in one pass. */
@@ -85,10 +85,6 @@ export class AwaitedPorts {
     const routes = this.#service.httpRole ? routeReader(this.#view)({ Labels }).routes : []
     return [...targetPorts(endpoint), ...routes.flatMap(({ port }) => port ?? [])]
   }
-}
-
-function slotKey({ slot, nodeId }: Task): number | string {
-  return slot || nodeId
 }
 
 /** A task that has never counted as running passes on what it has waited for. */

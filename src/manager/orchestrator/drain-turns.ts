@@ -1,15 +1,16 @@
 // Moves the running replicas of a stop-first service off drained nodes in turns, as many at a time as its updates replace. The restart
 // supervisor has created their successors already, so that all nodes pull side by side.
 
+import { serves } from '../../api/convergence/slot-task.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
-import { handOver, hasNoNode, preparationOf } from './handover.ts'
+import { handOver, hasNoNode, isPrepared, preparationOf } from './handover.ts'
 import { leavesInTurn } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { currentUpdateSettings } from './service-settings.ts'
-import { isRunning, isServing, isStarting, newest, type StandingSlot } from './slots.ts'
+import { isRunning, isStarting, newest, type StandingSlot } from './slots.ts'
 
 /** A drain must end, also if the service never runs elsewhere. */
 const DEADLINE_MS = 5 * 60_000
@@ -47,12 +48,12 @@ function dueMoves(plan: ServicePlan, slots: readonly StandingSlot[], moves: read
   // A replica that no node takes has to stop all the same, but only after those that can move.
   if (moves.every((move) => stageOf(move) === 'no-node')) return down === 0 ? open : []
   const turns = Math.max(0, currentUpdateSettings(plan.service).parallelism - down)
-  return open.filter((move) => stageOf(move) === 'prepared' || stageOf(move) === 'needs-address').slice(0, turns)
+  return open.filter(({ successor }) => successor && isPrepared(plan, successor)).slice(0, turns)
 }
 
 /** Whether the slot does not serve now, and may do so without anybody's help. */
 function isComing({ live }: StandingSlot): boolean {
-  return !live.some(isServing) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isNewcomer(task))
+  return !live.some(serves) && live.some((task) => (isStarting(task) && !hasNoNode(task)) || isNewcomer(task))
 }
 
 /** A successor that has failed, or does not take traffic. */

@@ -2,6 +2,7 @@
 // `ready`. Its node pulls the image and creates the container, and only then the old task stops. So a successor that cannot be prepared
 // costs no replica.
 
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
@@ -10,15 +11,23 @@ import { isDelayed } from './restart-backoff.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { hasEnded, isRunning, type Slot } from './slots.ts'
 
-/** `needs-address`: the network is full, so the successor can only get the address of the old task. */
-export type Preparation = 'prepared' | 'preparing' | 'no-node' | 'needs-address'
+/** `needs-end`: the successor can only get the address or the room of the old task, so it cannot be prepared any further. */
+export type Preparation = 'prepared' | 'needs-end' | 'preparing' | 'no-node' | 'no-image'
 
 export function preparationOf(plan: ServicePlan, successor: Task): Preparation {
-  const { state, error } = successor.status
-  if (state === 'new' && error !== '' && plan.service.problem?.code === 'ADDRESSES_EXHAUSTED') return 'needs-address'
+  if (plan.needsEndOfPredecessor(successor)) {
+    const image = plan.imageFor(successor)
+    return typeof image === 'object' ? 'no-image' : image === 'fetching' ? 'preparing' : 'needs-end'
+  }
   if (hasNoNode(successor)) return 'no-node'
-  const isCreated = compareTaskStates(state, 'ready') >= 0 && !hasEnded(successor)
+  const isCreated = compareTaskStates(successor.status.state, 'ready') >= 0 && !hasEnded(successor)
   return isCreated && !isDelayed(plan, successor) ? 'prepared' : 'preparing'
+}
+
+/** Whether the successor waits for nothing but its turn. */
+export function isPrepared(plan: ServicePlan, successor: Task): boolean {
+  const stage = preparationOf(plan, successor)
+  return stage === 'prepared' || stage === 'needs-end'
 }
 
 /** Whether the scheduler has tried in vain to place the task. */
@@ -29,10 +38,6 @@ export function hasNoNode({ status }: Task): boolean {
 /** Whether the task must not start yet, because the old task of its slot has not been told to stop. */
 export function awaitsTurn(slot: Slot, task: Task): boolean {
   return isBeforeTurn(task) && slot.live.some((other) => other !== task && isRunning(other))
-}
-
-export function isBeforeTurn({ followsPredecessor, turnAt }: Task): boolean {
-  return followsPredecessor === true && turnAt === undefined
 }
 
 /** Stops the old tasks. The restart supervisor starts the successor when they have ended. */

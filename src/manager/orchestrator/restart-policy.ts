@@ -21,7 +21,11 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
     return attempts.length <= (maxAttempts || RESTARTS_IN_A_RUN)
   }
   if (maxAttempts === 0) return true
-  const restarts = slotTasks.filter((one) => one.specVersion === task.specVersion && one.origin?.kind === 'restart')
+  // Reboots and drains must not use up the attempts of a service. A job may have done a part of its work, so there each attempt counts.
+  const countsAll = isJob(service.spec)
+  if (!countsAll && task.status.cause?.EndedByNode) return true
+  const isAttempt = ({ origin }: Task): boolean => origin?.kind === 'restart' && (countsAll || !origin.isAfterLostNode)
+  const restarts = slotTasks.filter((one) => one.specVersion === task.specVersion && isAttempt(one))
   if (windowMs === 0) return restarts.length < maxAttempts
   const endedMs = endOf(task)
   const recent = restarts.filter((one) => {

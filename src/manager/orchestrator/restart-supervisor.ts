@@ -1,20 +1,21 @@
 // Restarts tasks: replaces tasks that have ended or lost their node, starts the successors when their delay is over, and resets the failure
 // count of tasks that run well.
 
+import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
-import { awaitsTurn, handOver, isBeforeTurn, preparationOf } from './handover.ts'
+import { awaitsTurn, handOver, isPrepared } from './handover.ts'
 import type { NewTask } from './new-task.ts'
 import { isMovingIn } from './rebalance-run.ts'
 import { failuresWith, isDelayed, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from './restart-backoff.ts'
 import { shouldRestart } from './restart-policy.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { isGlobal, isJob, stopGraceMs } from './service-settings.ts'
-import { dueMs, hasEnded, isDown, isInvalidNode, isLive, isRunning, isServing, mayRun, type Slot } from './slots.ts'
+import { dueMs, hasEnded, isDown, isInvalidNode, isLive, isRunning, mayRun, type Slot } from './slots.ts'
 import { isPaused, runOf } from './update-run.ts'
 
 /** Time for the engine to end a container that was killed after its grace period. After that, the successor starts anyway. */
@@ -77,7 +78,7 @@ function standsInFor(plan: ServicePlan, task: Task): boolean {
 
 /** A paused update makes no further attempt beside an old task that works. */
 function makesNeedless(plan: ServicePlan, task: Task): boolean {
-  const outlastsUpdate = isPaused(plan.service.updateStatus?.State) && isServing(task) && !plan.hasLostNode(task)
+  const outlastsUpdate = isPaused(plan.service.updateStatus?.State) && serves(task) && !plan.hasLostNode(task)
   return outlastsUpdate || standsInFor(plan, task)
 }
 
@@ -122,7 +123,8 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
   const followsPredecessor = awaitsTurn(slot, task)
   // A task that has never been started may have waited for another one to stop.
   const awaited = task.desiredState === 'ready' && plan.preparesFirst ? slot.tasks.filter((one) => !isLive(one)) : []
-  const startsAtOnce = !followsPredecessor && startAfter === '' && ![task, ...awaited].some((one) => isStopping(plan, one))
+  const startsAtOnce =
+    !followsPredecessor && startAfter === '' && ![task, ...awaited].some((one) => isStopping(plan, one))
   const successor = plan.create({
     slot: slot.slot,
     nodeId: isGlobal(plan.service.spec) ? task.nodeId : '',
@@ -134,7 +136,7 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
       kind: 'restart',
       predecessorId: task.id,
       ...inherited(plan, task, lostNode || isRetry),
-      ...(lostNode && { isAfterLostNode: true }),
+      ...((lostNode || task.status.cause?.EndedByNode) && { isAfterLostNode: true }),
       detail: reasonOf(plan, task, lostNode),
     },
   })
@@ -142,7 +144,11 @@ function restart(plan: ServicePlan, slot: Slot, task: Task, lostNode: boolean): 
   return true
 }
 
-function backoffAfter(plan: ServicePlan, task: Task, cause: 'end' | 'lost-node' | 'retry'): Required<Pick<NewTask, 'failures' | 'startAfter'>> {
+function backoffAfter(
+  plan: ServicePlan,
+  task: Task,
+  cause: 'end' | 'lost-node' | 'retry',
+): Required<Pick<NewTask, 'failures' | 'startAfter'>> {
   if (plan.isDirty(task)) return { failures: 0, startAfter: '' }
   if (cause !== 'end') {
     const startAfter = cause === 'retry' && isDelayed(plan, task) ? task.startAfter : ''
@@ -217,8 +223,7 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
 function takeOverMove(plan: ServicePlan, slot: Slot, successor: Task): boolean {
   const old = slot.live.filter(isRunning)
   const isPlainMove = isMovingIn(plan.service, successor) && old.every((task) => standsInFor(plan, task))
-  const stage = preparationOf(plan, successor)
-  if (!isPlainMove || (stage !== 'prepared' && stage !== 'needs-address')) return false
+  if (!isPlainMove || !isPrepared(plan, successor)) return false
   plan.add(...handOver(plan, old, successor))
   return true
 }

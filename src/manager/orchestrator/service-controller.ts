@@ -2,6 +2,7 @@
 // and the removal of services. The controller's keys are service ids.
 
 import { isDeepStrictEqual } from 'node:util'
+import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Allocator } from '../allocator/allocator.ts'
@@ -12,7 +13,7 @@ import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { Scheduler } from '../scheduler/scheduler.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { reconcileGlobal } from './global.ts'
-import { isBeforeTurn } from './handover.ts'
+import {} from './handover.ts'
 import { asJob } from './job-runs.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob } from './jobs.ts'
 import { reconcileReplicated } from './replicated.ts'

@@ -2,6 +2,7 @@
 // pass, which follows as soon as these changes are applied.
 
 import { hasFeature } from '../../api/feature-levels.ts'
+import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
 import type { Cluster, Node, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates, type TaskState } from '../../api/spec.ts'
 import type { Stall } from '../../lib/awake-clock.ts'
@@ -9,6 +10,7 @@ import type { Random } from '../../lib/random.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
+import { needsEndOfPredecessor } from '../scheduler/blocked-successor.ts'
 import { withRejections } from '../scheduler/rejections.ts'
 import { hasUntriedNode } from '../scheduler/untried-node.ts'
 import type { Change, StoreView } from '../store/types.ts'
@@ -19,7 +21,7 @@ import { isMigration, isRunningMigration, isToBeRepeated } from './migrations.ts
 import { type NewTask, newTask } from './new-task.ts'
 import { shouldRestart } from './restart-policy.ts'
 import { isJob } from './service-settings.ts'
-import { isInvalidNode, isLive } from './slots.ts'
+import { isInvalidNode, isLive, isRunning } from './slots.ts'
 import { startsFirst } from './starts-first.ts'
 import { SuccessorRoom } from './successor-room.ts'
 import { DirtyTasks } from './task-dirty.ts'
@@ -81,6 +83,17 @@ export class ServicePlan {
     if (task.status.state !== 'rejected' || !isLive(task) || this.isDirty(task)) return false
     const ofSlot = this.#view.tasksOfSlot(task.serviceId, task.slot)
     return shouldRestart(this.service, task, ofSlot) && hasUntriedNode(this.#view, task)
+  }
+
+  needsEndOfPredecessor(successor: Task): boolean {
+    return needsEndOfPredecessor(this.#view, successor)
+  }
+
+  /** Whether the node of the task that the successor replaces has the successor's image. */
+  imageFor({ serviceId, slot, nodeId }: Task): NextImageState {
+    const isOld = (task: Task): boolean => isRunning(task) && (slot > 0 || task.nodeId === nodeId)
+    const old = this.#view.tasksOfSlot(serviceId, slot).find(isOld)
+    return old ? nextImageOn(old, this.service, this.node(old.nodeId)) : 'unknown'
   }
 
   /** Whether the service is meant to complete once, see migrations.ts. */

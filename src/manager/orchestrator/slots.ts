@@ -43,11 +43,6 @@ export function isRunning(task: Task): boolean {
   return task.status.state === 'running' && isLive(task)
 }
 
-/** Whether clients get answers from the task. */
-export function isServing(task: Task): boolean {
-  return isRunning(task) && !task.status.isNotReady
-}
-
 /** Whether the task does not run yet but should: it waits for a node, or its node is preparing the container. */
 export function isStarting(task: Task): boolean {
   return isLive(task) && compareTaskStates(task.status.state, 'running') < 0

@@ -1,13 +1,15 @@
 // Counts the failures of an update's tasks, and pauses the update or rolls it back if there are too many. A failure within a task's
 // monitor period counts at once. Later ones count from the second on: a single one may have nothing to do with the new version.
 
+import { isExcused } from '../../api/convergence/failure-series.ts'
+import { hasExited, isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
-import { compareTaskStates, type TaskState } from '../../api/spec.ts'
+import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
-import { isBeforeTurn, preparationOf } from './handover.ts'
+import { isPrepared } from './handover.ts'
 import { loginAfterRollback } from './next-login.ts'
 import { shouldRestart } from './restart-policy.ts'
 import type { ServicePlan } from './service-plan.ts'
@@ -15,12 +17,9 @@ import { currentUpdateSettings, isRollingBack, restartSettings, type UpdateSetti
 import { dueMs, isLive, slotKey } from './slots.ts'
 import { isUnderWay, progressOf } from './update-run.ts'
 
-/** `complete` is among them, because a service's tasks should run until they are told to stop. */
-const FAILURES: ReadonlySet<TaskState> = new Set(['complete', 'failed', 'rejected'])
-
-/** Whether the task has ended by itself, and not because of its node. */
-export function hasFailed({ status, isRetriedElsewhere }: Task): boolean {
-  return FAILURES.has(status.state) && !status.cause?.EndedByNode && !isRetriedElsewhere
+/** Whether the task has ended by itself. Exit code 0 counts too, because a service's tasks should run until they are told to stop. */
+export function hasFailed(task: Task): boolean {
+  return hasExited(task) && !isExcused(task)
 }
 
 /** @returns 'stop' if the update was paused or rolled back; the caller must then make no other changes in this pass */
@@ -38,7 +37,9 @@ export function judgeUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' | '
   }
   let progress = before
   let decisive: Task | undefined
-  const failed = tasks.filter((one) => one.specVersion === service.specVersion && hasFailed(one) && !plan.retriesElsewhere(one))
+  const failed = tasks.filter(
+    (one) => one.specVersion === service.specVersion && hasFailed(one) && !plan.retriesElsewhere(one),
+  )
   for (const task of failed.sort(byEnd)) {
     const counted = progress.failedTaskIds.length
     progress = withFailure(plan, progress, task, settings)
@@ -104,7 +105,7 @@ export function exitsOnPurpose(plan: ServicePlan): boolean {
  */
 export function isOverdue(plan: ServicePlan, task: Task, withinMs: number | undefined): boolean {
   if (withinMs === undefined || !isLive(task) || compareTaskStates(task.status.state, 'running') >= 0) return false
-  if (isBeforeTurn(task) && ['prepared', 'needs-address'].includes(preparationOf(plan, task))) return false
+  if (isBeforeTurn(task) && isPrepared(plan, task)) return false
   const sinceMs = dueMs(task)
   const deadlineMs = isFromTheFuture(sinceMs, plan.nowMs) ? sinceMs + withinMs : endOfWatch(sinceMs, withinMs, plan)
   if (deadlineMs <= plan.nowMs) return true

@@ -1,27 +1,19 @@
 // One pass of the updater over the slots of a service: which old tasks stop now, and which new ones are created. With stop-first, the
 // successors of the next slots are prepared while the current ones start, so that their pull adds no time (handover.ts).
 
+import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
+import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
-import { awaitsTurn, dismiss, handOver, hasNoNode, isBeforeTurn, preparationOf } from './handover.ts'
+import { awaitsTurn, dismiss, handOver, hasNoNode, preparationOf } from './handover.ts'
 import { isMovingIn } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { currentUpdateSettings, isRollingBack, type UpdateSettings } from './service-settings.ts'
-import {
-  hasEnded,
-  isDown,
-  isInvalidNode,
-  isLive,
-  isRunning,
-  isServing,
-  mayRun,
-  newest,
-  type StandingSlot,
-} from './slots.ts'
+import { hasEnded, isDown, isInvalidNode, isLive, isRunning, mayRun, newest, type StandingSlot } from './slots.ts'
 import { hasFailed, isOverdue } from './update-failures.ts'
 import { holdingTask } from './update-hold.ts'
 import { isPaused, progressOf } from './update-run.ts'
@@ -31,8 +23,6 @@ export interface Obstacle {
   readonly text: string
 }
 
-/** After this many failures in a row in a slot, the update no longer waits for the slot. */
-const FAILURES_TO_GIVE_UP = 3
 /** Nearly every change in the cluster can make room for a successor, so an update that waits for room looks again after this time. */
 const ROOM_RETRY_MS = 2_000
 
@@ -56,8 +46,8 @@ export class UpdateStep {
   /** number of slots whose successor is prepared beside the old task; limited by `parallelism` too */
   #preparing = 0
   #unsettled = 0
-  /** why the first slot that keeps its old task has no place for a new one */
-  #noRoom: string | undefined
+  /** why the first slot that keeps its old task cannot get a new one */
+  #lack: Obstacle | undefined
 
   constructor(plan: ServicePlan, slots: readonly StandingSlot[]) {
     const { service } = plan
@@ -82,7 +72,7 @@ export class UpdateStep {
       const place = slot > 0 ? slot : this.#plan.node(nodeId)?.description.Hostname || nodeId
       return { kind: 'new-task', text: `the new task of ${serviceName}.${place} is down` }
     }
-    return this.#noRoom === undefined || this.#preparing > 0 ? undefined : { kind: 'node', text: this.#noRoom }
+    return this.#preparing > 0 ? undefined : this.#lack
   }
 
   /** Applies the changes that need no turn. They also stop a second task that an earlier update has left in a slot. */
@@ -94,18 +84,19 @@ export class UpdateStep {
   advance(): void {
     this.tidy()
     const { parallelism } = this.#settings
-    const serves = ({ standing }: StandingSlot): boolean => standing.some(isServing)
-    const idle = this.#startable.filter((slot) => !serves(slot))
+    const isServed = ({ standing }: StandingSlot): boolean => standing.some(serves)
+    const idle = this.#startable.filter((slot) => !isServed(slot))
     const unplaced = new Set(idle.filter(({ standing }) => standing.some(hasNoNode)))
     for (const slot of idle) if (!unplaced.has(slot)) this.#startInTurn(slot)
     for (const { old, successor } of this.#prepared) {
       if (this.#places >= parallelism || this.#plan.isFull) break
-      if (this.#holder && old.some(isServing)) continue
+      if (this.#holder && old.some(serves)) continue
       this.#places++
       this.#preparing = Math.max(0, this.#preparing - 1)
       this.#plan.add(...handOver(this.#plan, old, successor))
     }
-    if (!this.#holder) for (const slot of this.#startable.filter(serves)) this.#startInTurn(slot)
+    if (!this.#holder && this.#lack?.kind !== 'image')
+      for (const slot of this.#startable.filter(isServed)) this.#startInTurn(slot)
     for (const slot of unplaced) if (this.#places + this.#preparing < parallelism) this.#startInTurn(slot)
   }
 
@@ -142,7 +133,7 @@ export class UpdateStep {
     // The old and the new task both run. This pass tells the old task to stop, and the update waits for its end.
     if (runs) return 'awaited'
     const next = newest(clean.filter(isLive))
-    if (!next || (next.failures ?? 0) >= FAILURES_TO_GIVE_UP) return 'failing'
+    if (!next || (next.failures ?? 0) >= FAILURES_IN_A_LOOP) return 'failing'
     return isOverdue(this.#plan, next, this.#progressDeadlineMs) ? 'failing' : 'awaited'
   }
 
@@ -195,13 +186,12 @@ export class UpdateStep {
     // If the new task has lost its node or the node is drained, the restart supervisor first replaces the new task.
     if (clean.some((task) => task.nodeId !== '' && isInvalidNode(plan.node(task.nodeId)))) return []
     // The version that has paused the update does not replace a task that works.
-    if (isPaused(plan.service.updateStatus?.State) && dirty.some(isServing)) return dismissed(clean)
+    if (isPaused(plan.service.updateStatus?.State) && dirty.some(serves)) return dismissed(clean)
     const runs = newest(clean.filter(isRunning))
     if (runs) {
       const stays = (task: Task): boolean =>
-        isMovingIn(plan.service, task) ||
-        (dirty.includes(task) && isServing(task) && (!isServing(runs) || !!this.#holder))
-      if (!isServing(runs) && dirty.some(isServing)) this.#places++
+        isMovingIn(plan.service, task) || (dirty.includes(task) && serves(task) && (!serves(runs) || !!this.#holder))
+      if (!serves(runs) && dirty.some(serves)) this.#places++
       return dismissed(slot.standing.filter((task) => task !== runs && !stays(task)))
     }
     const next = newest(clean)!
@@ -240,6 +230,11 @@ export class UpdateStep {
     const plan = this.#plan
     const stage = preparationOf(plan, successor)
     if (hasEnded(successor) || (stage === 'no-node' && this.#mustStay(old))) return
+    const image = stage === 'no-image' ? plan.imageFor(successor) : undefined
+    if (typeof image === 'object') {
+      this.#lack ??= { kind: 'image', text: image.failed }
+      return
+    }
     if (stage === 'preparing' && isOverdue(plan, successor, this.#progressDeadlineMs)) return
     this.#preparing++
     // Its room is still taken by a task that waits in the same way, as when two services exchange their nodes.
@@ -253,7 +248,7 @@ export class UpdateStep {
     const old = this.#settings.order === 'stop-first' ? newest(tasks.filter(isRunning)) : undefined
     const obstacle = old && this.#plan.room.claim(old)
     if (obstacle === undefined) return false
-    this.#noRoom ??= obstacle
+    this.#lack ??= { kind: 'node', text: obstacle }
     this.#plan.lookAgainAt(this.#plan.nowMs + ROOM_RETRY_MS)
     return true
   }

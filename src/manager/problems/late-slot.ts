@@ -43,7 +43,7 @@ export function lateSlot(
   // The restart delay after a success is the pause that the user has asked for.
   const since = isUnready
     ? task.meta.updatedAt
-    : (before?.status.state === 'complete' && task.startAfter) || first.meta.createdAt
+    : (before?.status.state === 'complete' && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
   if (isStillListed || hadGivenUp(service, slot, predecessorOf(view, first))) return { since, cause }
   // A task that has waited long for its node or its volume still needs time to start.
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
