@@ -6,7 +6,7 @@ import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/clock.ts'
-import { isLive, serves } from '../../src/manager/orchestrator/slots.ts'
+import { isLive } from '../../src/manager/orchestrator/slots.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 const OLD = 'ok:v=1'
