@@ -101,7 +101,8 @@ function isAskedByName({ to }: BenchCluster): boolean {
 
 async function stackCommand({ cluster, leader, registry }: Stage, ...args: readonly string[]): Promise<void> {
   const client = cluster.to === 'engine' ? ['docker'] : cluster.swarmctlArgv()
-  await must([...client, 'stack', ...args, STACK], { env: { ...leader.clientEnv(cluster.to), ...registry.loggedIn() } })
+  const argv = [...client, 'stack', ...args, STACK]
+  await must(argv, { env: { ...leader.clientEnv(cluster.to), ...registry.loggedIn() } })
 }
 
 async function deploy(stage: Stage, { image, script, healthcheck }: Version): Promise<void> {

@@ -191,7 +191,7 @@ t.test('a deployer’s stack follows a tag that was pushed again, or he is told 
   pushed = challenge('Basic')
   t.match(await ci.swarmctl(...deploy), {
     code: 0,
-    stderr: /Cause: .* status 401\n.*--with-registry-auth.*\nAn unchanged tag will not roll out/,
+    stderr: /keeps the deployed digest\n.*\nCause: .* status 401\n.*--with-registry-auth/,
   })
   heard.length = 0
   await admin.swarmctl(...deploy)

@@ -126,8 +126,11 @@ t.test('--prune removes only services of this stack that the file no longer has'
   await served.stack(['deploy', '-d', '--resolve-image', 'never', '-c', '-', 'other'], 'services: {a: {image: x}}')
   const pruned = await served.deploy('services: {b: {image: x}}', '--prune')
   t.match(pruned.stdout, /^Removing service st_a\nUpdating service st_b /)
-  const names = served.cluster.store.list('service').map(({ spec }) => spec.Name ?? '')
-  t.same(new Set(names), new Set(['other_a', 'st_b']))
+  const names = () => new Set(served.cluster.store.list('service').map(({ spec }) => spec.Name ?? ''))
+  t.same(names(), new Set(['other_a', 'st_a', 'st_b']), 'not while the other service does not run')
+  withoutReleases(served)
+  await served.deploy('services: {b: {image: x}}', '--prune')
+  t.same(names(), new Set(['other_a', 'st_b']))
 })
 
 t.test('an invalid stack is refused before the first change', async (t) => {
@@ -248,13 +251,13 @@ t.test('a plan shows the steps of a deployment and changes nothing', async (t) =
   t.equal(changed.exitCode, 2)
   t.equal(
     changed.stdout.split('\n').slice(2).join('\n'),
-    `- service st_old  stops 0 tasks
-~ service st_web  replaces 2 tasks
+    `~ service st_web  replaces 2 tasks
     ~ Labels["com.docker.stack.image"]: nginx:1 → nginx:2
     ~ TaskTemplate.ContainerSpec.Image: nginx:1 → nginx:2
     ~ TaskTemplate.ContainerSpec.Env[A]: 1 → 3
     - TaskTemplate.ContainerSpec.Env[B]: 2
     + TaskTemplate.ContainerSpec.Env[C]: 4
+- service st_old  stops 0 tasks; goes last, when all other services have converged
 
 0 to create, 1 to change (2 tasks replaced), 1 to remove (0 tasks stopped), 1 as they are.
 Release 1 is running, and would be overtaken.
@@ -620,19 +623,24 @@ t.test('a deployment that is refused halfway removes what it has created', async
   const served = await serveWithIngress(t)
   const before = objectsOf(served)
   const subnet = '{ipam: {config: [{subnet: 10.9.0.0/24}]}}'
-  const overlap = await served.deploy(
-    `services: {a: {image: x, networks: [m, n]}}\nnetworks: {m: ${subnet}, n: ${subnet}}`,
-  )
-  t.match(overlap, { exitCode: 1, stdout: /Removing network st_m\n$/, stderr: /^failed to create network st_n/ })
+  const overlap = () =>
+    served.deploy(`services: {a: {image: x, networks: [m, n]}}\nnetworks: {m: ${subnet}, n: ${subnet}}`)
+  t.match(await overlap(), { exitCode: 1, stdout: /^$/, stderr: /failed to create network st_n/ })
   t.same(objectsOf(served), before)
   const objects = 'networks: {i: {external: true, name: ingress}}\nconfigs: {c: {content: a}}'
   const late = () => served.deploy(`services: {a: {image: x, configs: [c]}, b: {image: x, networks: [i]}}\n${objects}`)
   t.match(await late(), {
     exitCode: 1,
-    stdout: /Creating config st_c\nRemoving config st_c\nRemoving network st_default\n$/,
+    stdout: /^$/,
     stderr: /failed to create service st_b/,
   })
+  t.same(objectsOf(served), before, 'the leader checks everything before it creates anything')
   withoutReleases(served)
+  t.match(await overlap(), {
+    exitCode: 1,
+    stdout: /Removing network st_m\n$/,
+    stderr: /^failed to create network st_n/,
+  })
   t.match(await late(), {
     exitCode: 1,
     stdout: /Removing service st_a\nRemoving config st_c\nRemoving network st_default\n$/,

@@ -76,6 +76,11 @@ export class ShopReleases {
     const { cluster } = this.#api
     const release = cluster.store.releasesOf('shop').at(-1)
     if (release?.state !== 'running') return
+    for (const { action, service: name } of state === 'live' ? release.steps : []) {
+      const pruned = action === 'remove' && cluster.store.byName('service', name)
+      if (pruned)
+        cluster.apply([{ kind: 'remove', objectKind: 'service', id: pruned.id, expectedVersion: pruned.meta.version }])
+    }
     const steps = release.steps.map(
       (step) => ({ ...step, state: step.service === failing ? 'failed' : 'done' }) as const,
     )

@@ -334,7 +334,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
     await reached(sick, 'failed')
     t.match(last(sick)?.error, /^(task: non-zero exit \(\d+\): )?dockerexec: unhealthy container$/)
     t.equal(manager.container(sick.id)?.state, 'exited', 'it was stopped')
-    t.strictSame(last(sick)?.cause, { HealthCheck: { ExitCode: 1, Output: 'no database' } })
+    t.strictSame(last(sick)?.cause, { HealthCheck: { ExitCode: 1, Output: 'no database', NeverPassed: true } })
     t.equal(last(healthy)?.cause, undefined)
     await bench.until(() => last(hanging)?.cause !== undefined, 'the failed check of a starting task')
     t.match(last(hanging), { state: 'starting', error: /^$/, cause: { HealthCheck: { Output: 'not ready' } } })

@@ -43,7 +43,9 @@ export function awaitsTurn(slot: Slot, task: Task): boolean {
 /** Stops the old tasks. The restart supervisor starts the successor when they have ended. */
 export function handOver(plan: ServicePlan, old: readonly Task[], successor: Task): readonly Change[] {
   const stops = old.flatMap((task) => plan.stop(task, 'shutdown'))
-  return isBeforeTurn(successor) ? [...stops, plan.update(successor, { turnAt: formatTime(plan.nowMs) })] : stops
+  if (!isBeforeTurn(successor)) return stops
+  // The slots before this one may have shown meanwhile that the program listens elsewhere.
+  return [...stops, plan.update(successor, { turnAt: formatTime(plan.nowMs), ...plan.portsFor(successor) })]
 }
 
 /** Stops a task that its slot does not need. A successor that has only waited for its turn is not worth a line in the history. */

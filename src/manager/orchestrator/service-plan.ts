@@ -185,6 +185,11 @@ export class ServicePlan {
     return { kind: 'create', object: withRejections(this.#view, { ...object, ...this.#ports.of(request.origin) }) }
   }
 
+  /** The ports on which the task should listen, by what is known now. */
+  portsFor({ origin }: Task): Pick<Task, 'awaitedPorts'> {
+    return origin ? this.#ports.of(origin) : {}
+  }
+
   update(task: Task, change: Partial<Task>): Change {
     return { kind: 'update', object: { ...task, ...change }, expectedVersion: task.meta.version }
   }

@@ -128,12 +128,12 @@ async function lookUpHere(context: Context, image: string, registryAuth: string)
     if (!(error instanceof CliError)) throw error
     const login =
       registryAuth === '' ? 'without a login (see --with-registry-auth)' : 'with your login, if you have one'
+    const cause = `${error.message}\nFor a deployer, swarmctl asks the registry from this machine, ${login}.`
     const lines = [
-      `Cause: ${error.message}`,
-      `For a deployer, swarmctl asks the registry from this machine, ${login}.`,
+      `Cause: ${cause}`,
       ...(image.includes('@') ? [] : ['An unchanged tag will not roll out a new image: deploy a new tag or a digest.']),
     ]
-    return { kind: 'failed', cause: error.message, explanation: `${lines.join('\n')}\n` }
+    return { kind: 'failed', cause, explanation: `${lines.join('\n')}\n` }
   }
 }
 
