@@ -71,6 +71,14 @@ for (const [kind, Mode] of Object.entries(MODES)) {
     t.same(runs(shop), ONCE)
   })
 
+  t.test(`${kind}: a release that overtakes it with the same migration waits for it too`, async (t) => {
+    const { shop } = await migrating(t)
+    const { release } = await shop.submit([migrate(LONG, ['node.labels.old!=true']), web('ok:v3')])
+    await shop.pass(30_000)
+    t.equal(shop.images.web, 'ok:v1')
+    t.equal((await shop.endOf(release)).state, 'live')
+  })
+
   t.test(`${kind}: neither a drain, a node's new label nor its loss for a while stops or doubles it`, async (t) => {
     const events = [
       ({ cluster }: ReleasedStack, id: string) => cluster.setAvailability(id, 'drain'),

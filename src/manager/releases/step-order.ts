@@ -17,10 +17,17 @@ export function holdersIn(
   const circles = strongComponents(byName.values(), needs)
   const known = new Map<ReleaseStep, readonly ReleaseStep[]>()
 
+  const isOpenMigration = (step: ReleaseStep, other: ReleaseStep): boolean =>
+    step.action !== 'create' &&
+    (other.state === 'applied' || other.state === 'failed') &&
+    dependenciesOf(specOf(step.service)?.Labels).some(
+      ({ service, condition }) => service === other.service && condition === 'completed',
+    )
   const heldBy = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] => {
     // In a circle, nothing would ever begin.
     if (circles.get(step) === circles.get(other)) return []
-    if (other.action === 'keep') return holders(other)
+    // An unchanged service holds no update back, unless it is a migration of an overtaken release that has not completed.
+    if (other.action === 'keep') return isOpenMigration(step, other) ? [other] : holders(other)
     if (other.state === 'done') return []
     const isComing =
       other.state === 'applied' || (other.state === 'waiting' && !other.runsPreStart && holders(other).length === 0)
