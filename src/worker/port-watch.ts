@@ -25,14 +25,10 @@ const PACE = {
   running: { share: 1 / 3, leastMs: 500, mostMs: 60_000 },
 }
 
-/** How long a task waits whose container cannot be seen. */
-const UNSEEN_MAX_MS = 500
-
 export class PortWatch {
   readonly #options: PortWatchOptions
   #sinceMs: number
   #changedMs: number
-  #seenMs: number
   #ports: readonly number[] | undefined
   #missed: readonly number[]
   #isWaiting: boolean
@@ -45,7 +41,6 @@ export class PortWatch {
     this.#options = options
     this.#sinceMs = clock.nowMs()
     this.#changedMs = this.#sinceMs
-    this.#seenMs = this.#sinceMs
     this.#ports = status.listeningPorts ?? (isStarting ? [] : undefined)
     this.#missed = status.missedPorts ?? []
     this.#isWaiting = isStarting && listenWait(task, container, { ports: [], ageMs: 0, steadyMs: 0 }).kind === 'waits'
@@ -95,11 +90,11 @@ export class PortWatch {
       this.#missed = this.#missed.filter((port) => !ports.includes(port))
     }
     if (wasWaiting) {
-      const wait = ports && listenWait(task, container, { ports, ageMs, steadyMs: nowMs - this.#changedMs })
-      // A container that has just ended cannot be seen either, and the news of its end takes a moment.
-      this.#isWaiting = wait ? wait.kind === 'waits' : nowMs - this.#seenMs < UNSEEN_MAX_MS
-      if (wait) this.#seenMs = nowMs
-      if (wait?.kind === 'over') this.#missed = wait.missed
+      // A container that has ended cannot be seen, and a busy engine tells of its end seconds later. It must not count as running meanwhile.
+      const listening = { ports: ports ?? [], ageMs, steadyMs: nowMs - this.#changedMs }
+      const wait = listenWait(task, container, listening)
+      this.#isWaiting = wait.kind === 'waits'
+      if (wait.kind === 'over') this.#missed = wait.missed
     }
     const { share, leastMs, mostMs } = this.#isWaiting ? PACE.waiting : PACE.running
     this.#lookIn(Math.min(mostMs, Math.max(leastMs, Math.round(ageMs * share))))

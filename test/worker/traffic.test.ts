@@ -45,6 +45,21 @@ t.test('a successor stays starting until it listens, and its ports come with the
   await stop()
 })
 
+t.test('a successor that dies before it listens never runs, however late the engine tells of its end', async (t) => {
+  const { clock, engine, reports, stop } = worker(successor(), {
+    listensAfterMs: 20_000,
+    exit: { afterMs: 9_000, code: 1 },
+  })
+  await clock.advance(3_000)
+  engine.listeningPorts = () => undefined
+  await clock.advance(10_000)
+  t.same(
+    reports().map(({ state }) => state),
+    ['starting', 'failed'],
+  )
+  await stop()
+})
+
 t.test('neither a successor that listens at once nor one of a program that never listened is delayed', async (t) => {
   for (const ports of [[80], []]) {
     const { clock, reports, stop } = worker(successor({ awaitedPorts: ports }), { ports })
