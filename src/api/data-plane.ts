@@ -92,6 +92,11 @@ export interface OverlayEndpoint {
   readonly encrypted: boolean
   /** only set on the ingress network */
   readonly httpRole?: HttpRole
+  /**
+   * Only on the ingress network: the task's own target ports, by `published/protocol`. They differ from the service's while an update
+   * changes them. undefined in records from older managers.
+   */
+  readonly targets?: Readonly<Record<string, number>>
 }
 
 export interface PublishedPort {

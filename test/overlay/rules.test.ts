@@ -339,6 +339,18 @@ t.test('a port that prefers local tasks uses only those, if there are any', asyn
   t.match(rule(3), /100\.64\.2\.11 100\.64\.2\.12 100\.64\.2\.13 : 80$/)
 })
 
+t.test('while an update changes the target port, connections go to the port that their task has', async (t) => {
+  const rule = (...targets: readonly number[]) => {
+    const tasks = targets.map((target, at) =>
+      endpoint(`task${11 + at}`, 'ingress', `100.64.2.${11 + at}`, { targets: { '8080/tcp': target } }),
+    )
+    const changed = service('web', 'ingress', { ports: [{ ...published, target: 81 }] })
+    return chainOf(new Node([...base, changed, ...tasks], 2), 'p4_tcp_8080')?.[0]
+  }
+  t.match(rule(81, 80, 80), /^[^.]*100\.64\.2\.12 100\.64\.2\.13 : 80$/)
+  t.match(rule(81, 81, 80), /^[^.]*100\.64\.2\.11 100\.64\.2\.12 : 81$/)
+})
+
 t.test('a port that another program has is not redirected, but stays in the data plane', async (t) => {
   const node = new Node(base)
   node.run(node.rules.setServedPorts(node.store.state, { taken: new Set(['8080/tcp']), at: new Map() }))

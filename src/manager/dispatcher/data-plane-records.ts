@@ -141,9 +141,18 @@ function endpointRecord(view: RecordView, taskId: string, networkId: string): Da
     ...(isStarting(task) && !lost && { starting: true }),
     encrypted: network.spec.Ingress === true && onEncrypted,
     ...(isBypassed(node) && { leaving: true }),
+    ...(network.spec.Ingress && targetsOf(task)),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
   }
   return { kind: 'end-point', endpoint: lost ? { ...endpoint, lost } : endpoint }
+}
+
+function targetsOf({ endpoint }: Task): Pick<OverlayEndpoint, 'targets'> {
+  const ports = (endpoint?.ports ?? []).filter(({ PublishMode = 'ingress' }) => PublishMode === 'ingress')
+  const entries = ports.map(
+    ({ PublishedPort, Protocol = 'tcp', TargetPort = 0 }) => [`${PublishedPort}/${Protocol}`, TargetPort] as const,
+  )
+  return entries.length > 0 ? { targets: Object.fromEntries(entries) } : {}
 }
 
 /**

@@ -11,6 +11,7 @@ import {
 } from '../../api/data-plane.ts'
 import type { IpFamily } from '../../lib/cidr.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/group-by.ts'
 import { bridgeName, gatewayIpv6, type WithPrefix } from '../records/data-plane-config.ts'
 import { REFUSE_CHAIN } from './data-plane-tables.ts'
 import { EMPTY_FRAGMENT, type Fragment, type Members, type SetElement } from './fragment.ts'
@@ -67,14 +68,25 @@ export function serviceFragment(view: ServiceView): Fragment {
   }
   for (const port of network.ingress ? [...service.ports, ...(service.portsAt ?? [])] : []) {
     const key = `${port.protocol} . ${port.published}`
-    const from = port.preferLocal && local.length > 0 ? local : serving
+    const { from, to } = withOneTarget(port.preferLocal && local.length > 0 ? local : serving, port)
     for (const family of FAMILIES) {
-      const value = target(`p${family}_${port.protocol}_${port.published}`, family, from, port)
+      const value = target(`p${family}_${port.protocol}_${port.published}`, family, from, to)
       elements.push({ table: 'dataPlane', set: `ports${family}`, key, value })
     }
     elements.push(...publishedElements(port, view.served))
   }
   return { ...EMPTY_FRAGMENT, chains, elements, members }
+}
+
+/** A rule has one target port. While an update changes it, the larger group of tasks gets the connections, and the new one in a tie. */
+function withOneTarget(
+  endpoints: readonly OverlayEndpoint[],
+  port: PublishedPort,
+): { readonly from: readonly OverlayEndpoint[]; readonly to: PublishedPort } {
+  const groups = groupBy(endpoints, ({ targets }) => targets?.[`${port.published}/${port.protocol}`] ?? port.target)
+  let [target, from] = [port.target, groups.get(port.target) ?? []]
+  for (const [other, group] of groups) if (group.length > from.length) [target, from] = [other, group]
+  return { from, to: { ...port, target } }
 }
 
 /** Sorts end points into an order that is the same on every node. */
