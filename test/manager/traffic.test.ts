@@ -11,6 +11,7 @@ import { whyTraffic } from '../../src/manager/control/why-traffic.ts'
 import { AnswerWatch } from '../../src/manager/releases/answer-watch.ts'
 import { errorGate } from '../../src/manager/releases/error-gate.ts'
 import { aNetwork } from '../support/objects.ts'
+import { problemsOf } from './support/problem-watch.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
 
@@ -184,4 +185,15 @@ t.test('a release without requests is live, and says that it was not judged', as
   const shop = await shopWithClients(t, 0)
   await shop.deploy(web('v1', GATED))
   t.match(await shop.deploy(web('bad', GATED)), { state: 'live', steps: [{ reason: /not judged: too few requests/ }] })
+})
+
+t.test('a task that never listens is a problem, and its restart waits for the published port again', async (t) => {
+  const shop = await startShop(t)
+  const published = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8000 }] } }
+  await shop.deploy(web('v1:listens-80', published))
+  await shop.deploy(web('v2:listens-0', published))
+  t.match(problemsOf(shop.cluster), [{ Kind: 'service-stuck', Cause: /^not listening on port 80/ }])
+  await shop.cluster.kill(running(shop)[0]!)
+  await shop.pass(90_000)
+  t.same(awaited(shop), [[80], [80]])
 })

@@ -87,9 +87,10 @@ export class AwaitedPorts {
   }
 }
 
-/** A task that has never counted as running passes on what it has waited for. */
-function portsOf({ status, awaitedPorts }: Task): readonly number[] | undefined {
+/** A task that has never counted as running passes on what it has waited for. One that has never listened passes on the published ports. */
+function portsOf({ status, awaitedPorts, endpoint }: Task): readonly number[] | undefined {
   const { state, listeningPorts, container } = status
+  if (listeningPorts?.length === 0) return targetPorts(endpoint?.spec).filter((port) => awaitedPorts?.includes(port))
   const hasStarted = compareTaskStates(state, 'running') >= 0 && container !== undefined
   return listeningPorts ?? awaitedPorts ?? (hasStarted ? undefined : [])
 }

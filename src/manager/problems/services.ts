@@ -1,6 +1,8 @@
 // Services that lack replicas, keep failing, or do not get what their spec asks for.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
+import { serves } from '../../api/convergence/slot-task.ts'
+import { listenWarning, targetPorts } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
@@ -26,7 +28,7 @@ export function serviceProblem(
   const { service, lacking } = count
   const outage = crashLoop(count) ?? missingReplicas(view, count, nowMs, onsets?.outage(service.id, nowMs))
   onsets?.noteOutage(service.id, outage ? lacking.map(placeOf) : [], nowMs)
-  const finding = outage ?? stuck(service, nowMs)
+  const finding = outage ?? stuck(service, nowMs) ?? notListening(view, service)
   if (!finding) return undefined
   const paused = isPaused(service.updateStatus?.State) ? ', and its update is paused' : ''
   return ofService(view, service, { ...finding, Summary: `${finding.Summary}${paused}` })
@@ -96,6 +98,25 @@ function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSl
   const patienceMs = problem ? STALLED_PATIENCE_MS : STARTING_PATIENCE_MS
   if (lacking.length > 0 || nowMs - parseTime(meta.updatedAt) < patienceMs) return undefined
   return { since: meta.updatedAt, cause: () => problem?.message ?? 'the managers have not created its tasks' }
+}
+
+/** The tasks count as running, but clients of the published port are refused. */
+function notListening(view: StoreView, { id, spec }: Service): Finding | undefined {
+  const published = targetPorts(spec.EndpointSpec)
+  const isDeaf = (task: Task): boolean =>
+    serves(task) && (task.status.missedPorts ?? []).some((port) => published.includes(port))
+  const task = view.tasksOfService(id).find(isDeaf)
+  return (
+    task && {
+      Kind: 'service-stuck',
+      Severity: 'warning',
+      Summary: `${spec.Name} has a task that does not listen on its published port`,
+      Cause: listenWarning(task.status),
+      Advice: 'Correct the program or the port, or roll the service back.',
+      Command: command('why', '--type', 'service', spec.Name ?? ''),
+      Since: task.meta.updatedAt,
+    }
+  )
 }
 
 export function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {
