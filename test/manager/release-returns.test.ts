@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
+import { withImage } from './support/small-cluster.ts'
 
 const TAKES_BACK = { RollbackOnFailure: true }
 const stack = (images: Readonly<Record<string, string>>) =>
@@ -104,4 +105,17 @@ t.test('a rollback that has undone a scale is not undone by the next one', async
   await shop.untilRelease(2)
   t.match(await shop.rollBack(), { restores: 1 })
   await t.rejects(shop.rollBack(), /no earlier release/)
+})
+
+t.test('a hotfix of an unchanged service during a release stays, and the failed release is undone', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const aux = shopService('aux', 'ok:v1')
+  await shop.deploy([aux, shopService('api', 'ok:v1'), shopService('web', 'ok:v1')])
+  const files = [aux, shopService('api', 'ok:v2'), shopService('web', 'crash-3000')]
+  const { release } = await shop.submit(files, { RollbackOnFailure: true })
+  await shop.pass(1_000)
+  await shop.update('aux', (spec) => ({ ...spec, TaskTemplate: withImage(spec.TaskTemplate, 'ok:hotfix') }))
+  t.equal((await shop.endOf(release)).state, 'failed')
+  await shop.pass(60_000)
+  t.same(shop.images, { aux: 'ok:hotfix', api: 'ok:v1', web: 'ok:v1' })
 })

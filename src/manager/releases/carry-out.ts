@@ -33,8 +33,8 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
     services: releasedServices(view, release.stack),
     takesBack: target !== undefined,
   }
-  const change = overtakingChange(sight)
-  if (change) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
+  const change = overtakingChange(sight, release.steps)
+  if (change && !outlastsChange(sight)) return isRunning ? stored(overtaken(release, change, nowMs)) : NOTHING
 
   const judged = judgedSteps(sight, watches, nowMs)
   const next = nextSteps(sight, judged.steps, context)
@@ -58,12 +58,20 @@ export function carryOut(view: StoreView, release: Release, watches: StepWatches
   const part = !release.asker && steps.every(isDone) ? partialRelease(view, release.stack) : undefined
   const isFailure = part !== undefined || (hasFailed && !(isRunning && steps.some(isOpen)))
   const state = isFailure ? 'failed' : steps.every(isDone) ? 'live' : 'running'
+  if (change && state === 'live') return stored(overtaken({ ...release, steps }, change, nowMs))
   if (state !== release.state || isLate || (part && part !== release.reason))
     return stored(ended({ ...release, steps }, state, nowMs, part))
   const lookMs = Math.min(judged.nextLookMs, deadlineMs)
   if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
   const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
   return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[replaced({ ...release, steps })]] }
+}
+
+/** A release that must be whole or nothing goes on to its end beside a hotfix of a service that it leaves as it is. */
+function outlastsChange(sight: Sight): boolean {
+  const { release, services, takesBack } = sight
+  const others = release.steps.filter(({ action, service }) => action !== 'keep' || !services.has(service))
+  return takesBack && release.state === 'running' && overtakingChange(sight, others) === undefined
 }
 
 function ended(release: Release, state: ReleaseState, nowMs: number, reason = ''): Release {

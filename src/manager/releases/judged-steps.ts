@@ -29,9 +29,12 @@ export interface JudgedSteps {
 }
 
 /** The subject of a sentence about the change from outside that keeps the release from becoming live; undefined if there is none. */
-export function overtakingChange({ view, release, services }: Sight): string | undefined {
+export function overtakingChange(
+  { view, release, services }: Sight,
+  steps: readonly ReleaseStep[],
+): string | undefined {
   const revisions = revisionsIn(view, release)
-  for (const step of release.steps) {
+  for (const step of steps) {
     const [service, revision] = [services.get(step.service), revisions.get(step.service)]
     if (!revision) continue
     if (!service && (step.action !== 'create' || step.state === 'applied' || step.state === 'done'))

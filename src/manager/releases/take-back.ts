@@ -1,12 +1,13 @@
 // Takes a failed release back. Only the services that it names can change, and a scale that people or an autoscaler have chosen stays.
 
 import type { Release, Revision } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { someOf } from '../../lib/some-of.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { isSameVersion } from '../people/update-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { releasedServices, revisionsIn } from './history.ts'
+import { differenceOf, hasRolledBackItself, releasedServices, revisionsIn } from './history.ts'
 import { type Draft, nextTransaction } from './new-release.ts'
 import { restoringSteps } from './release-steps.ts'
 import { returnPoint, withScale } from './return-point.ts'
@@ -16,8 +17,8 @@ const MAX_NAMED = 3
 /** One transaction ends the failed release and stores the next one. @param base from `returnBase` */
 export function takeBack(view: StoreView, failed: Release, base: Release, context: ReconcileContext): Decision {
   const { stack, number, user, asker, isDetached } = failed
-  const named = new Set(failed.steps.map(({ service }) => service))
-  const revisions = returnPoints(view, failed, base)
+  const named = new Set(failed.steps.flatMap((step) => (isHotfixed(view, failed, step) ? [] : step.service)))
+  const revisions = new Map([...returnPoints(view, failed, base)].filter(([name]) => named.has(name)))
   const others = [...releasedServices(view, stack)].flatMap(([name, service]) => (named.has(name) ? [] : [service]))
   const contents = [...revisions.values(), ...others]
   const newer = contents.filter(({ spec }) => {
@@ -41,6 +42,13 @@ export function takeBack(view: StoreView, failed: Release, base: Release, contex
     transactions: [nextTransaction(view, draft, context, failed)],
     done: { message: 'release is taken back', fields: { stack, number, to: base.number } },
   }
+}
+
+/** Whether somebody has changed, during the release, a service that it leaves as it is. */
+function isHotfixed(view: StoreView, failed: Release, { action, service: name }: ReleaseStep): boolean {
+  const [service, revision] = [view.byName('service', name), revisionsIn(view, failed).get(name)]
+  if (action !== 'keep' || !service || !revision || hasRolledBackItself(service)) return false
+  return differenceOf(service, revision) === 'other'
 }
 
 function returnPoints(view: StoreView, failed: Release, base: Release): ReadonlyMap<string, Revision> {

@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
+import { updateService } from '../../../src/manager/control/services.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/membership/feature-level.ts'
 import { deployRelease, rollBackRelease, type StoredRelease } from '../../../src/manager/releases/store-release.ts'
 import { nanos, SmallCluster } from './small-cluster.ts'
@@ -81,6 +82,13 @@ export class ReleasedStack {
   }
 
   /** Only stores the release. */
+  /** As `service update` does it. */
+  async update(name: string, change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
+    const { id, meta, spec } = this.service(name)
+    const request = { service: id, version: meta.version, spec: change(spec), registryAuth: '', registryAuthFrom: '' }
+    await this.request((context) => updateService(context, { ...request, rollback: '' }))
+  }
+
   submit(specs: readonly ServiceSpec[], options: Partial<DeployRequest> = {}): Promise<StoredRelease> {
     const Services = specs.map((Spec) => ({ Spec }))
     return this.request((context) => deployRelease(context, CALLER, 'shop', { Services, ...options }))
