@@ -157,6 +157,19 @@ for (const [kind, Mode] of Object.entries(MODES)) {
     await shop.request((context) => updateService(context, { ...request, rollback: 'previous' }))
     await shop.pass(60_000)
     t.same([runs(shop), shop.images.migrate], [ONCE, OLD])
+    if (kind === 'job') return
+    await shop.update('migrate', (old) => ({ ...old, Labels: { ...old.Labels, team: 'a' } }))
+    await shop.pass(60_000)
+    t.same(runs(shop), ONCE, 'nor does a label afterwards')
+  })
+
+  t.test(`${kind}: after a rollback, the same migration can be deployed with a repaired service`, async (t) => {
+    const shop = await ReleasedStack.start(t)
+    await shop.deploy([migrate(OLD), web('ok:v1')])
+    await shop.deploy([migrate('exit-200'), web('ok:v2')])
+    await shop.rollBack()
+    t.equal((await shop.deploy([migrate('exit-200'), web('ok:v3')])).state, 'live')
+    t.equal(shop.images.web, 'ok:v3')
   })
 
   t.test(`${kind}: its failure runs no old one, and the same files try it again`, async (t) => {

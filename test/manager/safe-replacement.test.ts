@@ -7,6 +7,7 @@ import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { isLive } from '../../src/manager/orchestrator/slots.ts'
+import { ReleasedStack } from './support/released-stack.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 const OLD = 'ok:v=1'
@@ -319,4 +320,18 @@ t.test('an update and a drain together take no more replicas than one of them', 
       await cluster.stop()
     }
   }
+})
+
+t.test('a scale neither resumes a paused update nor takes away its way back', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const { cluster } = shop
+  await cluster.create('web', { ...spec(3), Name: 'web' })
+  await cluster.untilRunning('web', 3)
+  await shop.update('web', (wanted) => ({ ...wanted, TaskTemplate: withImage(wanted.TaskTemplate, 'missing') }))
+  await cluster.until(() => shop.service('web').updateStatus?.State === 'paused', 'the pause')
+  const Mode = { Replicated: { Replicas: 4 } }
+  await shop.update('web', (wanted) => ({ ...wanted, Mode }))
+  const { updateStatus, previousSpec } = shop.service('web')
+  t.equal(updateStatus?.State, 'paused')
+  t.has(previousSpec, { Mode, TaskTemplate: { ContainerSpec: { Image: OLD } } })
 })

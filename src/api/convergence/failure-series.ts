@@ -37,6 +37,8 @@ export function failureSeries<T extends SlotTask>(tasks: readonly T[], nowMs: nu
     if (!next && !hasExited(task)) break
     // The creation of its successor stands for the end of a task.
     const lifeMs = Math.max(0, (next ? parseTime(next.meta.createdAt) : nowMs) - startMs(task))
+    // The first round over the nodes is one attempt. Later rejections all count, so that the number never falls.
+    if (task.isRetriedElsewhere && !series) continue
     if (isFailure(task, next, lifeMs)) series = extended(series, task, next, lifeMs)
     else if (series && hasEndedSeries(series, task, lifeMs)) series = undefined
   }
@@ -57,11 +59,6 @@ export function recoveryMs({ last, longestLifeMs, how }: FailureSeries<SlotTask>
 /** Whether the task has ended because of its node, and not because of its program or spec. */
 export function isEndedByNode({ status }: SlotTask): boolean {
   return status.cause?.EndedByNode === true || isMisplaced(status)
-}
-
-/** Whether the end is no failure of the service: a node has caused it, or has rejected a task that another node may take. */
-export function isExcused(task: SlotTask): boolean {
-  return isEndedByNode(task) || task.isRetriedElsewhere === true
 }
 
 /** Whether a task that has ended or was told to stop has, as far as its record shows, not served at its end. */
@@ -87,7 +84,7 @@ function forgottenSeries<T extends SlotTask>({ failures = 0, meta }: T): Failure
 }
 
 function isFailure(task: SlotTask, next: SlotTask | undefined, lifeMs: number): boolean {
-  if (!hasExited(task) || isExcused(task) || followsLostNode(next?.origin)) return false
+  if (!hasExited(task) || isEndedByNode(task) || followsLostNode(next?.origin)) return false
   if (task.status.state !== 'complete') return true
   // A program that exits with 0 after a minute, or with a long restart delay, is meant to run now and then.
   const { Condition, Delay = DEFAULT_DELAY_NS } = task.spec.RestartPolicy ?? {}

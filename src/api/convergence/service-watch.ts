@@ -125,7 +125,8 @@ export class ServiceWatch {
     const isRollingBack = state === 'rollback_started' || state === 'rollback_completed'
     const isNew = ({ ID }: TaskJson): boolean => !this.#before.has(ID)
     // The tasks of an earlier attempt at the same spec say nothing about an update that is yet to begin.
-    const tasks = this.#remember(reading).filter((task) => isNew(task) || !awaitsUpdate(service))
+    const counts = (task: TaskJson): boolean => isNew(task) || !awaitsUpdate(service) || hasDoneItsWork(task, reading)
+    const tasks = this.#remember(reading).filter(counts)
     const troubled = lastTroubled(isRollingBack ? reading.tasks.filter(isNew) : reading.tasks)
     if (troubled)
       [this.#problem, this.#hint] = [errorOf(troubled) || this.#problem, failureHint(slotTask(troubled)) ?? this.#hint]
@@ -354,6 +355,13 @@ function awaitsUpdate({ Spec, PreviousSpec, UpdateStatus, JobStatus }: ServiceJs
   // A job has no updates, and its tasks say to which run they belong.
   if (JobStatus) return false
   return !UpdateStatus?.State && !!PreviousSpec && !isDeepStrictEqual(Spec.TaskTemplate, PreviousSpec.TaskTemplate)
+}
+
+/** Whether the task has completed and is the last of its slot, so that no update will come for it. */
+function hasDoneItsWork(task: TaskJson, { service, outdated }: Reading): boolean {
+  if (task.Status.State !== 'complete' || !mayExit(service.Spec) || !outdated) return false
+  const isInSlot = ({ Slot, NodeID }: TaskJson): boolean => (task.Slot ? Slot === task.Slot : NodeID === task.NodeID)
+  return !outdated.some((other) => isInSlot(other) && newestFirst(other, task) < 0)
 }
 
 function graceMs({ Spec }: ServiceJson): number {

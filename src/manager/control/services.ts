@@ -17,7 +17,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { checkSchedule, scheduleWarnings } from '../cron/schedule-checks.ts'
 import { withSchedule } from '../cron/with-schedule.ts'
 import { certificateWarnings } from '../http/overruled-certificates.ts'
-import { isMigration, withoutRun } from '../orchestrator/migrations.ts'
+import { isMigration, keepingIdle, withoutRun } from '../orchestrator/migrations.ts'
 import { loginAfterRollback, nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import { withHiddenValues } from '../people/hidden-values.ts'
@@ -35,6 +35,7 @@ import { skippedStepsWarning } from './pre-start-warnings.ts'
 import { randomName } from './random-name.ts'
 import { requireServiceLabelLevels } from './required-level.ts'
 import { routeWarnings, withRoutesChecked } from './route-checks.ts'
+import { keepingOpenUpdate } from './scale-during-update.ts'
 import { checkIngress, checkPorts, referenceChecks, withNetworkIds } from './service-checks.ts'
 import { serviceWarnings } from './service-warnings.ts'
 import { checkStart } from './start-checks.ts'
@@ -179,7 +180,13 @@ export async function updateService(context: ControlContext, request: ServiceUpd
     if (request.version < current.specVersion || request.version > current.meta.version) throw outOfSequence()
     const rollback = request.rollback === 'previous'
     const writer = { wallMs: context.clock.wallMs(), rights }
-    const next = rollback ? rolledBack(writer, view, current) : updatedService(writer, current, spec, request)
+    const next = rollback
+      ? rolledBack(writer, view, current)
+      : keepingOpenUpdate(
+          wholeView(view),
+          current,
+          keepingIdle(current, updatedService(writer, current, spec, request)),
+        )
     if (rollback) checkContainerOptions(view, next.spec)
     const transaction = replacementOf(view, current, next)
     id = current.id

@@ -4,6 +4,7 @@ import { isAttachment } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { taskName } from '../../api/objects.ts'
 import { TASK_STATES } from '../../api/spec.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { isLive } from '../orchestrator/slots.ts'
@@ -58,8 +59,5 @@ export function isUpToDate(view: StoreView, task: Task): boolean {
   if (service === undefined) return false
   if (service.specVersion === task.specVersion) return true
   if (isLive(task) && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
-  return (
-    JSON.stringify(service.spec.TaskTemplate) === JSON.stringify(task.spec) &&
-    JSON.stringify(service.spec.EndpointSpec) === JSON.stringify(task.endpoint?.spec)
-  )
+  return specsEqual(service.spec.TaskTemplate, task.spec) && specsEqual(service.spec.EndpointSpec, task.endpoint?.spec)
 }

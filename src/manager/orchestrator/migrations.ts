@@ -5,6 +5,7 @@
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ServiceSpec, TaskSpec } from '../../api/spec.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { revisionsIn } from '../releases/history.ts'
 import type { StoreView } from '../store/types.ts'
@@ -63,6 +64,12 @@ export function withoutRun(service: Service): Service {
     jobStatus: { ...jobStatus, isIdle: true },
     ...(!service.jobStatus && { updateStatus: undefined }),
   }
+}
+
+/** A label or a scale must not run the old spec that a rollback has given to a one-shot service. @param next after a user's update */
+export function keepingIdle(current: Service, next: Service): Service {
+  const isSame = specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
+  return current.jobStatus?.isIdle && !next.jobStatus && isSame ? { ...next, jobStatus: current.jobStatus } : next
 }
 
 function endsForGood(spec: ServiceSpec, task: TaskSpec): boolean {

@@ -1,7 +1,7 @@
 // Counts the failures of an update's tasks, and pauses the update or rolls it back if there are too many. A failure within a task's
 // monitor period counts at once. Later ones count from the second on: a single one may have nothing to do with the new version.
 
-import { isExcused } from '../../api/convergence/failure-series.ts'
+import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { hasExited, isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
@@ -19,7 +19,7 @@ import { isUnderWay, progressOf } from './update-run.ts'
 
 /** Whether the task has ended by itself. Exit code 0 counts too, because a service's tasks should run until they are told to stop. */
 export function hasFailed(task: Task): boolean {
-  return hasExited(task) && !isExcused(task)
+  return hasExited(task) && !isEndedByNode(task) && !task.isRetriedElsewhere
 }
 
 /** @returns 'stop' if the update was paused or rolled back; the caller must then make no other changes in this pass */

@@ -13,7 +13,17 @@ import { awaitsTurn, dismiss, handOver, hasNoNode, preparationOf } from './hando
 import { isMovingIn } from './rebalance-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { currentUpdateSettings, isRollingBack, type UpdateSettings } from './service-settings.ts'
-import { hasEnded, isDown, isInvalidNode, isLive, isRunning, mayRun, newest, type StandingSlot } from './slots.ts'
+import {
+  hasEnded,
+  isDown,
+  isInvalidNode,
+  isLive,
+  isRunning,
+  isStarting,
+  mayRun,
+  newest,
+  type StandingSlot,
+} from './slots.ts'
 import { hasFailed, isOverdue } from './update-failures.ts'
 import { holdingTask } from './update-hold.ts'
 import { isPaused, progressOf } from './update-run.ts'
@@ -112,6 +122,9 @@ export class UpdateStep {
     const clean = slot.standing.filter((task) => !dirty.includes(task))
     const made = newest(slot.tasks.filter((task) => task.origin?.updateId === this.#runId))
     const settled = made ? this.#follow(slot, made) : []
+    // A drain or an earlier update may have stopped the old task, and the slot is down all the same.
+    const isTakingOver = (task: Task): boolean => task.turnAt !== undefined && isStarting(task) && !hasNoNode(task)
+    if (clean.some((task) => task !== made && isTakingOver(task))) this.#places++
     // A pass writes a task only once, so the task whose time is recorded can be stopped only in the next pass.
     const unrecorded = settled.length > 0 ? made : undefined
     this.#changes.push([...settled, ...this.#replaced(slot, dirty, clean, unrecorded)])

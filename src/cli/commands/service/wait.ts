@@ -63,7 +63,7 @@ export async function waitForService(context: Context, serviceId: string, option
       if (stage.kind === 'converged') {
         for (const warning of new Set(reading.tasks.flatMap(({ Status }) => Status.Warning ?? [])))
           context.stderr.write(`Warning: ${printable(warning)}\n`)
-        if (service.JobStatus) display?.message(service.JobStatus.Scheduled ? 'job scheduled' : 'job complete')
+        if (service.JobStatus) display?.message(jobOutcome(service.JobStatus))
         else display?.update({ id: 'verify', action: `Service ${serviceId} converged` })
         return
       }
@@ -102,6 +102,11 @@ async function otherTasks(
   const known = new Set(current.map((task) => task.ID))
   const all = await client.json<TaskJson[]>('GET', '/tasks', { filters: { service: { [ID]: true } } })
   return all.filter((task) => !known.has(task.ID))
+}
+
+function jobOutcome({ Scheduled, Idle }: NonNullable<ServiceJson['JobStatus']>): string {
+  if (Scheduled) return 'job scheduled'
+  return Idle ? 'this spec does not run again; a run that has begun goes on to its end' : 'job complete'
 }
 
 /** Shortens "rollback completed" to "completed", because the progress line already begins with "rollback:". */
