@@ -8,7 +8,7 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
-import { awaitsTurn, handOver, isPrepared } from './handover.ts'
+import { awaitsTurn, dismiss, handOver, isPrepared } from './handover.ts'
 import type { NewTask } from './new-task.ts'
 import { isMovingIn } from './rebalance-run.ts'
 import { failuresWith, isDelayed, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from './restart-backoff.ts'
@@ -203,6 +203,11 @@ export function startsAtLatestMs(successor: Task, predecessors: readonly Task[])
 /** Raises the task's desired state from READY to RUNNING when its delay is over and the previous tasks have stopped. */
 export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
   if (isDelayed(plan, task)) return false
+  if (awaitsTurn(slot, task) && plan.startsFirst && !isMovingIn(plan.service, task)) {
+    // The order has changed since the task was placed, perhaps in the room of the old one.
+    plan.add(...dismiss(plan, task))
+    return true
+  }
   if (awaitsTurn(slot, task)) return takeOverMove(plan, slot, task)
   // The old task has ended by itself, or somebody else has stopped it.
   if (isBeforeTurn(task)) {
