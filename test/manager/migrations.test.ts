@@ -163,6 +163,17 @@ for (const [kind, Mode] of Object.entries(MODES)) {
     t.same(runs(shop), ONCE, 'nor does a label afterwards')
   })
 
+  t.test(`${kind}: service rollback lets no service start before any migration has completed`, async (t) => {
+    const shop = await ReleasedStack.start(t)
+    await shop.deploy([migrate('missing:exit-100'), web('ok:v1')])
+    await shop.update('migrate', (old) => ({ ...old, TaskTemplate: migrate('missing:exit-200').TaskTemplate! }))
+    const { id, meta, spec } = shop.service('migrate')
+    const request = { service: id, version: meta.version, spec, registryAuth: '', registryAuthFrom: '' }
+    await shop.request((context) => updateService(context, { ...request, rollback: 'previous' }))
+    await shop.pass(30_000)
+    t.same(shop.cluster.running(shop.service('web').id), [])
+  })
+
   t.test(`${kind}: after a rollback, the same migration can be deployed with a repaired service`, async (t) => {
     const shop = await ReleasedStack.start(t)
     await shop.deploy([migrate(OLD), web('ok:v1')])

@@ -190,7 +190,8 @@ export class Operator {
     const one = () => {
       const name = random.float() < 0.8 ? this.#pick(others) : undefined
       const condition = this.#pick(['started', 'healthy', 'healthy', 'completed'] as const)!
-      return `${name ?? `s${this.#made + 1 + random.below(4)}`}:${condition}`
+      const awaited = name ?? `s${this.#made + 1 + random.below(4)}`
+      return `${awaited}:${condition === 'completed' && mayEndForGood(awaited) ? 'started' : condition}`
     }
     return random.float() < 0.3 ? `${one()},${one()}` : one()
   }
@@ -237,7 +238,7 @@ export class Operator {
           }),
         },
         RestartPolicy: {
-          Condition: this.#pick(['any', 'any', 'any', 'any', 'on-failure', 'none'] as const)!,
+          Condition: mayEndForGood(Name) ? this.#pick(['any', 'on-failure', 'none'] as const)! : 'any',
           Delay: (300 + Math.floor(random.float() * 4_000)) * NANOS_PER_MS,
         },
         ...(attached.length > 0 && { Networks: attached.map(({ id }) => ({ Target: id })) }),
@@ -413,4 +414,12 @@ function describe({ Labels, TaskTemplate, Mode, UpdateConfig }: ServiceSpec): st
   const after = Labels?.[DEPENDS_ON_LABEL] ? ` after ${Labels[DEPENDS_ON_LABEL]}` : ''
   const own = staticAddresses(Labels).map(({ network, addresses }) => ` at ${addresses.join()} of ${network}`)
   return `${TaskTemplate?.ContainerSpec?.Image}${health} ${size} (${Order}, ${Parallelism}, ${FailureAction})${after}${own.join('')}`
+}
+
+/**
+ * Nobody waits for the completion of these services. That would make them migrations, which the cluster never stops, and most of their
+ * programs never end. The pipelines have real migrations.
+ */
+function mayEndForGood(name: string): boolean {
+  return Number(name.slice(1)) % 2 === 0
 }

@@ -88,10 +88,10 @@ function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJs
 
 /** Tasks that complete under another restart condition than `on-failure`, and tasks whose volume is moving, may be absent by design. */
 function isShort(store: StoreView, service: Service): boolean {
-  const { id, spec, schedule } = service
+  const { id, spec, schedule, jobStatus } = service
   const mayBeDone = ({ status, spec }: Task): boolean =>
     status.state === 'complete' && spec.RestartPolicy?.Condition !== 'on-failure'
-  if (schedule || store.tasksOfService(id).some(mayBeDone)) return false
+  if (schedule || jobStatus?.isIdle || store.tasksOfService(id).some(mayBeDone)) return false
   if (store.volumesOfService(spec.Name ?? '').some(({ move }) => move)) return false
   return runningPlaces(store, service).size < (spec.Mode?.Replicated?.Replicas ?? 0)
 }

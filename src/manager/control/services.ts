@@ -17,7 +17,7 @@ import { compareText } from '../../lib/compare-text.ts'
 import { checkSchedule, scheduleWarnings } from '../cron/schedule-checks.ts'
 import { withSchedule } from '../cron/with-schedule.ts'
 import { certificateWarnings } from '../http/overruled-certificates.ts'
-import { isMigration, keepingIdle, withoutRun } from '../orchestrator/migrations.ts'
+import { awaitsFirstRun, isMigration, keepingIdle, withoutRun } from '../orchestrator/migrations.ts'
 import { loginAfterRollback, nextLogin } from '../orchestrator/next-login.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import { withHiddenValues } from '../people/hidden-values.ts'
@@ -318,7 +318,7 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
     previousRegistryAuth: current.registryAuth,
   }
   const isOld = isMigration(wholeView(view), { ...next, specVersion: current.specVersion })
-  if (!isOld || !hasFeature(view.cluster(), 'safeUpdates')) return next
+  if (!isOld || !hasFeature(view.cluster(), 'safeUpdates') || awaitsFirstRun(wholeView(view), current)) return next
   return withoutRun({ ...next, jobStatus: next.jobStatus && current.jobStatus })
 }
 

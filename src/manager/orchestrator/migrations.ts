@@ -56,6 +56,14 @@ export function isToBeRepeated(view: StoreView, service: Service, task: Task): b
   return (hasEnded(task) || !isLive(task)) && isMigration(view, service)
 }
 
+/** Whether a service still waits for the first completion of this one, so that no spec of it is an old migration. */
+export function awaitsFirstRun(view: StoreView, { id, spec }: Service): boolean {
+  const waitsForIt = ({ status: { state, wait } }: Task): boolean =>
+    state === 'pending' && wait?.For === 'services' && wait.Services.some(({ Name }) => Name === spec.Name)
+  if (view.tasksOfService(id).some(({ status }) => status.state === 'complete')) return false
+  return view.list('service').some((other) => view.tasksOfService(other.id).some(waitsForIt))
+}
+
 /** The service starts no task until its next update. A one-shot service has the status of a job for that time. */
 export function withoutRun(service: Service): Service {
   const { jobStatus = { iteration: 0, lastExecution: service.meta.createdAt } } = service

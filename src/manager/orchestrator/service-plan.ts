@@ -106,6 +106,11 @@ export class ServicePlan {
     return !task.standsFor && isRunningMigration(this.#view, task)
   }
 
+  /** Whether an update has to wait for the task's end before it can replace it. */
+  isOutdatedMigration(task: Task): boolean {
+    return this.#dirty.has(task, this.node(task.nodeId)) && this.isRunningMigration(task)
+  }
+
   /** The slots that return to data, the most senior first. */
   slotsWithData(): readonly number[] {
     return slotsWithData(this.#view, this.service)

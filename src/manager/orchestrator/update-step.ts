@@ -112,8 +112,9 @@ export class UpdateStep {
 
   #look(slot: StandingSlot): void {
     const dirty = slot.standing.filter((task) => this.#plan.isDirty(task))
-    if (dirty.length > 0) this.dirty++
-    if (slot.busy) {
+    const migrates = slot.live.some((task) => this.#plan.isOutdatedMigration(task))
+    if (dirty.length > 0 || migrates) this.dirty++
+    if (slot.busy || migrates) {
       this.#places++
       if (slot.live.some(isBeforeTurn)) this.#preparing++
       this.#unsettled++
