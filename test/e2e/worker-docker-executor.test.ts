@@ -43,6 +43,7 @@ const executor = new DockerExecutor({
   nodeId: NODE_ID,
   engine: `unix://${engine.socket}`,
   execRoot: engine.execRoot,
+  engineProc: engine.proc,
   clock,
   log: silentLog,
   dockerSocket: () => Promise.resolve({ path: join(engine.dir, 'swarmd.sock'), isShared: false }),

@@ -63,6 +63,10 @@ export class WorkerEngine {
     return join(this.dir, 'docker.sock')
   }
 
+  get proc(): string {
+    return `/proc/${this.#initPid}/root/proc`
+  }
+
   /** Starts the daemon, also after a stop. */
   async start(flags: readonly string[] = []): Promise<void> {
     const daemon = [

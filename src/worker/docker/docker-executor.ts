@@ -88,6 +88,8 @@ export interface DockerExecutorOptions {
   readonly engine: string
   /** directory for runtime state, such as secrets on a memory-backed file system; the engine must see it at the same path */
   readonly execRoot: string
+  /** /proc as the engine sees it, if it has process ids of its own */
+  readonly engineProc?: string
   /** Gets a task's image from another node. It resolves with the reason if it cannot, and with '' otherwise. */
   readonly imageFromPeer?: (request: ImageRequest, signal: AbortSignal) => Promise<string>
   readonly clock: Clock
@@ -420,7 +422,7 @@ export class DockerExecutor implements Executor {
   }
 
   listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined> {
-    return listeningPorts(container)
+    return listeningPorts(container, this.#options.engineProc)
   }
 
   runHooks(container: ObservedContainer, phase: HookPhase, signal: AbortSignal): Promise<void> {

@@ -20,15 +20,15 @@ const MAX_PROCESSES = 64
 const MAX_DESCRIPTORS = 256
 
 /** In ascending order; undefined if the container has ended or cannot be seen from here. */
-export async function listeningPorts({
-  pid,
-  containerId,
-}: Pick<ObservedContainer, 'pid' | 'containerId'>): Promise<readonly number[] | undefined> {
+export async function listeningPorts(
+  { pid, containerId }: Pick<ObservedContainer, 'pid' | 'containerId'>,
+  proc = '/proc',
+): Promise<readonly number[] | undefined> {
   try {
-    if (!(await readFile(`/proc/${pid}/cgroup`, 'utf8')).includes(containerId)) return undefined
+    if (!(await readFile(`${proc}/${pid}/cgroup`, 'utf8')).includes(containerId)) return undefined
     // A kernel without IPv6 has no second table.
-    const all = [...(await listeners(pid, 'tcp')), ...(await listeners(pid, 'tcp6').catch(() => []))]
-    const own = all.length > 0 && (await isOnHostNetwork(pid)) ? await descriptorsOf(pid) : undefined
+    const all = [...(await listeners(proc, pid, 'tcp')), ...(await listeners(proc, pid, 'tcp6').catch(() => []))]
+    const own = all.length > 0 && (await isOnHostNetwork(proc, pid)) ? await descriptorsOf(proc, pid) : undefined
     const ports = all.filter(({ inode }) => own?.has(`socket:[${inode}]`) ?? true).map(({ port }) => port)
     return [...new Set(ports)].sort((a, b) => a - b)
   } catch {
@@ -36,9 +36,9 @@ export async function listeningPorts({
   }
 }
 
-async function listeners(pid: number, table: 'tcp' | 'tcp6'): Promise<readonly Listener[]> {
+async function listeners(proc: string, pid: number, table: 'tcp' | 'tcp6'): Promise<readonly Listener[]> {
   const found: Listener[] = []
-  const file = createReadStream(`/proc/${pid}/net/${table}`, { highWaterMark: PAGE_BYTES })
+  const file = createReadStream(`${proc}/${pid}/net/${table}`, { highWaterMark: PAGE_BYTES })
   for await (const line of lines(file)) {
     const [number, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/)
     if (number === 'sl') continue
@@ -51,16 +51,16 @@ async function listeners(pid: number, table: 'tcp' | 'tcp6'): Promise<readonly L
 }
 
 /** The table of such a container has the sockets of the whole machine. */
-async function isOnHostNetwork(pid: number): Promise<boolean> {
-  return (await readlink(`/proc/${pid}/ns/net`)) === (await readlink('/proc/self/ns/net'))
+async function isOnHostNetwork(proc: string, pid: number): Promise<boolean> {
+  return (await readlink(`${proc}/${pid}/ns/net`)) === (await readlink('/proc/self/ns/net'))
 }
 
 /** What the process and its descendants have open. Any of them may end meanwhile. */
-async function descriptorsOf(pid: number): Promise<ReadonlySet<string>> {
+async function descriptorsOf(proc: string, pid: number): Promise<ReadonlySet<string>> {
   const targets = new Set<string>()
   const pids = [String(pid)]
   for (let at = 0; at < Math.min(pids.length, MAX_PROCESSES); at++) {
-    const folder = `/proc/${pids[at]}`
+    const folder = `${proc}/${pids[at]}`
     const numbers = (await readdir(`${folder}/fd`).catch(() => [])).filter((name) => Number(name) < MAX_DESCRIPTORS)
     for (const target of await Promise.all(numbers.map((name) => readlink(`${folder}/fd/${name}`).catch(() => ''))))
       targets.add(target)
