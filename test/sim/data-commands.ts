@@ -135,7 +135,13 @@ export class DataCommands {
     return this.command(
       `node rm${isForced ? ' --force' : ''}`,
       this.#host(id),
-      (context) => removeNode(context, id, isForced),
+      async (context) => {
+        // Another user may have promoted the node since it was chosen.
+        const node = context.view.get('node', id)
+        if (isForced && node?.spec.Role === 'manager' && node.status.state === 'down')
+          await updateNode(context, context.sight, id, node.meta.version, { ...node.spec, Role: 'worker' })
+        await removeNode(context, id, isForced)
+      },
       () => (isForced ? {} : this.judge.retiring(id)),
     )
   }

@@ -97,6 +97,8 @@ export class ServiceWatch {
   #tracker: ProgressTracker | undefined
   #spec: ServiceSpec | undefined
   #before: ReadonlySet<string> = new Set()
+  /** All tasks of the first reading with the present spec. */
+  #first: ReadonlySet<string> = new Set()
   /** Ended tasks, including those that the cluster has deleted since. */
   #ended: readonly TaskJson[] = []
   #convergedAtMs: number | undefined
@@ -206,6 +208,7 @@ export class ServiceWatch {
       const isFirst = this.#spec === undefined
       this.#spec = service.Spec
       this.#ended = []
+      this.#first = new Set(tasks.map(({ ID }) => ID))
       this.#before = new Set(isFirst && this.#options.isNew ? [] : tasks.filter(hasEnded).map(({ ID }) => ID))
     }
     const known = new Set(tasks.map(({ ID }) => ID))
@@ -233,8 +236,10 @@ export class ServiceWatch {
       // With a short restart delay, each reading may find a task running.
       const hasFailed = this.#onTrial.delete(last?.id ?? '') || !slot.serving
       if (slot.serving) this.#onTrial.add(slot.serving.id)
-      if (!last || !hasFailed || times < FAILURES_IN_A_LOOP || this.#before.has(last.id)) continue
-      const reason = `a task ${last.status.state === 'complete' ? 'ended' : 'failed'} ${times} times in a row: ${reasonOf(last)}`
+      const isOld = last ? this.#before.has(last.id) : this.#first.has(slot.task.id)
+      if (!hasFailed || times < FAILURES_IN_A_LOOP || isOld) continue
+      const verb = last?.status.state === 'complete' ? 'ended' : 'failed'
+      const reason = `a task ${verb} ${times} times in a row${last ? `: ${reasonOf(last)}` : ''}`
       return failure(
         reason,
         failureHint(last),

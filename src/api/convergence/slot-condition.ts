@@ -103,6 +103,8 @@ function recoveryTimeMs(series: FailureSeries<SlotTask>, task: SlotTask, nowMs: 
 /** One failure of another spec, or after a long life, says nothing about this task. */
 function proofTimeMs(series: FailureSeries<SlotTask> | undefined, task: SlotTask): number {
   if (!series || series.how === 'rejected' || series.longestLifeMs >= RECOVERY_MS) return 0
+  // A short history (--task-history-limit) does not tell how long the failed tasks have lived.
+  if (!series.last) return startMs(task) + RECOVERY_MS
   if (series.timesWithSpec === 0 && series.times < FAILURES_IN_A_LOOP) return 0
   return startMs(task) + Math.min(2 * series.longestLifeMs, RECOVERY_MS)
 }
