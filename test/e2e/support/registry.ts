@@ -61,10 +61,10 @@ export class Registry {
 
   /** Connections are refused from now on. */
   async stop(): Promise<void> {
-    const server = this.#server!
-    server.ref()
-    server.kill('SIGKILL')
-    await once(server, 'exit')
+    const server = this.#server
+    this.#server = undefined
+    server?.ref()
+    if (server?.kill('SIGKILL')) await once(server, 'exit')
   }
 
   /** Connections are accepted from now on, and get no answer, until `stop`. */
