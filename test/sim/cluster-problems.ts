@@ -77,8 +77,9 @@ function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJs
   const { spec, problem, updateStatus, updateProgress, jobStatus } = service
   const tasks = store.tasksOfService(ID)
   const hasFailures = tasks.some(({ status, failures }) => failures || ['failed', 'rejected'].includes(status.state))
-  if (Kind === 'service-stuck') return problem !== undefined || updateProgress?.waitsSince !== undefined
-  if (Kind === 'update-paused') return updateStatus?.State?.endsWith('paused') === true
+  const isDeaf = tasks.some(({ status }) => status.missedPorts)
+  if (Kind === 'service-stuck') return problem !== undefined || updateProgress?.waitsSince !== undefined || isDeaf
+  if (Kind === 'update-paused') return /paused$|^rollback/.test(updateStatus?.State ?? '')
   if (Kind === 'crash-loop') return hasFailures || tasks.some((task) => !isSound(task.spec))
   if (jobStatus) return tasks.length === 0 || tasks.some(({ status }) => status.state !== 'complete')
   const wanted = spec.Mode?.Replicated?.Replicas

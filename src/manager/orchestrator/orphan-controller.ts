@@ -28,8 +28,8 @@ export class OrphanController implements Controller {
     if (event.objectKind === 'node') {
       const wasDown = old?.kind === 'node' && old.status.state === 'down'
       if (next?.kind !== 'node' || next.status.state === 'down' || wasDown) yield event.id
-    } else if (next?.kind === 'task' && next.nodeId && (old?.kind !== 'task' || old.nodeId !== next.nodeId)) {
-      // The task was assigned while its node was being removed.
+    } else if (next?.kind === 'task' && next.nodeId && mayRun(next)) {
+      // The task was assigned while its node was being removed. An attachment has its node even before that.
       if (!view.get('node', next.nodeId)) yield next.nodeId
     }
   }
