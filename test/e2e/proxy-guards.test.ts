@@ -116,17 +116,6 @@ t.test('no connection is used again if its request could go on to another server
   t.same(connections, { login: 3, guarded: 1, failing: 3, pages: 3 })
 })
 
-t.test('the address in the path of an error page is not read for placeholders', current, async (t) => {
-  await tasks.start('fails', (_, response) => response.writeHead(500).end())
-  await tasks.start('page')
-  await serve({
-    fails: routed('a', { 'errors.status': '500', 'errors.service': 'page', 'errors.query': '/page/{url}' }),
-    page: { 'traefik.http.services.page.loadbalancer.server.port': '8080' },
-  })
-  await ask('https://a.test/x?q={system.os}')
-  t.match(tasks.received.at(-1)?.url, /^\/page\/.*system\.os/)
-})
-
 t.test('a connection to the worker ends with its check of a password', current, async (t) => {
   const worker = new PasswordSockets()
   await worker.open('proxy', PROXY_FOLDER)

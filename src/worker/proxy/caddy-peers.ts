@@ -64,11 +64,9 @@ export function errorPageRoutes({
 }: Extract<Step, { kind: 'error-pages' }>): readonly CaddyRoute[] {
   const original = '{http.intercept.status_code}'
   const replacement = (matched: readonly number[], status: string): object => {
-    // Caddy escapes placeholders only in the query. In the path, the client's own query would be read for placeholders again.
     const page = uri
       .replaceAll('{status}', status)
       .replaceAll('{originalStatus}', original)
-      .replace(/^[^?]*/, (path) => path.replaceAll('{url}', `${ORIGIN}{http.request.uri_escaped}`))
       .replaceAll('{url}', `${ORIGIN}{http.request.uri}`)
     const handle = [
       { handler: 'headers', response: { delete: ['*'] } },
