@@ -238,7 +238,7 @@ export class Operator {
           }),
         },
         RestartPolicy: {
-          Condition: mayEndForGood(Name) ? this.#pick(['any', 'on-failure', 'none'] as const)! : 'any',
+          Condition: this.#pick(mayEndForGood(Name) ? (['any', 'on-failure', 'none'] as const) : (['any'] as const))!,
           Delay: (300 + Math.floor(random.float() * 4_000)) * NANOS_PER_MS,
         },
         ...(attached.length > 0 && { Networks: attached.map(({ id }) => ({ Target: id })) }),
