@@ -19,7 +19,7 @@ async function addressOf(host: string): Promise<string | undefined> {
   const resolver = new Resolver({ timeout: 1000, tries: 2 })
   resolver.setServers([CONTAINERS_NAME_SERVER])
   const addresses = await resolver.resolve4(host).catch(() => [])
-  return addresses.toSorted()[sent.length % addresses.length]
+  return addresses.toSorted((a, b) => a.localeCompare(b))[sent.length % addresses.length]
 }
 
 async function isAnswered(url: string): Promise<boolean> {

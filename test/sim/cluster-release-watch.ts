@@ -130,7 +130,10 @@ export class ReleaseWatch {
     )
       violate('one release runs at a time', `${release.number} writes ${name} after a later one`)
     if (release.cause !== 'deploy') {
-      if (next.jobStatus && (!next.jobStatus.isIdle || (old?.jobStatus && old.jobStatus.iteration !== next.jobStatus.iteration)))
+      if (
+        next.jobStatus &&
+        (!next.jobStatus.isIdle || (old?.jobStatus && old.jobStatus.iteration !== next.jobStatus.iteration))
+      )
         violate('a rollback runs no job', `${release.number} runs ${name}`)
       return
     }
