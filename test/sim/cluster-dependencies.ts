@@ -22,6 +22,8 @@ function completions(tasks: readonly Task[]): number {
 
 function holds(store: Store, { service: name, condition }: Dependency): boolean {
   const service = store.byName('service', name)
+  // A rollback runs no migration, so nobody waits for it then.
+  if (service?.jobStatus?.isIdle) return true
   const tasks = service ? store.tasksOfService(service.id) : []
   if (condition === 'started') return tasks.some(hasStarted)
   if (condition === 'healthy') return tasks.some((task) => task.status.state === 'running')

@@ -6,6 +6,7 @@ import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import { atOnce } from '../../src/lib/slices.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
+import { Onsets } from '../../src/manager/problems/onsets.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { Client } from './cluster-client.ts'
 import { isSound } from './cluster-programs.ts'
@@ -28,7 +29,7 @@ export class ProblemWatch {
 
   /** @throws {ClusterViolation} */
   look(leader: Manager, wallMs: number): void {
-    const listed = new Map(problemsOf(leader, wallMs).map(({ Key, Kind }) => [Key, Kind]))
+    const listed = new Map(problemsOf(leader, wallMs, Onsets.of(leader.store)).map(({ Key, Kind }) => [Key, Kind]))
     for (const service of leader.store.list('service')) {
       const { id, spec } = service
       const replicas = spec.Mode?.Replicated?.Replicas
@@ -47,9 +48,9 @@ export class ProblemWatch {
   }
 }
 
-function problemsOf(leader: Manager, nowMs: number): readonly ProblemJson[] {
+function problemsOf(leader: Manager, nowMs: number, onsets?: Onsets): readonly ProblemJson[] {
   const facts = { nowMs, hasLeader: true, reachability: (id: string) => leader.reachability(id) }
-  return atOnce(findProblems(leader.store, facts))
+  return atOnce(findProblems(leader.store, { ...facts, ...(onsets && { onsets }) }))
 }
 
 export function checkProblems(leader: Manager, wallMs: number): void {

@@ -168,7 +168,10 @@ export class ReleaseWatch {
   }
 
   #checkLive(release: Release, view: StoreView): void {
-    const wanted = this.#asked.get(release.id) ?? specsOf(release, view)
+    // An automatic rollback records the services that the failed release did not name, and leaves them as they are.
+    const isNamed = ({ Name }: ServiceSpec): boolean =>
+      release.cause !== 'take-back' || release.steps.some(({ service }) => service === Name)
+    const wanted = this.#asked.get(release.id) ?? specsOf(release, view).filter(isNamed)
     for (const spec of wanted) {
       const service = view.byName('service', spec.Name ?? '')
       // A change in the same entry comes after the release.

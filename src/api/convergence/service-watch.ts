@@ -83,6 +83,8 @@ export interface WatchOptions {
   readonly rollbackWanted?: boolean
   /** The caller has its own timeout, so this class does not limit the wait. */
   readonly hasDeadline?: boolean
+  /** The caller awaits a migration until it has ended, so one that is no longer awaited will not complete. */
+  readonly awaitsCompletions?: boolean
   /** The caller looks only once, so a task that runs after one or two failures need not outlive them. */
   readonly isGlance?: boolean
 }
@@ -311,8 +313,9 @@ export class ServiceWatch {
     slots: number,
     nowMs: number,
   ): Lack | undefined {
+    const mayStillWork = (Until: AwaitedService['Until']) => Until === 'completed' && !this.#options.awaitsCompletions
     const mayCome = ({ Name, Until }: AwaitedService) =>
-      isAwaited?.get(Name) || (Until !== 'created' && (Until === 'completed' || !isAwaited?.has(Name)))
+      isAwaited?.get(Name) || (Until !== 'created' && (mayStillWork(Until) || !isAwaited?.has(Name)))
     const endsByItself = ({ wait }: Lack): boolean =>
       wait.For === 'services' ? wait.Services.every(mayCome) : wait.For === 'volume-move' || wait.For === 'readiness'
     const [first] = waits

@@ -92,6 +92,7 @@ export class StepWatches {
       before: action === 'keep' ? serviceJson(service).Spec : undefined,
       rollbackWanted: isOnSpec && service.updateStatus?.State?.startsWith('rollback') === true,
       hasDeadline: release.timeoutMs > 0,
+      awaitsCompletions: true,
     })
     const stage: Stage = { kind: 'coming', why: '' }
     const iteration = service.jobStatus?.iteration
