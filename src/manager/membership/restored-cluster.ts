@@ -13,7 +13,7 @@ import { certLifeMs, newNode } from '../ca/create-cluster.ts'
 import { trustOf } from '../ca/root-rotation.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { isMigration, withoutRun } from '../orchestrator/migrations.ts'
-import { isStarting } from '../orchestrator/slots.ts'
+import { isStarting, mayRun } from '../orchestrator/slots.ts'
 import { Store } from '../store/store.ts'
 import type { Change, Transaction } from '../store/types.ts'
 import { OWN_FEATURE_LEVEL } from './feature-level.ts'
@@ -149,7 +149,8 @@ function idleMigrations(store: Store): readonly Transaction[] {
   const unstarted = migrations.flatMap(({ id }) => store.tasksOfService(id).filter(isStarting))
   const objects = [
     ...migrations.map(withoutRun),
-    ...unstarted.map((task): Task => ({ ...task, desiredState: 'shutdown' })),
+    // No worker would report the end of a task that none has got.
+    ...unstarted.map((task): Task => ({ ...task, desiredState: mayRun(task) ? 'shutdown' : 'remove' })),
   ]
   return packChanges(
     objects.map((object): Transaction => [{ kind: 'update', object, expectedVersion: object.meta.version }]),
