@@ -11,7 +11,9 @@ import { gatedStep } from './gated-step.ts'
 import { changeSince, differenceOf, hasRolledBackItself, revisionsIn } from './history.ts'
 import { hasCompletedLate } from './pre-start.ts'
 import { migrationStage } from './running-migration.ts'
+import { holdersIn } from './step-order.ts'
 import type { StepWatches } from './step-watches.ts'
+import { isRestoring } from './step-writes.ts'
 
 export interface Sight {
   readonly view: StoreView
@@ -52,7 +54,7 @@ export function judgedSteps(sight: Sight, watches: StepWatches, nowMs: number): 
   const isAwaited = new Map(
     release.steps.map(({ service, state }) => [service, state === 'waiting' || state === 'applied']),
   )
-  const failed = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
+  const failed = failedOrHeldBack(sight)
   const look = watches.at(view, release, isAwaited, nowMs)
   let nextLookMs = Infinity
   const steps = release.steps.map((step): ReleaseStep => {
@@ -100,6 +102,20 @@ export function inState(
   reason?: string,
 ): ReleaseStep {
   return { ...step, state, ...(reason && { reason }) }
+}
+
+/** A service that waits for one of these would keep the release open for ever. */
+function failedOrHeldBack({ view, release }: Sight): ReadonlySet<string> {
+  const lost = new Set(release.steps.filter(({ state }) => state === 'failed').map(({ service }) => service))
+  if (lost.size === 0 || isRestoring(release.cause)) return lost
+  const revisions = revisionsIn(view, release)
+  const holders = holdersIn(release.steps, (name) => revisions.get(name)?.spec)
+  for (let known = 0; known < lost.size; ) {
+    known = lost.size
+    for (const step of release.steps)
+      if (step.state === 'waiting' && holders(step).some(({ service }) => lost.has(service))) lost.add(step.service)
+  }
+  return lost
 }
 
 function isInTrouble(task: Task): boolean {
