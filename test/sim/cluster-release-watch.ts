@@ -140,7 +140,9 @@ export class ReleaseWatch {
     if (imageOf(old?.spec) === imageOf(next.spec)) return
     const completed = [...this.#tasks.values()].filter(({ status }) => status.state === 'complete')
     const migration = this.#asked.get(release.id)?.find(({ Name }) => Name === `${STACK}_migrate`)
-    if (old && migration && (name === `${STACK}_web` || name === `${STACK}_worker`)) {
+    // The same files run no one-shot service that a rollback has restored.
+    const isRestored = view.byName('service', `${STACK}_migrate`)?.jobStatus?.isIdle && !migration?.Mode?.ReplicatedJob
+    if (old && migration && !isRestored && (name === `${STACK}_web` || name === `${STACK}_worker`)) {
       this.#cluster.mark('releases: an update follows a migration')
       // A job runs in each release, a one-shot service once for each spec.
       const isOfRelease = (task: Task): boolean =>
