@@ -1,12 +1,13 @@
 // Decides whether an update has to hold: it stops no further serving task while a new one is down. The user's settings win: with the
 // failure action `continue` or with all slots at once it never holds, and the allowed ratio of slots may be down.
 
+import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { serves } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
 import { hasNoNode } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { currentUpdateSettings } from './service-settings.ts'
-import { hasEnded, isLive, isRunning, newest, type StandingSlot } from './slots.ts'
+import { isDown, isLive, isRunning, isStarting, type StandingSlot } from './slots.ts'
 import { exitsOnPurpose } from './update-failures.ts'
 import { progressOf } from './update-run.ts'
 
@@ -21,10 +22,10 @@ export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): 
 
 /** A task's first start is no outage: the updater counts it against the parallelism. */
 function downTask(plan: ServicePlan, { standing, tasks }: StandingSlot): Task | undefined {
-  const last = newest(standing)
-  if (!last || !isLive(last) || standing.some(serves) || plan.isDirty(last)) return undefined
+  if (standing.length === 0 || standing.some(serves)) return undefined
+  const { task, ended } = slotCondition(tasks, { nowMs: plan.nowMs, isNodeDown: (id) => isDown(plan.node(id)) })
   // A task without a node may need the room that the update has yet to free.
-  if (hasNoNode(last) || (!isRunning(last) && !hasEnded(last) && last.origin?.kind !== 'restart')) return undefined
-  const ended = hasEnded(last) ? last : tasks.find(({ id }) => id === last.origin?.predecessorId)
-  return !isRunning(last) && ended?.status.state === 'complete' && exitsOnPurpose(plan) ? undefined : last
+  if (!isLive(task) || plan.isDirty(task) || hasNoNode(task)) return undefined
+  if (isStarting(task) && task.origin?.kind !== 'restart') return undefined
+  return !isRunning(task) && ended?.status.state === 'complete' && exitsOnPurpose(plan) ? undefined : task
 }
