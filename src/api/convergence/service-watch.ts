@@ -227,7 +227,10 @@ export class ServiceWatch {
   /** A failure from before the wait does not end it, because its cause may be gone. */
   #failed(service: ServiceJson, { slots }: Step): Stage | undefined {
     const ref = service.Spec.Name ?? service.ID
-    for (const slot of slots) {
+    // A slot that a scale has removed may still have failed tasks in its history.
+    const replicas = service.Spec.Mode?.Replicated?.Replicas ?? Number.POSITIVE_INFINITY
+    const kept = slots.filter(({ kind }) => kind !== 'given-up')
+    for (const slot of kept.length >= replicas ? kept : slots) {
       // During an update, the wait goes on: the managers now pause, continue or roll back the update.
       if (slot.kind === 'given-up' && !isUpdating(service)) {
         const next = `Its restart policy does not start it again: \`swarmctl service update --force ${ref}\` does`
