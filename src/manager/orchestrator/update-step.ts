@@ -124,7 +124,11 @@ export class UpdateStep {
     const made = newest(slot.tasks.filter((task) => task.origin?.updateId === this.#runId))
     const settled = made ? this.#follow(slot, made) : []
     // A drain or an earlier update may have stopped the old task, and the slot is down all the same.
-    const isTakingOver = (task: Task): boolean => task.turnAt !== undefined && isStarting(task) && !hasNoNode(task)
+    const isTakingOver = (task: Task): boolean =>
+      (task.turnAt !== undefined || task.origin?.kind === 'update') &&
+      !isBeforeTurn(task) &&
+      isStarting(task) &&
+      !hasNoNode(task)
     if (clean.some((task) => task !== made && isTakingOver(task))) this.#places++
     // A pass writes a task only once, so the task whose time is recorded can be stopped only in the next pass.
     const unrecorded = settled.length > 0 ? made : undefined
