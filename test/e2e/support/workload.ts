@@ -81,7 +81,9 @@ export function settled(
           Status.State === 'running' &&
           there.some((line) => line.startsWith(`${Status.ContainerStatus?.ContainerID} `)),
       )
-      return [list, found, there].every((each) => each.length === replicas) && list
+      if ([list, found, there].every((each) => each.length === replicas)) return list
+      const states = list.map(({ Status }) => [Status.State, Status.Err].filter(Boolean).join(': '))
+      throw new Error(`the tasks are ${states.join(', ') || 'none'}; ${there.length} containers of tasks run`)
     },
     deadlineMs,
     asked,
