@@ -309,6 +309,7 @@ t.test('a manager that has lost a file keeps its Raft log through every refused 
   const log = join(n3.paths.swarmdData, 'swarm', 'raft')
   const files = readdirSync(log)
   renameSync(join(log, '../identity.json'), join(log, '../lost.json'))
+  for (const line of await taskContainers(n3)) await n3.docker(['rm', '-f', line.split(' ')[0]!], { to: 'engine' })
   await n3.startSwarmd()
   const joinAt = (address: string) =>
     n3.swarmctl([

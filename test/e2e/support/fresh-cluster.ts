@@ -4,12 +4,16 @@ import type { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
 import { Cluster } from './cluster.ts'
 import { sharedLab, type TestFile } from './shared-lab.ts'
+import { taskContainers } from './workload.ts'
 
 /** The shared lab without any cluster, also at the end of the test. */
 export async function bareLab(t: TestFile): Promise<Lab> {
   const lab = await sharedLab(t)
   await leaveAll(lab)
-  t.teardown(() => leaveAll(lab))
+  t.teardown(async () => {
+    await leaveAll(lab)
+    await requireNoTasks(lab)
+  })
   return lab
 }
 
@@ -25,6 +29,14 @@ export async function freshCluster(
 /** One after another, because each leaving manager needs the remaining ones. */
 export async function leaveAll(lab: Lab): Promise<void> {
   for (const host of lab.hosts) await leave(host)
+}
+
+/** A container that stays would fail whichever file gets the lab next. */
+async function requireNoTasks(lab: Lab): Promise<void> {
+  for (const host of lab.hosts) {
+    const left = await taskContainers(host)
+    if (left.length > 0) throw new Error(`${host.name} has left its cluster, but still runs tasks: ${left.join(', ')}`)
+  }
 }
 
 async function leave(host: LabHost): Promise<void> {
