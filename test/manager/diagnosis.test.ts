@@ -63,6 +63,20 @@ t.test('a restart does not end a crash loop for the moments in which its task ru
   t.same(await listsDuring(c, 200), ['crash-loop service/web'])
 })
 
+t.test('without a history of tasks, a repeated update ends no crash loop while nothing serves', async (t) => {
+  const c = await SmallCluster.start({ cluster: { spec: { Orchestration: { TaskHistoryRetentionLimit: 0 } } } })
+  t.teardown(() => c.stop())
+  await c.create('web', replicatedSpec(1, { image: 'crash=10000', TaskTemplate: RESTARTS }))
+  await c.clock.advance(100_000)
+  await c.untilRunning('web', 1)
+  const onsets = new Onsets()
+  t.match(listed(c, { onsets }), [/crash-loop/])
+  await c.update('web', (same) => same)
+  await c.untilRunning('web', 0)
+  await c.clock.advance(1_000)
+  t.match(listed(c, { onsets }), [/^critical/])
+})
+
 t.test('a slot whose restarts were used up stays listed until its new task serves', async (t) => {
   const TaskTemplate = { RestartPolicy: { Condition: 'none' } } as const
   const c = await started(t, replicatedSpec(1, { image: 'broken', TaskTemplate }))

@@ -13,7 +13,7 @@ const OF_STORE = new WeakMap<StoreView, Onsets>()
 
 export class Onsets {
   readonly #known = new Map<string, { readonly since: string; readonly seenMs: number }>()
-  /** by service id: the slots that had no serving task when the service was last seen in trouble */
+  /** by service id: the slots that had no serving task, or kept failing, when the service was last seen in trouble */
   readonly #outages = new Map<string, { readonly slots: ReadonlySet<string>; readonly seenMs: number }>()
 
   /** All who read the list on one manager share one memory, so that they agree. */

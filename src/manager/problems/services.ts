@@ -25,9 +25,9 @@ export function serviceProblem(
   count: ReplicaCount,
   { nowMs, onsets }: ProblemFacts,
 ): ProblemJson | undefined {
-  const { service, lacking } = count
+  const { service, lacking, loops } = count
   const outage = crashLoop(count) ?? missingReplicas(view, count, nowMs, onsets?.outage(service.id, nowMs))
-  onsets?.noteOutage(service.id, outage ? lacking.map(placeOf) : [], nowMs)
+  onsets?.noteOutage(service.id, outage ? [...lacking, ...loops].map(placeOf) : [], nowMs)
   const finding = outage ?? stuck(service, nowMs) ?? notListening(view, service)
   if (!finding) return undefined
   const paused = isPaused(service.updateStatus?.State) ? ', and its update is paused' : ''
@@ -63,7 +63,7 @@ function placeOf({ task }: JudgedSlot): string {
   return String(task.slot || task.nodeId)
 }
 
-/** @param listed the slots that were down when the service was last listed */
+/** @param listed the slots that were down or kept failing when the service was last listed */
 function missingReplicas(
   view: StoreView,
   count: ReplicaCount,
