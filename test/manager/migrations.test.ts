@@ -12,6 +12,7 @@ import { updateService } from '../../src/manager/control/services.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
 import { restoredCluster } from '../../src/manager/membership/restored-cluster.ts'
 import { isLive } from '../../src/manager/orchestrator/slots.ts'
+import { stepWrite } from '../../src/manager/releases/step-writes.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf, nanos } from './support/small-cluster.ts'
 
@@ -134,6 +135,22 @@ for (const [kind, Mode] of Object.entries(MODES)) {
     t.same(shop.images, { migrate: LONG, web: 'ok:v1', work: 'ok' })
     t.equal((await shop.untilRelease(3)).state, 'live')
     t.same([runs(shop), shop.images.migrate], [[`${LONG} complete`], undefined])
+  })
+
+  t.test(`${kind}: it is not removed at the moment in which it gets its node`, async (t) => {
+    const shop = await ReleasedStack.start(t)
+    const { cluster } = shop
+    await shop.deploy([shopService('web', 'ok:v1')])
+    const { release } = await shop.submit([migrate(LONG, ['node.id==later']), web('ok:v2')])
+    await shop.pass(1_000)
+    const service = shop.service('migrate')
+    const step = { service: 'migrate', action: 'remove', state: 'waiting' } as const
+    const context = { nowMs: cluster.clock.wallMs(), random: new SeededRandom(1) }
+    const pruning = { ...cluster.store.get('release', release.id)!, revisionIds: [] }
+    const removal = stepWrite(cluster.store, pruning, step, service, context).filter(({ kind }) => kind !== 'check')
+    await cluster.addNode('later')
+    await running(shop)
+    await t.rejects(cluster.write(removal), { code: 'OUT_OF_SEQUENCE' })
   })
 
   t.test(`${kind}: a rollback lets it finish and runs no old one, also if it creates the service`, async (t) => {

@@ -20,8 +20,9 @@ import {
   type Writer,
 } from '../control/services.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { isMigrationIn, withoutRun } from '../orchestrator/migrations.ts'
+import { isMigration, isMigrationIn, withoutRun } from '../orchestrator/migrations.ts'
 import { loginAfterRollback } from '../orchestrator/next-login.ts'
+import { hasEnded, isLive } from '../orchestrator/slots.ts'
 import { judgeChange } from '../people/judge-change.ts'
 import { rightsOf } from '../people/rights-of.ts'
 import { visibleView } from '../people/scoped-view.ts'
@@ -29,6 +30,9 @@ import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
 import { unchanged } from './new-release.ts'
+
+/** A transaction has room for no more. */
+const MAX_WITHDRAWN = 100
 
 /**
  * @param current the service of this name in the stack
@@ -66,8 +70,23 @@ export function stepWrite(
   }
   if (release.asker && rights.role !== 'admin')
     for (const change of transaction) judgeChange(view, { caller: release.asker.caller, rights }, change)
+  const withdrawn = current && !revision ? withdrawnMigrations(view, current) : []
   // An overtaken release must change nothing more.
-  return withStepRecord(view, release, [unchanged(release), ...transaction], context)
+  return withStepRecord(view, release, [unchanged(release), ...transaction, ...withdrawn], context)
+}
+
+/** Either the service's removal or the assignment of a waiting task is refused. Otherwise a migration could start, only to be killed. */
+function withdrawnMigrations(view: StoreView, service: Service): Transaction {
+  if (!isMigration(view, service)) return []
+  return view
+    .tasksOfService(service.id)
+    .filter((task) => isLive(task) && !hasEnded(task))
+    .slice(0, MAX_WITHDRAWN)
+    .map((task) => ({
+      kind: 'update',
+      object: { ...task, desiredState: 'remove' },
+      expectedVersion: task.meta.version,
+    }))
 }
 
 /**
