@@ -40,26 +40,28 @@ function choose(
   wanted: number,
 ): { readonly kept: readonly StandingSlot[]; readonly surplus: readonly StandingSlot[] } {
   if (standing.length <= wanted) return { kept: standing, surplus: [] }
-  const running = standing.toSorted((a, b) => Number(runs(b)) - Number(runs(a)) || a.slot - b.slot)
+  const running = standing.toSorted((a, b) => runningFirst(a, b) || a.slot - b.slot)
   // Remove slots from the fullest nodes first: a node's first slot has rank 1, its second rank 2, and the highest ranks go. Slots without a
-  // node or with several tasks go before all others.
+  // node have the highest rank.
   const onNode = new Map<string, number>()
   const ranked = running.map((slot) => {
-    const nodeId = slot.standing.length === 1 ? slot.standing[0]!.nodeId : ''
+    const nodeId = (slot.standing.find(isRunning) ?? slot.standing[0])?.nodeId
     if (!nodeId) return { slot, rank: Number.POSITIVE_INFINITY }
     const rank = (onNode.get(nodeId) ?? 0) + 1
     onNode.set(nodeId, rank)
     return { slot, rank }
   })
-  const sorted = ranked.toSorted((a, b) => (a.rank === b.rank ? 0 : a.rank - b.rank)).map(({ slot }) => slot)
+  const sorted = ranked
+    .toSorted((a, b) => runningFirst(a.slot, b.slot) || (a.rank === b.rank ? 0 : a.rank - b.rank))
+    .map(({ slot }) => slot)
   const seniority = new Map(plan.slotsWithData().map((slot, at) => [slot, at]))
   sorted.sort((a, b) => (seniority.get(a.slot) ?? seniority.size) - (seniority.get(b.slot) ?? seniority.size))
   const kept = new Set(sorted.slice(0, wanted))
   return { kept: standing.filter((slot) => kept.has(slot)), surplus: sorted.slice(wanted) }
 }
 
-function runs(slot: StandingSlot): boolean {
-  return slot.standing.some(isRunning)
+function runningFirst(a: StandingSlot, b: StandingSlot): number {
+  return Number(b.standing.some(isRunning)) - Number(a.standing.some(isRunning))
 }
 
 function removeSlots(plan: ServicePlan, surplus: readonly StandingSlot[]): void {
