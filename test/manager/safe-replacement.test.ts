@@ -6,7 +6,9 @@ import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/clock.ts'
+import { allocateNetwork } from '../../src/manager/allocator/subnets.ts'
 import { isLive } from '../../src/manager/orchestrator/slots.ts'
+import { aNetwork } from '../support/objects.ts'
 import { ReleasedStack } from './support/released-stack.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
@@ -334,4 +336,65 @@ t.test('a scale neither resumes a paused update nor takes away its way back', as
   const { updateStatus, previousSpec } = shop.service('web')
   t.equal(updateStatus?.State, 'paused')
   t.has(previousSpec, { Mode, TaskTemplate: { ContainerSpec: { Image: OLD } } })
+})
+
+t.test('a scale down keeps the slot that serves, also while it has a successor', async (t) => {
+  for (const Order of ORDERS) {
+    const cluster = await started(spec(1, { Order }))
+    const fewest = fewestServing(cluster)
+    for (const node of ['n1', 'n2', 'n3']) cluster.stallOn(node)
+    await cluster.update('web', (last) => ({
+      ...last,
+      Mode: { Replicated: { Replicas: 2 } },
+      TaskTemplate: withImage(last.TaskTemplate, 'ok:v=2'),
+    }))
+    await cluster.clock.advance(1_000)
+    t.equal(cluster.tasks('web').filter(isLive).length, 3)
+    await cluster.scale('web', 1)
+    await cluster.clock.advance(1_000)
+    t.equal(fewest(), 1, Order)
+    t.equal(old(cluster).filter(isLive).length, 1, Order)
+    await cluster.stop()
+  }
+})
+
+t.test('reboots and drains use up no attempts of the restart policy', async (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: OLD }, RestartPolicy: { MaxAttempts: 1 } }
+  const cluster = await started(spec(1, {}, { TaskTemplate }))
+  const servesAfter = async (end: (task: Task) => Promise<void>): Promise<number> => {
+    await end(serving(cluster)[0]!)
+    await cluster.clock.advance(30_000)
+    return serving(cluster).length
+  }
+  const reboot = (task: Task) => report(cluster, task, { state: 'failed', cause: { EndedByNode: true } })
+  const drain = ({ nodeId }: Task) => cluster.setAvailability(nodeId, 'drain')
+  const crash = (task: Task) => cluster.kill(task)
+  const counts = []
+  for (const end of [reboot, drain, reboot, drain, crash, crash]) counts.push(await servesAfter(end))
+  t.same(counts, [1, 1, 1, 1, 1, 0])
+  await cluster.stop()
+})
+
+t.test('in a full network, the old task runs until its node has the new image', async (t) => {
+  const cluster = await SmallCluster.start()
+  const network = { Name: 'net', IPAMOptions: { Configs: [{ Subnet: '10.9.0.0/30' }] } }
+  const allocation = allocateNetwork(cluster.store, 'net', network)
+  if (allocation.kind === 'refused') throw new Error(allocation.message)
+  await cluster.write([{ kind: 'create', object: aNetwork('net', { spec: network, allocated: allocation.allocated }) }])
+  const TaskTemplate = { ContainerSpec: { Image: OLD }, Networks: [{ Target: 'net' }] }
+  await cluster.create('web', spec(1, {}, { TaskTemplate, EndpointSpec: { Mode: 'dnsrr' } }))
+  await cluster.untilRunning('web', 1)
+  await cluster.setImage('web', 'ok:v=2')
+  const pulled = async (error: string): Promise<void> => {
+    await report(cluster, old(cluster)[0]!, { nextImage: { specVersion: cluster.service('web').specVersion, error } })
+    await cluster.clock.advance(60_000)
+  }
+  await cluster.clock.advance(60_000)
+  t.equal(old(cluster).length, 1, 'while the node pulls')
+  await pulled('No such image: ok:v=2')
+  t.equal(old(cluster).length, 1, 'after a failed pull')
+  t.equal(cluster.service('web').updateStatus?.Message, 'update holds: No such image: ok:v=2')
+  await pulled('')
+  t.same([old(cluster).length, fresh(cluster).length], [0, 1])
+  await cluster.stop()
 })

@@ -164,10 +164,14 @@ function* taskConcerns(old: Task | undefined, next: Task | undefined, view: Stor
   }
   const { serviceId } = next
   if (next.nodeId !== (old?.nodeId ?? '') && isInvalidNode(view.get('node', next.nodeId))) yield serviceId
-  else if (old && (isBeforeTurn(next) ? old.status !== next.status : old.status.isNotReady !== next.status.isNotReady))
-    yield serviceId
+  else if (old && (isBeforeTurn(next) ? old.status !== next.status : hasNews(old, next))) yield serviceId
   else if (!old || next.status.state === old.status.state || compareTaskStates(next.status.state, 'running') < 0) return
   else if (hasEnded(next) || next.failures || next.turnAt || isReplacement(next, view)) yield serviceId
+}
+
+/** What a running task reports that an update may wait for. */
+function hasNews({ status: old }: Task, { status: next }: Task): boolean {
+  return old.isNotReady !== next.isNotReady || !isDeepStrictEqual(old.nextImage, next.nextImage)
 }
 
 /** Whether an update or another task in the same slot waits until this task runs. */
