@@ -159,6 +159,8 @@ export class Claims {
       return this.#adopt(start, undefined, { kind: 'fine' })
     }
     if (task.volumeNotice === undefined || mount.isPerSlot) throw violation(start, claim)
+    // A replica that a rebalancing moves without the volume that it shares does not return to it.
+    if (task.origin?.kind === 'move') return this.#adopt(start, undefined, { kind: 'fine' })
     this.#cluster.mark('start on the volume of another replica')
     this.#set({ ...claim, standIn: found, since: { ...claim.since, atMs: assignment.atMs } })
     return { kind: 'fine' }
