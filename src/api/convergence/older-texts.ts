@@ -5,6 +5,7 @@ import type { ServiceJson } from '../docker-json.ts'
 import type { TaskOrigin, TaskStatus, UpdateProgress } from '../objects.ts'
 import { type AwaitedService, type TaskWait, UNTIL_WORDS } from '../observe/task-wait.ts'
 import type { ReleaseStepJson } from '../releases/json.ts'
+import type { VolumeJson } from '../volumes/json.ts'
 
 export interface UpdateWait {
   readonly waitsFor: NonNullable<UpdateProgress['waitsFor']>
@@ -52,6 +53,12 @@ export function wasNeverHealthy({ state, message, error, cause }: Pick<TaskStatu
 /** Whether the release's timeout has ended the step. */
 export function hasTimedOut({ TimedOut, Reason = '' }: ReleaseStepJson): boolean {
   return TimedOut ?? Reason.startsWith('not converged after ')
+}
+
+/** Whether the last attempt to bring the volume to this node has failed. */
+export function hasFailedOn({ Problem }: VolumeJson, node: string): boolean {
+  if (!Problem) return false
+  return Problem.Node === undefined ? Problem.Message.includes(`node ${node} has failed`) : Problem.Node === node
 }
 
 type Told = 'state' | 'message' | 'error' | 'cause'

@@ -33,7 +33,8 @@ export interface VolumeJson {
   readonly WrittenAt?: string
   /** `node/name` of the data that has diverged from this volume */
   readonly DivergedFrom?: readonly string[]
-  readonly Problem?: { readonly Action: string; readonly Message: string; readonly At: string }
+  /** `Node`: where the attempt has failed, or empty if none was possible; absent under an older leader */
+  readonly Problem?: { readonly Action: string; readonly Message: string; readonly At: string; readonly Node?: string }
 }
 
 export interface TransferJson {

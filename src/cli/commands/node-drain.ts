@@ -3,8 +3,8 @@
 import { type DrainJson, type HoldJson, holdsProgress, holdsText, lastingHolds } from '../../api/retirement.ts'
 import { sleep } from '../../lib/clock.ts'
 import { STANDSTILL_MS, Standstill, standstillText } from '../../lib/standstill.ts'
-import { DaemonError } from '../docker/client.ts'
 import { PatientReader } from '../docker/patient-reader.ts'
+import { isUnknownRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 import { PROGRAM } from '../line/program.ts'
@@ -21,7 +21,7 @@ export async function followDrain(context: Context, nodeId: string, name: string
   const interrupted = context.interrupted()
   const read = (): Promise<DrainJson> =>
     client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch((error: unknown) => {
-      if (!(error instanceof DaemonError && error.message.endsWith('page not found'))) throw error
+      if (!isUnknownRoute(error)) throw error
       throw new CliError(
         `the drain has begun, but the managers cannot report its progress: upgrade swarmd there, or watch \`${PROGRAM} node ps ${name}\` and \`${PROGRAM} volume ls\``,
       )

@@ -3,8 +3,8 @@
 import type { NodeJson } from '../../api/docker-json.ts'
 import type { AccessState, RightsJson } from '../../api/people/user-json.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
-import { errorMessage } from '../../lib/errors.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { isUnknownRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 
@@ -33,7 +33,7 @@ export async function ofNewManagers<T>(lack: string, answer: Promise<T>): Promis
   try {
     return await answer
   } catch (error) {
-    if (!errorMessage(error).endsWith('page not found')) throw error
+    if (!isUnknownRoute(error)) throw error
     throw new CliError(`a manager is of a version that ${lack}: upgrade swarmd on every manager`)
   }
 }

@@ -4,14 +4,14 @@ import { builtImageName, builtRepository } from '../../api/images/built-image.ts
 import { fingerprint, type ImageContent, inspectedContent } from '../../api/images/image-content.ts'
 import type { BuildPlatformsJson } from '../../api/images/json.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { ACTIONS } from '../../api/people/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
 import { SystemRandom } from '../../lib/random.ts'
 import type { ComposeModel, ServiceModel } from '../compose/model.ts'
 import { ComposeError } from '../compose/node.ts'
-import { type ApiClient, DaemonError } from '../docker/client.ts'
+import type { ApiClient } from '../docker/client.ts'
 import { restrictedRole } from '../docker/restricted-role.ts'
+import { isUnknownOpenRoute } from '../docker/unknown-route.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Context } from '../line/command.ts'
 import { type BuildCall, buildArguments } from './build-arguments.ts'
@@ -53,10 +53,7 @@ export async function openBuildSite(
   const { Platforms } = await client
     .json<BuildPlatformsJson>('GET', `${imagesPath(stack)}/platforms`)
     .catch((error: unknown) => {
-      // A daemon leaves the requests that it does not know to admins.
-      const isUnknown = ({ status, message }: DaemonError): boolean =>
-        status === 404 || (status === 403 && message.includes(ACTIONS.administer.verb))
-      if (!(error instanceof DaemonError) || !isUnknown(error)) throw error
+      if (!isUnknownOpenRoute(error)) throw error
       throw new CliError(
         '--build needs a newer swarmd on the managers: this daemon is an older one, or a Docker Engine',
       )

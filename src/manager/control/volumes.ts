@@ -199,7 +199,14 @@ export function volumeRenderer(
       }),
       ...(WrittenAt && { WrittenAt }),
       ...(rivals && { DivergedFrom: rivals }),
-      ...(problem && { Problem: { Action: problem.action, Message: problem.message, At: problem.at } }),
+      ...(problem && {
+        Problem: {
+          Action: problem.action,
+          Message: problem.message,
+          At: problem.at,
+          Node: problem.nodeId && nodeName(view, problem.nodeId),
+        },
+      }),
     }
   }
 }

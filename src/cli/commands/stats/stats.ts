@@ -6,8 +6,8 @@ import { usageSinceMs } from '../../../api/observe/usage-report.ts'
 import { printable } from '../../../lib/escape-units.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
-import { DaemonError } from '../../docker/client.ts'
 import { reference } from '../../docker/node-names.ts'
+import { isUnknownOpenRoute } from '../../docker/unknown-route.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Command, Context } from '../../line/command.ts'
 import { type Flags, formatFlag, parsed, textType } from '../../line/flags.ts'
@@ -54,9 +54,8 @@ function missingLines(missing: UsageJson['Missing']): readonly string[] {
   return missing.length > lines.length ? [...lines, `the usage on ${missing.length} nodes is missing in all`] : lines
 }
 
-/** To users who are no admins, an older swarmd answers an unknown path as one that they may not use. */
 function explained(error: unknown): never {
-  if (error instanceof DaemonError && /page not found$|may not administer/.test(error.message))
+  if (isUnknownOpenRoute(error))
     throw new CliError('the daemon or its leader measures no usage: it is an older swarmd, or a Docker Engine')
   throw error
 }

@@ -5,6 +5,7 @@ import { printable } from '../../../lib/escape-units.ts'
 import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { readAll } from '../../docker/daemon-link.ts'
 import { isDockerEngine } from '../../docker/engine-swarm.ts'
+import { isUnknownRoute } from '../../docker/unknown-route.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -34,7 +35,7 @@ async function explained(client: ApiClient, error: DaemonError): Promise<CliErro
   if (isDockerEngine(String(ping.headers.server)))
     return new CliError(`the daemon is a Docker Engine, and status needs swarmd: select a manager with -H or --context`)
   if (ping.headers.swarm === 'active/worker') return await onWorker(client)
-  if (error.status === 404 && error.message.endsWith('page not found'))
+  if (isUnknownRoute(error))
     return new CliError(
       `this swarmd is too old for status: upgrade it, or use "${PROGRAM} service ls" and "${PROGRAM} node ls"`,
     )
