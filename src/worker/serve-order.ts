@@ -1,13 +1,15 @@
 // Carries out one order of the leader, and answers on its tunnel.
 
 import type { Duplex } from 'node:stream'
+import type { FetchOrder } from '../api/images/next-image.ts'
 import type { ImageOrder } from '../api/images/orders.ts'
 import type { NodeOrder } from '../api/node-order.ts'
 import type { Tunnel } from '../api/tunnel.ts'
 import { ALIVE_EVERY_MS } from '../api/volumes/orders.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
-import { errorCode, errorMessage } from '../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { Scope } from '../lib/scope.ts'
+import type { Executor } from './executor.ts'
 import type { NodeLinks } from './links/node-links.ts'
 import { carryOutVolumeOrder, type NodeVolumes, unknownOrder } from './volumes/node-volumes.ts'
 
@@ -17,6 +19,7 @@ export type NodeImages = (order: ImageOrder, bytes: Duplex, signal: AbortSignal)
 export interface OrderParts {
   readonly volumes?: NodeVolumes | undefined
   readonly images?: NodeImages | undefined
+  readonly executor?: Pick<Executor, 'fetchImage'> | undefined
   readonly links?: NodeLinks | undefined
   readonly clock: Clock
 }
@@ -53,16 +56,26 @@ export async function serveOrder(
 }
 
 function carryOut(
-  { volumes, images, links }: OrderParts,
+  { volumes, images, executor, links }: OrderParts,
   order: NodeOrder,
   tunnel: Tunnel,
   bytes: Duplex,
   signal: AbortSignal,
 ): Promise<unknown> {
   if (order.kind === 'link') return known(links).keep(order, tunnel, signal)
+  if (order.kind === 'fetch-image') return fetchImage(known(executor), order, signal)
   if (order.kind === 'list-image' || order.kind === 'send-image' || order.kind === 'load-image')
     return known(images)(order, bytes, signal)
   return carryOutVolumeOrder(known(volumes), order, tunnel, bytes, signal)
+}
+
+async function fetchImage(
+  executor: Pick<Executor, 'fetchImage'>,
+  { image }: FetchOrder,
+  signal: AbortSignal,
+): Promise<void> {
+  const missing = await executor.fetchImage?.(image, signal)
+  if (missing) throw new CodedError('IMAGE_MISSING', missing.problem)
 }
 
 function known<T>(part: T | undefined): T {

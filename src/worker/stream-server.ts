@@ -7,11 +7,13 @@ import { type Connection, type Dialer, isUnreachable } from '../lib/connection.t
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { dialManager, type ManagerRoute } from './dial-manager.ts'
+import type { Executor } from './executor.ts'
 import { serveStream, serveTunnel, spliced } from './node-stream.ts'
 import { type OrderParts, serveOrder } from './serve-order.ts'
 import { type StreamSourceOptions, streamSource } from './stream-source.ts'
 
 export interface StreamServerOptions extends Omit<StreamSourceOptions, 'search'>, OrderParts {
+  readonly executor: StreamSourceOptions['executor'] & Pick<Executor, 'fetchImage'>
   readonly dialer: Dialer
   readonly localApi: (() => Promise<Duplex>) | undefined
   readonly log: Log

@@ -81,6 +81,19 @@ soakTest('a move that a plain container would spoil fails before it stops the ta
   await n3.docker(['rm', '-f', 'keep-side'])
 })
 
+t.test('a move to a node that cannot get the image fails before it stops the task', async (t) => {
+  await n3.docker(['tag', 'busybox', 'keep-only-here'])
+  await update('--no-resolve-image --image keep-only-here')
+  const task = await lab.runningOn('keep', n3)
+  t.match(
+    await lab.refusal(`volume move ${NAME} n2`),
+    /the move to node n2 has failed: .*No such image: keep-only-here/,
+  )
+  t.equal((await lab.runningOn('keep', n3)).ID, task.ID)
+  await update('--no-resolve-image --image busybox')
+  await n3.docker(['rmi', 'keep-only-here'])
+})
+
 t.test('a move keeps every attribute of every file, and keeps the old data until a prune', async (t) => {
   const before = await inVolume(n3, DESCRIBE)
   t.match(before, /user:1234:r--[\s\S]*user.note="kept"[\s\S]*sparse 1/)

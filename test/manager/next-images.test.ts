@@ -9,6 +9,7 @@ import { encodeLogin } from '../../src/api/registry-login.ts'
 import type { ContainerSpec, UpdateState } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stack-plan.ts'
 import { imageSources } from '../../src/manager/dispatcher/image-sources.ts'
+import { newVolume } from '../../src/manager/volumes/binding.ts'
 import { aService, aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
@@ -159,5 +160,19 @@ t.test('a node gets the next image from a peer only during the update', async (t
   t.same(sendersTo(world, 'a', { isNext: true }), ['refused'])
   await setUpdate(world, 'updating')
   t.same(sendersTo(world, 'a', { isNext: true }), ['w2'])
+  await world.stopLeading()
+})
+
+t.test('the new node of a volume may get the image of its tasks, and no other node', async (t) => {
+  const world = await Dispatched.start(...NODES)
+  const task = running('a', 'web', 'w1')
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }] as const
+  const move = { id: 'm', toNodeId: 'w2', cause: 'drain', phase: 'copying' } as const
+  const volume = newVolume('v', { spec: { Name: 'data', Labels: {} }, nodeId: 'w1', storage: 'plain', move })
+  await create(world, service('web', OLD), { ...task, spec: { ContainerSpec: { Image: OLD, Mounts } } }, volume)
+  const sourcesOf = (nodeId: string) =>
+    imageSources(world.store, nodeId, { taskId: 'a', isRegistryDown: true, isNext: true })
+  t.match(sourcesOf('w2'), { kind: 'allowed', origins: [{ node: { id: 'w1' } }] })
+  t.match(sourcesOf('w3'), { kind: 'refused' })
   await world.stopLeading()
 })

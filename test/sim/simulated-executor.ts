@@ -2,18 +2,21 @@
 
 import type { LogOptions } from '../../src/api/dispatcher.ts'
 import type { HookPhase } from '../../src/api/hooks/task-hooks.ts'
+import type { NextImage } from '../../src/api/images/next-image.ts'
 import type { NodeDescription } from '../../src/api/spec.ts'
 import type { Clock } from '../../src/lib/clock.ts'
 import { asMultiplexed } from '../../src/worker/docker/multiplexed.ts'
 import {
   type ContainerWatcher,
   type Executor,
+  type MissingImage,
   type ObservedContainer,
   stepAborted,
   type TaskOrder,
   taskFailed,
 } from '../../src/worker/executor.ts'
-import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
+import { aTask } from '../support/objects.ts'
+import { type Behaviour, engineDown, type SimulatedEngine } from './simulated-engine.ts'
 
 const DEFAULT_MS = { pull: 20, create: 15, start: 60 }
 const RECONNECT_MS = 100
@@ -53,16 +56,28 @@ export class SimulatedExecutor implements Executor {
     this.#check()
     const { task } = order
     const behaviour = this.#engine.behaviourOf(task)
-    await this.#wait(behaviour.pullMs ?? DEFAULT_MS.pull, signal)
-    this.#check()
-    const image = task.spec.ContainerSpec?.Image ?? ''
-    if (behaviour.imageMissing) throw taskFailed(`manifest unknown (No such image: ${image})`)
-    this.#engine.images.add(image)
+    const missing = await this.#pull(task.spec.ContainerSpec?.Image ?? '', behaviour, signal)
+    if (missing) throw taskFailed(missing.problem)
     if (behaviour.createError) throw taskFailed(behaviour.createError)
     if ((task.spec.ContainerSpec?.Secrets ?? []).length > 0) this.#files.add(task.id)
     await this.#wait(behaviour.createMs ?? DEFAULT_MS.create)
     this.#check()
     return this.#engine.create(task, behaviour)
+  }
+
+  async fetchImage({ image, serviceId, taskId }: NextImage, signal: AbortSignal): Promise<MissingImage | undefined> {
+    this.#check()
+    const successor = aTask(`after-${taskId}`, serviceId, { spec: { ContainerSpec: { Image: image } } })
+    return this.#pull(image, this.#engine.behaviourOf(successor), signal)
+  }
+
+  async #pull(image: string, behaviour: Behaviour, signal: AbortSignal): Promise<MissingImage | undefined> {
+    await this.#wait(behaviour.pullMs ?? DEFAULT_MS.pull, signal)
+    this.#check()
+    if (behaviour.imageMissing)
+      return { kind: 'missing', problem: `manifest unknown (No such image: ${image})`, isRefused: false }
+    this.#engine.images.add(image)
+    return undefined
   }
 
   async start(container: ObservedContainer): Promise<ObservedContainer> {

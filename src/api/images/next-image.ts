@@ -2,7 +2,8 @@
 
 import { LEVELS } from '../feature-levels.ts'
 import type { Node, Service, Task } from '../objects.ts'
-import type { PullPolicy } from '../service-labels.ts'
+import { paddedLogin } from '../registry-login.ts'
+import { type PullPolicy, pullPolicy } from '../service-labels.ts'
 import { isToRun } from '../spec.ts'
 
 /** All that a node needs to get the image of a service. */
@@ -17,10 +18,16 @@ export interface WantedImage {
 /** The leader's order to fetch an image. */
 export interface NextImage extends WantedImage {
   readonly specVersion: number
-  /** an outdated task of the service on this node, by which the node can ask for the image from another node */
+  /** the task that is to be replaced, by which the node can ask for the image from another node */
   readonly taskId: string
   /** The outdated tasks whose status gets the result. Usually none, because a successor that is `ready` says the same. */
   readonly reportIn: readonly string[]
+}
+
+/** Answers when the node has the image. The new node of a volume gets this order before the volume's tasks stop. */
+export interface FetchOrder {
+  readonly kind: 'fetch-image'
+  readonly image: NextImage
 }
 
 export type NextImageState = 'present' | 'fetching' | { readonly failed: string } | 'unknown'
@@ -43,6 +50,13 @@ export function nextImageOf({ spec, status, desiredState }: Task, service: Servi
   if (!isBeingUpdated(service) || status.state !== 'running' || !isToRun(desiredState)) return undefined
   const image = service.spec.TaskTemplate?.ContainerSpec?.Image
   return image === spec.ContainerSpec?.Image ? undefined : image
+}
+
+/** The order for the image of the task's successor, which has the service's spec. */
+export function successorImage({ id, specVersion, spec, registryAuth }: Service, task: Task): NextImage {
+  const image = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const wanted = { serviceId: id, image, registryAuth: paddedLogin(registryAuth), policy: pullPolicy(spec.Labels) }
+  return { ...wanted, specVersion, taskId: task.id, reportIn: [] }
 }
 
 export function isBeingUpdated({ updateStatus }: Service): boolean {

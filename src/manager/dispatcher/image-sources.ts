@@ -9,6 +9,7 @@ import { nextImageOf } from '../../api/images/next-image.ts'
 import type { Node, Task, TaskStatus } from '../../api/objects.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { TASK_STATES } from '../../api/spec.ts'
+import { dataMounts } from '../../api/volumes/mounts.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { imageHolders, isBorrowedOn } from './image-holders.ts'
@@ -40,13 +41,13 @@ type Runner = Pick<Task, 'spec' | 'serviceId' | 'serviceLabels'>
 const MAX_HOLDERS = 5
 
 /**
- * A node gets only the image of a task that it has to start, or the one that an update will put in a task's place. Any node may send a
+ * A node gets only the image of a task that it has to start, or of a successor that an update or a volume's move will give it. Any node may send a
  * built image, because its name proves its content. A pushed image comes from a manager: a worker must not choose the programs of other
  * services. While the registry is down, an image also comes from the nodes that have run it for the same service.
  */
 export function imageSources(view: StoreView, nodeId: string, request: ImageRequest): ImageSources {
   const [task, target] = [view.get('task', request.taskId), view.get('node', nodeId)]
-  const runner = task?.nodeId === nodeId && isWanted(task) && (request.isNext ? successorOf(view, task) : task)
+  const runner = task && isWanted(task) && runnerOn(view, nodeId, task, request)
   if (!target || !runner) return { kind: 'refused', reason: 'this node has no such task to start' }
   const image = imageOf(runner)
   const isBuilt = parseBuiltImage(image) !== undefined
@@ -73,10 +74,16 @@ export function explainedForOldWorker(task: Task, status: TaskStatus): TaskStatu
   return { ...status, error }
 }
 
-function successorOf(view: StoreView, task: Task): Runner | undefined {
+function runnerOn(view: StoreView, nodeId: string, task: Task, { isNext }: ImageRequest): Runner | undefined {
+  if (!isNext) return task.nodeId === nodeId ? task : undefined
   const service = view.get('service', task.serviceId)
-  if (!service || nextImageOf(task, service) === undefined) return undefined
-  return { serviceId: service.id, spec: service.spec.TaskTemplate ?? {}, serviceLabels: service.spec.Labels ?? {} }
+  if (!service) return undefined
+  const getsSuccessor =
+    task.nodeId === nodeId
+      ? nextImageOf(task, service) !== undefined
+      : dataMounts(task).some(({ name }) => view.volumeAt(task.nodeId, name)?.move?.toNodeId === nodeId)
+  const { TaskTemplate: spec = {}, Labels: serviceLabels = {} } = service.spec
+  return getsSuccessor ? { serviceId: service.id, spec, serviceLabels } : undefined
 }
 
 function originsByName(view: StoreView, runner: Runner, target: Node): readonly ImageOrigin[] {

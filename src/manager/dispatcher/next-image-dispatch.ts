@@ -2,12 +2,16 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { LEVELS } from '../../api/feature-levels.ts'
-import { isBeingUpdated, type NextImage, nextImageOf, nextImageOn } from '../../api/images/next-image.ts'
+import {
+  isBeingUpdated,
+  type NextImage,
+  nextImageOf,
+  nextImageOn,
+  successorImage,
+} from '../../api/images/next-image.ts'
 import { LIMITS } from '../../api/limits.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
-import type { Service, StoreObject, Task } from '../../api/objects.ts'
-import { paddedLogin } from '../../api/registry-login.ts'
-import { pullPolicy } from '../../api/service-labels.ts'
+import type { StoreObject, Task } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
@@ -87,22 +91,16 @@ function nextImagesOf(view: StoreView, nodeId: string): readonly NextImage[] {
   const orders = new Map<string, NextImage>()
   for (const task of view.tasksOfNode(nodeId)) {
     const service = view.get('service', task.serviceId)
-    const image = service && nextImageOf(task, service)
-    if (!service || image === undefined) continue
+    if (!service || nextImageOf(task, service) === undefined) continue
     const isAwaited = hasUnpreparedSuccessor(view, task) && nextImageOn(task, service, node) !== 'present'
     // Such a node gets no new task.
     if (!isAwaited && (node?.spec.Availability ?? 'active') !== 'active') continue
-    const order = orders.get(service.id) ?? orderOf(service, image, task)
+    const order = orders.get(service.id) ?? successorImage(service, task)
     orders.set(service.id, isAwaited ? { ...order, reportIn: [...order.reportIn, task.id] } : order)
   }
   return [...orders.values()]
     .sort((one, other) => other.reportIn.length - one.reportIn.length)
     .slice(0, LIMITS.nextImages)
-}
-
-function orderOf({ id, specVersion, spec, registryAuth }: Service, image: string, task: Task): NextImage {
-  const wanted = { serviceId: id, image, registryAuth: paddedLogin(registryAuth), policy: pullPolicy(spec.Labels) }
-  return { ...wanted, specVersion, taskId: task.id, reportIn: [] }
 }
 
 function hasUnpreparedSuccessor(view: StoreView, { id, serviceId, slot }: Task): boolean {

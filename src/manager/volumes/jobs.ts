@@ -1,6 +1,8 @@
 // Carries out the steps that need nodes, and stores their results. A record may change during a job, so each result is checked against the
 // current records before it is stored.
 
+import { LEVELS } from '../../api/feature-levels.ts'
+import { successorImage } from '../../api/images/next-image.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { contains, type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
@@ -12,6 +14,7 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { proposeCurrent } from '../control/context.ts'
 import type { Links } from '../links/links.ts'
+import { isRunning } from '../orchestrator/slots.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
 import { unchanged, updated } from './binding.ts'
 import { historyOf } from './history.ts'
@@ -22,7 +25,15 @@ import type { NodeOrders } from './node-orders.ts'
 import type { Surveyor } from './surveyor.ts'
 import { Transfer } from './transfer.ts'
 import { nodeName } from './volume-texts.ts'
-import { lineageOf, namesOf, settingsOf, storedAs, tasksMounting, type VolumeGroup } from './volume-users.ts'
+import {
+  isOfGlobalService,
+  lineageOf,
+  namesOf,
+  settingsOf,
+  storedAs,
+  tasksMounting,
+  type VolumeGroup,
+} from './volume-users.ts'
 
 export interface JobContext {
   readonly group: VolumeGroup
@@ -99,6 +110,7 @@ async function advanceMove(
     case 'copying':
       // A node that has just joined may bring data that is newer than this.
       await context.surveyor.survey(move.toNodeId, Number.MAX_SAFE_INTEGER, context.signal)
+      await fetchImages(move.toNodeId, context)
       if (tasksMounting(view, group[0].nodeId, namesOf(group)).length > 0) await transfer.approach()
       return store(context, (current) => withMove(current, { ...move, phase: 'stopping' }))
     case 'stopping': {
@@ -107,6 +119,20 @@ async function advanceMove(
     }
     case 'installing':
       return install(move, context)
+  }
+}
+
+/** The tasks run on meanwhile, and a missing image ends the move before it stops them. */
+async function fetchImages(toNodeId: string, { group, view, orders, signal }: JobContext): Promise<void> {
+  if ((view.get('node', toNodeId)?.olderLevel ?? LEVELS.safeUpdates) < LEVELS.safeUpdates) return
+  const following = tasksMounting(view, group[0].nodeId, namesOf(group)).filter(
+    (task) => isRunning(task) && !isOfGlobalService(view, task),
+  )
+  for (const task of new Map(following.map((one) => [one.serviceId, one])).values()) {
+    const service = view.get('service', task.serviceId)
+    // No successor follows the task of a job.
+    if (service && !service.jobStatus)
+      await orders.call(toNodeId, { kind: 'fetch-image', image: successorImage(service, task) }, signal)
   }
 }
 
