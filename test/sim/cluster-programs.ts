@@ -69,7 +69,7 @@ export function behaviourOf(spec: TaskSpec, random: SeededRandom, { host, regist
   const isUnknown = program === 'missing' || (program === 'unpushed' && !registry.pushed.has(image))
   const between = (low: number, high: number) => low + random.float() * (high - low)
   const slow = program === 'slow' ? 4 : 1
-  const checked = spec.ContainerSpec?.Healthcheck !== undefined
+  const checked = (spec.ContainerSpec?.Healthcheck?.Test?.[0] ?? 'NONE') !== 'NONE'
   const listensAfterMs = program === 'late' ? between(3_000, 7_000) : 0
   // A needy program ends before its health check could pass.
   const checkedAfterMs = program === 'needy' ? 1_000 : listensAfterMs
