@@ -45,8 +45,10 @@ export class ClusterCheckers {
     this.#compare(manager, store)
     for (const event of events) this.#step(event)
     if (store.index <= this.#highest) return
+    // An entry without a change has no event, so a snapshot can have a higher index and bring only changes that were seen before.
+    const isSeen = events.some(({ new: next }) => next && next.kind !== 'task' && next.meta.version <= this.#highest)
     this.#highest = store.index
-    onNew()
+    if (!isSeen) onNew()
     for (const event of events) this.#newest(event, store)
   }
 

@@ -101,7 +101,8 @@ export class Client {
   /** Why nobody may say that the service has converged; undefined if it has. */
   lackOf(service: Service): string | undefined {
     const { Name, Mode, TaskTemplate, UpdateConfig, RollbackConfig } = service.spec
-    const replicas = Mode?.Replicated?.Replicas ?? 0
+    // A rollback runs no migration.
+    const replicas = service.jobStatus?.isIdle ? 0 : (Mode?.Replicated?.Replicas ?? 0)
     const { size } = this.placesAtWork(service)
     if (size < replicas) return `${size} of ${replicas} replicas of ${Name} work`
     const monitorMs = Math.min(updateSettings(UpdateConfig).monitorMs, updateSettings(RollbackConfig).monitorMs)
