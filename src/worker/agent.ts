@@ -122,6 +122,8 @@ export class Agent {
   readonly #reporter: DataPlaneReporter
   readonly #stop: PlannedStop
   #previousSessionId = ''
+  /** The description has changed while there was no session, perhaps after the hello of the next one. */
+  #hasUnsentDescription = false
   /** whether the manager of the last session is new enough to know data planes */
   #managerKnowsDataPlane = false
   /** set while the worker runs */
@@ -163,7 +165,7 @@ export class Agent {
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
         ...(options.volumes && { VolumeProblem: await options.volumes.problem() }),
       }),
-      onChange: (description) => this.#sessions.current?.session.send({ kind: 'describe', description }),
+      onChange: () => this.#sendDescription(),
     })
     const runs = ({ id, httpRole }: Task): boolean =>
       httpRole === 'proxy' && this.#tasks?.container(id)?.state === 'running'
@@ -503,7 +505,13 @@ export class Agent {
       'session established',
     )
     this.#reporter.flush()
+    if (this.#hasUnsentDescription) this.#sendDescription(session)
     this.#statuses.sessionBegan((message) => session.send(message))
+  }
+
+  #sendDescription(session = this.#sessions.current?.session): void {
+    this.#hasUnsentDescription = session === undefined
+    session?.send({ kind: 'describe', description: this.#describer.description ?? {} })
   }
 
   #onMessage(message: AgentMessage, { session, ...leader }: ManagerSession, running: Running): void {

@@ -442,6 +442,21 @@ t.test('a changed description is reported, an unchanged one is not', async (t) =
   await stop()
 })
 
+t.test('a description that changes while the session begins is reported', async (t) => {
+  for (let afterMs = 0; afterMs < 40; afterMs++) {
+    const { manager, startAgent, labels, clock } = world()
+    const m1 = manager('m1')
+    const { stop, agent } = startAgent([m1])
+    await clock.advance(afterMs)
+    labels.disk = 'ssd'
+    agent.refreshDescription()
+    await clock.advance(1_000)
+    const last = [...m1.heardOf('hello'), ...m1.heardOf('describe')].at(-1)
+    t.equal(last?.description.Engine?.Labels?.disk, 'ssd', `after ${afterMs} ms`)
+    await stop()
+  }
+})
+
 t.test('changes of the cluster reach the daemon, and the managers are stored on disk', async (t) => {
   const { manager, startAgent, until, clusterChanges, storage, clock } = world()
   const m1 = manager('m1')
