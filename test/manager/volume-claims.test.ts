@@ -3,6 +3,7 @@
 import t from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
+import { dataMounts } from '../../src/api/volumes/mounts.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { serviceWarnings } from '../../src/manager/control/service-warnings.ts'
 import { claimVolume } from '../../src/manager/control/volume-claims.ts'
@@ -11,6 +12,7 @@ import { removed, updated } from '../../src/manager/volumes/binding.ts'
 import { abandonMove, withMove } from '../../src/manager/volumes/moves.ts'
 import { failedCopy } from '../../src/manager/volumes/next-step.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
+import { slotData } from '../../src/manager/volumes/slot-data.ts'
 import { targetObstacle } from '../../src/manager/volumes/targets.ts'
 import { groupOf, namesOf } from '../../src/manager/volumes/volume-users.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
@@ -122,6 +124,24 @@ t.test('a reader waits for the node of its writer, and moves there if it came fi
   await c.create('pinned', on(spec([READ]), 'n1'))
   t.equal(await places(c, 'pinned'), 'n1')
   t.match(c.running('pinned')[0]?.volumeNotice, 'runs without the data of n3/data')
+})
+
+t.test('a reader does not leave the data for a replica that has written nothing', async (t) => {
+  const c = await start(spec([DATA]))
+  await report(c, 'n1', {})
+  await c.create('reader', spec([READ]))
+  c.stallOn('n2')
+  c.stallOn('n3')
+  await c.scale('db', 2)
+  t.equal(await places(c, 'reader'), 'n1')
+  await c.stop()
+  await c.scale('db', 0)
+  const [first] = c.running('db')
+  await c.write([
+    { kind: 'update', object: { ...first!, desiredState: 'remove' }, expectedVersion: first!.meta.version },
+  ])
+  const [reader] = c.running('reader')
+  t.match(slotData(c.store, reader!, dataMounts(reader!)[0]!), { kind: 'found', volumes: [{ nodeId: 'n1' }] })
 })
 
 t.test('services that share a volume meet on one node although they are created at the same moment', async (t) => {

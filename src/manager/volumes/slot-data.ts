@@ -128,7 +128,7 @@ function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   const claimed = namesakes.filter(({ slots }) => slots.length > 0).sort(byClaims)
   const ofJobs = namesakes.filter((one) => one.presence === 'expected' || lineageOf(one)?.writers.length)
   // A replica that has just been added has written nothing yet.
-  const inUse = claimed.filter(isInUse).filter(({ presence }, at) => at === 0 || presence !== 'expected')
+  const inUse = claimed.filter(({ presence }, at) => at === 0 || presence !== 'expected').filter(isInUse)
   const written = inUse.length > 0 ? inUse : [...claimed, ...ofJobs.sort(byLastWriter)].slice(0, 1)
   const [first, ...rest] = written.filter((volume) => admits(view, task, volume))
   if (first) return found([first, ...rest])
