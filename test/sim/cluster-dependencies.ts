@@ -70,7 +70,7 @@ export class DependencyWatch {
       const wasOpen = old?.kind !== 'task' || compareTaskStates(old.status.state, 'assigned') < 0
       const { state } = next.status
       const isGiven = compareTaskStates(state, 'assigned') >= 0 && compareTaskStates(state, 'running') <= 0
-      if (wasOpen && isGiven) this.#check(next)
+      if (wasOpen && isGiven) this.#check(next, store)
     }
   }
 
@@ -81,9 +81,11 @@ export class DependencyWatch {
     }
   }
 
-  #check(task: Task): void {
+  #check(task: Task, store: Store): void {
     const versions = [...(this.#wanted.get(task.serviceId)?.values() ?? [])]
     if (versions.length === 0 || this.#started.has(task.serviceId)) return
+    // A restore changes services without an event.
+    for (const { service } of versions.flat()) this.#hold(service, store)
     const missing = (wanted: readonly Dependency[]) =>
       wanted.filter(
         ({ service, condition }) =>
