@@ -182,7 +182,9 @@ export class ReleaseWatch {
         violate('a live release is what was asked for', `${release.number}: ${spec.Name} ${why}`)
       if (imageOf(service.spec) !== imageOf(spec)) wrong(`has the image ${imageOf(service.spec)}`)
       if (failsEarly(spec.TaskTemplate)) wrong('cannot run')
-      if (release.cause === 'deploy' && service.jobStatus && !completes(spec.TaskTemplate)) wrong('cannot complete')
+      // The same files run no one-shot service that a rollback has restored.
+      const hasRun = service.jobStatus && (spec.Mode?.ReplicatedJob || !service.jobStatus.isIdle)
+      if (release.cause === 'deploy' && hasRun && !completes(spec.TaskTemplate)) wrong('cannot complete')
     }
   }
 }
