@@ -31,8 +31,11 @@ export type Trust =
     }
   /** For a joining node, which does not have a certificate yet. */
   | { readonly kind: 'roots'; readonly rootsPem: readonly string[] }
-  /** Accepts any server. Only for reading a root certificate that is then compared with a digest. */
-  | { readonly kind: 'unverified' }
+  /**
+   * Accepts any server. Only for reading a root certificate that is then compared with a digest, and for a request that has no secret and
+   * whose answer is ignored.
+   */
+  | { readonly kind: 'unverified'; readonly credentials?: TlsCredentials }
 
 export interface ConnectOptions {
   /** `host:port`, with IPv6 addresses in brackets */
@@ -204,7 +207,7 @@ function connectError(address: string, error: Error): CodedError {
 function certificateError(code: string): string | undefined {
   switch (code) {
     case 'CERT_HAS_EXPIRED':
-      return 'its certificate has expired'
+      return 'its certificate has expired (do the clocks agree?)'
     case 'CERT_NOT_YET_VALID':
       return 'its certificate is not valid yet (do the clocks agree?)'
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
@@ -227,10 +230,10 @@ const contexts = new WeakMap<TlsCredentials, SecureContext>()
  */
 function clientContext(trust: Trust): SecureContext {
   const common = { minVersion: TLS_VERSION, ecdhCurve: KEY_EXCHANGES } as const
-  // Without `ca`, Node.js would load all public roots.
-  if (trust.kind === 'unverified') return createSecureContext({ ...common, ca: [] })
   if (trust.kind === 'roots') return createSecureContext({ ...common, ca: [...trust.rootsPem] })
   const { credentials } = trust
+  // Without `ca`, Node.js would load all public roots.
+  if (!credentials) return createSecureContext({ ...common, ca: [] })
   let context = contexts.get(credentials)
   if (!context) {
     context = createSecureContext({ ...common, ...contextOptions(credentials) })
@@ -285,12 +288,13 @@ export function createTlsServer(credentials: TlsCredentials, gate?: Gate): TlsSe
 
 export type Client =
   | { readonly kind: 'anonymous' }
+  /** `expired` also stands for a certificate that is not valid yet, because a wrong clock has dated it. */
   | { readonly kind: 'untrusted'; readonly reason: 'expired' | 'untrusted'; readonly message: string }
   | { readonly kind: 'node'; readonly identity: PeerIdentity; readonly expiresMs: number }
 
 /**
- * Identifies a client whose certificate has expired but is otherwise valid; returns undefined if it is not valid. The signature has to be
- * checked here, because TLS reports only one error, which is the expiry. The TLS handshake has proven that the client has the private key.
+ * Identifies a client whose certificate is valid except for its dates; returns undefined if it is not. The signature has to be
+ * checked here, because TLS reports only one error, which is that of the date. The TLS handshake has proven that the client has the private key.
  */
 export function expiredClientOf(
   socket: TLSSocket,
@@ -316,6 +320,12 @@ export function clientOf(socket: TLSSocket, clusterId: string): Client {
     const code = String(socket.authorizationError)
     if (code === 'CERT_HAS_EXPIRED')
       return { kind: 'untrusted', reason: 'expired', message: `the certificate expired at ${certificate.validTo}` }
+    if (code === 'CERT_NOT_YET_VALID')
+      return {
+        kind: 'untrusted',
+        reason: 'expired',
+        message: `the certificate is valid only from ${certificate.validFrom}`,
+      }
     return {
       kind: 'untrusted',
       reason: 'untrusted',

@@ -1,6 +1,6 @@
 // Creates and reads the cluster's certificates, which have the same fields as Docker Swarm's. The root `swarm-ca` is valid for 20 years. A
-// node's certificate contains the cluster's id in O, the node's role in OU and the node's id in CN. All certificates are valid from an hour
-// before their creation, because clocks may differ.
+// node's certificate contains the cluster's id in O, the node's role in OU and the node's id in CN. It is valid from an hour before its
+// creation, because clocks may differ.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import type { PeerIdentity } from './connection.ts'
@@ -12,10 +12,13 @@ import {
   createLeafCertificate,
   createRootCertificate,
   readCertificate,
+  type Validity,
 } from './x509.ts'
 
 export const BACKDATE_MS = 3_600_000
 const ROOT_LIFE_MS = 20 * 365 * 24 * 3_600_000
+/** 2026-01-01: a clock that shows an earlier time is wrong. */
+const EARLIEST_MS = 1_767_225_600_000
 const SERIAL_BYTES = 16
 
 /** The field OU in a node's certificate, for each role. */
@@ -34,10 +37,14 @@ export function createRootCa(options: { readonly wallMs: number; readonly random
     keyPem,
     commonName: 'swarm-ca',
     serial: newSerial(options.random),
-    notBeforeMs: options.wallMs - BACKDATE_MS,
-    notAfterMs: options.wallMs + ROOT_LIFE_MS,
+    ...rootValidity(options.wallMs),
   })
   return { certPem, keyPem }
+}
+
+/** Nobody renews a root, so it must be valid even if a wrong clock has dated it. */
+export function rootValidity(wallMs: number): Validity {
+  return { notBeforeMs: 0, notAfterMs: Math.max(wallMs, EARLIEST_MS) + ROOT_LIFE_MS }
 }
 
 /**
@@ -142,6 +149,10 @@ export interface NodeCertificate {
   /** wall time at which the certificate was issued; it is valid from an hour earlier */
   readonly issuedMs: number
   readonly expiresMs: number
+}
+
+export function isValidAt({ issuedMs, expiresMs }: NodeCertificate, wallMs: number): boolean {
+  return issuedMs - BACKDATE_MS <= wallMs && wallMs < expiresMs
 }
 
 /**

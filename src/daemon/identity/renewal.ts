@@ -1,26 +1,24 @@
 // Renews this node's certificate at a random time after 50 to 80 % of its life, so that nodes that joined together do not renew together.
-// Renews it at once if the node's role or the cluster's root CA has changed.
+// Renews it at once if the node's role or the cluster's root CA has changed, or if it is not valid yet, because a wrong clock has dated it.
 
 import type { NodeDescription } from '../../api/spec.ts'
-import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
+import { type Clock, formatTime, sleep, untilMultipleMs } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import type { PeerRequest, PeerResponse } from '../../lib/tls-request.ts'
 import { createKey, createRequest } from '../../lib/x509.ts'
-import type { NodeCertificate } from '../../lib/x509-node.ts'
+import { isValidAt, type NodeCertificate } from '../../lib/x509-node.ts'
 import { askCa } from '../../manager/ca/ca-routes.ts'
 import { type IssueReply, parseIssueReply } from '../../manager/ca/issue-request.ts'
 import { type CurrentIdentity, certificateOf, type Identity } from './identity.ts'
 import { identityOf } from './join-cluster.ts'
 
 const ATTEMPT_TIMEOUT_MS = 10_000
-const BACKOFF_MS = { first: 1_000, most: 300_000 } as const
-/**
- * The renewal's time is compared with the clock at least this often, because the wall clock may be changed, and long
- * timers are inexact.
- */
-const LOOK_AGAIN_MS = 3_600_000
+/** `invalid` is the limit while the certificate is not valid, because managers refuse the node meanwhile. */
+const BACKOFF_MS = { first: 1_000, most: 300_000, invalid: 15_000 } as const
+/** Timers do not follow the wall clock when it is set. */
+const LOOK_AGAIN_MS = 4_000
 
 /** The wall time at which a certificate is renewed. */
 export function renewalTimeMs(certificate: NodeCertificate, random: Random): number {
@@ -30,10 +28,14 @@ export function renewalTimeMs(certificate: NodeCertificate, random: Random): num
 
 /** What a node's description says about its certificate: nothing, unless nine tenths of its life are over. */
 export function overdueCertificate(
-  { issuedMs, expiresMs }: NodeCertificate,
+  certificate: NodeCertificate,
   wallMs: number,
 ): Pick<NodeDescription, 'CertificateExpires'> {
-  return wallMs > issuedMs + (expiresMs - issuedMs) * 0.9 ? { CertificateExpires: formatTime(expiresMs) } : {}
+  return isOverdue(certificate, wallMs) ? { CertificateExpires: formatTime(certificate.expiresMs) } : {}
+}
+
+function isOverdue({ issuedMs, expiresMs }: NodeCertificate, wallMs: number): boolean {
+  return wallMs > issuedMs + (expiresMs - issuedMs) * 0.9
 }
 
 export interface CertificateRenewerOptions {
@@ -45,7 +47,7 @@ export interface CertificateRenewerOptions {
   /** sends a request to a manager with the current certificate: PeerClient.request */
   readonly request: (target: { readonly address: string }, request: PeerRequest) => Promise<PeerResponse>
   /**
-   * Gets the certificate from this node's own manager, because other managers refuse a manager whose certificate has expired. Returns
+   * Gets the certificate from this node's own manager, because other managers refuse a manager whose certificate is not valid. Returns
    * undefined if this node has no manager.
    */
   readonly issueHere?: (csr: string) => Promise<IssueReply> | undefined
@@ -74,27 +76,29 @@ export class CertificateRenewer {
     let certificate = certificateOf(identity.value)
     let dueMs = renewalTimeMs(certificate, random)
     let failures = 0
+    const isDue = (): boolean => clock.wallMs() >= dueMs || !isValidAt(certificate, clock.wallMs())
     while (!signal.aborted) {
-      if (!this.#asked && clock.wallMs() < dueMs) {
-        await this.#rest(Math.min(dueMs - clock.wallMs(), LOOK_AGAIN_MS), signal)
+      if (!this.#asked && !isDue()) {
+        failures = 0
+        const lookMs = untilMultipleMs(clock.nowMs(), LOOK_AGAIN_MS)
+        await this.#rest(Math.min(dueMs - clock.wallMs(), lookMs), signal)
         continue
       }
+      let isAsked = this.#asked
       this.#asked = false
       try {
-        await this.#renew(failures, signal)
+        await this.#renew(failures, isAsked, signal)
+        isAsked = false
         certificate = certificateOf(identity.value)
         dueMs = renewalTimeMs(certificate, random)
-        failures = 0
+        // If the clocks differ, even a new certificate is due.
+        if (!isDue()) continue
       } catch (error) {
         if (signal.aborted) return
-        failures++
         this.#report(error, certificate)
-        // The delay is at most a tenth of the certificate's life, so that short-lived certificates do not expire between two attempts.
-        const tenthMs = Math.max((certificate.expiresMs - certificate.issuedMs) / 10, BACKOFF_MS.first)
-        const delayMs = Math.min(BACKOFF_MS.first * 2 ** Math.min(failures - 1, 20), BACKOFF_MS.most, tenthMs)
-        await this.#rest(delayMs * (0.5 + random.float() / 2), signal)
-        this.#asked = true
       }
+      await this.#rest(backoffMs(certificate, ++failures, clock.wallMs()) * (0.5 + random.float() / 2), signal)
+      this.#asked ||= isAsked
     }
   }
 
@@ -102,16 +106,22 @@ export class CertificateRenewer {
    * Gets a new certificate and stores it.
    * @param failures number of failed attempts so far; each attempt asks another manager
    */
-  async #renew(failures: number, signal: AbortSignal): Promise<void> {
+  async #renew(failures: number, isAsked: boolean, signal: AbortSignal): Promise<void> {
     const { identity, save, issueHere, clock, log } = this.#options
     const { nodeId, clusterId } = identity.value
     const keyPem = createKey()
     const csr = createRequest({ keyPem, subject: { commonName: nodeId, organization: clusterId } })
-    const isExpired = certificateOf(identity.value).expiresMs <= clock.wallMs()
-    const reply = (await (isExpired ? issueHere?.(csr) : undefined)) ?? (await this.#ask(csr, failures, signal))
+    const current = certificateOf(identity.value)
+    const ask = (): Promise<IssueReply> => this.#ask(csr, failures, signal)
+    // The store of a new manager may still be empty.
+    const own = isValidAt(current, clock.wallMs()) ? undefined : issueHere?.(csr)?.catch(ask)
+    const reply = await (own ?? ask())
     const renewed: Identity = identityOf(reply, keyPem)
     if (renewed.nodeId !== nodeId || renewed.clusterId !== clusterId)
       throw new CodedError('CERTIFICATE_INVALID', 'the renewed certificate names another node')
+    // The wrong clock may be this node's, so a renewal that cannot wait takes what it gets.
+    if (!isValidAt(certificateOf(renewed), clock.wallMs()) && !isAsked && !isOverdue(current, clock.wallMs()))
+      throw new CodedError('CERTIFICATE_INVALID', 'the renewed certificate is not valid now (do the clocks agree?)')
     await save(renewed, signal)
     if (signal.aborted) return
     identity.replace(renewed)
@@ -139,7 +149,7 @@ export class CertificateRenewer {
     else
       log.error(
         fields,
-        'this node\'s certificate has expired and no manager has renewed it. If the managers have new addresses, run "swarm rejoin ADDRESS"',
+        'this node\'s certificate has expired and no manager has renewed it. Check its clock. If the managers have new addresses, run "swarm rejoin ADDRESS"',
       )
   }
 
@@ -155,4 +165,11 @@ export class CertificateRenewer {
       this.#wake = () => {}
     }
   }
+}
+
+/** At most a tenth of the certificate's life, so that short-lived certificates do not expire between two attempts. */
+function backoffMs(certificate: NodeCertificate, failures: number, wallMs: number): number {
+  const tenthMs = Math.max((certificate.expiresMs - certificate.issuedMs) / 10, BACKOFF_MS.first)
+  const mostMs = isValidAt(certificate, wallMs) ? BACKOFF_MS.most : BACKOFF_MS.invalid
+  return Math.min(BACKOFF_MS.first * 2 ** Math.min(failures - 1, 20), mostMs, tenthMs)
 }

@@ -53,6 +53,7 @@ interface Live {
 interface Credentials {
   /** host names and root certificates that the server certificate was created for; when they change, a new certificate is created */
   readonly madeOf: string
+  readonly issuedMs: number
   readonly renewMs: number
   readonly options: TlsOptions
 }
@@ -86,7 +87,11 @@ export class AccessGuard implements ConnectionGuard {
     const hosts = hostsOf(view)
     const { rootsPem } = trustOf(cluster)
     const madeOf = JSON.stringify([hosts, rootsPem])
-    if (this.#credentials?.madeOf !== madeOf || this.#credentials.renewMs <= wallMs) {
+    if (
+      this.#credentials?.madeOf !== madeOf ||
+      this.#credentials.renewMs <= wallMs ||
+      wallMs < this.#credentials.issuedMs
+    ) {
       const lifeMs = certLifeMs(cluster)
       const publicKey = publicKeyOf(this.#keyPem)
       const cert = createApiCertificate({ cluster, publicKey, hosts, wallMs, lifeMs, random })
@@ -100,7 +105,7 @@ export class AccessGuard implements ConnectionGuard {
         // Without session tickets, clients cannot resume a TLS session: that would skip the check of their certificate.
         secureOptions: constants.SSL_OP_NO_TICKET,
       }
-      this.#credentials = { madeOf, renewMs: wallMs + lifeMs / 2, options }
+      this.#credentials = { madeOf, issuedMs: wallMs, renewMs: wallMs + lifeMs / 2, options }
     }
     return this.#credentials.options
   }
