@@ -149,8 +149,14 @@ export type WorkerMessage =
     }
   /** The report of the node's data plane has changed. */
   | { readonly kind: 'data-path'; readonly report: DataPlaneReport }
-  /** `takesPace`: the worker follows the answer's `nextMs`; undefined from older workers. `quiet`: see `HeartbeatPace.quietMs` */
-  | { readonly kind: 'heartbeat'; readonly sequence: number; readonly takesPace?: boolean; readonly quiet?: boolean }
+  /** `takesPace`: the worker follows the answer's `nextMs`; undefined from older workers, like `wallMs`. `quiet`: see `HeartbeatPace.quietMs` */
+  | {
+      readonly kind: 'heartbeat'
+      readonly sequence: number
+      readonly takesPace?: boolean
+      readonly quiet?: boolean
+      readonly wallMs?: number
+    }
   /**
    * The newest state of each task whose state has changed. One message contains at most 500 tasks. The manager answers
    * with `status-ack` when the states are committed in the Raft log.

@@ -68,6 +68,8 @@ export const LEVELS = {
   readiness: 12,
   /** An older leader would call a release live whatever its tasks answer. */
   errorRatio: 12,
+  /** An older leader would keep an outdated difference of clocks, and create tasks without their index. */
+  clocks: 12,
 } as const
 export type Feature = keyof typeof LEVELS
 

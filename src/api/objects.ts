@@ -138,6 +138,8 @@ export interface Node extends Base {
    * that only reboots is expected back by this time (RFC 3339), even if it is down earlier.
    */
   readonly awayUntil?: string
+  /** How far the node's clock is ahead of the leader's; only set while they differ. */
+  readonly clockAheadMs?: number
   /** On a node that is down because it shuts down: tasks that may still write, so that their successors must wait. */
   readonly stoppingTaskIds?: readonly string[]
   /** Set after a restore from a backup: the node has until this time (RFC 3339) to connect before it is marked down. */
@@ -383,6 +385,8 @@ export interface Task extends Base {
    * and monitor period begin at this time.
    */
   readonly settledAt?: string
+  /** The store's index at the task's creation, which orders tasks even if a clock was wrong. Tasks of older versions have none. */
+  readonly createdIndex?: number
   /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
   readonly followsPredecessor?: true
   /** With `followsPredecessor`: when the old task was told to stop (RFC 3339). The time limits of the task's start count from then. */
@@ -514,6 +518,8 @@ export interface OrderFailure {
   /** failures in a row */
   readonly count: number
   readonly retryMs: number
+  /** wall time of the failure; undefined from older versions */
+  readonly atMs?: number
   /** digest of the cluster's ACME settings at the time; other settings end the delay */
   readonly settings: string
 }

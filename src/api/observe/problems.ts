@@ -6,6 +6,7 @@ export type ProblemKind =
   | 'nodes-silent'
   | 'node-down'
   | 'node-fault'
+  | 'clock'
   | 'disk-full'
   | 'replicas-missing'
   | 'crash-loop'
