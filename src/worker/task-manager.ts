@@ -520,7 +520,11 @@ export class TaskManager implements ContainerWatcher {
       if (cause) entry.status = later({ ...entry.status, cause })
       // Report that the running task is unhealthy, so that managers withdraw its end point.
       if (entry.status.state === 'running')
-        entry.status = { ...entry.status, timestamp: formatTime(this.#options.clock.wallMs()), error: UNHEALTHY }
+        entry.status = {
+          ...entry.status,
+          timestamp: formatTime(Math.max(parseTime(entry.status.timestamp) + 1, this.#options.clock.wallMs())),
+          error: UNHEALTHY,
+        }
       this.#options.onStatus(entry.task, entry.status, true)
     }
     this.#scope.spawn(`task ${entry.taskId}`, async () => {

@@ -214,6 +214,18 @@ t.test('the time limit ends a run that hangs, or that finds no node', async (t) 
   }
 })
 
+t.test('a clock that is set ahead does not use up the time limit of a run', async (t) => {
+  const { history, pass, cluster } = await start(t, scheduled('ok', '5 0 * * *', { timeout: '10m' }))
+  await pass(6)
+  cluster.clock.setAhead(12 * 3_600_000)
+  await pass(1)
+  cluster.clock.setAhead(-12 * 3_600_000)
+  await pass(1)
+  t.same(history(), ['00:05 running'])
+  await pass(11)
+  t.same(history(), ['00:05 timed out'])
+})
+
 t.test('a run ends with all its tasks: on every node, or with all completions', async (t) => {
   const everywhere = await start(t, scheduled('exit-100', '* * * * *', {}, { Mode: { GlobalJob: {} } }))
   await everywhere.pass(1.5)

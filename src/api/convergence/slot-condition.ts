@@ -1,6 +1,7 @@
 // The one diagnosis: the condition of a slot, from its tasks. Updates, releases, waiting commands, `why`, `status`, notifications, metrics
 // and the page read it. A slot is the place of one replica; in a global service, each node is a slot.
 
+import { parseTime } from '../../lib/clock.ts'
 import type { TaskWait } from '../observe/task-wait.ts'
 import { FAILURES_IN_A_LOOP, type FailureSeries, failureSeries, RECOVERY_MS, recoveryMs } from './failure-series.ts'
 import { schedulerWait, wasNeverHealthy } from './older-texts.ts'
@@ -47,6 +48,7 @@ export interface SlotSight<T extends SlotTask> {
   readonly history?: readonly T[] | undefined
 }
 
+const MISDATED_MS = 600_000
 const START_PERIOD_HINT =
   'Its health check gives up before it has ever passed. If the program only starts slowly, raise start_period (--health-start-period).'
 
@@ -61,6 +63,10 @@ export function slotCondition<T extends SlotTask>(tasks: readonly T[], sight: Sl
   if (!isWanted(task) && ended === task)
     return ended.status.state === 'complete' ? { ...facts, kind: 'complete' } : { ...facts, kind: 'given-up', ended }
   if (task.desiredState === 'complete' && task.status.state === 'complete') return { ...facts, kind: 'complete' }
+
+  // A task that a wrong clock has dated would have to prove itself until that date.
+  if (serving === task && parseTime(task.meta.createdAt) > sight.nowMs + MISDATED_MS)
+    return { ...facts, kind: 'serving', provenAtMs: 0 }
 
   const all = sight.history ? [...sight.history, ...sorted].sort(oldestFirst) : sorted
   // Successors that have failed beside a task that serves on have done the slot no harm.

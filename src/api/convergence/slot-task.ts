@@ -9,7 +9,16 @@ import { compareTaskStates } from '../spec.ts'
 export interface SlotTask
   extends Pick<
     Task,
-    'id' | 'nodeId' | 'spec' | 'desiredState' | 'startAfter' | 'turnAt' | 'failures' | 'origin' | 'isRetriedElsewhere'
+    | 'id'
+    | 'nodeId'
+    | 'spec'
+    | 'desiredState'
+    | 'startAfter'
+    | 'turnAt'
+    | 'failures'
+    | 'origin'
+    | 'isRetriedElsewhere'
+    | 'createdIndex'
   > {
   readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>
   readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced'>
@@ -66,8 +75,9 @@ export function startMs({ startAfter, turnAt, meta }: SlotTask): number {
   return Math.max(parseTime(startAfter || meta.createdAt), turnAt ? parseTime(turnAt) : 0)
 }
 
-export function oldestFirst({ meta: a }: SlotTask, { meta: b }: SlotTask): number {
-  return parseTime(a.createdAt) - parseTime(b.createdAt) || a.version - b.version
+export function oldestFirst(a: SlotTask, b: SlotTask): number {
+  const byIndex = (a.createdIndex ?? 0) - (b.createdIndex ?? 0)
+  return byIndex || parseTime(a.meta.createdAt) - parseTime(b.meta.createdAt) || a.meta.version - b.meta.version
 }
 
 /** The task's error in one line, led by its cause; empty if it has neither. It quotes a health check's output if the task has that. */

@@ -8,7 +8,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { limitText } from '../../lib/standstill.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
-import { isFromTheFuture } from '../loop/waits.ts'
+import { isFromTheFuture, startOfWatch } from '../loop/waits.ts'
 import { asJob, openRun } from '../orchestrator/job-runs.ts'
 import { hasEnded, isLive } from '../orchestrator/slots.ts'
 import type { StoreEvent, StoreView, Transaction } from '../store/types.ts'
@@ -25,8 +25,7 @@ const CLOCK_CHECK_MS = 30_000
 /** Time for a node that has found a new leader to report its tasks. */
 const REPORT_MS = 5_000
 
-interface Times {
-  readonly nowMs: number
+interface Times extends Pick<ReconcileContext, 'nowMs' | 'steadySinceMs'> {
   /** No run times out earlier, because it may have ended in time while the cluster had no leader. */
   readonly reportedMs: number
 }
@@ -59,13 +58,13 @@ export class ScheduleController implements Controller {
     else if (next?.kind === 'cluster') yield* concerned(view)
   }
 
-  reconcile(view: StoreView, id: string, { nowMs }: ReconcileContext): Decision {
+  reconcile(view: StoreView, id: string, { nowMs, steadySinceMs }: ReconcileContext): Decision {
     this.#waiting.delete(id)
     const service = view.get('service', id)
     const reportedMs = this.#reportedBy(view, id, nowMs)
     if (!service) return NOTHING
     const schedule = scheduleOf(view, service.spec)
-    const next = decided(view, service, schedule, { nowMs, reportedMs })
+    const next = decided(view, service, schedule, { nowMs, steadySinceMs, reportedMs })
     if (next !== service)
       return { transactions: [[{ kind: 'update', object: next, expectedVersion: service.meta.version }]] }
     const open = openRun(service)
@@ -159,7 +158,8 @@ function timeLimitMs(view: StoreView, service: Service): number | undefined {
   return scheduleOf(view, asJob(service).spec)?.timeoutMs
 }
 
-function withRunJudged(view: StoreView, service: Service, { nowMs, reportedMs }: Times): Service {
+function withRunJudged(view: StoreView, service: Service, times: Times): Service {
+  const { nowMs, reportedMs } = times
   const open = openRun(service)
   if (!open) return service
   if (open.iteration !== service.jobStatus?.iteration)
@@ -169,8 +169,8 @@ function withRunJudged(view: StoreView, service: Service, { nowMs, reportedMs }:
   const { startedMs = nowMs } = open
   const timeoutMs = timeLimitMs(view, service)
   if (timeoutMs === undefined) return service
-  if (isFromTheFuture(startedMs, nowMs)) {
-    // The time limit begins again, because it could otherwise be hours away.
+  if (isFromTheFuture(startedMs, nowMs) || startOfWatch(startedMs, timeoutMs, times) !== startedMs) {
+    // The time limit begins again, because a wrong clock would put it hours away, or end it at once.
     const history = service.runs!.history.map((run) => (run === open ? { ...run, startedMs: nowMs } : run))
     return { ...service, runs: { ...service.runs!, history } }
   }

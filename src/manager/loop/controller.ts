@@ -12,6 +12,8 @@ export interface ReconcileContext {
   readonly random: Random
   /** when this manager did not run; see `endOfWatch` */
   readonly stalls?: readonly Stall[]
+  /** wall time since which this manager leads and its clock has not been set; see `startOfWatch` */
+  readonly steadySinceMs?: number | undefined
 }
 
 export interface Decision {

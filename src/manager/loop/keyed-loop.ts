@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
+import { SteadyTime } from '../../lib/steady-time.ts'
 import type { Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import type { Controller, Decision, Problem, ReconcileContext } from './controller.ts'
 import type { TurnBudget } from './turn-budget.ts'
@@ -66,6 +67,7 @@ export class KeyedLoop {
   readonly #failures = new Map<string, number>()
   readonly #problems = new Map<string, Problem>()
   readonly #pending = new Set<Promise<void>>()
+  #time: SteadyTime | undefined
   #wake: (() => void) | undefined
   #stopped = true
   #rescan = false
@@ -90,6 +92,7 @@ export class KeyedLoop {
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     if (signal.aborted) return
     const { subscribe, budget } = this.#options
+    this.#time = new SteadyTime(this.#options.clock)
     this.#stopped = false
     this.#rescan = true
     const unsubscribe = subscribe((events) => this.#hear(events))
@@ -175,7 +178,8 @@ export class KeyedLoop {
 
   #context(): ReconcileContext {
     const { clock, random } = this.#options
-    return { nowMs: clock.wallMs(), random, stalls: clock instanceof AwakeClock ? clock.stalls : [] }
+    const stalls = clock instanceof AwakeClock ? clock.stalls : []
+    return { nowMs: clock.wallMs(), random, stalls, steadySinceMs: this.#time?.sinceWallMs() }
   }
 
   #reconcile(key: string): void {

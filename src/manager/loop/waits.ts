@@ -1,16 +1,33 @@
 // Calculates the end of waits that begin at a stored time. An earlier leader may have stored the time, and its clock may have been ahead.
-// If the stored time lies in the future, the wait counts as over, because it could otherwise last for hours.
+// If the stored time lies in the future, a delay counts as over, because it could otherwise last for hours. A time limit begins again.
 
+import { CLOCKS_DIFFER_MS } from '../../lib/steady-time.ts'
 import type { ReconcileContext } from './controller.ts'
 
-/** Tolerated difference between the clocks of two managers. */
-const CLOCKS_DIFFER_MS = 10_000
+/** A time limit that ended so long before this leader's clock began to run was watched by nobody, or one of the clocks is wrong. */
+const UNWATCHED_MS = 3_600_000
 /** After a long stall of the leader, workers need up to this time to connect again and report. */
 const CATCH_UP_MS = 10_000
 
 /** Whether the stored time must be wrong, because the clock that it came from was ahead or this manager's clock was set back. */
 export function isFromTheFuture(storedMs: number, nowMs: number): boolean {
   return storedMs > nowMs + CLOCKS_DIFFER_MS
+}
+
+/** The time since `storedMs`; Infinity if that is in the future, so that nothing stays recent until then. */
+export function ageMs(storedMs: number, nowMs: number): number {
+  return isFromTheFuture(storedMs, nowMs) ? Infinity : nowMs - storedMs
+}
+
+/** When a time limit begins that was stored with `storedMs`: a wrong clock must not end it, because its end kills or replaces something. */
+export function startOfWatch(
+  storedMs: number,
+  durationMs: number,
+  { nowMs, steadySinceMs }: Pick<ReconcileContext, 'nowMs' | 'steadySinceMs'>,
+): number {
+  if (steadySinceMs === undefined) return storedMs
+  const isMisdated = isFromTheFuture(storedMs, nowMs) || storedMs + durationMs + UNWATCHED_MS < steadySinceMs
+  return isMisdated ? steadySinceMs : storedMs
 }
 
 /** Returns the end of a wait that began at `storedMs`. If `storedMs` is in the future, returns `nowMs`. */
@@ -23,10 +40,12 @@ export function endOfWait(storedMs: number, durationMs: number, nowMs: number): 
  * during its own stalls, so they do not count.
  */
 export function endOfWatch(
-  storedMs: number,
+  givenMs: number,
   durationMs: number,
-  { nowMs, stalls = [] }: Pick<ReconcileContext, 'nowMs' | 'stalls'>,
+  context: Pick<ReconcileContext, 'nowMs' | 'stalls' | 'steadySinceMs'>,
 ): number {
+  const { nowMs, stalls = [] } = context
+  const storedMs = startOfWatch(givenMs, durationMs, context)
   let excusedMs = 0
   for (const stall of stalls) {
     const overlapMs = Math.min(stall.durationMs, stall.endMs - storedMs)

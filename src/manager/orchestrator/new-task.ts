@@ -1,5 +1,6 @@
 // Creates tasks from a service's current spec.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
@@ -11,6 +12,8 @@ const MAX_DETAIL = 200
 
 export interface NewTask {
   readonly id: string
+  /** the store's index; undefined for a task that is only tried out */
+  readonly index?: number
   readonly slot: number
   /** the node on which a global service needs the task; empty if the scheduler chooses the node */
   readonly nodeId: string
@@ -38,6 +41,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     kind: 'task',
     id,
     meta: { version: 0, createdAt: time, updatedAt: time },
+    ...(request.index !== undefined && hasFeature(cluster, 'clocks') && { createdIndex: request.index }),
     spec: template,
     specVersion: service.specVersion,
     serviceId: service.id,

@@ -6,7 +6,7 @@ import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
+import { endOfWatch } from '../loop/waits.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { mayRun } from './slots.ts'
 
@@ -38,10 +38,7 @@ export class OrphanController implements Controller {
     const { nowMs } = context
     const node = view.get('node', nodeId)
     if (!node) return orphan(view.tasksOfNode(nodeId), 'Task belonged to a node that has been deleted', nowMs)
-    const sinceMs = downSinceMs(node)
-    const dueMs = isFromTheFuture(sinceMs, nowMs)
-      ? sinceMs + ORPHANED_AFTER_MS
-      : endOfWatch(sinceMs, ORPHANED_AFTER_MS, context)
+    const dueMs = endOfWatch(downSinceMs(node), ORPHANED_AFTER_MS, context)
     if (node.status.state !== 'down' || Number.isNaN(dueMs)) return NOTHING
     if (dueMs > nowMs) return { transactions: [], requeueAtMs: dueMs }
     return orphan(view.tasksOfNode(nodeId), 'Task belonged to a node that has been down for 24 hours', nowMs)

@@ -42,7 +42,7 @@ export function accountOf(
   view: StoreView,
   service: Service,
   run: Rebalance,
-  time: Pick<ReconcileContext, 'nowMs' | 'stalls'>,
+  time: Pick<ReconcileContext, 'nowMs' | 'stalls' | 'steadySinceMs'>,
 ): RunAccount {
   const { monitorMs } = updateSettings(service.spec.UpdateConfig)
   const underWay: MoveUnderWay[] = []

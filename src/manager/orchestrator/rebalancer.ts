@@ -216,6 +216,7 @@ class Pass {
       this.#view.cluster(),
       {
         id: this.#context.random.id(),
+        index: this.#view.index,
         slot: task.slot,
         nodeId: toNodeId,
         followsPredecessor,

@@ -39,6 +39,7 @@ export class ServicePlan {
   readonly service: Service
   readonly nowMs: number
   readonly stalls: readonly Stall[]
+  readonly steadySinceMs: number | undefined
   readonly room: SuccessorRoom
   readonly #view: StoreView
   readonly #cluster: Cluster | undefined
@@ -51,10 +52,11 @@ export class ServicePlan {
   #serviceWritten = false
   #startsFirst: boolean | undefined
 
-  constructor(view: StoreView, service: Service, { nowMs, random, stalls = [] }: ReconcileContext) {
+  constructor(view: StoreView, service: Service, { nowMs, random, stalls = [], steadySinceMs }: ReconcileContext) {
     this.service = service
     this.nowMs = nowMs
     this.stalls = stalls
+    this.steadySinceMs = steadySinceMs
     this.room = new SuccessorRoom(view, service)
     this.#view = view
     this.#cluster = view.cluster()
@@ -186,7 +188,12 @@ export class ServicePlan {
   }
 
   create(request: Omit<NewTask, 'id'>): Change {
-    const object = newTask(this.service, this.#cluster, { id: this.newId(), ...request }, this.nowMs)
+    const object = newTask(
+      this.service,
+      this.#cluster,
+      { id: this.newId(), index: this.#view.index, ...request },
+      this.nowMs,
+    )
     return { kind: 'create', object: withRejections(this.#view, { ...object, ...this.#ports.of(request.origin) }) }
   }
 

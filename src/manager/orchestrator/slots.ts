@@ -86,6 +86,7 @@ export function newest(tasks: readonly Task[]): Task | undefined {
 }
 
 export function isOlder(a: Task, b: Task): boolean {
+  if (a.createdIndex !== b.createdIndex) return (a.createdIndex ?? 0) < (b.createdIndex ?? 0)
   if (a.meta.createdAt !== b.meta.createdAt) return a.meta.createdAt < b.meta.createdAt
   return a.meta.version === b.meta.version ? a.id < b.id : a.meta.version < b.meta.version
 }

@@ -10,6 +10,7 @@ import { parseTime } from '../../lib/clock.ts'
 import { isServing } from '../dispatcher/data-plane-records.ts'
 import { portOfRoute, routeTable } from '../http/route-table.ts'
 import { routeReader } from '../http/service-routes.ts'
+import { ageMs } from '../loop/waits.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -94,5 +95,5 @@ function refuses({ status: { listeningPorts: ports } }: Task, port: number): boo
 
 /** Whether the task has had the time to listen. A new port changes the task, so the time counts from the last one. */
 function hasSettled({ meta, status }: Task, nowMs: number): boolean {
-  return nowMs - parseTime(meta.updatedAt) >= (status.listeningPorts?.length ? MOVED_AFTER_MS : LISTEN_MAX_MS)
+  return ageMs(parseTime(meta.updatedAt), nowMs) >= (status.listeningPorts?.length ? MOVED_AFTER_MS : LISTEN_MAX_MS)
 }

@@ -165,7 +165,7 @@ export class NodeInfo implements Room {
 
   failed(serviceId: string, specVersion: number, atMs: number): void {
     const key = `${serviceId}/${specVersion}`
-    const times = (this.#failures.get(key) ?? []).filter((time) => atMs - time < FAILURE_MEMORY_MS)
+    const times = (this.#failures.get(key) ?? []).filter((time) => Math.abs(atMs - time) < FAILURE_MEMORY_MS)
     times.push(atMs)
     this.#failures.set(key, times)
     if (this.#failures.size > 100) this.#forgetFailures(atMs)
@@ -174,12 +174,12 @@ export class NodeInfo implements Room {
   recentFailures(serviceId: string, specVersion: number, nowMs: number): number {
     if (this.#failures.size === 0) return 0
     const times = this.#failures.get(`${serviceId}/${specVersion}`)
-    return times ? times.filter((time) => nowMs - time < FAILURE_MEMORY_MS).length : 0
+    return times ? times.filter((time) => Math.abs(nowMs - time) < FAILURE_MEMORY_MS).length : 0
   }
 
   #forgetFailures(nowMs: number): void {
     for (const [key, times] of this.#failures) {
-      if (times.every((time) => nowMs - time >= FAILURE_MEMORY_MS)) this.#failures.delete(key)
+      if (times.every((time) => Math.abs(nowMs - time) >= FAILURE_MEMORY_MS)) this.#failures.delete(key)
     }
   }
 

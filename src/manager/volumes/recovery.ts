@@ -40,7 +40,7 @@ export type Takeover =
 export function takeoverOf(
   view: StoreView,
   group: VolumeGroup,
-  context: Pick<KeeperContext, 'nowMs' | 'stalls' | 'leadsSinceMs'>,
+  context: Pick<KeeperContext, 'nowMs' | 'stalls' | 'steadySinceMs' | 'leadsSinceMs'>,
 ): Takeover {
   const [{ nodeId, awaits }] = group
   const { copies, waitMs, maxAgeMs } = settingsOf(view, group)
