@@ -168,7 +168,7 @@ class CertificateSimulation {
     }
     const signer = new KeyedLoop({
       ...options,
-      controller: new CertificateController(),
+      controller: new CertificateController(HOUR_MS),
       budget: new TurnBudget(this.#clock),
     })
     for (const loop of [signer, new AcmeOrders(options), new RenewalWatch(options)])

@@ -13,8 +13,7 @@ import { validityOf } from '../../lib/x509-node.ts'
 import type { ControlLoopOptions } from '../control-loops.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { type AcmeClient, externalAccountOf, type OrderRequest, trustOf } from './acme-client.ts'
-import { LONGEST_WAIT_MS } from './certificate-controller.ts'
-import { nextFailure, type OrderPlan, orderPlan } from './order-plan.ts'
+import { nextAttemptMs, nextFailure, type OrderPlan, orderPlan } from './order-plan.ts'
 import { proxyNodes } from './proxy-service.ts'
 import { covers } from './route-objects.ts'
 import { routeTable } from './route-table.ts'
@@ -24,6 +23,8 @@ import { ACCOUNT_ID, HOST_PREFIX, renewalMs, thumbprintOf } from './web-certific
 export type AcmeOrdersOptions = ControlLoopOptions & { readonly acme: AcmeClient }
 
 const ORDERS_AT_ONCE = 4
+/** Timers do not follow the wall clock when it is set. */
+const LONGEST_WAIT_MS = 3_600_000
 const GATHER_MS = 100
 /** A rate limit may concern one host or the whole account, so other hosts wait too, but at most this long. */
 const LONGEST_PAUSE_MS = 60_000
@@ -33,7 +34,7 @@ export class AcmeOrders {
   readonly #options: AcmeOrdersOptions
   readonly #ordering = new Set<string>()
   #changed = new AbortController()
-  /** by directory */
+  /** by directory, monotonic */
   readonly #pausedUntilMs = new Map<string, number>()
 
   constructor(options: AcmeOrdersOptions) {
@@ -69,7 +70,8 @@ export class AcmeOrders {
       if (!plan || this.#ordering.has(host)) continue
       isAnswered ??= plan.settings.dnsHook !== undefined || answersChallenges(view)
       if (!isAnswered) break
-      const leftMs = Math.max(plan.attemptMs, this.#pausedUntilMs.get(plan.settings.directory) ?? 0) - clock.wallMs()
+      const pausedMs = (this.#pausedUntilMs.get(plan.settings.directory) ?? -Infinity) - clock.nowMs()
+      const leftMs = Math.max(nextAttemptMs(plan, clock.wallMs()) - clock.wallMs(), pausedMs)
       if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
       else if (this.#ordering.size < ORDERS_AT_ONCE)
         scope.spawn('order', (signal) => this.#attempt(host, stored, plan, signal))
@@ -133,7 +135,8 @@ export class AcmeOrders {
     const { clock, random } = this.#options
     const coded = error instanceof CodedError ? error : undefined
     const [nowMs, askedMs] = [clock.wallMs(), Number(coded?.details.retryAfterMs) || 0]
-    if (askedMs > 0) this.#pausedUntilMs.set(plan.settings.directory, nowMs + Math.min(askedMs, LONGEST_PAUSE_MS))
+    if (askedMs > 0)
+      this.#pausedUntilMs.set(plan.settings.directory, clock.nowMs() + Math.min(askedMs, LONGEST_PAUSE_MS))
     return {
       failure: nextFailure(plan, stored, { message: errorMessage(error), askedMs }, { nowMs, random }),
       ...(!coded?.retryable && { order: undefined }),

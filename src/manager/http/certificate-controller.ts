@@ -6,15 +6,28 @@ import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { namedDirectory } from './order-plan.ts'
 import { routeTable } from './route-table.ts'
 import { changesRoutes } from './service-routes.ts'
-import { ACCOUNT_ID, HOST_PREFIX, newHostCertificate, newKey, newWebRoot, ROOT_ID } from './web-certificates.ts'
+import {
+  ACCOUNT_ID,
+  HOST_PREFIX,
+  isNotValidYet,
+  newHostCertificate,
+  newKey,
+  newWebRoot,
+  ROOT_ID,
+} from './web-certificates.ts'
 
 /** A certificate takes a few milliseconds, in which the leader does nothing else. */
 const CHANGES_AT_ONCE = 20
-/** Timers do not follow a wall clock that jumps, for example after a suspension. */
-export const LONGEST_WAIT_MS = 3_600_000
+/** Timers do not follow the wall clock when it is set. */
+const CLOCK_CHECK_MS = 30_000
 
 export class CertificateController implements Controller {
   readonly name = 'web certificates'
+  readonly #clockCheckMs: number
+
+  constructor(clockCheckMs = CLOCK_CHECK_MS) {
+    this.#clockCheckMs = clockCheckMs
+  }
 
   start(): readonly string[] {
     return ['cluster']
@@ -36,14 +49,15 @@ export class CertificateController implements Controller {
       return { transactions: [objects.map((object) => ({ kind: 'create', object }))] }
     }
     const changes: Change[] = []
-    let requeueAtMs = context.nowMs + LONGEST_WAIT_MS
+    let requeueAtMs = context.nowMs + this.#clockCheckMs
     const isDue = (atMs: number): boolean => {
       if (atMs > context.nowMs) requeueAtMs = Math.min(requeueAtMs, atMs)
       return atMs <= context.nowMs && changes.length < CHANGES_AT_ONCE
     }
     for (const [host, routes] of hosts) {
       const old = view.get('certificate', `${HOST_PREFIX}${host}`)
-      if ((old?.issuer && namedDirectory(cluster.spec, routes)) || !isDue(old?.renewMs ?? 0)) continue
+      const renewMs = old && !isNotValidYet(old, context.nowMs) ? old.renewMs : 0
+      if ((old?.issuer && namedDirectory(cluster.spec, routes)) || !isDue(renewMs)) continue
       const object = { ...old, ...newHostCertificate(root, host, context) }
       changes.push(old ? { kind: 'update', object, expectedVersion: old.meta.version } : { kind: 'create', object })
     }

@@ -5,6 +5,7 @@ import { type AcmeSettings, acmeSettings, clusterDirectory, isStaging } from '..
 import type { Certificate, OrderFailure } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import { isFromTheFuture } from '../loop/waits.ts'
 import type { HostRoutes } from './route-table.ts'
 
 export interface OrderPlan {
@@ -50,6 +51,12 @@ export function orderPlan(spec: SwarmSpec | undefined, routes: HostRoutes, store
   return { settings, dueMs, attemptMs: Math.max(dueMs, failure?.retryMs ?? 0), failure }
 }
 
+/** `attemptMs`, without a back-off that began while the leader's clock was ahead. */
+export function nextAttemptMs({ dueMs, attemptMs, failure }: OrderPlan, nowMs: number): number {
+  const isMisdated = isFromTheFuture(failure?.atMs ?? 0, nowMs) || attemptMs > nowMs + LONGEST_RETRY_MS + HOUR_MS
+  return isMisdated ? dueMs : attemptMs
+}
+
 /**
  * Attempts slow down to one a day, but a certificate that is about to expire gets one each hour.
  * @param askedMs the server's Retry-After; 0 without one
@@ -67,6 +74,7 @@ export function nextFailure(
   return {
     message: message.slice(0, MAX_MESSAGE).replace(/\p{Cc}+/gu, ' '),
     count: before + 1,
+    atMs: nowMs,
     retryMs: Math.ceil(nowMs + delayMs + (Math.min(backoffMs, HOUR_MS) * random.float()) / 4),
     settings: digestOf(settings),
   }

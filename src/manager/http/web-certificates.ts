@@ -6,7 +6,7 @@ import { createHash, createPublicKey } from 'node:crypto'
 import type { Certificate } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'
 import { createKey, createLeafCertificate, createRootCertificate, publicKeyOf } from '../../lib/x509.ts'
-import { BACKDATE_MS, newSerial } from '../../lib/x509-node.ts'
+import { BACKDATE_MS, newSerial, rootValidity } from '../../lib/x509-node.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 
 export const ROOT_ID = 'root'
@@ -14,7 +14,6 @@ export const ACCOUNT_ID = 'account'
 export const HOST_PREFIX = 'host:'
 
 const DAY_MS = 24 * 3_600_000
-const ROOT_LIFE_MS = 20 * 365 * DAY_MS
 const HOST_LIFE_MS = 90 * DAY_MS
 
 /** A new key without a certificate. */
@@ -25,15 +24,14 @@ export function newKey(id: string): Certificate {
 
 export function newWebRoot(clusterId: string, { nowMs, random }: ReconcileContext): Certificate {
   const key = newKey(ROOT_ID)
-  const expiresMs = nowMs + ROOT_LIFE_MS
+  const validity = rootValidity(nowMs)
   const certPem = createRootCertificate({
     keyPem: key.keyPem,
     commonName: `swarmctl web CA ${clusterId}`,
     serial: newSerial(random),
-    notBeforeMs: nowMs - BACKDATE_MS,
-    notAfterMs: expiresMs,
+    ...validity,
   })
-  return { ...key, certPem, expiresMs }
+  return { ...key, certPem, expiresMs: validity.notAfterMs }
 }
 
 export function newHostCertificate(root: Certificate, host: string, { nowMs, random }: ReconcileContext): Certificate {
@@ -51,6 +49,11 @@ export function newHostCertificate(root: Certificate, host: string, { nowMs, ran
     notAfterMs: expiresMs,
   })
   return { ...key, certPem, expiresMs, renewMs: renewalMs(nowMs, expiresMs, random) }
+}
+
+/** Whether the cluster has signed the certificate while its clock was ahead. */
+export function isNotValidYet({ issuer, expiresMs }: Certificate, nowMs: number): boolean {
+  return issuer === '' && nowMs < expiresMs - HOST_LIFE_MS - BACKDATE_MS
 }
 
 /** At two thirds of the life, or a little earlier, so that certificates of one day are not all renewed at once. */
