@@ -38,10 +38,19 @@ const LEADERLESS_RETRY_MS = 1_000
 const SLOW_MS = 300_000
 /** The schedule is checked at least this often, because the wall clock may be changed during a long wait. */
 const LOOK_AGAIN_MS = 3_600_000
+/** A backup whose time lies further in the future shows that the clock was wrong then, or is wrong now. */
+const FUTURE_MS = 60_000
+
+interface BackupFile {
+  readonly name: string
+  readonly wallMs: number
+}
 
 export class ScheduledBackups {
   readonly #options: ScheduledBackupsOptions
   #lastMs: number | undefined
+  /** the names of the last backups of this process, in their true order */
+  #written: readonly string[] = []
   #failures = 0
   #problem = ''
   #isWanted = false
@@ -87,11 +96,9 @@ export class ScheduledBackups {
     const slow = clock.setTimer(SLOW_MS, () => this.#tell(`${settings.folder} does not answer`))
     try {
       const own = await this.#files(settings.folder)
-      this.#lastMs = own.at(-1)?.wallMs
-      const dueMs = (this.#lastMs ?? 0) + settings.everyMs
-      // A backup with a time in the future was written while the clock was wrong. Its time must not delay the next backup.
-      const isEarly = clock.wallMs() < dueMs && (this.#lastMs ?? 0) <= clock.wallMs()
-      if (isEarly) {
+      this.#lastMs = own.findLast(({ wallMs }) => wallMs <= clock.wallMs() + FUTURE_MS)?.wallMs
+      const dueMs = (this.#lastMs ?? -Infinity) + settings.everyMs
+      if (clock.wallMs() < dueMs) {
         this.#tell('')
         return dueMs - clock.wallMs()
       }
@@ -118,13 +125,15 @@ export class ScheduledBackups {
     if (signal.aborted) return
     await mkdir(folder, { recursive: true, mode: 0o700 })
     const wallMs = Math.floor(clock.wallMs() / 1000) * 1000
-    const path = join(folder, fileName(wallMs, nodeId))
+    const name = fileName(wallMs, nodeId)
+    const path = join(folder, name)
     await writeFileDurably(path, sealed, 0o600)
     this.#lastMs = wallMs
     log.info({ path, index, sizeBytes: sealed.length }, 'wrote a scheduled backup')
     this.#tell('')
-    const own = await this.#files(folder)
-    for (const { name } of own.slice(0, Math.max(0, own.length - keep))) await rm(join(folder, name), { force: true })
+    this.#written = [...this.#written.filter((one) => one !== name), name].slice(-keep)
+    for (const old of surplus(await this.#files(folder), this.#written, keep, wallMs))
+      await rm(join(folder, old.name), { force: true })
   }
 
   /** Resolves when `view` shows every acknowledged write, or when aborted. */
@@ -144,7 +153,7 @@ export class ScheduledBackups {
   }
 
   /** This manager's backups, oldest first. Other managers may write to the same folder. */
-  async #files(folder: string): Promise<readonly { readonly name: string; readonly wallMs: number }[]> {
+  async #files(folder: string): Promise<readonly BackupFile[]> {
     let names: readonly string[] = []
     try {
       names = await readdir(folder)
@@ -163,6 +172,22 @@ export class ScheduledBackups {
     this.#problem = problem
     this.#options.onProblem()
   }
+}
+
+/**
+ * The backups to remove. Those of this process are the newest, whatever their times say. The age of one from the future is unknown, so it
+ * takes no other's place, and stays until this process has written `keep` newer ones.
+ * @param files oldest first
+ */
+function surplus(
+  files: readonly BackupFile[],
+  written: readonly string[],
+  keep: number,
+  wallMs: number,
+): readonly BackupFile[] {
+  const earlier = files.filter(({ name }) => !written.includes(name))
+  const room = keep - (files.length - earlier.length)
+  return room > 0 ? earlier.filter((file) => file.wallMs <= wallMs + FUTURE_MS).slice(0, -room) : earlier
 }
 
 /** For example, swarm-20261222T160000Z-NODE.age. */
