@@ -375,6 +375,7 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
   const others = await engine('images', '-q', '--no-trunc')
 
   let laterMs = 0
+  let wrongMs = 0
   let remembered: unknown
   const system = new SystemClock()
   const used = [...new Set(others.split('\n'))].filter((id) => id !== '')
@@ -392,9 +393,9 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
       },
     },
     clock: {
-      nowMs: () => system.nowMs(),
+      nowMs: () => system.nowMs() + laterMs,
       setTimer: (delayMs, fire) => system.setTimer(delayMs, fire),
-      wallMs: () => system.wallMs() + laterMs,
+      wallMs: () => system.wallMs() + laterMs + wrongMs,
     },
     log: silentLog,
   })
@@ -402,6 +403,8 @@ t.test('a clean-up removes unused images and containers, and nothing else', besi
   const { signal } = new AbortController()
   await cleanUp.pass(signal)
   t.same(cleanUp.removed, { containers: 0, images: 0 }, 'nothing is old yet')
+  for (wrongMs of [365 * 86_400_000, 0]) await cleanUp.pass(signal)
+  t.same(cleanUp.removed, { containers: 0, images: 0 }, 'a clock that is set makes nothing old')
   laterMs = 3_700_000
   await cleanUp.pass(signal)
   t.same(cleanUp.removed, { containers: 1, images: 1 })

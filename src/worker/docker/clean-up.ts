@@ -5,6 +5,7 @@ import type { CleanUpSettings } from '../../api/cluster-settings.ts'
 import { type Clock, parseTime, sleep } from '../../lib/clock.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { SteadyTime } from '../../lib/steady-time.ts'
 import { type EngineContainer, type EngineImage, planCleanUp, type UnusedSince } from './clean-up-plan.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import { type EngineClient, isEngineError } from './engine-client.ts'
@@ -50,6 +51,7 @@ const STOPPED: ReadonlySet<string> = new Set(['created', 'exited', 'dead'])
 
 export class CleanUp {
   readonly #options: CleanUpOptions
+  readonly #time: SteadyTime
   #settings: CleanUpSettings = OFF
   #keptImages: readonly string[] = []
   #unusedSince: UnusedSince | undefined
@@ -59,6 +61,7 @@ export class CleanUp {
 
   constructor(options: CleanUpOptions) {
     this.#options = options
+    this.#time = new SteadyTime(options.clock)
   }
 
   /** how many objects were removed since the start of swarmd */
@@ -108,7 +111,9 @@ export class CleanUp {
       containers,
       taskImages,
       unusedSince: before,
-      settings: this.#settings,
+      settings: this.#time.provesAge(this.#settings.afterMs ?? 0)
+        ? this.#settings
+        : { ...this.#settings, afterMs: undefined },
       underPressure: underPressure(),
       nowMs: clock.wallMs(),
     })

@@ -14,6 +14,7 @@ import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { type Clock, parseTime, sleep } from '../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { SteadyTime } from '../../lib/steady-time.ts'
 import { withinTime } from '../../lib/within-time.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
 import { boundsUnder, taskRoomBytes } from './eviction.ts'
@@ -73,6 +74,7 @@ const TRIM_EVERY_MS = 600_000
 export class LogKeeper {
   readonly shelf: LogShelf
   readonly #options: LogKeeperOptions
+  readonly #time: SteadyTime
   readonly #entries = new Map<string, Entry>()
   /** entries with work to do; those of `#urgent` go first, because somebody waits for them */
   readonly #due = new Set<Entry>()
@@ -88,6 +90,7 @@ export class LogKeeper {
 
   constructor(options: LogKeeperOptions) {
     this.#options = options
+    this.#time = new SteadyTime(options.clock)
     this.shelf = new LogShelf(options.folder, options.log)
   }
 
@@ -209,7 +212,8 @@ export class LogKeeper {
   }
 
   #bounds(): KeptLogSettings | undefined {
-    return this.#settings && boundsUnder(this.#settings, this.#options.pressure())
+    const bounds = this.#settings && boundsUnder(this.#settings, this.#options.pressure())
+    return bounds && !this.#time.provesAge(bounds.ageMs) ? { ...bounds, ageMs: Infinity } : bounds
   }
 
   async #tidy(): Promise<void> {
