@@ -43,6 +43,7 @@ import { Engine } from './api/engine/engine.ts'
 import { ContainerAttachments } from './container-attachments.ts'
 import { unusedImagesFile } from './disk/unused-images-file.ts'
 import { usageFile } from './disk/usage-file.ts'
+import { reportingClock } from './identity/clock-report.ts'
 import { CurrentIdentity, certificateOf, type Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'
@@ -173,7 +174,7 @@ export class ClusterNode {
     })
     this.#agent = new Agent({
       nodeId: identity.nodeId,
-      dialer: this.#withLocalManager(new WsDialer({ credentials, clock })),
+      dialer: this.#withLocalManager(reportingClock(new WsDialer({ credentials, clock }), credentials, clock)),
       executor: this.#executor,
       dataPlane,
       witness: {

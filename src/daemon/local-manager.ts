@@ -34,6 +34,7 @@ import { ScheduledBackups } from './backup/scheduled-backups.ts'
 import { ControlPort, type RequestHandler } from './control-port.ts'
 import type { DiskWatch } from './disk/disk-watch.ts'
 import { Autolock } from './identity/autolock.ts'
+import { serveClockReports } from './identity/clock-report.ts'
 import type { CurrentIdentity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership } from './identity/membership-file.ts'
@@ -281,6 +282,9 @@ export class LocalManager {
     const currentView = () => manager.raft.readIndex().then(() => manager.store)
     serveRetirement(port, { currentView, transfers: () => manager.leadingVolumes?.keeper }, clock)
     serveCaOn(port, this.#authority, log)
+    serveClockReports(port, (nodeId, wallMs) => {
+      if (manager.isLeader) manager.dispatcher.clocks.heard(nodeId, wallMs)
+    })
   }
 
   #newAuthority(): CertificateAuthority {

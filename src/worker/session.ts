@@ -234,14 +234,14 @@ export class Session {
     this.#heartbeat = realClock(this.#options.clock).setTimer(pauseMs, () => {
       const sequence = ++this.#sequence
       if (this.#quiet.left-- > 0 && this.#options.wouldBeCalled()) {
-        this.send({ kind: 'heartbeat', sequence, takesPace: true, quiet: true })
+        this.send({ kind: 'heartbeat', sequence, takesPace: true, quiet: true, wallMs: this.#options.clock.wallMs() })
         if (!this.signal.aborted) this.#rest(this.#quiet.pauseMs)
         return
       }
       this.#quiet.left = 0
       const sent = { sequence, sentMs: this.#options.clock.nowMs(), answered: this.#options.contact.sent() }
       if (this.#unanswered.length < MAX_UNANSWERED) this.#unanswered = [...this.#unanswered, sent]
-      this.send({ kind: 'heartbeat', sequence, takesPace: true })
+      this.send({ kind: 'heartbeat', sequence, takesPace: true, wallMs: this.#options.clock.wallMs() })
       if (!this.signal.aborted) this.#beat()
     })
   }

@@ -8,6 +8,7 @@ import { connect as connectSecurely } from 'node:tls'
 import t from 'tap'
 import { remoteAddress } from '../../src/daemon/addresses.ts'
 import { ControlPort } from '../../src/daemon/control-port.ts'
+import { reportingClock, serveClockReports } from '../../src/daemon/identity/clock-report.ts'
 import { CurrentIdentity, certificateOf, type Identity } from '../../src/daemon/identity/identity.ts'
 import { IdentityFile } from '../../src/daemon/identity/identity-file.ts'
 import { joinCluster } from '../../src/daemon/identity/join-cluster.ts'
@@ -19,7 +20,7 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { createLog, silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
 import { LEADER_NAME } from '../../src/lib/tls.ts'
-import { PeerClient, type PeerRequest, readBody } from '../../src/lib/tls-request.ts'
+import { PeerClient, type PeerRequest, readBody, requestOverTls } from '../../src/lib/tls-request.ts'
 import { WsDialer } from '../../src/lib/ws-connection.ts'
 import { createKey, createRequest, readRequest } from '../../src/lib/x509.ts'
 import { createNodeCertificate, createRootCa } from '../../src/lib/x509-node.ts'
@@ -662,6 +663,57 @@ t.test('a changed role is renewed at once; an expired certificate is logged with
     }).run({ signal: end.signal })
   })
   t.match(await reported, /has expired.*run "swarm rejoin ADDRESS"/)
+})
+
+const YEAR_MS = 365 * 86_400_000
+
+/** The identity with a certificate that a manager has signed while its clock was `aheadMs` ahead. */
+function misdated(identity: Identity, root: { certPem: string; keyPem: string }, aheadMs: number): Identity {
+  const publicKey = readRequest(createRequest({ keyPem: identity.keyPem, subject: { commonName: 'x' } }))
+  const options = { root, identity: certificateOf(identity).identity, publicKey, lifeMs: 3_600_000, random }
+  return { ...identity, certPem: createNodeCertificate({ ...options, wallMs: systemClock.wallMs() + aheadMs }) }
+}
+
+t.test('a certificate from the future opens no session, and gets its node a new one', async (t) => {
+  const manager = await startManager(t)
+  manager.port.onConnection('/session', 'node', echo)
+  const { identity } = await joinWith(manager.tokens.worker, manager.address)
+  const future = misdated(identity, manager.store.cluster()!.rootCa, YEAR_MS)
+  const forged = misdated(identity, createRootCa({ wallMs: systemClock.wallMs(), random }), YEAR_MS)
+  const issue = async (credentials: Identity) => {
+    const client = new PeerClient({ credentials: () => credentials, clock: systemClock })
+    t.teardown(() => client.close())
+    const csr = createRequest({ keyPem: createKey(), subject: { commonName: 'x' } })
+    const send = (options: PeerRequest) => client.request({ address: manager.address }, options)
+    return parseIssueReply(await askCa(send, '/ca/issue', { csr }, { timeoutMs: TIMEOUT_MS }))
+  }
+  await t.rejects(dial(manager.address, future, '/session'), { code: 'CONNECTION_FORBIDDEN' })
+  await t.rejects(issue(forged), { message: /valid only from|not trusted/ })
+  t.match(await issue(future), { nodeId: identity.nodeId })
+})
+
+t.test('a node that refuses a manager for its dates, or is refused, still tells its time', async (t) => {
+  const manager = await startManager(t)
+  manager.port.onConnection('/session', 'node', echo)
+  const { identity } = await joinWith(manager.tokens.worker, manager.address)
+  const { rootCa } = manager.store.cluster()!
+  const reports = new EventEmitter()
+  serveClockReports(manager.port, (...report) => reports.emit('report', ...report))
+  const clock = new ManualClock()
+  for (const [own, managers, code] of [
+    [misdated(identity, rootCa, -YEAR_MS), manager.identity.value, 'CONNECTION_FORBIDDEN'],
+    [identity, misdated(manager.identity.value, rootCa, YEAR_MS), 'CONNECTION_UNTRUSTED'],
+  ] as const) {
+    manager.port.renew(managers)
+    const reported = once(reports, 'report')
+    const dialer = reportingClock(new WsDialer({ credentials: () => own, clock }), () => own, clock)
+    await t.rejects(dialer.dial({ address: manager.address, path: '/session', timeoutMs: TIMEOUT_MS }), { code })
+    t.same(await reported, [identity.nodeId, clock.wallMs()])
+  }
+  const request = { method: 'POST', path: '/clock', headers: { 'x-swarmd-time': '1' }, timeoutMs: TIMEOUT_MS }
+  const answer = await requestOverTls({ address: manager.address, trust: { kind: 'unverified' }, clock, ...request })
+  answer.message.resume()
+  t.equal(answer.status, 401, 'nobody tells a time without a certificate')
 })
 
 t.test('the address of a manager to join may omit the port, as in Docker', (t) => {

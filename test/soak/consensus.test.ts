@@ -26,19 +26,17 @@ const clockFile = (host: LabHost): string => join(host.paths.dir, 'clock')
 const setClock = (host: LabHost, seconds: number): void =>
   writeFileSync(clockFile(host), `+${seconds}\n`.replace('+-', '-'))
 for (const host of lab.hosts) setClock(host, 0)
-await Promise.all(
-  lab.hosts.map((host) =>
-    host.restartSwarmd({
-      env: {
-        LD_PRELOAD: libfaketime(),
-        FAKETIME_TIMESTAMP_FILE: clockFile(host),
-        FAKETIME_CACHE_DURATION: '1',
-        FAKETIME_DONT_FAKE_MONOTONIC: '1',
-        DONT_FAKE_MONOTONIC: '1',
-      },
-    }),
-  ),
-)
+const restartWithClock = (host: LabHost) =>
+  host.restartSwarmd({
+    env: {
+      LD_PRELOAD: libfaketime(),
+      FAKETIME_TIMESTAMP_FILE: clockFile(host),
+      FAKETIME_CACHE_DURATION: '1',
+      FAKETIME_DONT_FAKE_MONOTONIC: '1',
+      DONT_FAKE_MONOTONIC: '1',
+    },
+  })
+await Promise.all(lab.hosts.map(restartWithClock))
 t.teardown(async () => {
   await Promise.all(lab.hosts.map((host) => host.restartSwarmd({})))
 })
@@ -268,6 +266,23 @@ async function restarted(host: LabHost | undefined, leader: LabHost): Promise<nu
 }
 
 let looks = 0
+t.test('a manager that starts with a wrong date is named, and returns when its clock is right', async (t) => {
+  const [, n2] = lab.hosts as [LabHost, LabHost]
+  const says = (what: string, holds: (text: string) => boolean, ...words: readonly string[]) =>
+    cluster.waitFor(what, async () => holds((await n1.swarmctl(words)).stdout), WAIT_MS)
+  for (const [offset, direction] of [
+    [365 * 86_400, 'ahead of'],
+    [86_400 - Math.floor(Date.now() / 1000), 'behind'],
+  ] as const) {
+    setClock(n2, offset)
+    await restartWithClock(n2)
+    const named = new RegExp(`the clock of node ${n2.name} is \\d+ \\w+ ${direction}`)
+    t.ok(await says('status names the clock', (text) => named.test(text), 'status'))
+    setClock(n2, 0)
+    t.ok(await says('the cluster is well', (text) => text.includes('No problems'), 'status'))
+  }
+})
+
 /** Difference between the leader's clock and the machine's, in seconds. */
 async function skewOf(leader: LabHost): Promise<number> {
   const body = { Name: `look-${looks++}`, Data: 'eA==' }

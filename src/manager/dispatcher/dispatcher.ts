@@ -26,6 +26,7 @@ import { OWN_FEATURE_LEVEL } from '../membership/feature-level.ts'
 import { loginOfTasks } from '../orchestrator/job-runs.ts'
 import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import { Attachments } from './attachments.ts'
+import { ClockWatch } from './clock-watch.ts'
 import { clusterMessage, concernsWorkers, managerAddresses } from './cluster-message.ts'
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
@@ -91,6 +92,7 @@ export class Dispatcher {
   readonly #nextImages: NextImageDispatch
   readonly #writes: NodeWrites
   readonly #watch: NodeWatch
+  readonly clocks: ClockWatch
   /** connections whose `hello` is not answered yet */
   readonly #nameless = new Set<Connection>()
   readonly #hellos: SlicedQueue
@@ -134,6 +136,7 @@ export class Dispatcher {
         this.#dataPlane.gone(nodeId)
       },
     })
+    this.clocks = new ClockWatch({ ...options, write: (nodeId, change) => void this.#write(nodeId, change, () => {}) })
     this.#sites = new SiteDispatch({ ...options, sessions: this.#sessions })
     this.#attachments = new Attachments(options)
     this.#secrets = new DriverSecrets({
@@ -189,6 +192,7 @@ export class Dispatcher {
     this.#secrets.begin(scope.signal)
     try {
       this.#watch.lead()
+      this.clocks.lead()
       this.#dataPlane.lead()
       this.#keptImages.lead()
       if (this.#isLarge) this.#returning.expect(this.#view.count('node'))
@@ -218,6 +222,7 @@ export class Dispatcher {
     // taken first, so that the watch has judged each node whose time is over by then
     const nowMs = this.#clock.nowMs()
     this.#watch.look()
+    this.clocks.look()
     const areReturning = this.#returning.areWaiting || this.#liveness.areArriving(nowMs)
     this.#dataPlane.expire(nowMs, (nodeId) => areReturning || this.#liveness.isSpared(nodeId))
   }
@@ -421,6 +426,7 @@ export class Dispatcher {
     switch (message.kind) {
       case 'heartbeat':
         this.#beats(session, message, nowMs)
+        if (message.wallMs !== undefined) this.clocks.heard(nodeId, message.wallMs)
         break
       case 'leaving':
         scope.spawn('departure', () => this.#departures.leaves(session))

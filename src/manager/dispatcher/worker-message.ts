@@ -195,6 +195,7 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         sequence: number(message.sequence, 'sequence'),
         takesPace: message.takesPace === true,
         quiet: message.quiet === true,
+        ...(message.wallMs !== undefined && { wallMs: number(message.wallMs, 'wallMs') }),
       }
     case 'status': {
       if (!Array.isArray(message.updates) || message.updates.length > MAX_STATUS_UPDATES) throw malformed('updates')

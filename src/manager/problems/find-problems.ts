@@ -8,6 +8,7 @@ import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
+import { clockProblems } from './clocks.ts'
 import { jobProblem } from './jobs.ts'
 import { nodeFaults } from './node-faults.ts'
 import { absentNodes, noLeader, silentNodes } from './nodes.ts'
@@ -92,6 +93,7 @@ function problemsOf(
     ...silentNodes(view),
     ...absentNodes(view, facts),
     ...nodeFaults(view, nowMs),
+    ...clockProblems(view),
     ...ofReplicas,
     ...ofJobs,
     ...releaseProblems(view, nowMs),

@@ -5,6 +5,7 @@ import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { countText } from '../../lib/count-text.ts'
+import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/volume-texts.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts } from './problem.ts'
@@ -60,7 +61,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (node.manager && isUnreachable(node, facts))
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
     const isPromoted = node.spec.Role === 'manager' && !node.manager && node.status.state === 'ready'
-    if (isPromoted && facts.nowMs - parseTime(node.meta.updatedAt) > PROMOTION_MS)
+    if (isPromoted && ageMs(parseTime(node.meta.updatedAt), facts.nowMs) > PROMOTION_MS)
       return [ofNode(node, 'absent', notJoined(view, node))]
     if (node.spec.Availability === 'drain') return []
     if (node.status.state === 'down') return [ofNode(node, 'absent', down(view, node))]
@@ -68,7 +69,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (parseTime(node.awaitedUntil ?? '') > facts.nowMs) return [ofNode(node, 'absent', awaited(view, node))]
     if (isSpared(node)) return [ofNode(node, 'absent', silent(view, node))]
     // A node that has never connected has no message.
-    const isLate = node.status.message !== '' && facts.nowMs - parseTime(node.meta.updatedAt) > UNKNOWN_MS
+    const isLate = node.status.message !== '' && ageMs(parseTime(node.meta.updatedAt), facts.nowMs) > UNKNOWN_MS
     return isLate ? [ofNode(node, 'absent', silent(view, node))] : []
   })
 }

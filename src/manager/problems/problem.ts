@@ -4,8 +4,10 @@ import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
 import type { Rights } from '../../api/people/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { PLANNED_STOP_MS } from '../../api/witness.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { shellText } from '../../lib/shell-text.ts'
+import { ageMs, isFromTheFuture } from '../loop/waits.ts'
 import { storedObject, veiled } from '../people/scoped-view.ts'
 import { withoutValues } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
@@ -59,12 +61,13 @@ export function ofNode(node: Node, part: string, finding: Finding): ProblemJson 
 }
 
 export function isRecent(time: string, nowMs: number): boolean {
-  return nowMs - parseTime(time) < NOTICE_MS
+  return ageMs(parseTime(time), nowMs) < NOTICE_MS
 }
 
 /** Whether swarmd was stopped on purpose, and its time to return has not passed. */
 export function isAway(node: Node | undefined, nowMs: number): boolean {
-  return node?.awayUntil !== undefined && parseTime(node.awayUntil) > nowMs
+  const untilMs = parseTime(node?.awayUntil ?? '')
+  return untilMs > nowMs && !isFromTheFuture(untilMs - PLANNED_STOP_MS, nowMs)
 }
 
 export function oldest<T extends { readonly since: string }>(all: readonly T[]): T | undefined {

@@ -7,6 +7,7 @@ import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { countText } from '../../lib/count-text.ts'
+import { ageMs } from '../loop/waits.ts'
 import { restartSettings } from '../orchestrator/service-settings.ts'
 import { isPaused } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
@@ -96,7 +97,7 @@ function mayBeOneShot(task: Task): boolean {
 function withoutTasks({ service, lacking }: ReplicaCount, nowMs: number): LateSlot | undefined {
   const { problem, meta } = service
   const patienceMs = problem ? STALLED_PATIENCE_MS : STARTING_PATIENCE_MS
-  if (lacking.length > 0 || nowMs - parseTime(meta.updatedAt) < patienceMs) return undefined
+  if (lacking.length > 0 || ageMs(parseTime(meta.updatedAt), nowMs) < patienceMs) return undefined
   return { since: meta.updatedAt, cause: () => problem?.message ?? 'the managers have not created its tasks' }
 }
 
@@ -120,7 +121,7 @@ function notListening(view: StoreView, { id, spec }: Service): Finding | undefin
 }
 
 export function stuck({ spec: { Name = '' }, problem }: Service, nowMs: number): Finding | undefined {
-  if (!problem || nowMs - parseTime(problem.since) < STALLED_PATIENCE_MS) return undefined
+  if (!problem || ageMs(parseTime(problem.since), nowMs) < STALLED_PATIENCE_MS) return undefined
   return {
     Kind: 'service-stuck',
     Severity: 'warning',

@@ -5,6 +5,7 @@ import { failureHint } from '../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { ageMs } from '../loop/waits.ts'
 import { newest } from '../orchestrator/slots.ts'
 import { isPaused, isUnderWay } from '../orchestrator/update-run.ts'
 import { hasRolledBackItself } from '../releases/history.ts'
@@ -68,7 +69,7 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
 function waiting({ spec: { Name = '' }, updateStatus, updateProgress }: Service, nowMs: number): Finding | undefined {
   const since = isUnderWay(updateStatus?.State) ? updateProgress?.waitsSince : undefined
   const { what, patienceMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
-  if (since === undefined || nowMs - parseTime(since) < patienceMs) return undefined
+  if (since === undefined || ageMs(parseTime(since), nowMs) < patienceMs) return undefined
   return {
     Kind: 'service-stuck',
     Severity: 'warning',

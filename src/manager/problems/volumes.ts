@@ -4,6 +4,7 @@ import type { Volume } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { ageMs } from '../loop/waits.ts'
 import { withoutValues } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import { rivalsOf } from '../volumes/lines.ts'
@@ -71,10 +72,10 @@ function copyLateSince(view: StoreView, volume: Volume, nowMs: number): string |
   const { copies: wanted, everyMs } = settingsOf(view, [volume])
   // The user has seen the failure of a copy that he has asked for by hand.
   if (wanted === 0) return undefined
-  if (problem.nodeId === '') return nowMs - parseTime(problem.at) > COPY_PATIENCE_MS ? problem.at : undefined
+  if (problem.nodeId === '') return ageMs(parseTime(problem.at), nowMs) > COPY_PATIENCE_MS ? problem.at : undefined
   const last = copies.find(({ nodeId }) => nodeId === problem.nodeId)
   const since = last?.takenAt ?? meta.createdAt
-  return nowMs - parseTime(since) > (last ? everyMs : 0) + COPY_PATIENCE_MS ? since : undefined
+  return ageMs(parseTime(since), nowMs) > (last ? everyMs : 0) + COPY_PATIENCE_MS ? since : undefined
 }
 
 /** Nothing repeats a user's move, and its failure stays in the record. */
