@@ -123,6 +123,10 @@ export class SimMachine {
     return this.#running?.alive === true
   }
 
+  setClock(aheadMs: number): void {
+    this.#clock.aheadMs = aheadMs
+  }
+
   get isStalled(): boolean {
     return this.#clock.isStalled
   }

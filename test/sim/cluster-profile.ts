@@ -74,6 +74,8 @@ export interface ClusterProfile {
   /** maximum offset between the machines' clocks, and maximum difference of their speeds */
   readonly clockOffsetMs: number
   readonly clockDrift: number
+  /** Wall clocks are set wrong by days or years. */
+  readonly setsClocks?: boolean
   readonly snapshotInterval: number
   readonly keepEntries: number
   /** share of operations on nodes (drain, promote, remove …) */

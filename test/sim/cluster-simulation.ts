@@ -6,6 +6,7 @@ import { renumberMachine } from './cluster-addresses.ts'
 import { AvailabilityWatch } from './cluster-availability.ts'
 import { CauseWatch } from './cluster-causes.ts'
 import { Client } from './cluster-client.ts'
+import { WrongClocks } from './cluster-clocks.ts'
 import { complaints } from './cluster-convergence.ts'
 import { cutAllButOneManager, cutLeader, cutMostWorkers, cutWorkersInTurn } from './cluster-cuts.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
@@ -97,6 +98,7 @@ class ClusterSimulation {
   readonly #peopleRandom: SeededRandom
   readonly #people: People | undefined
   readonly #pipelines: Pipelines | undefined
+  readonly #clocks: WrongClocks | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
   #lateMs = 0
   #convergedMs = 0
@@ -133,6 +135,7 @@ class ClusterSimulation {
     if (Number.isFinite(profile.peopleEveryMs)) this.#people = new People(cluster, requests, random.fork())
     if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, this.#client, random.fork())
     this.#clientRandom = random.fork()
+    if (profile.setsClocks) this.#clocks = new WrongClocks(cluster, random.fork())
     cluster.observers.add((event, view) => {
       if (profile.hasClient && this.#phase === 'calm') this.#availability.observe(event, view)
     })
@@ -149,6 +152,8 @@ class ClusterSimulation {
       await this.#calm()
       await this.#storm()
       await this.#converge()
+      await this.#clocks?.mislead()
+      if (this.#clocks) await this.#converge()
     } catch (error) {
       cluster.fail(error)
     } finally {
@@ -222,6 +227,7 @@ class ClusterSimulation {
     this.#phase = 'storm'
     cluster.trace('', 'faults begin')
     this.#faults.begin()
+    this.#clocks?.begin()
     for (let left = rewinds; left >= 0; left--) {
       await cluster.advance(stormMs / (rewinds + 1))
       if (left > 0) await this.#rewinds.rewind()
@@ -231,6 +237,7 @@ class ClusterSimulation {
       cluster.trace('', 'everything is healed')
       cluster.registry.isDown = false
       this.#faults.heal()
+      this.#clocks?.heal()
     }
     if (!losesMajority) return heal()
     await loseMajority({ ...this.#formation, heal, onRewound: (first) => this.#judge.rewound(first) })

@@ -41,6 +41,14 @@ t.test('clusters with fixed seeds keep all guarantees and converge', async (t) =
     t.ok(seen.has(mark), `the seeds have reached: ${mark}`)
 })
 
+t.test('a cluster whose clocks were wrong converges, and names a wrong clock', async (t) => {
+  for (const seed of variants([1, 2, 3])) {
+    const result = await simulateCluster({ seed, profile: { ...SHORT, setsClocks: true, volumeOperationShare: 0 } })
+    t.equal(report(result), 'converged', `seed ${seed}`)
+    t.ok(result.marks['a wrong clock is named'])
+  }
+})
+
 soakTest('clusters with new seeds keep all guarantees and converge', async (t) => {
   const random = new SystemRandom()
   for (let run = 0; run < NEW_SEEDS; run++) {

@@ -5,6 +5,8 @@ import type { Clock, Timer } from '../../src/lib/clock.ts'
 
 export class StallingClock implements Clock {
   readonly #clock: Clock
+  /** how far the wall clock is wrong */
+  aheadMs = 0
   /** undefined while the machine runs */
   #due: (() => void)[] | undefined
 
@@ -21,7 +23,7 @@ export class StallingClock implements Clock {
   }
 
   wallMs(): number {
-    return this.#clock.wallMs()
+    return this.#clock.wallMs() + this.aheadMs
   }
 
   setTimer(delayMs: number, fire: () => void): Timer {
