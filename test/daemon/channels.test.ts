@@ -71,6 +71,8 @@ t.test('a failed test names its cause, and no redirect is followed', async (t) =
   const answers: readonly (readonly [(response: ServerResponse) => unknown, string])[] = [
     [(response) => response.writeHead(404, SECRET).end(`Cannot POST /hooks/${SECRET}`), 'answered 404 Not Found'],
     [(response) => response.writeHead(307, { location: '/other' }).end(), 'follows no redirect'],
+    [(response) => response.end('OK (not found)'), 'does not know this check'],
+    [(response) => response.write('OK (rate', () => response.end(' limited)')), 'come too often'],
     [(response) => response.destroy(), 'closed the connection without an answer'],
     [(response) => response.socket?.end(`${SECRET}\r\n\r\n`), 'no valid answer (HPE_INVALID_CONSTANT)'],
     [(response) => response.writeHead(101, { upgrade: 'x', connection: 'upgrade' }).end(), 'no valid answer'],

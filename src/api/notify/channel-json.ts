@@ -7,7 +7,7 @@ import type { Severity } from '../observe/problems.ts'
 import { stacksProblem } from '../people/user-json.ts'
 import { type Decoder, object, text, texts, uint32 } from '../validation/decode.ts'
 import { refusal } from '../validation/refusal.ts'
-import { CHANNEL_TYPES, type ChannelSettings, type ChannelType } from './records.ts'
+import { CHANNEL_TYPES, type ChannelSettings, type ChannelType, isMuted } from './records.ts'
 
 /** The body of `create`. */
 export interface ChannelSpecJson {
@@ -73,7 +73,7 @@ export function channelJson(channel: Channel, wallMs: number): ChannelJson {
       PeriodSeconds: periodMs / 1_000,
     },
     Open: channel.alerts.length,
-    MutedUntil: mutedUntilMs > wallMs ? formatTime(mutedUntilMs) : '',
+    MutedUntil: isMuted(channel, wallMs) ? formatTime(mutedUntilMs) : '',
     ...(outcome && { Outcome: { At: formatTime(outcome.atMs), Error: outcome.error } }),
   }
 }

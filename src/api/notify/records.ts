@@ -1,5 +1,6 @@
 // What the store keeps about a notification channel: where messages go, and what the channel was told.
 
+import { LIMITS } from '../limits.ts'
 import type { ProblemKind, ProblemObject, Severity } from '../observe/problems.ts'
 
 export const CHANNEL_TYPES = ['webhook', 'slack', 'discord', 'ntfy', 'heartbeat'] as const
@@ -64,3 +65,8 @@ export interface Outcome {
 
 /** From this many failures in a row on, a channel is a problem itself. */
 export const LASTING_FAILURES = 5
+
+/** A silence that is longer than anybody can ask for comes from a clock that was wrong. */
+export function isMuted({ mutedUntilMs }: Pick<ChannelState, 'mutedUntilMs'>, wallMs: number): boolean {
+  return mutedUntilMs > wallMs && mutedUntilMs - wallMs < (LIMITS.muteDays + 1) * 86_400_000
+}

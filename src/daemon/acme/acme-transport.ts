@@ -1,11 +1,11 @@
 // Sends the HTTP requests of one ACME order. The library's own transport has neither a time limit nor a way to abort,
 // and sleeps through Retry-After in memory, where the next leader would not know of it.
 
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { request } from 'node:https'
+import type { IncomingHttpHeaders } from 'node:http'
 import { type Clock, parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { VERSION } from '../../lib/version.ts'
+import { outsideRequest } from '../outside-request.ts'
 
 export interface AcmeResponse {
   readonly status: number
@@ -63,11 +63,9 @@ export class AcmeTransport {
     const signal = AbortSignal.any([this.#options.signal, late.signal])
     const headers = { 'content-type': 'application/jose+json', 'user-agent': `swarmd/${VERSION}` }
     try {
-      const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-        request(url, { method, headers, ca, signal, agent: false }, resolve)
-          .on('error', reject)
-          .end(JSON.stringify(body))
-      })
+      // The directory names the other addresses.
+      if (new URL(url).protocol !== 'https:') throw new Error('ACME needs https')
+      const answer = await outsideRequest({ url, method, headers, body: JSON.stringify(body), ca, signal })
       let text = ''
       for await (const chunk of answer.setEncoding('utf8')) {
         text += chunk as string

@@ -1,13 +1,13 @@
 // Sends the requests of notification channels. The address is a secret, and both Node's messages and a receiver's answer may quote it.
-// So a failure is described only by its status or code, and the body of an answer is never read.
+// So a failure is described only by its status or code, and no text of an answer is passed on.
 
-import { type IncomingMessage, request as plainRequest, STATUS_CODES } from 'node:http'
-import { request as tlsRequest } from 'node:https'
+import { type IncomingMessage, STATUS_CODES } from 'node:http'
 import { type Clock, parseTime } from '../../lib/clock.ts'
-import { errorCode } from '../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { VERSION } from '../../lib/version.ts'
 import { withinTime } from '../../lib/within-time.ts'
-import type { ChannelRequest, Sender, SendResult } from '../../manager/notify/sender.ts'
+import type { Sender, SendResult } from '../../manager/notify/sender.ts'
+import { outsideRequest } from '../outside-request.ts'
 
 /** A test of a webhook makes two requests, within the time that a follower gives the leader. */
 const TIMEOUT_MS = 8_000
@@ -22,11 +22,22 @@ const REASONS: Readonly<Record<string, string>> = {
   EPROTO: 'the receiver does not speak TLS',
 }
 
+/** healthchecks.io gives these answers with the status 200. */
+const REFUSING_BODIES: ReadonlyMap<string, string> = new Map([
+  ['OK (not found)', 'the receiver does not know this check'],
+  ['OK (rate limited)', 'the receiver ignores requests that come too often'],
+])
+
 export function httpSender(clock: Clock): Sender {
   return (request, signal) =>
     withinTime(clock, TIMEOUT_MS, signal, async (limited): Promise<SendResult> => {
       try {
-        return resultOf(await exchange(request, limited), clock.wallMs())
+        const headers = { ...request.headers, 'user-agent': `swarmd/${VERSION}` }
+        const answer = await outsideRequest({ ...request, headers, signal: limited })
+        const result = resultOf(answer, clock.wallMs())
+        const error = result.kind === 'delivered' ? await refusalIn(answer) : undefined
+        answer.destroy()
+        return error ? { kind: 'failed', error, retryAfterMs: 0 } : result
       } catch (error) {
         const reason = limited.aborted ? `the receiver gave no answer within ${TIMEOUT_MS / 1e3}s` : reasonOf(error)
         return { kind: 'failed', error: reason, retryAfterMs: 0 }
@@ -34,15 +45,18 @@ export function httpSender(clock: Clock): Sender {
     })
 }
 
-function exchange({ method, url, headers, body }: ChannelRequest, signal: AbortSignal): Promise<IncomingMessage> {
-  const request = url.startsWith('https:') ? tlsRequest : plainRequest
-  const options = { method, headers: { ...headers, 'user-agent': `swarmd/${VERSION}` }, signal, agent: false }
-  return new Promise((resolve, reject) => {
-    request(url, options, (answer) => resolve(answer.destroy()))
-      .on('error', reject)
-      .on('close', () => reject(new Error('closed without an answer')))
-      .end(body)
-  })
+/** Reads only as long as the body may be a refusal. */
+async function refusalIn(answer: IncomingMessage): Promise<string | undefined> {
+  let body = ''
+  try {
+    for await (const chunk of answer) {
+      body = (body + String(chunk)).slice(0, 64)
+      if (![...REFUSING_BODIES.keys()].some((known) => known.startsWith(body))) break
+    }
+  } catch {
+    // the status stands, even if the rest of the answer is lost
+  }
+  return REFUSING_BODIES.get(body.trim())
 }
 
 function resultOf({ statusCode = 0, headers }: IncomingMessage, wallMs: number): SendResult {
@@ -56,6 +70,7 @@ function resultOf({ statusCode = 0, headers }: IncomingMessage, wallMs: number):
 
 function reasonOf(error: unknown): string {
   const code = errorCode(error) ?? 'no code'
+  if (code === 'PROXY_FAILED') return errorMessage(error)
   if (/CERT|SIGNATURE/.test(code)) return `the receiver's certificate is not trusted (${code})`
   return REASONS[code] ?? `the receiver gave no valid answer (${code})`
 }

@@ -1,6 +1,6 @@
 // What a channel's next message says, in no receiver's format yet, and what the channel knows once it is delivered.
 
-import type { Alert, ChannelState } from '../../api/notify/records.ts'
+import type { Alert, ChannelRecord, ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
 import { clipped } from './clipped.ts'
 import { problemsOf } from './next-alerts.ts'
@@ -41,15 +41,12 @@ export function dueMessage(channel: Channel, watch: ProblemWatch, wallMs: number
   }
 }
 
-export function afterDelivery(
-  { alerts, paceMs, remindedMs }: ChannelState,
-  { kind }: Message,
-  wallMs: number,
-): Partial<ChannelState> {
+export function afterDelivery(channel: ChannelRecord, { kind }: Message, wallMs: number): Partial<ChannelState> {
+  const { alerts, remindedMs } = channel
   const namesAll = kind === 'reminder' || alerts.every(({ state }) => state !== 'told')
   return {
     alerts: alerts.flatMap((alert): Alert[] => (alert.state === 'ended' ? [] : [{ ...alert, state: 'told' }])),
-    paceMs: afterMessage(paceMs, wallMs),
+    paceMs: afterMessage(channel, wallMs),
     remindedMs: namesAll ? wallMs : remindedMs,
   }
 }

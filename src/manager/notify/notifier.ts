@@ -1,7 +1,7 @@
 // The leader's loop that tells channels about problems, and sends heartbeats. It stores news before it sends it, and the delivery
 // afterwards. So the next leader repeats only a message that was under way, and knows of every problem that a receiver may have heard of.
 
-import type { ChannelState } from '../../api/notify/records.ts'
+import { type ChannelState, isMuted } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { sleep } from '../../lib/clock.ts'
@@ -104,15 +104,15 @@ export class Notifier {
   async #serve(stored: Channel, signal: AbortSignal): Promise<void> {
     const { view, clock } = this.#options
     if (stored.type === 'heartbeat') return this.#attempt(stored, undefined, signal)
-    if (stored.mutedUntilMs > clock.wallMs()) return
+    if (isMuted(stored, clock.wallMs())) return
     const news = nextAlerts(stored, this.#watch, clock.wallMs())
-    const mayTell = hasTurn(stored.paceMs, clock.wallMs()) || isUrgent(stored, news ?? stored.alerts, clock.wallMs())
+    const mayTell = hasTurn(stored, clock.wallMs()) || isUrgent(stored, news ?? stored.alerts, clock.wallMs())
     const alerts = mayTell ? news : withBeginnings(stored, news ?? [])
     if (alerts) await this.#store(stored.id, () => ({ alerts }), signal)
     if (!mayTell) return
     const channel = view.get('channel', stored.id)
     const message = channel && dueMessage(channel, this.#watch, clock.wallMs())
-    if (message && channel.mutedUntilMs <= clock.wallMs()) await this.#attempt(channel, message, signal)
+    if (message && !isMuted(channel, clock.wallMs())) await this.#attempt(channel, message, signal)
   }
 
   async #attempt(channel: Channel, message: Message | undefined, signal: AbortSignal): Promise<void> {

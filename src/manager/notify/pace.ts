@@ -1,29 +1,50 @@
-// Bounds the messages of a channel: ten in a row, then one in five minutes. The whole state is one stored time, by which the channel
+// Bounds the messages of a channel: ten in a row, then one in each interval. The whole state is one stored time, by which the channel
 // has its full burst again (the generic cell rate algorithm).
 
-import type { Alert, ChannelState } from '../../api/notify/records.ts'
+import type { Alert, ChannelRecord } from '../../api/notify/records.ts'
+
+type Paced = Pick<ChannelRecord, 'type' | 'paceMs'>
+
+interface Pace {
+  readonly intervalMs: number
+  /** How many urgent messages beyond the burst are allowed, and made up for later. undefined: any number, and none is made up for. */
+  readonly reserve?: number
+}
 
 const URGENT_INTERVAL_MS = 60_000
 const BURST = 10
-const INTERVAL_MS = 300_000
+const USUAL: Pace = { intervalMs: 300_000 }
+/** ntfy.sh takes 250 messages a day, and then refuses even the most urgent one. This pace gives at most 221. */
+const NTFY: Pace = { intervalMs: 420_000, reserve: 5 }
 
-export function hasTurn(paceMs: number, wallMs: number): boolean {
-  return debtMs(paceMs, wallMs) <= (BURST - 1) * INTERVAL_MS
+export function hasTurn(channel: Paced, wallMs: number): boolean {
+  return debtMs(channel, wallMs) <= (BURST - 1) * paceOf(channel).intervalMs
 }
 
 /** A new critical problem needs no turn, only a minute since the last message. */
-export function isUrgent({ outcome }: ChannelState, alerts: readonly Alert[], wallMs: number): boolean {
-  const hasRested = Math.abs(wallMs - (outcome?.atMs ?? 0)) >= URGENT_INTERVAL_MS
-  return hasRested && alerts.some(({ state, severity }) => state === 'new' && severity === 'critical')
+export function isUrgent(
+  channel: Paced & Pick<ChannelRecord, 'outcome'>,
+  alerts: readonly Alert[],
+  wallMs: number,
+): boolean {
+  const { intervalMs, reserve = Infinity } = paceOf(channel)
+  const hasRested = Math.abs(wallMs - (channel.outcome?.atMs ?? 0)) >= URGENT_INTERVAL_MS
+  const hasReserve = debtMs(channel, wallMs) <= (BURST + reserve - 1) * intervalMs
+  return hasRested && hasReserve && alerts.some(({ state, severity }) => state === 'new' && severity === 'critical')
 }
 
-/** Urgent messages never make other news wait for more than one interval. */
-export function afterMessage(paceMs: number, wallMs: number): number {
-  return wallMs + Math.min(debtMs(paceMs, wallMs) + INTERVAL_MS, BURST * INTERVAL_MS)
+export function afterMessage(channel: Paced, wallMs: number): number {
+  const { intervalMs, reserve = 0 } = paceOf(channel)
+  return wallMs + Math.min(debtMs(channel, wallMs) + intervalMs, (BURST + reserve) * intervalMs)
 }
 
 /** A much greater debt comes from a clock that was wrong, and must not silence the channel until that time. */
-function debtMs(paceMs: number, wallMs: number): number {
-  const debt = Math.max(0, paceMs - wallMs)
-  return debt > (BURST + 1) * INTERVAL_MS ? 0 : debt
+function debtMs(channel: Paced, wallMs: number): number {
+  const { intervalMs, reserve = 0 } = paceOf(channel)
+  const debt = Math.max(0, channel.paceMs - wallMs)
+  return debt > (BURST + reserve + 1) * intervalMs ? 0 : debt
+}
+
+function paceOf({ type }: Paced): Pace {
+  return type === 'ntfy' ? NTFY : USUAL
 }

@@ -1,0 +1,107 @@
+// HTTP requests to servers outside the cluster: the receivers of notifications, and ACME servers. Those with https go through the proxy in
+// HTTPS_PROXY, by the rules of Go's programs, so that the Docker Engine's settings fit.
+
+import { type IncomingMessage, type OutgoingHttpHeaders, request as plainRequest, STATUS_CODES } from 'node:http'
+import { request as tlsRequest } from 'node:https'
+import { isIP, type Socket } from 'node:net'
+import { unescape as decodePercent } from 'node:querystring'
+import { connect } from 'node:tls'
+import { containsAddress, parseAddress, parseCidr } from '../lib/cidr.ts'
+import { CodedError, errorCode } from '../lib/errors.ts'
+
+export interface OutsideRequest {
+  readonly url: string
+  readonly method: string
+  readonly headers: OutgoingHttpHeaders
+  readonly body: string | undefined
+  /** the only roots that may have signed the server's certificate; undefined: the usual ones */
+  readonly ca?: string | undefined
+  readonly signal: AbortSignal
+}
+
+type Environment = Readonly<Record<string, string | undefined>>
+
+/** Node.js gives up each address of a host but the last after 250 ms, which is less than the way to another continent may take. */
+const CONNECTION = { agent: false, autoSelectFamilyAttemptTimeout: 2_500 } as const
+const NEVER_PROXIED: readonly string[] = ['localhost', '127.0.0.0/8', '::1']
+
+/**
+ * Resolves with the head of the answer; the caller reads or destroys the rest.
+ * @throws {CodedError} PROXY_FAILED, whose message names neither the server nor the proxy's password; or the errors of Node.js
+ */
+export async function outsideRequest(
+  request: OutsideRequest,
+  environment: Environment = process.env,
+): Promise<IncomingMessage> {
+  const { method, headers, body, ca, signal } = request
+  const url = new URL(request.url)
+  const proxy = proxyFor(url, environment)
+  const socket = proxy && (await tunnel(proxy, url, signal))
+  const host = hostOf(url)
+  const way = socket
+    ? { defaultPort: 443, createConnection: () => connect({ socket, host, ca, servername: isIP(host) ? '' : host }) }
+    : { ...CONNECTION, ca }
+  return new Promise((resolve, reject) => {
+    requester(url)(url, { method, headers, signal, ...way }, resolve)
+      .on('error', reject)
+      .on('close', () => {
+        socket?.destroy()
+        reject(new Error('closed without an answer'))
+      })
+      .end(body)
+  })
+}
+
+/** @throws {CodedError} PROXY_FAILED */
+export function proxyFor(url: URL, environment: Environment): URL | undefined {
+  const given = environment.HTTPS_PROXY || environment.https_proxy
+  const exceptions = (environment.NO_PROXY || environment.no_proxy || '').toLowerCase().split(/[\s,]+/)
+  if (!given || url.protocol !== 'https:' || [...NEVER_PROXIED, ...exceptions].some((one) => covers(one, url)))
+    return undefined
+  const text = given.includes('://') ? given : `http://${given}`
+  if (/^https?:/i.test(text) && URL.canParse(text)) return new URL(text)
+  throw new CodedError('PROXY_FAILED', 'HTTPS_PROXY is not an address such as http://proxy.example.com:3128')
+}
+
+/** A name covers its subdomains too; with a leading dot, it covers only them. */
+function covers(exception: string, url: URL): boolean {
+  const [, bracketed, plain, port] = /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/.exec(exception) ?? []
+  if (port !== undefined && port !== portOf(url)) return false
+  const [name, host] = [bracketed ?? plain ?? exception, hostOf(url)]
+  if (name === '*' || name === '') return name === '*'
+  const address = parseAddress(host)
+  if (!address) return name === host || host.endsWith(name.replace(/^(\*?\.)?/, '.'))
+  const range = parseCidr(name.includes('/') ? name : `${name}/${name.includes(':') ? 128 : 32}`)
+  return range !== undefined && containsAddress(range, address)
+}
+
+function tunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket> {
+  const path = `${url.hostname}:${portOf(url)}`
+  const login = Buffer.from(decodePercent(`${proxy.username}:${proxy.password}`)).toString('base64')
+  const headers = { host: path, ...(proxy.username && { 'proxy-authorization': `Basic ${login}` }) }
+  // Node.js would take the name in the Host header for that of the proxy.
+  const servername = isIP(hostOf(proxy)) ? '' : proxy.hostname
+  return new Promise((resolve, reject) => {
+    const fail = (what: string): void => reject(new CodedError('PROXY_FAILED', `the proxy in HTTPS_PROXY ${what}`))
+    requester(proxy)(proxy.origin, { method: 'CONNECT', path, headers, servername, signal, ...CONNECTION })
+      .on('connect', ({ statusCode = 0 }, socket) => {
+        if (statusCode >= 200 && statusCode < 300) return resolve(socket)
+        socket.destroy()
+        fail(`answered ${statusCode} ${STATUS_CODES[statusCode] ?? ''}`.trim())
+      })
+      .on('error', (error) => fail(`gave no valid answer (${errorCode(error) ?? 'no code'})`))
+      .end()
+  })
+}
+
+function requester({ protocol }: URL): typeof tlsRequest {
+  return protocol === 'https:' ? tlsRequest : plainRequest
+}
+
+function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, '')
+}
+
+function portOf({ port }: URL): string {
+  return port || '443'
+}
