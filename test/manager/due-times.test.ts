@@ -67,3 +67,9 @@ t.test('the last of millions of due times is found, and their count has a bound'
   t.equal(lastDueMs(timing, untilMs - 3_600_000, untilMs), undefined)
   t.equal(countDue(timing, 0, untilMs, 50), 50)
 })
+
+t.test('a star with a step of 1 is a star, as in cronie and swarm-cronjob', async (t) => {
+  t.equal(next('0 3 */1 * 1', '2027-03-02T00:00', 2), '2027-03-08T03:00 2027-03-15T03:00')
+  t.equal(next('0 3 15 * */1', '2027-03-02T00:00', 2), '2027-03-15T03:00 2027-04-15T03:00')
+  t.equal(next('0 3 */2 * 1', '2027-03-06T00:00', 2), '2027-03-07T03:00 2027-03-08T03:00', 'as in swarm-cronjob')
+})

@@ -16,6 +16,8 @@ const HORIZON_MS = 41 * 366 * 86_400_000
 const LONGEST_CHANGE_MS = 3 * 3_600_000
 /** 2026-01-01, so that a check gives the same answer on every day */
 const CHECKED_FROM_MS = 1_767_225_600_000
+/** the positions of the day and of the weekday */
+const DAY_FIELDS: readonly number[] = [3, 5]
 const MAX_CACHED = 10_000
 
 const calendars = new Map<string, Cron>()
@@ -37,7 +39,9 @@ export function timingProblem(timing: Timing): string | undefined {
  */
 export function nextDueMs({ expression, zone }: Timing, afterMs: number): number | undefined {
   if (expression.kind === 'interval') return (Math.floor(afterMs / expression.everyMs) + 1) * expression.everyMs
-  const calendar = calendarOf(expression.fields.join(' '))
+  const calendar = calendarOf(
+    expression.fields.map((field, at) => (DAY_FIELDS.includes(at) ? plainStar(field) : field)).join(' '),
+  )
   const isFixed = expression.fields.slice(1, 3).every((field) => !/^[*?]/.test(field))
   let fromMs = Math.floor(afterMs)
   let aheadMs = offsetMs(zone, fromMs)
@@ -86,6 +90,11 @@ function isRepeated(zone: string, atMs: number): boolean {
   const earlierMs = offsetMs(zone, atMs - LONGEST_CHANGE_MS)
   const setBackMs = earlierMs - offsetMs(zone, atMs)
   return setBackMs > 0 && offsetMs(zone, atMs - setBackMs) === earlierMs
+}
+
+/** If both day and weekday are given, either counts. croner takes a star with a step of 1 as given; cronie and swarm-cronjob do not. */
+function plainStar(field: string): string {
+  return field.split(',').some((part) => /^[*?](\/0*1)?$/.test(part)) ? '*' : field
 }
 
 function calendarOf(pattern: string): Cron {
