@@ -52,6 +52,11 @@ t.test('an invalid one is refused with Docker’s text, and changes nothing', as
     [{ ...FROM, Options: { parent: 'eth0' } }, 403, /^network driver options are not supported/],
     [{ ...MACVLAN, Ingress: true }, 403, /^Ingress network can only be global scope network$/],
     [{ ...MACVLAN, EnableIPv4: false }, 400, /^IPv4 cannot be disabled/],
+    [
+      { Driver: 'overlay', Attachable: true, EnableIPv4: false },
+      400,
+      /IPv4 cannot be disabled in a Swarm scoped network/,
+    ],
     [{ ...MACVLAN, Name: 'no name' }, 400, /name must be valid/],
     [{ Driver: 'host', Scope: 'swarm' }, 403, /^only one instance of "host" network is allowed$/],
     [{ Driver: 'absent', Scope: 'swarm' }, 404, /^plugin "absent" not found$/],

@@ -452,7 +452,7 @@ t.test('a network without IPv4 has an IPv6 subnet, or is refused', async (t) => 
   const six = ask({ EnableIPv6: true })
   t.match(six.kind === 'allocated' && six.allocated.subnets.map(({ subnet }) => subnet), [/^fd.*\/64$/])
   t.match(ask({ IPAMOptions: { Configs: [{ Subnet: 'fd00:9::/64' }] } }), { kind: 'allocated' })
-  t.match(ask({}), { kind: 'refused', message: 'IPv4 or IPv6 must be enabled' })
+  t.match(ask({}), { kind: 'refused', message: 'IPv4 cannot be disabled in a Swarm scoped network' })
   t.match(ask({ EnableIPv6: true, Ingress: true }), { kind: 'refused', message: /^an ingress network needs IPv4/ })
   t.match(ask({ EnableIPv6: true, IPAMOptions: { Configs: [{ Subnet: '10.3.0.0/24' }] } }), {
     message: 'IPv4 is disabled for the network, but it has the subnet 10.3.0.0/24',

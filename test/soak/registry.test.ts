@@ -124,7 +124,8 @@ t.test("an expired login shows the registry's refusal, and a renewed one starts 
   await cluster.swarmctl(n1, 'service', 'update', '-d', '--constraint-rm', 'node.labels.open==yes', 'renewed')
   for (const error of await rejections('renewed')) {
     t.comment(error)
-    t.match(error.split(' (No such image')[0], REFUSED)
+    t.match(error.split(' (image')[0], REFUSED)
+    t.notMatch(error, 'No such image')
   }
   await asUser('service', 'update', '-d', AUTH, 'renewed')
   await says('renewed', 'renewed')

@@ -11,7 +11,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
 import { ImageFetcher } from '../../src/worker/docker/image-fetcher.ts'
 import { ImagePuller } from '../../src/worker/docker/image-puller.ts'
-import { isPullRefusal } from '../../src/worker/docker/pull-refusal.ts'
+import { isPullRefusal, missingImageText } from '../../src/worker/docker/pull-refusal.ts'
 import { PULL_TIMEOUT_MS, PullWatch, STALL_MS } from '../../src/worker/docker/pull-watch.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 
@@ -242,4 +242,12 @@ t.test("a registry's refusal is told from its failure, whatever the image is cal
   ])
     t.notOk(isPullRefusal(image, text, 500), text)
   t.ok(isPullRefusal(image, 'in other words', 404))
+})
+
+t.test('after a refused login, a task names its image and does not call it missing', async (t) => {
+  const image = 'registry.test/unauthorized:1'
+  const text = (problem: string): string => missingImageText(image, problem)
+  t.equal(text('unauthorized: authentication required'), `unauthorized: authentication required (image: ${image})`)
+  t.notMatch(text(`failed to resolve reference "${image}": unexpected status: 401 Unauthorized`), 'No such image')
+  t.match(text(`manifest for ${image} not found`), `(No such image: ${image})`)
 })

@@ -108,7 +108,7 @@ function familiesProblem(spec: NetworkSpec, given: readonly Given[]): string | u
   if (spec.Ingress) return 'an ingress network needs IPv4: omit --ipv4=false'
   const four = given.find(({ cidr }) => cidr.family === 4)
   if (four) return `IPv4 is disabled for the network, but it has the subnet ${formatCidr(four.cidr)}`
-  if (!spec.EnableIPv6 && given.length === 0) return 'IPv4 or IPv6 must be enabled'
+  if (!spec.EnableIPv6 && given.length === 0) return 'IPv4 cannot be disabled in a Swarm scoped network without IPv6'
   return undefined
 }
 

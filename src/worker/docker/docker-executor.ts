@@ -66,6 +66,7 @@ import { LocalNetworks } from './local-networks.ts'
 import { engineLogOptions, type LogDriverOptions } from './log-rotation.ts'
 import { NetworkFiles } from './network-files.ts'
 import { type InspectedContainer, isIncomplete } from './observed.ts'
+import { missingImageText } from './pull-refusal.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
 import type { RoleSockets } from './role-sockets.ts'
 import { HOSTNAME_LENGTH, listSteps, removeStep } from './step-containers.ts'
@@ -234,7 +235,7 @@ export class DockerExecutor implements Executor {
       await this.#removeFiles(task.id)
       const message = errorMessage(error)
       const isMissing = pullProblem !== '' && message.startsWith('No such image')
-      throw taskFailed(isMissing ? `${pullProblem} (${message})` : message, error)
+      throw taskFailed(isMissing ? missingImageText(spec.Image ?? asked.Image, pullProblem) : message, error)
     } finally {
       made()
     }
@@ -573,7 +574,7 @@ export class DockerExecutor implements Executor {
 
   async fetchImage(order: NextImage, signal: AbortSignal): Promise<MissingImage | undefined> {
     const image = await this.#images.fetch(order, this.#peers({ taskId: order.taskId, isNext: true }, signal), signal)
-    return image.kind === 'missing' ? { ...image, problem: noSuchImage(order.image, image.problem) } : undefined
+    return image.kind === 'missing' ? { ...image, problem: missingImageText(order.image, image.problem) } : undefined
   }
 
   #peers(request: ImageRequest, signal: AbortSignal): AskPeers | undefined {
@@ -591,7 +592,9 @@ export class DockerExecutor implements Executor {
       const found = await this.#images.fetch({ ...own, image, registryAuth }, undefined, signal)
       // The container of such a step is created by the image's own name, so a copy does not help.
       if (found.kind === 'present' && found.name === image) continue
-      throw taskFailed(`pre_start step ${number}: ${noSuchImage(image, found.kind === 'missing' ? found.problem : '')}`)
+      throw taskFailed(
+        `pre_start step ${number}: ${missingImageText(image, found.kind === 'missing' ? found.problem : '')}`,
+      )
     }
   }
 
@@ -635,9 +638,4 @@ function wantedImage({ task: { serviceId, spec, serviceLabels }, registryAuth }:
 function withImage(order: TaskOrder, Image: string): TaskOrder {
   const { spec } = order.task
   return { ...order, task: { ...order.task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Image } } } }
-}
-
-/** As the error of a task whose container the engine could not create. */
-function noSuchImage(image: string, problem: string): string {
-  return problem ? `${problem} (No such image: ${image})` : `No such image: ${image}`
 }

@@ -4,14 +4,29 @@
 import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 
 /** How registries, and engines with either image store, word a refused login and an unknown image. */
-const REFUSAL =
-  /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden|not found|(?:manifest|name) unknown|no match(?:ing manifest| for platform)|invalid reference|\b(?:HTTP|status(?: code)?:?) 40[0134]\b/i
+const REFUSED_LOGIN =
+  /unauthorized|authentication required|authorization failed|no basic auth credentials|incorrect username or password|access denied|denied: |forbidden|\b(?:HTTP|status(?: code)?:?) 40[13]\b/i
+const UNKNOWN_IMAGE =
+  /not found|(?:manifest|name) unknown|no match(?:ing manifest| for platform)|invalid reference|\b(?:HTTP|status(?: code)?:?) 40[04]\b/i
 const REFUSING_STATUS: ReadonlySet<unknown> = new Set([400, 401, 403, 404])
 
 /** @param status of the engine's answer; undefined for an error in the middle of the pull */
 export function isPullRefusal(image: string, message: string, status: unknown): boolean {
-  // The text repeats the image's name, which may contain any word.
+  const words = withoutName(image, message)
+  return REFUSING_STATUS.has(status) || REFUSED_LOGIN.test(words) || UNKNOWN_IMAGE.test(words)
+}
+
+/** The error of a task whose image is missing. After a refused login, the image may well exist. */
+export function missingImageText(image: string, problem: string): string {
+  if (problem === '') return `No such image: ${image}`
+  return `${problem} (${REFUSED_LOGIN.test(withoutName(image, problem)) ? 'image' : 'No such image'}: ${image})`
+}
+
+/** The text repeats the image's name, which may contain any word. */
+function withoutName(image: string, message: string): string {
   const last = repositoryOfImage(image).split('/').at(-1) ?? ''
-  const words = message.split(' ').filter((word) => !(word.includes('/') && word.includes(last)))
-  return REFUSING_STATUS.has(status) || REFUSAL.test(words.join(' '))
+  return message
+    .split(' ')
+    .filter((word) => !(word.includes('/') && word.includes(last)))
+    .join(' ')
 }
