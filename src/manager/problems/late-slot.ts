@@ -9,7 +9,7 @@ import { parseTime } from '../../lib/clock.ts'
 import { slotName } from '../control/why-history.ts'
 import { awaitsNode } from '../control/why-placement.ts'
 import { restText, taskObstacles } from '../control/why-task.ts'
-import { ageMs } from '../loop/waits.ts'
+import { isFromTheFuture } from '../loop/waits.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { stopGraceMs } from '../orchestrator/service-settings.ts'
 import { hasEnded, isLive, mayRun } from '../orchestrator/slots.ts'
@@ -48,7 +48,8 @@ export function lateSlot(
   if (isStillListed || hadGivenUp(service, slot, predecessorOf(view, first))) return { since, cause }
   // A task that has waited long for its node or its volume still needs time to start.
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
-  const waitedMs = ageMs(Math.max(parseTime(since), parseTime(placedAt)), nowMs)
+  const isMisdated = isFromTheFuture(parseTime(first.meta.createdAt), nowMs)
+  const waitedMs = isMisdated ? Infinity : nowMs - Math.max(parseTime(since), parseTime(placedAt))
   if (waitedMs < STALLED_PATIENCE_MS || waitedMs < patienceMs(view, service, task, nowMs)) return undefined
   return { since, cause }
 }
