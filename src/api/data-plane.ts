@@ -30,6 +30,8 @@ export interface Peer {
   readonly controlPort?: number
   /** true: the cluster is so large that not every node knows every other */
   readonly sparse?: boolean
+  /** true: the node's kernel sends probes back, so their loss means something; undefined for older versions, and for a node that is down */
+  readonly answersProbes?: boolean
 }
 
 /** A cluster-wide network. */
@@ -85,6 +87,8 @@ export interface OverlayEndpoint {
   readonly lost?: boolean
   /** true: swarmd has stopped on the container's node, which may be shutting down, or the node is silent; see `balancedOver` */
   readonly leaving?: boolean
+  /** Set by each node for itself, never by a manager; see `leastDoubted`. */
+  readonly doubt?: Doubt
   /**
    * Only true on the ingress network, for a container that is also on an encrypted network. Nodes then encrypt the
    * traffic from published ports to the container too.
@@ -98,6 +102,10 @@ export interface OverlayEndpoint {
    */
   readonly targets?: Readonly<Record<string, number>>
 }
+
+/** From mild to grave: large packets do not reach the container's node; none do; that node says that it is gone or has failed. */
+const DOUBTS = ['narrow', 'silent', 'dead'] as const
+export type Doubt = (typeof DOUBTS)[number]
 
 export interface PublishedPort {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
@@ -182,11 +190,24 @@ export interface DataPlaneReport {
   readonly ipv6Prefix?: string
   /** true: the data plane knows `Peer.sparse`; undefined from older versions, and from a data plane that does not work */
   readonly takesSparsePeers?: boolean
+  /** see `Peer.answersProbes` */
+  readonly answersProbes?: boolean
+  /** undefined: there are none, or the version sends no probes */
+  readonly brokenPaths?: readonly BrokenPath[]
   /**
    * What does not work on this node, for example because another program uses a published port or the kernel lacks a
    * feature.
    */
   readonly problems: readonly DataPlaneProblem[]
+}
+
+/** A tunnel to another node on which probes have been lost for some time, in one direction or both. */
+export interface BrokenPath {
+  readonly nodeId: string
+  /** true: the tunnel over WireGuard */
+  readonly encrypted: boolean
+  /** the largest packet that passes between the two hosts; 0: none */
+  readonly mtu: number
 }
 
 /** Whether the report comes from a version that always uses DEFAULT_NODE_RANGES. */
@@ -212,6 +233,12 @@ export const ADDRESS_GONE = 'ADDRESS_GONE'
  * have.
  */
 export const ADDRESS_NOT_HERE = 'ADDRESS_NOT_HERE'
+
+/** Problem code: a chain of the host's own nftables drops what the host should forward for the data plane. */
+export const FORWARD_DROPPED = 'FORWARD_DROPPED'
+
+/** Problem code: the node's name servers do not answer. */
+export const UPSTREAM_DNS_DEAD = 'UPSTREAM_DNS_DEAD'
 
 /** Codes of data plane problems that affect all networks. All other problems affect only one port or one network. */
 export const FATAL_PROBLEMS: ReadonlySet<string> = new Set([
@@ -242,12 +269,19 @@ export function endpointMac(addresses: readonly string[]): string {
   return `02:42:${bytes.join(':')}`
 }
 
+/** The serving end points in which this node has no doubt, or else the least: a doubt may be wrong, so it never takes the last one. */
+export function leastDoubted(endpoints: readonly OverlayEndpoint[]): readonly OverlayEndpoint[] {
+  const serving = endpoints.filter((endpoint) => endpoint.serving)
+  const least = [undefined, ...DOUBTS].find((doubt) => serving.some((endpoint) => endpoint.doubt === doubt))
+  return serving.filter(({ doubt }) => doubt === least)
+}
+
 /**
  * The end points of a service that get new connections. Those on a leaving node get them only if no others serve, or if clients would
  * lose their affinity at each restart of swarmd.
  */
 export function balancedOver(endpoints: readonly OverlayEndpoint[], affinity: boolean): readonly OverlayEndpoint[] {
-  const serving = endpoints.filter((endpoint) => endpoint.serving)
+  const serving = leastDoubted(endpoints)
   const staying = serving.filter((endpoint) => !endpoint.leaving)
   return affinity || staying.length === 0 ? serving : staying
 }

@@ -48,6 +48,8 @@ export interface ProbeAnswer {
   readonly results: readonly ProbeResult[]
   /** Only set if no link of the host has the address of the node's tunnels: that address, and some of the host's own. */
   readonly lacksAddress?: { readonly address: string; readonly others: readonly string[] }
+  /** texts for users: what the host's own firewall drops; undefined from older versions */
+  readonly hostProblems?: readonly string[]
 }
 
 // The answer of the HTTP API to swarmctl, with names in Docker's style.

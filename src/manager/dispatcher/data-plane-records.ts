@@ -95,6 +95,7 @@ export function peerOf(view: RecordView, node: Node): Peer | undefined {
     mtu,
     encryptionKeys,
     encryptionProblem,
+    ...(node.dataPath?.answersProbes && node.status.state !== 'down' && { answersProbes: true }),
   }
   const controlPort = Number(/:(\d+)$/.exec(node.manager?.address ?? '')?.[1] ?? 0)
   return controlPort === 0 ? peer : { ...peer, controlPort }

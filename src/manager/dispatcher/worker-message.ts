@@ -129,6 +129,17 @@ function parseDataPath(value: unknown): DataPlaneReport {
     ...(report.nodeSubnet !== undefined && { nodeSubnet: text(report.nodeSubnet, 'nodeSubnet') }),
     ...(report.ipv6Prefix !== undefined && { ipv6Prefix: text(report.ipv6Prefix, 'ipv6Prefix') }),
     ...(report.takesSparsePeers === true && { takesSparsePeers: true }),
+    ...(report.answersProbes === true && { answersProbes: true }),
+    ...(report.brokenPaths !== undefined && {
+      brokenPaths: list(report.brokenPaths, 'brokenPaths', MAX_REPORTED, (each) => {
+        const { nodeId, encrypted, mtu } = fields(each, 'path')
+        return {
+          nodeId: text(nodeId, 'nodeId').slice(0, MAX_ID),
+          encrypted: encrypted === true,
+          mtu: within(mtu, 0, 65_535, 'mtu'),
+        }
+      }),
+    }),
     problems: list(report.problems, 'problems', MAX_REPORTED, (each) => {
       const problem = fields(each, 'problem')
       return {
