@@ -55,8 +55,8 @@ export interface Surroundings {
   /** Smallest MTU that any node reports for its links to other nodes. */
   readonly underlayMtu: number
   /**
-   * Whether any task with published ports is on an encrypted network. If so, the gateway network has a second
-   * tunnel, over WireGuard.
+   * Whether any known container is on an encrypted network. If so, the gateway network has a second
+   * tunnel, over WireGuard, for published ports and for probes.
    */
   readonly encryptedGateway: boolean
 }

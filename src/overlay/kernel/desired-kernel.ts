@@ -228,7 +228,8 @@ export class DesiredKernel {
       if (members?.size === 0) this.#endpointsOf.delete(group)
     }
     const endpoint = this.#state.endpoints.get(id)
-    if (endpoint?.encrypted) this.#encryptedEndpoints.add(id)
+    const isEncrypted = endpoint?.encrypted || this.#state.networks.get(endpoint?.networkId ?? '')?.encrypted
+    if (isEncrypted) this.#encryptedEndpoints.add(id)
     else this.#encryptedEndpoints.delete(id)
     if (!endpoint) {
       this.#groupsOf.delete(id)

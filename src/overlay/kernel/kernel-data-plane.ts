@@ -154,6 +154,11 @@ export class KernelDataPlane {
     return new Set(status === 0 ? namesOfLinks(stdout) : [])
   }
 
+  /** Rises with each change of the host's nftables. */
+  get hostRuleChanges(): number {
+    return this.#watcher.hostEvents
+  }
+
   get repairs(): number {
     return this.#repairs
   }

@@ -123,6 +123,7 @@ export class Watcher {
    */
   #offset = 0
   #lastEventMs = 0
+  #hostEvents = 0
   #calibrated = false
   #started = false
   #closed = false
@@ -150,10 +151,16 @@ export class Watcher {
     // `nft monitor destroy` would be enough here, but it is a syntax error since nft 1.0.7
     this.#watch('host', hostNamespacePath, ['nft', 'monitor'], (line) => {
       const { hostTable, hostLost, firewallChanged } = this.#options
+      this.#hostEvents++
       if (reportsHostLoss(line, hostTable)) this.#callLater(hostLost)
       else if (reportsFirewallChange(line)) this.#callLater(firewallChanged, FIREWALL_SETTLE_MS)
     })
     await this.#calibrate()
+  }
+
+  /** Rises with each change of the host's nftables. */
+  get hostEvents(): number {
+    return this.#hostEvents
   }
 
   /** Whether all monitors work, so that no change to links, routes or rules goes unnoticed. */
