@@ -204,9 +204,10 @@ function controlMethods({
       holder.replaceServer(next)
       return nothing
     },
-    Probe: (request: ProbeRequest, signal) => {
+    Probe: async (request: ProbeRequest, signal) => {
       const { state, engine } = dataPlane
-      return runProbes(program, { request, state, locals: [...engine.locals()], namespace }, signal)
+      const answer = await runProbes(program, { request, state, locals: [...engine.locals()], namespace }, signal)
+      return { ...answer, hostProblems: (await dataPlane.readForwarding()).map(({ message }) => message) }
     },
     RotateKeys: async () => {
       await dataPlane.rotateKeys()

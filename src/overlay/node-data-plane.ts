@@ -4,7 +4,13 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import type { AddressedPort, DataPlaneKey, DataPlaneProblem, PublishedPort } from '../api/data-plane.ts'
+import {
+  type AddressedPort,
+  type DataPlaneKey,
+  type DataPlaneProblem,
+  MAX_REPORTED,
+  type PublishedPort,
+} from '../api/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES, halvesOf } from '../api/node-ranges.ts'
 import { realClock } from '../lib/awake-clock.ts'
 import { type Clock, sleep, type Timer } from '../lib/clock.ts'
@@ -21,6 +27,7 @@ import { Leftovers } from './driver/leftovers.ts'
 import { KernelDataPlane } from './kernel/kernel-data-plane.ts'
 import { type HostPort, ReservedPorts } from './ports/reserved-ports.ts'
 import { sctpEndpoints } from './ports/sctp-port.ts'
+import { PathKeeper } from './probe/path-keeper.ts'
 import type { HolderLink } from './process/holder-link.ts'
 import {
   bridgePort,
@@ -39,6 +46,7 @@ import {
 } from './records/desired-state.ts'
 import { StateFile } from './records/state-file.ts'
 import { DataPlaneReporter } from './report/data-plane-reporter.ts'
+import { forwardProblems } from './report/forward-policy.ts'
 import { hasIpv6Address, hostAddresses, ownerOfPort } from './report/host-facts.ts'
 import type { ReportBoard } from './report/report-board.ts'
 import { type KernelCounters, kernelCounters } from './report/statistics.ts'
@@ -83,6 +91,12 @@ export class NodeDataPlane {
   readonly #names: NameService
   readonly #encryption: Encryption
   readonly #leftovers: Leftovers
+  readonly #paths: PathKeeper
+  /** End points that the saved state calls joined, although their links went with the last boot. */
+  #linkless = new Set<string>()
+  #forwardProblems: readonly DataPlaneProblem[] = []
+  /** `KernelDataPlane.hostRuleChanges` when the host's forward chains were last read. */
+  #forwardReadAt = -1
   #store = new DesiredStore()
   #config: DataPlaneConfig | undefined
   #kernel: KernelDataPlane | undefined
@@ -103,7 +117,18 @@ export class NodeDataPlane {
     this.engine = new EngineState(join(stateDirectory, 'engine.json'), log)
     this.#ports = new ReservedPorts({ ownerOf: ownerOfPort, addresses: hostAddresses, sctpEndpoints, log })
     const [state, locals] = [() => this.state, () => this.engine.locals()]
-    this.#names = new NameService({ state, locals, engine: options.containers, holder, clock, random, log })
+    const onProblems = (): void => this.#report.post()
+    this.#names = new NameService({ state, locals, engine: options.containers, onProblems, holder, clock, random, log })
+    this.#paths = new PathKeeper({
+      ...options,
+      records: () => this.#store.state,
+      locals: () => [...locals()].filter(({ endpointId }) => !this.#linkless.has(endpointId)),
+      onChange: (keys) => {
+        // After a failure, the next audit tries again.
+        if (keys.length > 0 && this.#config) this.#queue.take(keys).catch(() => {})
+        this.#report.post()
+      },
+    })
     this.#leftovers = new Leftovers({ engine: this.engine, forget: (endpointId) => this.detach(endpointId) })
     this.#encryption = new Encryption({
       config: { instance },
@@ -121,7 +146,13 @@ export class NodeDataPlane {
         ipv6Prefix: this.config.ipv6Prefix,
         encryptionKeys: this.#encryption.publicKeys(),
         encryptionProblem: this.#encryption.problem(),
-        problems: [...this.#ports.problems, ...this.#egressProblems()],
+        ...(this.#paths.report.length > 0 && { brokenPaths: this.#paths.report.slice(0, MAX_REPORTED) }),
+        problems: [
+          ...this.#ports.problems,
+          ...this.#egressProblems(),
+          ...this.#forwardProblems,
+          ...this.#names.problems,
+        ],
       }),
     })
     this.#queue = new StepQueue((keys) => this.#runStep(keys))
@@ -140,7 +171,7 @@ export class NodeDataPlane {
   }
 
   get state(): DesiredState {
-    return this.#store.state
+    return this.#paths.state
   }
 
   /**
@@ -172,6 +203,7 @@ export class NodeDataPlane {
   async open(): Promise<void> {
     await Promise.all([this.engine.load(), this.#names.load(), this.#encryption.open()])
     this.#store = await this.#stateFile.load()
+    await this.#paths.start()
     if (this.state.self || this.#isRemovalUnfinished()) await this.#queue.take(undefined).catch(() => {})
     await this.refresh()
     this.#auditSoon()
@@ -188,7 +220,7 @@ export class NodeDataPlane {
       })
     }
     const before = this.state.self
-    const keys = this.#store.apply(change)
+    const keys = this.#paths.follow(this.#store.apply(change))
     this.#complete = true
     const same = JSON.stringify(before) === JSON.stringify(change.self)
     await Promise.all([this.#queue.take(same ? keys : undefined), this.#save(change)])
@@ -231,7 +263,9 @@ export class NodeDataPlane {
     try {
       if (local.ports?.some(({ addresses }) => addresses !== undefined)) await kernel.setServedPorts(this.#ports.served)
       const attached = await kernel.attach(local)
+      this.#linkless.delete(local.endpointId)
       this.#names.attachmentsChanged()
+      this.#paths.attachmentsChanged()
       return attached
     } catch (error) {
       // After a failed Join, the engine does not call Leave, which would release the ports.
@@ -241,6 +275,7 @@ export class NodeDataPlane {
   }
 
   async detach(endpointId: string): Promise<void> {
+    this.#paths.attachmentsChanged()
     await this.#kernel?.detach(endpointId)
     await this.#ports.release(endpointId)
     this.#names.attachmentsChanged()
@@ -278,6 +313,16 @@ export class NodeDataPlane {
     return this.#report.refresh()
   }
 
+  /** Reads the forward chains of the host's own firewall again, and returns what they drop. */
+  async readForwarding(): Promise<readonly DataPlaneProblem[]> {
+    const [kernel, { self }] = [this.#kernel, this.state]
+    if (!kernel || !self) return []
+    this.#forwardReadAt = kernel.hostRuleChanges
+    this.#forwardProblems = await forwardProblems(kernel.hostCommand, { ...this.config, address: self.address })
+    this.#report.post()
+    return this.#forwardProblems
+  }
+
   /** @param counted whether to include the kernel's counters */
   async statistics(counted: boolean): Promise<DataPlaneStatistics> {
     const kernel = counted ? await this.#kernelCounters() : undefined
@@ -296,6 +341,7 @@ export class NodeDataPlane {
   async close(): Promise<void> {
     this.#closed = true
     this.#auditTimer?.cancel()
+    await this.#paths.close()
     await this.#queue.settled()
     this.#names.close()
     this.#ports.close()
@@ -338,8 +384,10 @@ export class NodeDataPlane {
       const onDrift = (): void => void this.#afterDrift()
       const kernel = new KernelDataPlane({ config, servedPorts: this.#ports.served, clock, log, onDrift })
       await kernel.open(this.state, [...this.engine.locals()])
+      await this.#findLinkless(kernel)
       this.#kernel = kernel
       await this.#names.audit(config)
+      void this.#paths.audit(config)
       this.#names.changed(keys)
       await this.#renumberContainers(kernel, config)
       this.#report.post()
@@ -351,6 +399,14 @@ export class NodeDataPlane {
     await this.#encryption.apply(this.state)
     await this.#kernel.apply(this.state, keys)
     this.#names.changed(keys)
+  }
+
+  /** No container can join meanwhile, since `#kernel` is not set yet. */
+  async #findLinkless(kernel: KernelDataPlane): Promise<void> {
+    const ids = [...this.engine.locals()].map(({ endpointId }) => endpointId)
+    const links = ids.length > 0 ? await kernel.linkNames() : new Set()
+    this.#linkless = new Set(links.size > 0 ? ids.filter((id) => !links.has(bridgePort(id))) : [])
+    this.#paths.attachmentsChanged()
   }
 
   /** Running containers follow the cluster's IPv6 prefix, because other nodes derive their IPv6 addresses from it. */
@@ -416,6 +472,8 @@ export class NodeDataPlane {
 
   async #takeDown(): Promise<void> {
     this.#names.end()
+    this.#forwardProblems = []
+    await this.#paths.audit(undefined)
     await this.#ports.set([])
     await this.#encryption.apply(this.state)
     const kernel = this.#kernel
@@ -453,6 +511,7 @@ export class NodeDataPlane {
         if (comparesKernel) await this.#kernel?.audit()
         await this.#steps.take(() => this.#auditNamesAndPorts())
         if (comparesKernel) await this.#sweepLeftovers()
+        if (comparesKernel || this.#forwardReadAt !== this.#kernel?.hostRuleChanges) await this.readForwarding()
       }
     } catch (error) {
       this.#log.warn({ code: errorCode(error), reason: errorMessage(error) }, 'the data plane audit failed')
@@ -465,6 +524,7 @@ export class NodeDataPlane {
   async #auditNamesAndPorts(): Promise<void> {
     if (!this.#kernel || !this.#config) return
     await this.#names.audit(this.#config)
+    void this.#paths.audit(this.#config)
     await this.#renumberContainers(this.#kernel, this.#config)
     await this.#reservePorts(this.#kernel)
     this.#reportRefusals()

@@ -1,5 +1,5 @@
 // A cluster with a plain and an encrypted network: packets on the wire, published ports of the encrypted service through every node, key
-// rotation under traffic, and `network check` without and with a firewall between nodes. Before that, the ingress network of `swarm
+// rotation under traffic, `network check` without and with a firewall between nodes, and the bypass of a dead tunnel. Before that, the ingress network of `swarm
 // init`.
 
 import { spawn } from 'node:child_process'
@@ -11,6 +11,7 @@ import t from 'tap'
 import { firstOutput } from '../../lab/first-output.ts'
 import { inNetns } from '../../lab/network.ts'
 import type { NetworkCheckJson } from '../../src/api/network-check.ts'
+import { forwardProblems } from '../../src/overlay/report/forward-policy.ts'
 import { IS_SOAK, soakTest } from '../support/soak.ts'
 import { Cluster } from './support/cluster.ts'
 import { bareLab } from './support/fresh-cluster.ts'
@@ -177,6 +178,53 @@ t.test('without problems the check reports each pair of nodes on each network as
   const states = await one!.swarmctl(['network', 'check', 'check-plain', '--format', '{{.Network}} {{.State}}'])
   t.equal(states.stdout, 'check-plain ok\n'.repeat(2 * pairs))
   t.equal((await one!.swarmctl(['network', 'check', 'nope'])).code, 1)
+})
+
+t.test('a node avoids the task behind a dead tunnel until the tunnel works again', async (t) => {
+  const served = async (count: number): Promise<boolean> => {
+    const requests = `http://${one!.address}:8480/[1-6]`
+    const { code, stdout } = await lab.client([
+      'curl',
+      '-s',
+      '--fail-early',
+      '-m',
+      '1',
+      '-H',
+      'Connection: close',
+      requests,
+    ])
+    return code === 0 && new Set(stdout.match(/hostname=\S+/g)).size === count
+  }
+  const chain = 'chain in { type filter hook prerouting priority -400; udp dport 4789 drop; }'
+  t.equal((await two!.exec(['nft', `table inet firewall { ${chain}; }`])).code, 0)
+  try {
+    await cluster.waitFor('the other two answer all requests', () => served(2), DEADLINE_MS)
+  } finally {
+    await two!.exec(['nft', 'delete table inet firewall'])
+  }
+  await cluster.waitFor('all three answer', () => served(3), DEADLINE_MS)
+})
+
+t.test("a forward chain of the owner's is named only if it drops all connections of one direction", async (t) => {
+  const onHost = async (argv: readonly string[]) => {
+    const { code, stdout, stderr } = await two!.exec(argv)
+    return { status: code ?? 1, stdout, stderr }
+  }
+  const both = 'connections to published ports and outgoing connections of tasks'
+  const cases: readonly (readonly [string, string | undefined])[] = [
+    ['policy drop; ct state vmap { established : accept, invalid : drop }; ip protocol icmp accept', both],
+    ['policy accept; ct state established,related accept; iifname "docker0" accept; counter reject', both],
+    ['policy drop; iifname "fab0" accept', 'connections to published ports'],
+    ['policy drop; oifname "fab*" tcp dport 8480 accept; iifname != "eth0" jump out', undefined],
+    ['policy accept; iifname "eth0" tcp dport 8080 drop', undefined],
+  ]
+  for (const [rules, lost] of cases) {
+    const chains = `chain out { oifname { "eth0", "eth1" } accept; }; chain c { type filter hook forward priority 0; ${rules}; }`
+    t.equal((await onHost(['nft', `table inet own { ${chains}; }`])).stderr, '')
+    const [problem] = await forwardProblems(onHost, { hostLink: 'fab0', address: two!.address })
+    await onHost(['nft', 'delete table inet own'])
+    t.equal(problem && /^the nftables chain inet own c drops (.*?):/.exec(problem.message)?.[1], lost, rules)
+  }
 })
 
 soakTest('the check names the port that a firewall blocks', async (t) => {

@@ -250,6 +250,12 @@ t.test('failures are explained', async (t) => {
   t.match(problems(result('control', '', 'n2', { state: 'refused' })), [/rejects it, or swarmd does not listen/])
 })
 
+t.test('the advice on an MTU works on a running network, and what a host drops is named with the node', async (t) => {
+  t.match(problems(result('network', 'front', 'n2', { mtuPasses: false })), [/run "ip link set LINK mtu SIZE" on one/])
+  const answer = { results: [], hostProblems: ['the chain drops'] }
+  t.same(checkResult(store, [{ node: store.get('node', 'n1')!, answer }]).Problems, ['on n1, the chain drops'])
+})
+
 t.test('a node that lacks its address is named as the cause, in both directions and instead of a port', async (t) => {
   const [n1, n2] = [store.get('node', 'n1')!, store.get('node', 'n2')!]
   const lacksAddress = { address: '10.77.0.2', others: ['10.77.0.42'] }

@@ -11,7 +11,7 @@ import type {
   ProbeResult,
 } from '../../api/network-check.ts'
 import type { Network, Node, Task } from '../../api/objects.ts'
-import { ENCRYPTED_OPTION } from '../../api/validation/payload.ts'
+import { ENCRYPTED_OPTION, MTU_OPTION } from '../../api/validation/payload.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { find, nameOf } from './lookup.ts'
@@ -48,13 +48,14 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
       problems.push(`${from} tested nothing: ${answer.error}`)
       continue
     }
+    problems.push(...(answer.hostProblems ?? []).map((problem) => `on ${from}, ${problem}`))
     const down = (id: string) => view.get('node', id)?.status.state !== 'ready'
     for (const result of answer.results.filter(({ to }) => !down(to))) {
       const to = nameOf(view.get('node', result.to)!)
       const network = result.kind === 'network' ? view.get('network', result.networkId) : undefined
       if (network) probes.push(probeJson(result, network, from, to))
       const cause = causes.get(result.to) ?? (result.kind === 'network' ? causes.get(node.id) : undefined)
-      const problem = problemOf(result, { from, to, network, view, results: answer.results, cause })
+      const problem = problemOf(result, { from, fromId: node.id, to, network, view, results: answer.results, cause })
       if (problem !== '') problems.push(problem)
     }
   }
@@ -124,6 +125,7 @@ function stateOf({ sent, answered, mtuPasses }: ProbeResult): string {
 
 interface Circumstances {
   readonly from: string
+  readonly fromId: string
   readonly to: string
   readonly network: Network | undefined
   readonly view: StoreView
@@ -133,7 +135,7 @@ interface Circumstances {
 }
 
 /** Text for users with a hint what to check; empty if the connection works. */
-function problemOf(result: ProbeResult, { from, to, network, view, results, cause }: Circumstances): string {
+function problemOf(result: ProbeResult, { from, fromId, to, network, view, results, cause }: Circumstances): string {
   const { kind, state, address, sent, answered, mtu } = result
   if (kind === 'control') {
     if (state === 'open') return ''
@@ -152,7 +154,7 @@ function problemOf(result: ProbeResult, { from, to, network, view, results, caus
     case 'loss':
       return `${where} ${sent - answered} of ${sent} packets are lost`
     case 'mtu':
-      return `${where} packets of ${mtu} bytes do not pass: the hosts' network carries less than their links say; set the network's MTU (--opt com.docker.network.driver.mtu=…)`
+      return `${where} packets of ${mtu} bytes do not pass: the hosts' network carries less than their links say; ${mtuHint(view, [fromId, result.to], network)}`
     case 'unreachable': {
       // This comes first, because a node that loses its address may count as down for a moment, which stops its tasks.
       if (cause) return `${where} nothing passes: ${cause}`
@@ -163,6 +165,17 @@ function problemOf(result: ProbeResult, { from, to, network, view, results, caus
     default:
       return ''
   }
+}
+
+/** A network cannot be changed, but one without an MTU of its own follows the smallest MTU of the nodes' links. */
+function mtuHint(view: StoreView, ends: readonly string[], network: Network): string {
+  if (Number(network.spec.DriverConfiguration?.Options?.[MTU_OPTION]) > 0)
+    return `create the network again with a smaller ${MTU_OPTION}, or without it`
+  const measured = ends
+    .flatMap((id) => view.get('node', id)?.dataPath?.brokenPaths ?? [])
+    .find(({ nodeId, mtu }) => mtu > 0 && ends.includes(nodeId))
+  const size = measured ? '' : ', and "swarmctl status" tells the size within a minute'
+  return `run "ip link set LINK mtu ${measured?.mtu ?? 'SIZE'}" on one of the two; running containers follow${size}`
 }
 
 /**

@@ -12,7 +12,7 @@ import type { Random } from '../../lib/random.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { answerOf } from './answer.ts'
 import { type DnsClient, DnsClients, type EngineView, type KeptAnswer } from './dns-clients.ts'
-import { Forwarder, type ForwarderStats } from './forwarder.ts'
+import { Forwarder, type ForwarderStats, type OnOutcome } from './forwarder.ts'
 import { type NameServer, type Transport, tcpTransport, udpTransport } from './lookup.ts'
 import {
   encodeFault,
@@ -42,6 +42,8 @@ export interface DnsServerOptions {
   readonly locals: () => Iterable<LocalAttachment>
   readonly engine: EngineView
   readonly hostNameServers: () => readonly string[]
+  /** Called for each query that was forwarded. */
+  readonly onOutcome?: OnOutcome
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -101,6 +103,7 @@ export class DnsServer {
       random,
       udp: either(this.#inside.udp, udpTransport(forwardPort)),
       tcp: either(this.#inside.tcp, tcpTransport(forwardPort)),
+      onOutcome: options.onOutcome,
     })
     this.#table.update(state(), undefined)
     for (const socket of options.udp) {

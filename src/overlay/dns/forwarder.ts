@@ -21,12 +21,16 @@ export interface ForwarderStats {
   readonly silent: number
 }
 
+/** @param response `undefined`: none of the servers has answered */
+export type OnOutcome = (query: Query, servers: readonly NameServer[], response: Response | undefined) => void
+
 export class Forwarder {
   readonly #clock: Clock
   readonly #random: Random
   readonly #udp: Transport
   readonly #tcp: Transport
   readonly #cache: ResponseCache
+  readonly #onOutcome: OnOutcome | undefined
   readonly #pending = new Map<string, Promise<Response | undefined>>()
   /** For the address of each name server that did not answer: the time until which other servers are asked first. */
   readonly #silentUntilMs = new Map<string, number>()
@@ -41,11 +45,13 @@ export class Forwarder {
     readonly udp: Transport
     readonly tcp: Transport
     readonly cacheBytes?: number
+    readonly onOutcome?: OnOutcome | undefined
   }) {
     this.#clock = options.clock
     this.#random = options.random
     this.#udp = options.udp
     this.#tcp = options.tcp
+    this.#onOutcome = options.onOutcome
     this.#cache = new ResponseCache({ bytesMax: options.cacheBytes ?? CACHE_BYTES })
   }
 
@@ -61,7 +67,10 @@ export class Forwarder {
 
   /** `undefined`: no name server answered in time. Never rejects. */
   async resolve(query: Query, message: Buffer, servers: readonly NameServer[]): Promise<Cached | undefined> {
-    if (servers.length === 0) return undefined
+    if (servers.length === 0) {
+      this.#onOutcome?.(query, servers, undefined)
+      return undefined
+    }
     const key = cacheKey(query, servers)
     const response = await (this.#pending.get(key) ?? this.#ask(key, query, message, servers))
     return response && { response, ageSeconds: 0 }
@@ -92,6 +101,7 @@ export class Forwarder {
       },
     }).then((response) => {
       this.#pending.delete(key)
+      this.#onOutcome?.(query, servers, response)
       if (response) this.#cache.set(key, response, realClock(this.#clock).nowMs())
       else this.#failed++
       return response

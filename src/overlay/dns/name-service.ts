@@ -1,6 +1,6 @@
 // Starts the name server when the data plane's network namespace has been created, and stops it when the namespace is removed.
 
-import type { DataPlaneKey } from '../../api/data-plane.ts'
+import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
@@ -11,26 +11,48 @@ import type { EngineView } from './dns-clients.ts'
 import { DnsServer } from './dns-server.ts'
 import { dropDnsSockets, namespaceId, openDnsSockets } from './dns-sockets.ts'
 import { HostNameServers } from './host-name-servers.ts'
+import { tcpTransport, udpTransport } from './lookup.ts'
+import { UpstreamWatch } from './upstream-watch.ts'
 
 export interface NameServiceOptions {
   readonly state: () => DesiredState
   readonly locals: () => Iterable<LocalAttachment>
   readonly engine: EngineView
+  /** Called when `problems` has changed. */
+  readonly onProblems: () => void
   readonly holder: HolderLink
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
 }
 
+const DNS_PORT = 53
+
 export class NameService {
   readonly #options: NameServiceOptions
   readonly #nameServers: HostNameServers
+  readonly #upstream: UpstreamWatch
   #server: DnsServer | undefined
   #namespace = ''
 
   constructor(options: NameServiceOptions) {
     this.#options = options
     this.#nameServers = new HostNameServers({ except: [DNS_ADDRESS], clock: options.clock })
+    this.#upstream = new UpstreamWatch({
+      servers: () => {
+        const ofEngine = options.engine.names.nameServers
+        return ofEngine.length > 0 ? ofEngine : this.#nameServers.current()
+      },
+      onChange: options.onProblems,
+      udp: udpTransport(DNS_PORT),
+      tcp: tcpTransport(DNS_PORT),
+      clock: options.clock,
+      random: options.random,
+    })
+  }
+
+  get problems(): readonly DataPlaneProblem[] {
+    return this.#upstream.problems
   }
 
   /** Reads the host's list of name servers. Must be called before all other methods. */
@@ -44,7 +66,19 @@ export class NameService {
     const namespace = namespacePath(config)
     const { udp, tcp, serve } = await openDnsSockets(holder, namespace, config.dnsAddress)
     const hostNameServers = () => this.#nameServers.current()
-    this.#server = new DnsServer({ udp, tcp: [tcp], state, locals, engine, hostNameServers, clock, random, log })
+    const onOutcome = this.#upstream.observe.bind(this.#upstream)
+    this.#server = new DnsServer({
+      udp,
+      tcp: [tcp],
+      state,
+      locals,
+      engine,
+      hostNameServers,
+      onOutcome,
+      clock,
+      random,
+      log,
+    })
     await serve()
     this.#namespace = await namespaceId(namespace)
   }
@@ -67,6 +101,7 @@ export class NameService {
 
   /** Stops the name server. The holder process keeps its sockets open for the next one. */
   close(): void {
+    this.#upstream.reset()
     this.#server?.close()
     this.#server = undefined
   }

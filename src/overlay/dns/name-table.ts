@@ -4,6 +4,7 @@
 import {
   balancedOver,
   type DataPlaneKey,
+  leastDoubted,
   type OverlayEndpoint,
   type OverlayNetwork,
   type OverlayService,
@@ -295,7 +296,8 @@ function balanced({ record, tasks }: ServiceNode): readonly EndpointNode[] {
 }
 
 function serving(nodes: readonly EndpointNode[]): Extract<Found, { kind: 'addresses' }> {
-  const addresses = nodes.flatMap((node) => (node.record.serving ? node.addresses : []))
+  const chosen = new Set(leastDoubted(nodes.map(({ record }) => record)))
+  const addresses = nodes.flatMap((node) => (chosen.has(node.record) ? node.addresses : []))
   return { kind: 'addresses', addresses }
 }
 

@@ -14,7 +14,7 @@ export interface DataPlaneReporterOptions {
   /** Fields of the report that other parts of the data plane provide. */
   readonly parts: () => Pick<
     DataPlaneReport,
-    'port' | 'nodeSubnet' | 'ipv6Prefix' | 'encryptionKeys' | 'encryptionProblem' | 'problems'
+    'port' | 'nodeSubnet' | 'ipv6Prefix' | 'encryptionKeys' | 'encryptionProblem' | 'brokenPaths' | 'problems'
   >
 }
 
@@ -95,6 +95,7 @@ export class DataPlaneReporter {
     this.board.post({
       ...parts,
       takesSparsePeers: true,
+      answersProbes: true,
       mtu: this.#machine.mtu,
       routes: this.#machine.routes,
       problems: all.slice(0, MAX_REPORTED),

@@ -12,6 +12,7 @@ import {
 import { BALANCED_TABLE, balancedTable, GATEWAY_MACS, noteBalanced } from './balanced-replies.ts'
 import { memberMaps } from './members.ts'
 import { NAMED_OWN_CHAIN, OWN_TARGETS } from './port-security.ts'
+import { ACCEPT_PROBES, PROBE_CHAINS, RECEIVE_PROBES } from './probe-rules.ts'
 
 /** Name of the chain that refuses connections if no task can take them. */
 export const REFUSE_CHAIN = 'refuse'
@@ -98,9 +99,12 @@ ${memberMaps()}
     reject
   }
 
+  ${PROBE_CHAINS}
+
   # Connections from one client port through two entry nodes look the same here, so each entry node has its own conntrack zone.
   chain raw {
     type filter hook prerouting priority raw; policy accept;
+    ${RECEIVE_PROBES}
     iifname "${GATEWAY_TUNNEL}" ct original zone set ether saddr map @zones
     iifname "${GATEWAY_TUNNEL_ENCRYPTED}" ct original zone set ether saddr map @zones_sealed
     ip daddr ${dnsAddress} udp dport 53 notrack
@@ -147,6 +151,7 @@ ${memberMaps()}
     # The back end is gone: a reset lets the proxy try another one at once.
     iifname "${GATEWAY_BRIDGE}" ip saddr @proxies ip daddr ${backendSubnet} goto ${REFUSE_CHAIN}
     ct state invalid drop
+    ${ACCEPT_PROBES}
     iifname "${GATEWAY_BRIDGE}" ip saddr @proxies ct status dnat accept
     iifname "${up}" ct status dnat accept
     iifname ${TUNNELS} oifname "${GATEWAY_BRIDGE}" accept
@@ -173,6 +178,7 @@ ${memberMaps()}
     type filter hook input priority filter; policy drop;
     ct state established,related accept
     iifname "lo" accept
+    ${ACCEPT_PROBES}
     icmp type { echo-request, destination-unreachable } accept
     icmpv6 type { echo-request, nd-neighbor-solicit, nd-neighbor-advert, packet-too-big, destination-unreachable } accept
     iifname "br*" meta l4proto { tcp, udp } th dport 53 accept

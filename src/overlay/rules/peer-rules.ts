@@ -10,6 +10,7 @@ import {
   encryptedPortOf,
   GATEWAY_TUNNEL,
   GATEWAY_TUNNEL_ENCRYPTED,
+  type GatewayBlock,
   gatewayBlock,
   gatewayIpv6,
   peerMark,
@@ -17,6 +18,7 @@ import {
 } from '../records/data-plane-config.ts'
 import type { Self } from '../records/desired-state.ts'
 import { elementFragment, type Fragment, type SetElement } from './fragment.ts'
+import { PROBE_MARKS } from './probe-rules.ts'
 import { endpointAddresses } from './service-rules.ts'
 
 export interface PeersView {
@@ -39,7 +41,7 @@ export function peerFragment(
   const accepted: readonly SetElement[] = address
     ? [{ table: 'host', set: `nodes${address.family}`, key: formatAddress(address), value: '' }]
     : []
-  return elementFragment([...accepted, ...(block ? entryElements(block.mac, peer.number) : [])])
+  return elementFragment([...accepted, ...(block ? entryElements(block, peer.number) : [])])
 }
 
 /** The ports of all peers, and this node's own addresses. */
@@ -78,7 +80,7 @@ export function peersFragment(view: PeersView): Fragment {
   return elementFragment(elements)
 }
 
-function entryElements(mac: string, number: number): readonly SetElement[] {
+function entryElements({ mac, address }: GatewayBlock, number: number): readonly SetElement[] {
   const element = (set: string, value: number): SetElement => ({
     table: 'dataPlane',
     set,
@@ -90,6 +92,7 @@ function entryElements(mac: string, number: number): readonly SetElement[] {
     element('zones_sealed', encryptedPeerZone(number)),
     element('marks', peerMark(number)),
     element('marks_sealed', encryptedPeerMark(number)),
+    { ...element(PROBE_MARKS, encryptedPeerMark(number)), key: address },
   ]
 }
 

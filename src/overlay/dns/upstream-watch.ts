@@ -1,0 +1,96 @@
+// Finds out whether the node's own name servers are dead. One failed lookup proves nothing, since a single domain may be at fault. So
+// it then asks them for the root zone, until they answer that or any other question. A node whose lookups succeed asks nothing.
+
+import { type DataPlaneProblem, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Random } from '../../lib/random.ts'
+import { lookUp, type NameServer, type Transport } from './lookup.ts'
+import { parseMessage, type Query, RCODE, type Response } from './message.ts'
+
+export interface UpstreamWatchOptions {
+  /** those of containers that have none of their own */
+  readonly servers: () => readonly string[]
+  readonly onChange: () => void
+  readonly udp: Transport
+  readonly tcp: Transport
+  readonly clock: Clock
+  readonly random: Random
+}
+
+/** `. IN NS`, with recursion */
+const ROOT_QUESTION = Buffer.from('0000010000010000000000000000020001', 'hex')
+const CHECKS = 3
+const BETWEEN_MS = 3_000
+/** Dead servers are no problem if no container has needed them for this long. */
+const NEEDED_MS = 300_000
+
+export class UpstreamWatch {
+  readonly #options: UpstreamWatchOptions
+  /** Set from a failure until the next answer. */
+  #series: { failures: number; timer?: Timer } | undefined
+  #failedAtMs = 0
+  #message = ''
+
+  constructor(options: UpstreamWatchOptions) {
+    this.#options = options
+  }
+
+  get problems(): readonly DataPlaneProblem[] {
+    return this.#message === '' ? [] : [{ code: UPSTREAM_DNS_DEAD, message: this.#message, subject: '' }]
+  }
+
+  /** Takes the outcome of a container's lookup. */
+  observe({ name }: Pick<Query, 'name'>, asked: readonly NameServer[], response: Response | undefined): void {
+    // A name without a dot means a service that does not exist yet.
+    if (isAnswer(response) ? !this.#series : !name.includes('.')) return
+    const own = this.#options.servers()
+    if (asked.length !== own.length || !asked.every(({ address }) => own.includes(address))) return
+    if (isAnswer(response)) {
+      this.reset()
+      return
+    }
+    this.#failedAtMs = this.#options.clock.nowMs()
+    if (!this.#series) void this.#check()
+  }
+
+  /** Forgets all failures, and asks no more until the next one. */
+  reset(): void {
+    this.#series?.timer?.cancel()
+    this.#series = undefined
+    this.#say('')
+  }
+
+  async #check(): Promise<void> {
+    this.#series ??= { failures: 0 }
+    const series = this.#series
+    const addresses = this.#options.servers()
+    const response = await this.#askForRoot(addresses)
+    if (series !== this.#series) return
+    const { clock } = this.#options
+    if (isAnswer(response) || clock.nowMs() - this.#failedAtMs > NEEDED_MS) return this.reset()
+    series.timer = clock.setTimer(BETWEEN_MS, () => void this.#check())
+    if (++series.failures >= CHECKS) this.#say(`containers cannot resolve outside names: ${causeOf(addresses)}`)
+  }
+
+  async #askForRoot(addresses: readonly string[]): Promise<Response | undefined> {
+    const parsed = parseMessage(ROOT_QUESTION)
+    if (parsed.kind !== 'query' || addresses.length === 0) return undefined
+    const servers = addresses.map((address) => ({ address, inside: false }))
+    return lookUp({ ...this.#options, query: parsed.query, message: ROOT_QUESTION, servers, onSilent: () => {} })
+  }
+
+  #say(message: string): void {
+    if (message === this.#message) return
+    this.#message = message
+    this.#options.onChange()
+  }
+}
+
+function isAnswer(response: Response | undefined): boolean {
+  return response !== undefined && response.rcode !== RCODE.SERVFAIL && response.rcode !== RCODE.REFUSED
+}
+
+function causeOf(addresses: readonly string[]): string {
+  if (addresses.length === 0) return 'the node has no DNS server'
+  return `no answer from the DNS server${addresses.length > 1 ? 's' : ''} ${addresses.join(', ')}`
+}

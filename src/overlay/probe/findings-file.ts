@@ -1,0 +1,32 @@
+// Keeps what the node avoids through a restart of swarmd-net, which would otherwise send traffic there until probes have failed again.
+// The file exists only while there are findings. Probes and notices correct whatever it says, so a damaged one is ignored.
+
+import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { type Findings, NO_FINDINGS } from './path-watch.ts'
+
+const FORMAT = 1
+
+/** Never rejects. */
+export async function readFindings(path: string): Promise<Findings> {
+  try {
+    const { format, paths, deadTasks } = JSON.parse(await readFile(path, 'utf8')) as Findings & { format: unknown }
+    const isValid =
+      format === FORMAT &&
+      paths.every(({ carriedBytes, reportedMtu = 0 }) => isSize(carriedBytes) && isSize(reportedMtu)) &&
+      deadTasks.every(({ taskIds }) => Array.isArray(taskIds))
+    return isValid ? { paths, deadTasks } : NO_FINDINGS
+  } catch {
+    return NO_FINDINGS
+  }
+}
+
+/** @throws system errors */
+export async function writeFindings(path: string, findings: Findings): Promise<void> {
+  if (findings.paths.length + findings.deadTasks.length === 0) return rm(path, { force: true })
+  await writeFile(`${path}.new`, JSON.stringify({ format: FORMAT, ...findings }), { mode: 0o600 })
+  await rename(`${path}.new`, path)
+}
+
+function isSize(bytes: number): boolean {
+  return Number.isInteger(bytes) && bytes >= 0 && bytes <= 0xffff
+}

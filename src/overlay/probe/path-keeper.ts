@@ -1,0 +1,164 @@
+// Runs the watch of paths on a real node: its socket in the data plane's namespace, its file, and the state that follows its findings.
+
+import type { Socket } from 'node:dgram'
+import { join } from 'node:path'
+import type { BrokenPath, DataPlaneKey, Peer } from '../../api/data-plane.ts'
+import { realClock } from '../../lib/awake-clock.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { Random } from '../../lib/random.ts'
+import { Turns } from '../../lib/turns.ts'
+import { namespaceId } from '../dns/dns-sockets.ts'
+import type { HolderLink } from '../process/holder-link.ts'
+import { readFrom } from '../process/raw-socket.ts'
+import { type DataPlaneConfig, gatewayBlock, gatewayNetwork, namespacePath } from '../records/data-plane-config.ts'
+import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import { PATH_PORTS } from '../rules/probe-rules.ts'
+import { Bypass } from './bypass.ts'
+import { readFindings, writeFindings } from './findings-file.ts'
+import { type Channel, type Findings, PathWatch } from './path-watch.ts'
+
+export interface PathKeeperOptions {
+  readonly stateDirectory: string
+  /** as the leader has sent them */
+  readonly records: () => DesiredState
+  readonly locals: () => Iterable<LocalAttachment>
+  /** Called with the end points that `state` shows differently now. `report` may have changed too. */
+  readonly onChange: (keys: readonly DataPlaneKey[]) => void
+  readonly holder: HolderLink
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
+const SOCKET = 'paths@'
+const LOGGED_MAX = 20
+
+export class PathKeeper {
+  readonly #options: PathKeeperOptions
+  readonly #file: string
+  readonly #bypass: Bypass
+  readonly #watch: PathWatch
+  readonly #writes = new Turns()
+  readonly #openings = new Turns()
+  #config: DataPlaneConfig | undefined
+  #socket: { readonly name: string; readonly udp: Socket } | undefined
+  /** The socket is opened when the first peer needs it, because that starts a process. */
+  #isWanted = false
+  /** of the peers on the gateway network, by their numbers */
+  readonly #addresses = new Map<number, string | undefined>()
+
+  constructor(options: PathKeeperOptions) {
+    const { records, locals, clock, random } = options
+    this.#options = options
+    this.#file = join(options.stateDirectory, 'bypassed.json')
+    this.#bypass = new Bypass(records)
+    this.#watch = new PathWatch({
+      state: records,
+      locals,
+      canSend: () => this.#canSend(),
+      send: (peer, channel, datagram) => this.#send(peer, channel, datagram),
+      onFindings: (findings) => this.#onFindings(findings),
+      clock: realClock(clock),
+      random,
+    })
+  }
+
+  /** The records with this node's doubts. */
+  get state(): DesiredState {
+    return this.#bypass.state
+  }
+
+  get report(): readonly BrokenPath[] {
+    return this.#watch.report
+  }
+
+  /** Call this once, when the saved records and containers are loaded. */
+  async start(): Promise<void> {
+    const earlier = await readFindings(this.#file)
+    this.#watch.start(earlier)
+    this.#bypass.avoid(this.#watch.findings)
+    if (earlier.paths.length + earlier.deadTasks.length > 0) this.#save()
+  }
+
+  /** Call this after each change of the records. Returns the keys that have changed in `state`. */
+  follow(keys: readonly DataPlaneKey[]): readonly DataPlaneKey[] {
+    if (keys.some(({ kind }) => kind === 'overlay-network')) this.#addresses.clear()
+    this.#watch.changed()
+    return this.#bypass.follow(keys)
+  }
+
+  attachmentsChanged(): void {
+    this.#watch.changed()
+  }
+
+  /**
+   * Follows the data plane's namespace, which may have been replaced. Never rejects.
+   * @param config `undefined`: it is removed, and the socket must not keep it alive
+   */
+  audit(config: DataPlaneConfig | undefined): Promise<void> {
+    this.#config = config
+    return this.#openings
+      .take(() => this.#reopen())
+      .catch((error: unknown) => this.#options.log.warn({ reason: errorMessage(error) }, 'could not probe other nodes'))
+  }
+
+  async close(): Promise<void> {
+    this.#watch.stop()
+    await Promise.all([this.#openings.idle(), this.#writes.idle()])
+    this.#socket?.udp.close()
+    this.#socket = undefined
+  }
+
+  #canSend(): boolean {
+    if (!this.#isWanted) {
+      this.#isWanted = true
+      void this.audit(this.#config)
+    }
+    return this.#socket !== undefined
+  }
+
+  async #reopen(): Promise<void> {
+    const { holder, log } = this.#options
+    const namespace = this.#config && namespacePath(this.#config)
+    const name = namespace && `${SOCKET}${await namespaceId(namespace)}`
+    if (this.#socket && name === this.#socket.name) return
+    this.#socket?.udp.close()
+    this.#socket = undefined
+    holder.drop(holder.names.filter((other) => other.startsWith(SOCKET) && other !== name))
+    if (!namespace || !name || !this.#isWanted) return
+    if (!holder.socket(name))
+      await holder.open(namespace, [{ kind: 'udp', name, host: '0.0.0.0', port: PATH_PORTS.notice }])
+    const handle = holder.socket(name)
+    if (!handle) return
+    const udp = await readFrom(handle, 'udp4')
+    udp.on('message', (datagram) => this.#watch.receive(datagram))
+    udp.on('error', (error) => log.debug({ reason: error.message }, 'the socket for probes failed'))
+    this.#socket = { name, udp }
+  }
+
+  /** A datagram that cannot be sent counts as lost. */
+  #send({ number }: Peer, channel: Channel, datagram: Buffer): void {
+    if (!this.#addresses.has(number) && this.#config) {
+      const gateway = gatewayNetwork(this.#options.records().networks.values())
+      this.#addresses.set(number, gateway && gatewayBlock(this.#config, gateway, number)?.address)
+    }
+    const address = this.#addresses.get(number)
+    if (address) this.#socket?.udp.send(datagram, PATH_PORTS[channel], address)
+  }
+
+  #onFindings(findings: Findings): void {
+    const keys = this.#bypass.avoid(findings)
+    const [paths, deadTasks] = [findings.paths.slice(0, LOGGED_MAX), findings.deadTasks.slice(0, LOGGED_MAX)]
+    if (keys.length > 0) this.#options.log.info({ paths, deadTasks }, 'new connections avoid these paths and tasks')
+    this.#save()
+    this.#options.onChange(keys)
+  }
+
+  #save(): void {
+    void this.#writes
+      .take(() => writeFindings(this.#file, this.#watch.findings))
+      .catch((error: unknown) => this.#options.log.debug({ reason: errorMessage(error) }, 'could not save the bypass'))
+  }
+}

@@ -1,0 +1,64 @@
+// The datagrams between data planes: probes, which the peer's kernel sends back unchanged, and notices, which its swarmd-net reads.
+
+export interface Echo {
+  readonly kind: 'echo'
+  /** `Peer.number` of the probed node */
+  readonly nodeNumber: number
+  readonly encrypted: boolean
+  /** size of the IP packet */
+  readonly bytes: number
+}
+
+export interface Notice {
+  readonly kind: 'notice'
+  readonly nodeId: string
+  /** All tasks of the sender that are gone or have failed, although their records say that they serve. */
+  readonly deadTaskIds: readonly string[]
+  /** Numbers of nodes that have just stopped answering the sender. The receiver probes them itself. */
+  readonly suspects: readonly number[]
+  /** The sender knows dead tasks of the receiver, and asks whether they still are. */
+  readonly asks: boolean
+}
+
+/** The longest list in a notice. */
+export const LISTED_MAX = 1_000
+
+const PROBE = 1
+const NOTICE = 2
+const PROBE_BYTES = 4
+/** of IPv4 and UDP */
+const HEADER_BYTES = 28
+
+export function encodeProbe({ nodeNumber, encrypted, bytes }: Omit<Echo, 'kind'>): Buffer {
+  const datagram = Buffer.alloc(Math.max(PROBE_BYTES, bytes - HEADER_BYTES))
+  datagram[0] = PROBE
+  datagram[1] = Number(encrypted)
+  datagram.writeUInt16BE(nodeNumber, 2)
+  return datagram
+}
+
+export function encodeNotice(notice: Omit<Notice, 'kind'>): Buffer {
+  return Buffer.concat([Buffer.of(NOTICE), Buffer.from(JSON.stringify(notice))])
+}
+
+/** Never throws; `undefined`: the datagram is malformed, or of a later version. */
+export function parseDatagram(datagram: Buffer): Echo | Notice | undefined {
+  if (datagram[0] === NOTICE) return parseNotice(datagram.toString('utf8', 1))
+  if (datagram[0] !== PROBE || datagram.length < PROBE_BYTES) return undefined
+  const bytes = datagram.length + HEADER_BYTES
+  return { kind: 'echo', nodeNumber: datagram.readUInt16BE(2), encrypted: datagram[1] === 1, bytes }
+}
+
+function parseNotice(text: string): Notice | undefined {
+  try {
+    const { nodeId, deadTaskIds, suspects, asks } = JSON.parse(text) as Notice
+    const isValid = typeof nodeId === 'string' && isListOf('string', deadTaskIds) && isListOf('number', suspects)
+    return isValid ? { kind: 'notice', nodeId, deadTaskIds, suspects, asks: Boolean(asks) } : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function isListOf(type: 'string' | 'number', value: unknown): boolean {
+  return Array.isArray(value) && value.length <= LISTED_MAX && value.every((one) => typeof one === type)
+}

@@ -1,0 +1,323 @@
+// Finds the paths and tasks that this node's traffic should avoid, without a manager. It probes a few peers in each round, and tells
+// its peers which of its own tasks are dead. What it sends in a second is bounded, whatever the size of the cluster.
+
+import { isDeepStrictEqual } from 'node:util'
+import type { BrokenPath, Peer } from '../../api/data-plane.ts'
+import { type Clock, type Timer, untilMultipleMs } from '../../lib/clock.ts'
+import type { Random } from '../../lib/random.ts'
+import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import { type Echo, encodeNotice, encodeProbe, type Notice, parseDatagram } from './path-messages.ts'
+import { deadTasksOf, type Path, pathsOf } from './path-survey.ts'
+import {
+  afterProbe,
+  brokenAt,
+  carriedBytes,
+  isInDoubt,
+  type PathVerdict,
+  probeSizes,
+  WHOLE,
+  WHOLE_PATH,
+} from './path-verdict.ts'
+
+export interface Findings {
+  readonly paths: readonly FoundPath[]
+  /** also those of this node */
+  readonly deadTasks: readonly { readonly nodeId: string; readonly taskIds: readonly string[] }[]
+}
+
+export interface FoundPath {
+  readonly nodeId: string
+  readonly encrypted: boolean
+  /** the largest packet that passes inside the tunnel; 0: none */
+  readonly carriedBytes: number
+  /** `BrokenPath.mtu`, once the fault has lasted */
+  readonly reportedMtu?: number | undefined
+}
+
+export type Channel = 'probe' | 'encrypted-probe' | 'notice'
+
+export interface PathWatchOptions {
+  readonly state: () => DesiredState
+  readonly locals: () => Iterable<LocalAttachment>
+  /** false: nothing can be sent now, so nothing is judged. Asked only while there are peers. */
+  readonly canSend: () => boolean
+  readonly send: (peer: Peer, channel: Channel, datagram: Buffer) => void
+  readonly onFindings: (findings: Findings) => void
+  readonly clock: Clock
+  readonly random: Random
+}
+
+export const NO_FINDINGS: Findings = { paths: [], deadTasks: [] }
+
+/** The period of the process's other timers, so that a round adds no wake-up. */
+const ROUND_MS = 2_000
+/** The time between two steps while anything is in doubt. An answer that takes longer counts for the next probe. */
+const STEP_MS = 500
+const PEERS_PER_ROUND = 10
+/** The most paths in doubt that a step probes, and the most peers to which it sends news. */
+const PER_STEP = 32
+/** After these numbers of failed probes, others are told. They would need many rounds to get to the peer in a large cluster. */
+const SUSPECT_AFTER: ReadonlySet<number> = new Set([2, 3, 4])
+/** Longer than the leader needs to find that a node is down, after which its paths are no news. */
+const REPORT_AFTER_MS = 15_000
+
+interface Watched {
+  path: Path
+  verdict: PathVerdict
+  /** since when `carriedBytes` is the same */
+  steadySinceMs: number
+  reportedMtu: number | undefined
+}
+
+export class PathWatch {
+  readonly #options: PathWatchOptions
+  #watched = new Map<string, Watched>()
+  /** the paths of each peer */
+  #peers: readonly (readonly Watched[])[] = []
+  #probeTurn: number
+  #noticeTurn: number
+  /** Probes that wait for their full-sized answer, with the largest packet that has come back. */
+  readonly #open = new Map<Watched, number>()
+  /** These two are queues. */
+  readonly #inDoubt = new Set<Watched>()
+  readonly #broken = new Set<Watched>()
+  readonly #deadOfPeers = new Map<string, readonly string[]>()
+  #ownDead: readonly string[] = []
+  /** how many notices must still tell of a change in `#ownDead` */
+  #untold = 0
+  #findings = NO_FINDINGS
+  #isOutdated = true
+  #roundAtMs = 0
+  #timer: Timer | undefined
+  #isHurried = false
+
+  constructor(options: PathWatchOptions) {
+    this.#options = options
+    this.#probeTurn = options.random.below(0x10000)
+    this.#noticeTurn = options.random.below(0x10000)
+  }
+
+  get findings(): Findings {
+    return this.#findings
+  }
+
+  get report(): readonly BrokenPath[] {
+    return this.#findings.paths.flatMap(({ nodeId, encrypted, reportedMtu: mtu }) =>
+      mtu === undefined ? [] : [{ nodeId, encrypted, mtu }],
+    )
+  }
+
+  /** @param earlier what the last process has found: it holds until probes and notices say otherwise */
+  start(earlier: Findings): void {
+    const { state, clock } = this.#options
+    for (const { nodeId, taskIds } of earlier.deadTasks) this.#deadOfPeers.set(nodeId, taskIds)
+    this.#survey()
+    for (const { nodeId, encrypted, carriedBytes: bytes, reportedMtu } of earlier.paths) {
+      const watched = this.#watched.get(keyOf(state().peers.get(nodeId)?.number ?? 0, encrypted))
+      if (!watched) continue
+      Object.assign(watched, { verdict: brokenAt(bytes), steadySinceMs: clock.nowMs(), reportedMtu })
+      this.#broken.add(watched)
+    }
+    this.#publish()
+    this.#wait(true)
+  }
+
+  /** Call this when records have changed, or a container has come or gone. */
+  changed(): void {
+    this.#isOutdated = true
+  }
+
+  receive(datagram: Buffer): void {
+    const message = this.#timer && parseDatagram(datagram)
+    if (!message) return
+    if (message.kind === 'echo') this.#onEcho(message)
+    else this.#onNotice(message)
+    if (this.#isHurried !== this.#hasHurry) this.#wait(this.#hasHurry)
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  get #hasHurry(): boolean {
+    return this.#open.size + this.#inDoubt.size + this.#untold > 0
+  }
+
+  #wait(isHurried: boolean): void {
+    const { clock } = this.#options
+    this.#timer?.cancel()
+    this.#isHurried = isHurried
+    const delayMs = isHurried ? STEP_MS : Math.max(0, this.#roundAtMs - clock.nowMs())
+    this.#timer = clock.setTimer(delayMs, () => this.#step())
+  }
+
+  #step(): void {
+    const nowMs = this.#options.clock.nowMs()
+    const isRound = !this.#isHurried || nowMs >= this.#roundAtMs
+    if (isRound) this.#roundAtMs = nowMs + untilMultipleMs(nowMs, ROUND_MS)
+    const suspects = this.#judgeUnanswered()
+    if (this.#isOutdated) this.#survey()
+    const isAble = this.#peers.length > 0 && this.#options.canSend()
+    if (isAble) {
+      this.#probe(isRound)
+      this.#spread(suspects)
+    }
+    this.#wait(isAble && this.#hasHurry)
+    this.#publish()
+  }
+
+  /** Returns the numbers of the peers of which others should hear. */
+  #judgeUnanswered(): readonly number[] {
+    const suspects = new Set<number>()
+    for (const [watched, bytes] of [...this.#open]) {
+      this.#judge(watched, bytes)
+      if (SUSPECT_AFTER.has(watched.verdict.recent.length)) suspects.add(watched.path.peer.number)
+    }
+    return this.#peers.length > PEERS_PER_ROUND ? [...suspects] : []
+  }
+
+  #judge(watched: Watched, returnedBytes: number): void {
+    const nowMs = this.#options.clock.nowMs()
+    const before = watched.verdict
+    const verdict = afterProbe(before, returnedBytes)
+    const bytes = carriedBytes(verdict)
+    this.#open.delete(watched)
+    watched.verdict = verdict
+    if (isInDoubt(verdict)) this.#inDoubt.add(watched)
+    if (!verdict.isBroken) {
+      this.#broken.delete(watched)
+      watched.reportedMtu = undefined
+      return
+    }
+    this.#broken.add(watched)
+    if (!before.isBroken || bytes !== carriedBytes(before)) watched.steadySinceMs = nowMs
+    if (nowMs - watched.steadySinceMs >= REPORT_AFTER_MS)
+      watched.reportedMtu = bytes === 0 ? 0 : bytes + watched.path.overheadBytes
+  }
+
+  #probe(isRound: boolean): void {
+    // One fault may be the first sign of many.
+    const count = isRound || this.#inDoubt.size > 0 ? PEERS_PER_ROUND : 0
+    const inTurn = this.#peersFrom(this.#probeTurn, count)
+    this.#probeTurn += inTurn.length
+    const again = isRound ? takeFirst(this.#broken, PEERS_PER_ROUND) : []
+    for (const watched of again) this.#broken.add(watched)
+    for (const watched of new Set([...takeFirst(this.#inDoubt, PER_STEP), ...again, ...inTurn.flat()])) {
+      const { peer, encrypted, mtu } = watched.path
+      const channel = encrypted ? 'encrypted-probe' : 'probe'
+      this.#inDoubt.delete(watched)
+      this.#open.set(watched, 0)
+      for (const bytes of probeSizes(watched.verdict, mtu))
+        this.#options.send(peer, channel, encodeProbe({ nodeNumber: peer.number, encrypted, bytes }))
+    }
+    // These notices make up for lost ones, and for restarts of either side.
+    for (const peer of inTurn.map(peerOf)) {
+      const asks = this.#deadOfPeers.has(peer.nodeId)
+      if (asks || this.#ownDead.length > 0) this.#tell(peer, { asks })
+    }
+  }
+
+  #spread(suspects: readonly number[]): void {
+    if (suspects.length === 0 && this.#untold === 0) return
+    const told = this.#peersFrom(this.#noticeTurn, PER_STEP)
+    this.#noticeTurn += told.length
+    this.#untold = Math.max(0, this.#untold - told.length)
+    for (const peer of told.map(peerOf)) this.#tell(peer, { suspects })
+  }
+
+  #peersFrom(turn: number, count: number): readonly (readonly Watched[])[] {
+    const { length } = this.#peers
+    return Array.from({ length: Math.min(count, length) }, (_, at) => this.#peers[(turn + at) % length]!)
+  }
+
+  #tell(peer: Peer, { suspects = [], asks = false }: Partial<Notice>): void {
+    const nodeId = this.#options.state().self?.nodeId ?? ''
+    this.#options.send(peer, 'notice', encodeNotice({ nodeId, deadTaskIds: this.#ownDead, suspects, asks }))
+  }
+
+  #onEcho({ nodeNumber, encrypted, bytes }: Echo): void {
+    const watched = this.#watched.get(keyOf(nodeNumber, encrypted))
+    const largest = watched && this.#open.get(watched)
+    if (!watched || largest === undefined) return
+    if (bytes < watched.path.mtu) {
+      this.#open.set(watched, Math.max(largest, bytes))
+      return
+    }
+    const { isBroken } = watched.verdict
+    this.#judge(watched, WHOLE)
+    if (isBroken) this.#publish()
+  }
+
+  #onNotice({ nodeId, deadTaskIds, suspects, asks }: Notice): void {
+    const peer = this.#options.state().peers.get(nodeId)
+    if (!peer) return
+    if (deadTaskIds.length > 0) this.#deadOfPeers.set(nodeId, deadTaskIds)
+    else this.#deadOfPeers.delete(nodeId)
+    for (const key of suspects.flatMap((number) => [keyOf(number, false), keyOf(number, true)])) {
+      const watched = this.#watched.get(key)
+      if (watched && !watched.verdict.isBroken && !this.#open.has(watched)) this.#inDoubt.add(watched)
+    }
+    if (asks) this.#tell(peer, {})
+    this.#publish()
+  }
+
+  #survey(): void {
+    const state = this.#options.state()
+    const before = this.#watched
+    this.#isOutdated = false
+    this.#watched = new Map()
+    this.#peers = pathsOf(state).map((paths) =>
+      paths.map((path) => {
+        const key = keyOf(path.peer.number, path.encrypted)
+        const known = before.get(key)
+        const isSame = known?.path.peer.nodeId === path.peer.nodeId
+        const watched: Watched = isSame
+          ? known
+          : { path, verdict: WHOLE_PATH, steadySinceMs: 0, reportedMtu: undefined }
+        if (isSame) before.delete(key)
+        watched.path = path
+        this.#watched.set(key, watched)
+        return watched
+      }),
+    )
+    for (const gone of before.values()) for (const all of [this.#open, this.#inDoubt, this.#broken]) all.delete(gone)
+    for (const nodeId of this.#deadOfPeers.keys())
+      if (nodeId === state.self?.nodeId || !state.peers.get(nodeId)?.answersProbes) this.#deadOfPeers.delete(nodeId)
+    const dead = deadTasksOf(state, this.#options.locals())
+    if (!isDeepStrictEqual(dead, this.#ownDead)) this.#untold = 2 * this.#peers.length
+    this.#ownDead = dead
+  }
+
+  #publish(): void {
+    const paths = [...this.#broken]
+      .sort((a, b) => a.path.peer.number - b.path.peer.number || Number(a.path.encrypted) - Number(b.path.encrypted))
+      .map(({ path: { peer, encrypted }, verdict, reportedMtu }): FoundPath => {
+        return { nodeId: peer.nodeId, encrypted, carriedBytes: carriedBytes(verdict), reportedMtu }
+      })
+    const deadTasks = [...this.#deadOfPeers].map(([nodeId, taskIds]) => ({ nodeId, taskIds }))
+    if (this.#ownDead.length > 0)
+      deadTasks.push({ nodeId: this.#options.state().self?.nodeId ?? '', taskIds: this.#ownDead })
+    if (isDeepStrictEqual({ paths, deadTasks }, this.#findings)) return
+    this.#findings = { paths, deadTasks }
+    this.#options.onFindings(this.#findings)
+  }
+}
+
+function keyOf(nodeNumber: number, encrypted: boolean): string {
+  return `${nodeNumber} ${encrypted}`
+}
+
+function peerOf(paths: readonly Watched[]): Peer {
+  return paths[0]!.path.peer
+}
+
+function takeFirst(queue: Set<Watched>, count: number): readonly Watched[] {
+  const first: Watched[] = []
+  for (const watched of queue) {
+    if (first.length === count) break
+    first.push(watched)
+    queue.delete(watched)
+  }
+  return first
+}

@@ -1,0 +1,36 @@
+// The rules by which a data plane's kernel sends the probes of its peers back. No process takes part, so a node answers exactly as long as
+// it carries traffic: also while it is busy, and while swarmd-net restarts.
+
+import { GATEWAY_TUNNEL, GATEWAY_TUNNEL_ENCRYPTED } from '../records/data-plane-config.ts'
+
+/** UDP ports in the data plane's namespace. All datagrams come from the port for notices, and probes return to it. */
+export const PATH_PORTS = { 'encrypted-probe': 6, probe: 7, notice: 8 } as const
+
+/** Name of the map from a peer's address on the gateway network to the mark that routes a packet to it over WireGuard. */
+export const PROBE_MARKS = 'probe_marks'
+
+/** The source of a returned probe, since a kernel forwards no packet from an address of its own. It lies in the name server's /30. */
+const ECHO_ADDRESS = '169.254.77.54'
+
+const { 'encrypted-probe': ENCRYPTED, probe: PLAIN, notice: OWN } = PATH_PORTS
+const TUNNELS = `{ "${GATEWAY_TUNNEL}", "${GATEWAY_TUNNEL_ENCRYPTED}" }`
+
+/** For the start of the chain `raw`: a packet that has got a conntrack zone cannot be left untracked. */
+export const RECEIVE_PROBES = `udp sport ${OWN} iifname ${TUNNELS} ip daddr @gateways4 jump probes`
+/** For the chains `forward` and `input`. */
+export const ACCEPT_PROBES = `ct state untracked udp dport ${OWN} iifname ${TUNNELS} accept`
+
+export const PROBE_CHAINS = `map ${PROBE_MARKS} { type ipv4_addr : mark; }
+
+  chain probes {
+    udp dport ${OWN} notrack accept
+    udp dport ${ENCRYPTED} meta mark set ether saddr map @marks_sealed
+    udp dport { ${ENCRYPTED}, ${PLAIN} } notrack ip daddr set ip saddr ip saddr set ${ECHO_ADDRESS} udp dport set ${OWN} accept
+  }
+
+  chain send_probes {
+    type route hook output priority raw; policy accept;
+    ip daddr ${ECHO_ADDRESS} drop
+    udp sport ${OWN} notrack
+    udp sport ${OWN} udp dport ${ENCRYPTED} meta mark set ip daddr map @${PROBE_MARKS}
+  }`
