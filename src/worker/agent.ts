@@ -446,6 +446,7 @@ export class Agent {
     const container = this.#tasks?.container(task.id)
     if (container) this.#options.logs?.onChange(container, task)
     this.#statuses.add(task.id, status)
+    this.#link?.statusChanged(task, status)
   }
 
   async #runSessions(running: Running, signal: AbortSignal): Promise<void> {

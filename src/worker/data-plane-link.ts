@@ -6,7 +6,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey, type OverlayEndpoint } from '../api/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
 import { DEFAULT_NODE_RANGES, type NodeRanges } from '../api/node-ranges.ts'
+import type { Task, TaskStatus } from '../api/objects.ts'
 import { sectionOf } from '../api/resumption.ts'
+import { isTerminal } from '../api/spec.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
@@ -45,6 +47,8 @@ export class DataPlaneLink {
   readonly #dirty = new Map<string, DataPlaneKey>()
   /** new end points whose address is still used by another container on this node */
   readonly #held = new Map<string, DataPlaneKey>()
+  /** end points that serve by their records, although their task on this node has failed */
+  readonly #failed = new Set<string>()
   #dataPathPort = DEFAULT_DATA_PATH_PORT
   #ranges = DEFAULT_NODE_RANGES
   #everythingKnown = false
@@ -112,6 +116,17 @@ export class DataPlaneLink {
     this.#wake()
   }
 
+  /** Tells the data plane of a task that cannot serve, because there may be no leader to withdraw it. */
+  statusChanged({ id: taskId, attachments }: Task, { state, error, isNotReady }: TaskStatus): void {
+    const hasFailed = state === 'running' ? error !== '' || isNotReady === true : isTerminal(state)
+    for (const id of attachments.map(({ networkId }) => `${taskId}/${networkId}`)) {
+      if (hasFailed === this.#failed.has(id) || !this.records.endpoints.get(id)?.serving) continue
+      if (!this.#failed.delete(id)) this.#failed.add(id)
+      this.#dirty.set(id, { kind: 'end-point', id })
+      this.#wake()
+    }
+  }
+
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const stop = (): void => this.#wake()
@@ -174,11 +189,14 @@ export class DataPlaneLink {
     const isOccupied = this.#options.occupancy()
     for (const key of complete ? this.#keys() : this.#dirty.values()) {
       const record = this.#get(key)
+      if (record?.kind !== 'end-point' || !record.endpoint.serving) this.#failed.delete(key.id)
       if (!record) removed.push(key)
       else if (record.kind === 'end-point' && isOccupied(record.endpoint)) {
         this.#held.set(key.id, key)
         removed.push(key)
-      } else set.push(record)
+      } else if (record.kind === 'end-point' && this.#failed.has(key.id))
+        set.push({ ...record, endpoint: { ...record.endpoint, doubt: 'dead' } })
+      else set.push(record)
       if (!record) this.#held.delete(key.id)
     }
     this.#dirty.clear()

@@ -182,6 +182,23 @@ t.test('quiet messages get no answer until a later message asks for one', async 
   await stop()
 })
 
+t.test('the data plane hears of a task that has failed here, before any manager withdraws it', async (t) => {
+  const { manager, startAgent, until, dataPlane, engine } = world()
+  const m1 = manager('m1')
+  const own = { nodeNumber: 1, addresses: ['10.0.1.3'] }
+  const seen = () => dataPlane.state.endpoints.get('a/net1')
+  m1.assigned = [peer('node1', 1), endpoint('a', own), attached({ id: 'a' })]
+  const { stop } = startAgent([m1])
+  await until(() => seen() !== undefined && engine.containers()[0]?.state === 'running', 'the task')
+  t.equal(seen()?.doubt, undefined)
+  engine.crash('a', 1)
+  await until(() => seen()?.doubt === 'dead', 'the doubt')
+  m1.assign([endpoint('a', { ...own, serving: false })])
+  await until(() => seen()?.serving === false, 'the withdrawal')
+  t.equal(seen()?.doubt, undefined)
+  await stop()
+})
+
 t.test('a data plane that was away gets all changes afterwards', async (t) => {
   const { manager, startAgent, until, dataPlane, clock } = world()
   const m1 = manager('m1')
