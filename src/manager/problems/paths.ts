@@ -1,0 +1,122 @@
+// What keeps packets from their way: broken paths between nodes, a firewall that forwards nothing, and dead name servers.
+
+import { type BrokenPath, FORWARD_DROPPED, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
+import type { Node } from '../../api/objects.ts'
+import type { ProblemJson } from '../../api/observe/problems.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { someOf } from '../../lib/some-of.ts'
+import type { StoreView } from '../store/types.ts'
+import { nodeName } from '../volumes/volume-texts.ts'
+import { command, type Finding, isAway, ofNode } from './problem.ts'
+
+/** A broken path, whichever of its ends has reported it. */
+interface Break extends Omit<BrokenPath, 'nodeId'> {
+  readonly ends: readonly [Node, Node]
+}
+
+const NAMED_MAX = 5
+
+/** `Summary` follows the node's name. */
+const REPORTED: Readonly<
+  Record<string, Pick<Finding, 'Severity' | 'Summary' | 'Advice' | 'Command'> & { readonly part: string }>
+> = {
+  [FORWARD_DROPPED]: {
+    part: 'forwarding',
+    Severity: 'critical',
+    Summary: 'has a firewall that drops the traffic of tasks',
+    Advice: "Accept the packets of the data plane's link in that chain.",
+    Command: command('network', 'check'),
+  },
+  [UPSTREAM_DNS_DEAD]: {
+    part: 'dns',
+    Severity: 'warning',
+    Summary: 'has no working upstream DNS',
+    Advice: 'Repair those servers, or name others in /etc/resolv.conf on that node.',
+    Command: '',
+  },
+}
+
+export function isOfPaths(code: string): boolean {
+  return Object.hasOwn(REPORTED, code)
+}
+
+export function pathProblems(view: StoreView, nowMs: number): readonly ProblemJson[] {
+  // An absent node has a problem of its own, and what it has last said is outdated.
+  const present = view.list('node').filter((node) => node.status.state !== 'down' && !isAway(node, nowMs))
+  const blamed = [...byCulprit(breaksAmong(present))]
+  return [
+    ...blamed.map(([node, breaks]) => ofNode(node, 'paths', brokenPaths(view, node, breaks))),
+    ...present.flatMap((node) => reportedBy(view, node)),
+  ]
+}
+
+function reportedBy(view: StoreView, node: Node): readonly ProblemJson[] {
+  return (node.dataPath?.problems ?? []).flatMap(({ code, message: Cause }) => {
+    if (!isOfPaths(code)) return []
+    const { part, ...texts } = REPORTED[code]!
+    const Summary = `node ${nodeName(view, node.id)} ${texts.Summary}`
+    return ofNode(node, part, { ...texts, Kind: 'node-fault', Summary, Cause, Since: '' })
+  })
+}
+
+function breaksAmong(nodes: readonly Node[]): readonly Break[] {
+  const byId = new Map(nodes.map((node) => [node.id, node]))
+  // A data plane that does not run cannot take its report back.
+  const reporting = nodes.filter(({ dataPath }) => !dataPath?.problems.some(({ code }) => code === 'DATA_PLANE_DOWN'))
+  return reporting.flatMap((node) =>
+    (node.dataPath?.brokenPaths ?? []).flatMap(({ nodeId, ...path }): readonly Break[] => {
+      const other = byId.get(nodeId)
+      // A node that the leader misses too is probably off.
+      return other?.status.state === 'ready' ? [{ ...path, ends: [node, other] }] : []
+    }),
+  )
+}
+
+/** Both ends see a broken path. It is listed under the end with more such peers; among equals, under the one that joined later. */
+function byCulprit(breaks: readonly Break[]): ReadonlyMap<Node, readonly Break[]> {
+  const peers = new Map<Node, Set<Node>>()
+  for (const { ends } of breaks)
+    for (const [at, end] of ends.entries()) peers.set(end, (peers.get(end) ?? new Set<Node>()).add(ends[1 - at]!))
+  const blamed = new Map<Node, Break[]>()
+  for (const one of breaks) {
+    const [culprit] = one.ends.toSorted((a, b) => peers.get(b)!.size - peers.get(a)!.size || b.number - a.number)
+    const known = blamed.get(culprit!) ?? []
+    known.push(one)
+    blamed.set(culprit!, known)
+  }
+  return blamed
+}
+
+function brokenPaths(view: StoreView, node: Node, breaks: readonly Break[]): Finding {
+  const name = nodeName(view, node.id)
+  const others = new Set(breaks.flatMap(({ ends }) => ends.filter((end) => end !== node)))
+  const names = [...others].map(({ id }) => nodeName(view, id)).sort(compareText)
+  return {
+    Kind: 'path-broken',
+    Severity: 'critical',
+    Summary: `the tunnel between node ${name} and ${someOf(names, NAMED_MAX)} does not work`,
+    ...diagnosis(node, name, breaks),
+    Command: command('network', 'check'),
+    Since: '',
+  }
+}
+
+/** Names the worst fault; the next one shows when that is mended. */
+function diagnosis(node: Node, name: string, breaks: readonly Break[]): Pick<Finding, 'Cause' | 'Advice'> {
+  const dead = breaks.filter(({ mtu }) => mtu === 0)
+  if (dead.some(({ encrypted }) => !encrypted))
+    return {
+      Cause: `no packet passes on UDP ${node.dataPath?.port}`,
+      Advice: 'Let that port through in both directions, in the firewalls of these nodes and of their network.',
+    }
+  if (dead.length > 0)
+    return {
+      Cause: 'no packet of an encrypted network passes',
+      Advice: 'Let UDP 51833 and 51834 (WireGuard) through in both directions between these nodes.',
+    }
+  const mtu = breaks.reduce((least, one) => Math.min(least, one.mtu), Number.POSITIVE_INFINITY)
+  return {
+    Cause: `packets of more than ${mtu} bytes are lost, although the nodes' links allow them`,
+    Advice: `Lower the MTU of the link that ${name} uses for the cluster: "ip link set LINK mtu ${mtu}" there; running containers follow.`,
+  }
+}
