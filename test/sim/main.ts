@@ -1,7 +1,7 @@
 // Repeats simulated runs: `node build/test/sim/main.js [KIND:]SEED [COUNT] [--trace]`. KIND is `raft` (only the core), `nodes` (complete
 // RaftNodes), `cluster` (managers and workers), `data` (a small cluster with an operator of volumes), `people` (one with restricted users),
 // `releases` (one with pipelines), `hooks` (one whose services have hooks), `causes` (one whose failures have causes),
-// `clocks` (one with wrong clocks), `certificates`, `schedules`, `notify`, `logs`, `routes`, `images` or `usage`; without it, all simulators run the seed.
+// `clocks` (one with wrong clocks), `certificates`, `schedules`, `notify`, `logs`, `routes`, `paths`, `images` or `usage`; without it, all simulators run the seed.
 // A range of seeds prints one line for each that fails, and how often the runs have reached each rare branch.
 
 import { simulateCertificates } from './certificate-simulation.ts'
@@ -10,6 +10,7 @@ import { simulateCluster } from './cluster-simulation.ts'
 import { simulateImages } from './image-simulation.ts'
 import { simulateLogs } from './log-simulation.ts'
 import { simulateNotifications } from './notify-simulation.ts'
+import { simulatePaths } from './path-simulation.ts'
 import { simulateNodes } from './raft-node-simulation.ts'
 import { simulate } from './raft-simulation.ts'
 import { simulateRoutes } from './route-simulation.ts'
@@ -42,6 +43,7 @@ const SIMULATORS: Readonly<Record<string, (options: Options) => Outcome | Promis
   releases: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
+  paths: simulatePaths,
   schedules: simulateSchedules,
   images: simulateImages,
   logs: simulateLogs,

@@ -7,6 +7,7 @@ export type ProblemKind =
   | 'node-down'
   | 'node-fault'
   | 'clock'
+  | 'path-broken'
   | 'disk-full'
   | 'replicas-missing'
   | 'crash-loop'

@@ -12,6 +12,7 @@ import { clockProblems } from './clocks.ts'
 import { jobProblem } from './jobs.ts'
 import { nodeFaults } from './node-faults.ts'
 import { absentNodes, noLeader, silentNodes } from './nodes.ts'
+import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { releaseProblems } from './releases.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
@@ -94,6 +95,7 @@ function problemsOf(
     ...absentNodes(view, facts),
     ...nodeFaults(view, nowMs),
     ...clockProblems(view),
+    ...pathProblems(view, nowMs),
     ...ofReplicas,
     ...ofJobs,
     ...releaseProblems(view, nowMs),

@@ -9,6 +9,7 @@ import { parseTime } from '../../lib/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { toSecond } from '../volumes/volume-texts.ts'
 import { whyNode } from './nodes.ts'
+import { isOfPaths } from './paths.ts'
 import { command, type Finding, isAway, ofNode } from './problem.ts'
 
 /** `Summary` follows the node's name. */
@@ -52,7 +53,9 @@ function engine({ description: { EngineProblem } }: Node): Fault | undefined {
 
 function network({ dataPath }: Node): Fault | undefined {
   // Every data plane says NOT_IN_CLUSTER until it has its first records.
-  const problems = (dataPath?.problems ?? []).filter(({ code }) => !OF_PORTS.has(code) && code !== 'NOT_IN_CLUSTER')
+  const problems = (dataPath?.problems ?? []).filter(
+    ({ code }) => !OF_PORTS.has(code) && !isOfPaths(code) && code !== 'NOT_IN_CLUSTER',
+  )
   if (problems.length === 0) return undefined
   return {
     Kind: 'node-fault',
