@@ -6,6 +6,7 @@ import { KINDS, kindOf, OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { subnetsOf } from '../../api/object-facts.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject, Task } from '../../api/objects.ts'
 import { CidrTree } from '../../lib/cidr-tree.ts'
+import { objectBytes } from './object-size.ts'
 import { Reservations } from './reservations.ts'
 import { withPartsOf } from './shared-parts.ts'
 import { GroupedObjects, LogTable, ObjectTable, type Table } from './sorted-objects.ts'
@@ -23,6 +24,7 @@ export class StoreState {
   /** the holders are ids of networks */
   readonly subnets = new CidrTree<string>()
   readonly hash = new StateHash()
+  readonly sizeBytes = forEachKind(() => 0) as Record<ObjectKind, number>
 
   /**
    * Stores the object.
@@ -37,6 +39,7 @@ export class StoreState {
     if (kindOf(object).isLog) this.hash.add(object.meta.version)
     else this.hash.insert(object)
     table.put(object)
+    this.sizeBytes[object.kind] += objectBytes(object)
     for (const key of keys) groups.put(key, object)
     if (object.kind === 'task') this.reservations.add(object)
     if (object.kind === 'network') for (const cidr of subnetsOf(object)) this.subnets.add(cidr, object.id)
@@ -66,6 +69,7 @@ export class StoreState {
   /** Most changes keep an object's groups and claims, and to replace an entry of a large map costs less than to delete and add it. */
   #release(object: StoreObject, keptGroups: readonly string[], keptClaims: readonly Claim[]): void {
     const kind = kindOf(object)
+    this.sizeBytes[object.kind] -= objectBytes(object)
     for (const [at, { key }] of kind.claims(object).entries()) {
       if (key !== keptClaims[at]?.key && this.claims.get(key) === object.id) this.claims.delete(key)
     }

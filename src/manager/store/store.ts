@@ -67,6 +67,10 @@ export class Store implements StoreView {
     return this.#state.tables[kind].size
   }
 
+  sizeBytes(kind: ObjectKind): number {
+    return this.#state.sizeBytes[kind]
+  }
+
   specUnchangedSince(node: ObjectsByKind['node']): number {
     return this.#specUnchangedSince.get(node) ?? node.meta.version
   }

@@ -84,6 +84,8 @@ export interface StoreView {
   /** all objects of a kind, sorted by id; audit records in the order of their arrival */
   list<K extends ObjectKind>(kind: K): readonly ObjectsByKind[K][]
   count(kind: ObjectKind): number
+  /** about what all objects of the kind take in a backup, also those that the view hides */
+  sizeBytes(kind: ObjectKind): number
   /** The node's version since which its spec is unchanged. Managers may differ: none knows a version before its snapshot. */
   specUnchangedSince(node: ObjectsByKind['node']): number
   /** finds an object by its unique name; case matters only for users and stacks */
