@@ -27,6 +27,12 @@ export const LIMITS = {
   /** One variable with its name, or one argument: 32 pages of 4 KiB, less the closing zero. */
   argumentBytes: 128 * KIB - 1,
   networkSubnets: 256,
+  /** All objects, as JSON. A backup takes 512 MiB; the rest is for what the managers write by themselves. */
+  storeBytes: 448 * MIB,
+  /** All secrets and configs, as JSON. A client holds the list of configs in one string. */
+  storedPayloadBytes: 256 * MIB,
+  /** That one node reports. */
+  failingRoutes: 100,
   /** The images that one node is told to fetch for updates. Further ones follow as updates end. */
   nextImages: 100,
   /** Of each kind: services, networks, secrets and configs. */

@@ -39,6 +39,7 @@ import { SchedulingDelay } from './scheduling-delay.ts'
 import { SessionGate } from './session-gate.ts'
 import { Standbys } from './standbys.ts'
 import { updateNode } from './store/node-writer.ts'
+import { sizeLimited } from './store/size-limits.ts'
 import { Store } from './store/store.ts'
 import { StoreMachine } from './store/store-machine.ts'
 import { type ProposerMetrics, StoreProposer } from './store/store-proposer.ts'
@@ -196,7 +197,7 @@ export class Manager {
       clock: options.clock,
       log: options.log,
     })
-    this.userProposer = this.#disk.guarded(this.proposer)
+    this.userProposer = sizeLimited(this.#disk.guarded(this.proposer), this.store)
     this.dispatcher = new Dispatcher({
       view: this.store,
       subscribe: (listener) => this.store.subscribe(listener),

@@ -6,6 +6,7 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { GoStruct } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
+import { jsonItems } from '../../lib/json-items.ts'
 import { readFileStart, readStreamStart } from '../../lib/read-file.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
@@ -42,8 +43,7 @@ export interface PayloadKind {
 const title = (kind: PayloadKind) => (kind.kind === 'secret' ? 'Secret' : 'Config')
 
 async function list(kind: PayloadKind, context: Context, flags: Flags): Promise<void> {
-  const client = await context.client()
-  const objects = await client.json<SecretJson[]>('GET', `/${kind.kind}s`, { filters: flags.filters() })
+  const objects = await listed(kind, context, flags)
   objects.sort((a, b) => compareNatural(a.Spec.Name ?? '', b.Spec.Name ?? ''))
   const quiet = flags.on('quiet')
   context.stdout.write(
@@ -54,6 +54,21 @@ async function list(kind: PayloadKind, context: Context, flags: Flags): Promise<
       rows: objects.map((object) => payloadRow(kind, object, context.clock.wallMs())),
     }),
   )
+}
+
+/** A cluster that an earlier version has filled may have more configs than fit into a string, and needs their names to get rid of them. */
+async function listed({ kind }: PayloadKind, context: Context, flags: Flags): Promise<SecretJson[]> {
+  const client = await context.client()
+  const request = ['GET', `/${kind}s`, { filters: flags.filters() }] as const
+  try {
+    return await client.json<SecretJson[]>(...request)
+  } catch (error) {
+    if (errorCode(error) !== 'ERR_STRING_TOO_LONG') throw error
+  }
+  const objects: SecretJson[] = []
+  for await (const object of jsonItems(await client.stream(...request)) as AsyncIterable<SecretJson>)
+    objects.push({ ...object, Spec: { ...object.Spec, Data: '' } })
+  return objects
 }
 
 function payloadRow(kind: PayloadKind, object: SecretJson, nowMs: number): GoStruct {

@@ -114,6 +114,10 @@ class ScopedView implements StoreView {
     return this.whole.list(kind).filter((object) => isVisible(this.whole, this.rights, object)).length
   }
 
+  sizeBytes(kind: ObjectKind): number {
+    return this.whole.sizeBytes(kind)
+  }
+
   specUnchangedSince(node: Node): number {
     return this.whole.specUnchangedSince(storedObject(this, node))
   }

@@ -47,7 +47,7 @@ export function silentNodes(view: StoreView): readonly ProblemJson[] {
   return [problem]
 }
 
-function ofCluster(view: StoreView, part: string): Pick<ProblemJson, 'Key' | 'Object' | 'Stack'> {
+export function ofCluster(view: StoreView, part: string): Pick<ProblemJson, 'Key' | 'Object' | 'Stack'> {
   const { id = '', spec } = view.cluster() ?? {}
   return { Key: `cluster/${part}`, Object: { Type: 'cluster', ID: id, Name: spec?.Name ?? '' }, Stack: '' }
 }
