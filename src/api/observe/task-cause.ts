@@ -6,7 +6,11 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 
 export interface TaskCause {
   /** set if the kernel has killed a process of the task for memory; `LimitBytes` is 0 if the task has no limit */
-  readonly OutOfMemory?: { readonly LimitBytes: number }
+  readonly OutOfMemory?: {
+    readonly LimitBytes: number
+    /** set if the task has a limit, but the node had no memory left before the task reached it */
+    readonly BelowLimit?: true
+  }
   /** the last failed health check; a task that is still starting has it too */
   readonly HealthCheck?: FailedCheck
   /** set if the node has ended the task, for example by a reboot or a restart of its engine; that is no failure of the service */
@@ -34,7 +38,7 @@ const COLOUR = /\x1b\[[\d;]*m/g
 /** The cause in one line that is safe for terminals, such as "out of memory (limit 64MiB)"; empty if there is none. */
 export function causeLine(cause: TaskCause | undefined, quoting: Quoting): string {
   const { OutOfMemory: memory, HealthCheck: check } = cause ?? {}
-  const parts = [memory && memoryText(memory.LimitBytes), check && checkText(check, quoting)]
+  const parts = [memory && memoryText(memory), check && checkText(check, quoting)]
   return parts.filter((part) => part !== undefined).join('; ')
 }
 
@@ -48,6 +52,11 @@ export function withCause(error: string, cause: TaskCause | undefined, quoting: 
     .join('; ')
 }
 
+/** Whether the kernel has killed because the node had no memory left, and not for the task's own limit. */
+export function isKilledByNode(cause: TaskCause | undefined): boolean {
+  return cause?.OutOfMemory?.LimitBytes === 0 || cause?.OutOfMemory?.BelowLimit === true
+}
+
 export function withoutOutput(cause: TaskCause): TaskCause {
   return cause.HealthCheck ? { ...cause, HealthCheck: { ...cause.HealthCheck, Output: '' } } : cause
 }
@@ -57,8 +66,9 @@ export function plainOutput(output: string): string {
   return printable(output.replace(COLOUR, ''))
 }
 
-function memoryText(limitBytes: number): string {
-  return `out of memory (${limitBytes > 0 ? `limit ${bytesSize(limitBytes)}` : 'no limit; the node had none left'})`
+function memoryText({ LimitBytes, BelowLimit }: NonNullable<TaskCause['OutOfMemory']>): string {
+  if (BelowLimit) return `out of memory (below its limit of ${bytesSize(LimitBytes)}; the node had none left)`
+  return `out of memory (${LimitBytes > 0 ? `limit ${bytesSize(LimitBytes)}` : 'no limit; the node had none left'})`
 }
 
 function checkText({ ExitCode, Output, TimeoutMs }: FailedCheck, quoting: Quoting): string {

@@ -9,6 +9,7 @@ import type { WhyEventJson, WhyJson } from '../../api/why.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { hasEnded, isRunning } from '../orchestrator/slots.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
+import { memoryShortage } from '../problems/memory.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { refusalOf } from '../scheduler/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../scheduler/node-info.ts'
@@ -32,6 +33,7 @@ export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOption
       ...availability(node, tasks),
       ...(node.description.EngineProblem ? [`its Docker Engine fails: ${node.description.EngineProblem}`] : []),
       ...diskPressure(node),
+      ...[memoryShortage(view, node, nowMs) ?? []].flat().map(({ Cause }) => `it is out of memory: ${Cause}`),
       ...(node.description.BackupProblem ? [noBackup(node.description.BackupProblem)] : []),
       ...(node.dataPath?.problems ?? []).map(({ message }) => message),
       ...volumes(view, node),

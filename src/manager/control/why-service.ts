@@ -7,7 +7,7 @@ import type { WhyJson } from '../../api/why.ts'
 import { asJob } from '../orchestrator/job-runs.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../orchestrator/service-settings.ts'
-import { hasEnded, isLive, isOlder, isRunning } from '../orchestrator/slots.ts'
+import { hasEnded, isLive, isOlder, isRunning, newest } from '../orchestrator/slots.ts'
 import { loopText } from '../problems/failure-text.ts'
 import { isLoop, type JudgedSlot, slotConditions } from '../problems/slot-conditions.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
@@ -19,6 +19,7 @@ import { errorOf, lastFailure } from './why-failure.ts'
 import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from './why-history.ts'
 import { jobAccount } from './why-job.ts'
 import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
+import { roomHolders } from './why-room.ts'
 import { restText, taskObstacles, taskWaits } from './why-task.ts'
 import { whyTraffic } from './why-traffic.ts'
 import { updateAccount, updateEvents } from './why-update.ts'
@@ -44,6 +45,7 @@ export function whyService(
     ...(placement
       ? [
           `${waiting.length} of its tasks ${waiting.length === 1 ? 'waits' : 'wait'} for a node; ${placementSummary(placement)}`,
+          ...roomHolders(view, newest(waiting)!),
         ]
       : []),
     ...waiting

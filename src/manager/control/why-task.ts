@@ -27,6 +27,7 @@ import {
   whyStopped,
 } from './why-history.ts'
 import { awaitsNode, placementOf, placementSummary } from './why-placement.ts'
+import { roomHolders } from './why-room.ts'
 
 export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
   const service = view.get('service', task.serviceId)
@@ -34,7 +35,7 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
   const placement = map && awaitsNode(task) ? placementOf(view, [task], map) : undefined
   const waits = taskWaits(view, task, options.nowMs)
   const because = [
-    ...(placement ? [placementSummary(placement)] : []),
+    ...(placement ? [placementSummary(placement), ...roomHolders(view, task)] : []),
     ...taskObstacles(view, task),
     ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
     ...[failureHint(task) ?? []].flat(),

@@ -10,13 +10,16 @@ import { userCertificateProblems, webCertificateProblems } from './certificates.
 import { channelProblems } from './channels.ts'
 import { clockProblems } from './clocks.ts'
 import { jobProblem } from './jobs.ts'
+import { memoryProblems } from './memory.ts'
 import { nodeFaults } from './node-faults.ts'
 import { absentNodes, noLeader, silentNodes } from './nodes.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { releaseProblems } from './releases.ts'
 import { type ReplicaCount, replicaCount } from './replica-count.ts'
+import { routeProblems } from './routes.ts'
 import { serviceProblem } from './services.ts'
+import { storeSizeProblems } from './store-size.ts'
 import { updateProblem } from './updates.ts'
 import { volumesInTrouble } from './volumes.ts'
 
@@ -96,6 +99,9 @@ function problemsOf(
     ...nodeFaults(view, nowMs),
     ...clockProblems(view),
     ...pathProblems(view, nowMs),
+    ...memoryProblems(view, nowMs),
+    ...ofReplicas.filter(({ Severity }) => Severity === 'critical'),
+    ...routeProblems(view),
     ...ofReplicas,
     ...ofJobs,
     ...releaseProblems(view, nowMs),
@@ -103,6 +109,7 @@ function problemsOf(
     ...volumesInTrouble(view, nowMs),
     ...webCertificateProblems(view, nowMs),
     ...channelProblems(view),
+    ...storeSizeProblems(view),
     ...userCertificateProblems(view, nowMs),
   ]
 }

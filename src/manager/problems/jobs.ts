@@ -1,4 +1,4 @@
-// Jobs whose last run has failed or was missed, and jobs whose run makes no progress.
+// Jobs whose last run has failed or was missed, and jobs whose run makes no progress or does not end.
 
 import type { JobRun } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'
@@ -8,6 +8,7 @@ import { deployedRun, tasksOfIteration } from '../cron/run-result.ts'
 import { isLive, newest } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
 import { failureText, loopText } from './failure-text.ts'
+import { hangingRun } from './hanging-run.ts'
 import { lateSlot } from './late-slot.ts'
 import { command, type Finding, ofService, oldest } from './problem.ts'
 import { oldestLoop, stuck } from './services.ts'
@@ -16,7 +17,8 @@ import { isLoop, slotConditions } from './slot-conditions.ts'
 export function jobProblem(view: StoreView, job: Service, nowMs: number): ProblemJson | undefined {
   // The release reports a failed `pre_start` step. Who pauses a job knows about it.
   if (job.preStartOf || job.schedule?.pausedBy !== undefined) return undefined
-  const finding = failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
+  const finding =
+    hangingRun(view, job, nowMs) ?? failed(view, job) ?? stalled(view, job, nowMs) ?? missed(job) ?? stuck(job, nowMs)
   return finding && ofService(view, job, finding)
 }
 

@@ -8,6 +8,7 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { slotName } from '../control/why-history.ts'
 import { awaitsNode } from '../control/why-placement.ts'
+import { roomHolders } from '../control/why-room.ts'
 import { restText, taskObstacles } from '../control/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import { shouldRestart } from '../orchestrator/restart-policy.ts'
@@ -105,5 +106,7 @@ function waitingText(view: StoreView, task: Task, before: Task | undefined): str
   const failed = hasEnded(task) ? task : task.failures && before
   if (failed && !awaitsNode(task)) return `${slotName(view, task)} has failed: ${failureText(failed)}`
   const [obstacle = task.status.state] = taskObstacles(view, task)
-  return withCause(task.status.error, task.status.cause, 'without-output') || `${slotName(view, task)}: ${obstacle}`
+  const text =
+    withCause(task.status.error, task.status.cause, 'without-output') || `${slotName(view, task)}: ${obstacle}`
+  return [text, ...roomHolders(view, task)].join('; ')
 }

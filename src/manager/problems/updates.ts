@@ -5,6 +5,8 @@ import { failureHint } from '../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { awaitsNode } from '../control/why-placement.ts'
+import { roomHolders } from '../control/why-room.ts'
 import { ageMs } from '../loop/waits.ts'
 import { newest } from '../orchestrator/slots.ts'
 import { isPaused, isUnderWay } from '../orchestrator/update-run.ts'
@@ -26,7 +28,7 @@ const WAITS = {
 } as const
 
 export function updateProblem(view: StoreView, service: Service, nowMs: number): ProblemJson | undefined {
-  const finding = paused(view, service) ?? rolledBack(view, service, nowMs) ?? waiting(service, nowMs)
+  const finding = paused(view, service) ?? rolledBack(view, service, nowMs) ?? waiting(view, service, nowMs)
   return finding && ofService(view, service, finding)
 }
 
@@ -66,15 +68,22 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
   }
 }
 
-function waiting({ spec: { Name = '' }, updateStatus, updateProgress }: Service, nowMs: number): Finding | undefined {
+function waiting(view: StoreView, service: Service, nowMs: number): Finding | undefined {
+  const {
+    id,
+    spec: { Name = '' },
+    updateStatus,
+    updateProgress,
+  } = service
   const since = isUnderWay(updateStatus?.State) ? updateProgress?.waitsSince : undefined
   const { what, patienceMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
   if (since === undefined || ageMs(parseTime(since), nowMs) < patienceMs) return undefined
+  const task = newest(view.tasksOfService(id).filter(awaitsNode))
   return {
     Kind: 'service-stuck',
     Severity: 'warning',
     Summary: `the update of ${Name} waits for ${what}`,
-    Cause: updateStatus?.Message ?? '',
+    Cause: [updateStatus?.Message ?? '', ...(task ? roomHolders(view, task) : [])].join('; '),
     Advice: `${remedy}, or roll the service back.`,
     Command: command('why', '--type', 'service', Name),
     Since: since,

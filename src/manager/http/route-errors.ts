@@ -1,0 +1,43 @@
+// Joins what the nodes report about routes that keep answering with 5xx.
+
+import type { RouteErrorsJson } from '../../api/http/route-json.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { groupBy } from '../../lib/group-by.ts'
+import { someOf } from '../../lib/some-of.ts'
+import type { StoreView } from '../store/types.ts'
+
+export interface RouteErrors {
+  /** as `shortUrl` gives it */
+  readonly route: string
+  readonly json: RouteErrorsJson
+}
+
+const NAMED_NODES = 3
+
+/**
+ * By the name of the service, the worst route first.
+ * @param view the whole store
+ */
+export function routeErrors(view: StoreView): ReadonlyMap<string, readonly RouteErrors[]> {
+  const reports = view
+    .list('node')
+    .filter(({ status }) => status.state !== 'down')
+    .flatMap(({ id, description: { Hostname, FailingRoutes = [] } }) =>
+      FailingRoutes.map((report) => ({ ...report, node: Hostname || id })),
+    )
+    .sort((a, b) => b.Percent - a.Percent || compareText(a.Route, b.Route))
+  return new Map(
+    [...groupBy(reports, ({ Service }) => Service)].map(([service, own]) => [
+      service,
+      [...groupBy(own, ({ Route }) => Route)].map(([route, same]): RouteErrors => {
+        const { Status, Percent } = same[0]!
+        const [Since = ''] = same.map((one) => one.Since).sort()
+        return { route, json: { Status, Percent, Since, Nodes: same.map(({ node }) => node).sort() } }
+      }),
+    ]),
+  )
+}
+
+export function routeErrorsText({ route, json: { Status, Percent, Nodes } }: RouteErrors): string {
+  return `${route} answers ${Percent < 100 ? `about ${Percent} % of its` : 'all'} requests with ${Status} on ${someOf(Nodes, NAMED_NODES)}`
+}

@@ -1,0 +1,80 @@
+// A scheduled job whose run does not end, so that its due times pass without a result.
+
+import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
+import type { JobRun } from '../../api/cron/records.ts'
+import type { Service } from '../../api/objects.ts'
+import { SCHEDULE } from '../../api/settings/schedules.ts'
+import { formatTime } from '../../lib/clock.ts'
+import { countText } from '../../lib/count-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { command, type Finding } from './problem.ts'
+
+/** The rule for overlaps expects a run to outlast a due time now and then. */
+const DUE_TIMES = 3
+const LEAST_MS = 60_000
+/** After this time one lost due time is enough, or a nightly job would hang for three nights. */
+const LONG_MS = 3_600_000
+
+export function hangingRun(view: StoreView, job: Service, nowMs: number): Finding | undefined {
+  const { Name = '' } = job.spec
+  const history = job.runs?.history ?? []
+  const last = history.findLast(({ iteration }) => iteration !== undefined)
+  if (!job.schedule || last?.startedMs === undefined) return undefined
+  const found = outlasting(view, job, last, nowMs - last.startedMs) ?? neverEnding(job)
+  return (
+    found && {
+      Kind: 'job-failed',
+      Severity: 'warning',
+      Summary: found.summary,
+      Cause: found.cause,
+      Advice: `Read what it printed last. If it hangs, end it with \`${command('job', 'stop', Name)}\`, and set ${SCHEDULE.timeout.label}; if it needs the time, schedule it less often.`,
+      Command: command('job', 'logs', Name, String(last.number)),
+      Since: formatTime(found.sinceMs ?? last.startedMs),
+    }
+  )
+}
+
+interface Hang {
+  readonly summary: string
+  readonly cause: string
+  readonly sinceMs?: number | undefined
+}
+
+function outlasting(view: StoreView, job: Service, run: JobRun, runsMs: number): Hang | undefined {
+  const history = job.runs?.history ?? []
+  const skipped = history.filter(({ number, outcome }) => number > run.number && outcome === 'skipped')
+  const passed = skipped.reduce((sum, { times = 1 }) => sum + times, job.schedule?.waitingMs === undefined ? 0 : 1)
+  const usualMs = Math.max(0, ...history.filter(({ outcome }) => outcome === 'succeeded').map(durationMs))
+  if (passed < (runsMs < LONG_MS ? DUE_TIMES : 1) || runsMs < Math.max(LEAST_MS, 2 * usualMs)) return undefined
+  // A run that keeps failing or does not start has a problem that says more.
+  const works = view
+    .tasksOfService(job.id)
+    .some(({ status, failures = 0 }) => status.state === 'running' && failures < FAILURES_IN_A_LOOP)
+  if (run.outcome !== undefined || !works) return undefined
+  return {
+    summary: `run ${run.number} of job ${job.spec.Name} does not end`,
+    cause: `it has kept ${countText(passed, 'due time')} from running`,
+  }
+}
+
+/** With the rule `replace`, each due time stops the run before it, and so nothing is ever skipped. */
+function neverEnding({ spec, runs }: Service): Hang | undefined {
+  const started = (runs?.history ?? []).filter(({ iteration }) => iteration !== undefined)
+  const isReplaced = ({ outcome, startedMs = 0, endedMs = 0 }: JobRun, at: number): boolean => {
+    // The newest run has no successor until its tasks have stopped.
+    const { dueMs = startedMs } = started[at + 1] ?? {}
+    return outcome === undefined || (outcome === 'stopped' && dueMs >= startedMs && dueMs <= endedMs)
+  }
+  const series = started.slice(started.findLastIndex((run, at) => !isReplaced(run, at)) + 1)
+  const stopped = series.length - 1
+  if (stopped < DUE_TIMES) return undefined
+  return {
+    summary: `the runs of job ${spec.Name} do not end in time`,
+    cause: `the last ${stopped} were stopped when the next one was due`,
+    sinceMs: series[0]?.startedMs,
+  }
+}
+
+function durationMs({ startedMs = 0, endedMs = startedMs }: JobRun): number {
+  return endedMs - startedMs
+}

@@ -1,0 +1,114 @@
+// Decides from the counts of this node's proxy which routes keep answering with 5xx. A few errors, and a short outage, are no news.
+
+import { LIMITS } from '../../api/limits.ts'
+import type { FailingRoute } from '../../api/observe/node-troubles.ts'
+import { formatTime } from '../../lib/clock.ts'
+
+/** The requests of a route so far. */
+export interface RouteTotals {
+  readonly route: string
+  readonly service: string
+  /** by the first digit of the status */
+  readonly requests: ReadonlyMap<number, number>
+  readonly lastError: number
+}
+
+export const ROUTE_LOOK_MS = 10_000
+/** A route is judged by its last minute, or by its last requests if it has few. */
+const WINDOW = { ms: 60_000, requests: 50, maxMs: 15 * 60_000 } as const
+/** Five periods span more than 30 s. Fewer errors are enough if no request has succeeded between them. */
+const FAILING = { share: 0.2, errors: 10, periods: 5 } as const
+/** A route has recovered when so many errors would have come at its former rate, in at least this time. */
+const RECOVERY = { errors: 5, ms: 2 * ROUTE_LOOK_MS } as const
+/** Without requests, nobody knows whether a route still fails. */
+const SILENCE_MS = 5 * 60_000
+const NEWS_PERCENT = 20
+
+/** The requests between two looks. */
+interface Period {
+  readonly atMs: number
+  readonly requests: number
+  readonly errors: number
+}
+
+interface Track {
+  readonly total: Omit<Period, 'atMs'>
+  /** oldest first; only those with requests */
+  readonly periods: readonly Period[]
+  readonly failing?: { readonly report: FailingRoute; readonly badMs: number; readonly goodSince: number }
+}
+
+export class FailingRoutes {
+  #tracks = new Map<string, Track>()
+
+  get report(): readonly FailingRoute[] {
+    return [...this.#tracks.values()].flatMap(({ failing }) => failing?.report ?? []).slice(0, LIMITS.failingRoutes)
+  }
+
+  /** Call this every ROUTE_LOOK_MS. @param nowMs monotonic */
+  observe(all: readonly RouteTotals[], nowMs: number, wallMs: number): void {
+    const next = new Map<string, Track>()
+    for (const counts of all.filter(({ service }) => service !== '')) {
+      const key = `${counts.route} ${counts.service}`
+      next.set(key, nextTrack(this.#tracks.get(key), counts, nowMs, wallMs))
+    }
+    this.#tracks = next
+  }
+}
+
+function nextTrack(known: Track | undefined, counts: RouteTotals, nowMs: number, wallMs: number): Track {
+  const total = {
+    requests: [...counts.requests.values()].reduce((a, b) => a + b, 0),
+    errors: counts.requests.get(5) ?? 0,
+  }
+  // The counts of a route that was removed and added again begin anew.
+  const before =
+    known && known.total.requests <= total.requests && known.total.errors <= total.errors ? known : undefined
+  const period = {
+    atMs: nowMs,
+    requests: total.requests - (before?.total.requests ?? 0),
+    errors: total.errors - (before?.total.errors ?? 0),
+  }
+  const periods = recent([...(before?.periods ?? []), ...(period.requests > 0 ? [period] : [])], nowMs)
+  const failing = before?.failing
+  if (!isBad(period)) {
+    if (!failing) return { total, periods }
+    const goodSince = failing.goodSince + period.requests
+    const calmMs = nowMs - failing.badMs
+    if (calmMs >= RECOVERY.ms && (goodSince * failing.report.Percent) / 100 >= RECOVERY.errors)
+      return { total, periods: [] }
+    return calmMs >= SILENCE_MS ? { total, periods } : { total, periods, failing: { ...failing, goodSince } }
+  }
+  const bad = periods.filter(isBad)
+  const sum = sumOf(periods.filter(({ atMs }) => atMs >= bad[0]!.atMs))
+  const areMany = sum.errors >= FAILING.errors || sum.errors === sum.requests
+  if (!failing && !(bad.length >= FAILING.periods && areMany && isBad(sum))) return { total, periods }
+  const fresh: FailingRoute = {
+    Route: counts.route,
+    Service: counts.service,
+    Status: counts.lastError,
+    Percent: Math.max(100 * FAILING.share, Math.round((100 * sum.errors) / sum.requests)),
+    Since: failing?.report.Since ?? formatTime(wallMs - (nowMs - bad[0]!.atMs)),
+  }
+  const isOld = failing && Math.abs(fresh.Percent - failing.report.Percent) < NEWS_PERCENT
+  return { total, periods, failing: { report: isOld ? failing.report : fresh, badMs: nowMs, goodSince: 0 } }
+}
+
+function recent(periods: readonly Period[], nowMs: number): readonly Period[] {
+  let later = sumOf(periods).requests
+  return periods.filter(({ atMs, requests }) => {
+    later -= requests
+    return nowMs - atMs < (later < WINDOW.requests ? WINDOW.maxMs : WINDOW.ms)
+  })
+}
+
+function isBad({ requests, errors }: Omit<Period, 'atMs'>): boolean {
+  return errors > 0 && errors >= FAILING.share * requests
+}
+
+function sumOf(periods: readonly Period[]): Omit<Period, 'atMs'> {
+  return {
+    requests: periods.reduce((sum, { requests }) => sum + requests, 0),
+    errors: periods.reduce((sum, { errors }) => sum + errors, 0),
+  }
+}

@@ -1,0 +1,142 @@
+// Tells a node that is out of memory from a task at its own limit. The engine reports both alike, and on cgroup v2 it misses some
+// kills. A container's counters vanish with its cgroup, so the kernel's log is the only witness.
+
+import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs'
+import { join } from 'node:path'
+import { MEMORY_KILL_NOTICE_MS, type MemoryShortage } from '../../api/observe/node-troubles.ts'
+import type { TaskCause } from '../../api/observe/task-cause.ts'
+import type { NodeDescription } from '../../api/spec.ts'
+import { type Clock, formatTime } from '../../lib/clock.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { untilAborted } from '../../lib/scope.ts'
+
+export interface MemoryWatchOptions {
+  readonly clock: Clock
+  readonly log: Log
+  readonly kernelLog?: string
+  readonly proc?: string
+}
+
+interface Kill {
+  /** monotonic */
+  readonly atMs: number
+  /** the cgroup whose limit was reached; undefined: the whole machine's memory */
+  readonly limited: string | undefined
+  readonly victim: string
+}
+
+/** A record of /dev/kmsg with the summary of `dump_oom_victim` in mm/oom_kill.c. Only the kernel writes priorities below 8. */
+const KILL = /^[0-7],\d+,(\d+),[^;\n]*;oom-kill:constraint=.*?(?:,oom_memcg=([^,\n]*))?,task_memcg=([^,\n]*),task=/gm
+const RECORD_BYTES = 8192
+/** for one look, in case the log is flooded */
+const MAX_READS = 50_000
+const MAX_KILLS = 1_000
+/** Both must hold: ZFS leaves little available without harm, and one task at its limit waits for memory too. */
+const THRASHING = { availableShare: 0.05, stalledPercent: 10 } as const
+
+export class MemoryWatch {
+  readonly #options: MemoryWatchOptions
+  readonly #buffer = Buffer.allocUnsafe(RECORD_BYTES)
+  #file: number | 'unreadable' | undefined
+  #kills: readonly Kill[] = []
+  #shortage: MemoryShortage | undefined
+
+  constructor(options: MemoryWatchOptions) {
+    this.#options = options
+  }
+
+  /** undefined if the kernel's log has no kill in this container. @param limitBytes 0 without a limit */
+  killIn(containerId: string, limitBytes: number): TaskCause['OutOfMemory'] {
+    const kill = this.#read().findLast(({ victim }) => victim.includes(containerId))
+    if (!kill) return undefined
+    const isBelowLimit = limitBytes > 0 && !kill.limited?.includes(containerId)
+    return { LimitBytes: limitBytes, ...(isBelowLimit && { BelowLimit: true }) }
+  }
+
+  /** For the node's description. It changes only when a shortage begins or ends, or with its first kill. */
+  description(): Pick<NodeDescription, 'MemoryShortage'> {
+    const { clock } = this.#options
+    const nowMs = clock.nowMs()
+    const kill = this.#read().find(({ limited, atMs }) => !limited && nowMs - atMs < MEMORY_KILL_NOTICE_MS)
+    const HasKilled = kill !== undefined
+    if (!kill && !this.#isThrashing()) this.#shortage = undefined
+    else if (this.#shortage?.HasKilled !== HasKilled) {
+      const Since = this.#shortage?.Since ?? formatTime(clock.wallMs() - (nowMs - (kill?.atMs ?? nowMs)))
+      this.#shortage = { Since, HasKilled }
+    }
+    return this.#shortage ? { MemoryShortage: this.#shortage } : {}
+  }
+
+  /** Closes the kernel's log when `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    await untilAborted(signal)
+    this.#close()
+  }
+
+  #close(): void {
+    if (typeof this.#file === 'number') closeSync(this.#file)
+    this.#file = 'unreadable'
+  }
+
+  #isThrashing(): boolean {
+    const memory = this.#procText('meminfo')
+    const share = numberIn(memory, /^MemAvailable: +(\d+)/m) / numberIn(memory, /^MemTotal: +(\d+)/m)
+    if (!(share < THRASHING.availableShare)) return false
+    return numberIn(this.#procText('pressure/memory'), /^some .*avg60=([\d.]+)/m) >= THRASHING.stalledPercent
+  }
+
+  /** The first read also gets what has happened while swarmd was stopped. */
+  #read(): readonly Kill[] {
+    const { clock, log, kernelLog = '/dev/kmsg' } = this.#options
+    if (this.#file === 'unreadable') return this.#kills
+    const isFirst = this.#file === undefined
+    try {
+      this.#file ??= openSync(kernelLog, constants.O_RDONLY | constants.O_NONBLOCK)
+      const found = [...this.#records(this.#file).matchAll(KILL)]
+      // The log's clock drifts from the uptime, so it dates only what nobody has seen arrive.
+      const uptimeMs = isFirst ? numberIn(this.#procText('uptime'), /^([\d.]+)/) * 1e3 : 0
+      const kills = found.map(([, micros, limited, victim = '']): Kill => {
+        return { atMs: clock.nowMs() - Math.max(0, uptimeMs - Number(micros) / 1e3), limited, victim }
+      })
+      if (kills.length > 0) this.#kills = [...this.#kills, ...kills].slice(-MAX_KILLS)
+    } catch (error) {
+      this.#close()
+      log.info(
+        { reason: errorMessage(error) },
+        "cannot read the kernel's log: only the engine reports kills for memory",
+      )
+    }
+    return this.#kills
+  }
+
+  #records(file: number): string {
+    let text = ''
+    for (let reads = 0; reads < MAX_READS; reads++) {
+      try {
+        const count = readSync(file, this.#buffer, 0, RECORD_BYTES, null)
+        if (count === 0) break
+        text += this.#buffer.toString('latin1', 0, count)
+      } catch (error) {
+        if (errorCode(error) === 'EAGAIN') break
+        // EPIPE: the kernel has overwritten records, and the next read gets the oldest that is left.
+        if (errorCode(error) !== 'EPIPE') throw error
+      }
+    }
+    return text
+  }
+
+  /** Empty if the kernel lacks the file, as one without pressure stall information does. */
+  #procText(name: string): string {
+    try {
+      return readFileSync(join(this.#options.proc ?? '/proc', name), 'latin1')
+    } catch {
+      return ''
+    }
+  }
+}
+
+/** NaN without a match */
+function numberIn(text: string, pattern: RegExp): number {
+  return Number(pattern.exec(text)?.[1])
+}
