@@ -14,6 +14,11 @@ groups:
         annotations:
           summary: The tasks of service {{ $labels.object }} keep failing
           description: "`swarmctl why {{ $labels.object }}` shows the cause and the last lines."
+      - alert: SwarmRouteFailing
+        expr: max by (object, stack, severity) (swarmctl_problem{kind="route-failing"})
+        annotations:
+          summary: A route of service {{ $labels.object }} keeps answering with 5xx
+          description: "`swarmctl route logs --status 5xx {{ $labels.object }}` shows the requests."
       - alert: SwarmOutOfMemory
         expr: max by (service, stack) (increase(swarmctl_service_oom_kills_total[15m])) > 0
         labels: { severity: warning }

@@ -4,6 +4,7 @@
 
 import type { DiskPressure } from './disk-pressure.ts'
 import type { ProxyReport } from './http/site.ts'
+import type { FailingRoute, MemoryShortage } from './observe/node-troubles.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -318,6 +319,10 @@ export interface NodeDescription {
   readonly EngineProblem?: string
   /** When the node's certificate expires (RFC 3339); only set while its renewal is overdue. */
   readonly CertificateExpires?: string
+  /** undefined while the node has enough memory */
+  readonly MemoryShortage?: MemoryShortage
+  /** undefined if there are none */
+  readonly FailingRoutes?: readonly FailingRoute[]
   /** undefined if the node runs no HTTP proxy */
   readonly Proxy?: ProxyReport
   /** Why the node cannot send or receive volumes; empty if it can. undefined if the node takes no orders about volumes. */

@@ -35,12 +35,14 @@ import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
 import { logFolder } from '../worker/logs/log-folder.ts'
 import { LogKeeper } from '../worker/logs/log-keeper.ts'
 import { KernelMeter } from '../worker/usage/kernel-meter.ts'
+import { MemoryWatch } from '../worker/usage/memory-watch.ts'
 import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import { type AddressNews, AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { hostOf, localAddress } from './addresses.ts'
 import { Engine } from './api/engine/engine.ts'
 import { ContainerAttachments } from './container-attachments.ts'
+import { disksOf } from './disk/disk-level.ts'
 import { unusedImagesFile } from './disk/unused-images-file.ts'
 import { usageFile } from './disk/usage-file.ts'
 import { reportingClock } from './identity/clock-report.ts'
@@ -76,6 +78,7 @@ export class ClusterNode {
   readonly #identity: CurrentIdentity
   readonly #renewer: CertificateRenewer
   readonly #managerRole: ManagerRole
+  readonly #memory: MemoryWatch
   readonly #executor: DockerExecutor
   readonly #agent: Agent
   readonly #networkKeeper: NetworkKeeper
@@ -131,7 +134,9 @@ export class ClusterNode {
     })
     const engineAddress = parseEngineAddress(engine)
     const drivers = new DriverPlugins({ engine: new Engine(engineAddress, clock), clock })
+    this.#memory = new MemoryWatch({ clock, log })
     this.#executor = new DockerExecutor({
+      memory: this.#memory,
       nodeId: identity.nodeId,
       engine,
       execRoot: options.execRoot,
@@ -161,6 +166,7 @@ export class ClusterNode {
       meter: new KernelMeter(),
       storage: usageFile(directory),
       isShortOfDisk: () => disk.state.pressure.length > 0,
+      disks: () => disksOf(disk.state.spaces),
       clock,
       log,
     })
@@ -209,6 +215,8 @@ export class ClusterNode {
         ...(disk.state.pressure.length > 0 && { DiskPressure: disk.state.pressure }),
         ...(this.#managerRole.backups?.problem && { BackupProblem: this.#managerRole.backups.problem }),
         ...overdueCertificate(this.#identity.parsed.certificate, clock.wallMs()),
+        ...this.#memory.description(),
+        ...this.#agent.requests.description(),
         SwarmdVersion: VERSION,
       }),
       localApi: async () => options.localApi(),
@@ -352,7 +360,8 @@ export class ClusterNode {
     scope.spawn('logs', (running) => this.#logs.run(running))
     scope.spawn('built images', (running) => this.#builtImages.run(running))
     scope.spawn('networks', (running) => this.#networkKeeper.run(running))
-    if (this.#options.servesMetrics) scope.spawn('requests', (running) => this.#agent.requests.run(running))
+    scope.spawn('requests', (running) => this.#agent.requests.run(running, this.#options.servesMetrics === true))
+    scope.spawn('memory', (running) => this.#memory.run(running))
     scope.spawn('addresses', (running) =>
       new AddressWatch(this.#options).run((news) => this.#onAddressNews(news), running),
     )

@@ -68,6 +68,7 @@ function ratio(
 const CASES: Readonly<Record<string, Case>> = {
   SwarmReplicasMissing: problem('replicas-missing'),
   SwarmCrashLoop: problem('crash-loop'),
+  SwarmRouteFailing: problem('route-failing'),
   // The counter of a manager that restarts falls to 0, which is no kill.
   SwarmOutOfMemory: simple('swarmctl_service_oom_kills_total', 'service="web",stack="shop"', '0x22 1 1', '5x22 0 0'),
   SwarmUpdatePaused: {

@@ -11,7 +11,18 @@ export interface RouteJson {
   readonly Tasks: number
   /** undefined for plain HTTP */
   readonly Certificate?: CertificateJson
+  /** only while the route keeps answering with 5xx */
+  readonly Errors?: RouteErrorsJson
   readonly Problems: readonly string[]
+}
+
+export interface RouteErrorsJson {
+  /** a recent status, and about how many of 100 requests get 5xx, on the node where most do */
+  readonly Status: number
+  readonly Percent: number
+  readonly Since: string
+  /** whose proxies answer so */
+  readonly Nodes: readonly string[]
 }
 
 export interface CertificateJson {

@@ -2,6 +2,7 @@
 // that its state does not change back and forth.
 
 import type { DiskPressure } from '../../api/disk-pressure.ts'
+import type { DiskJson } from '../../api/observe/usage.ts'
 
 export interface DiskSpace {
   /** a folder on this disk */
@@ -104,4 +105,11 @@ export function measuringPauseMs(
   if (spaces.length === 0) return PAUSE_MS.least
   const spare = spaces.map((space) => space.freeBytes - Math.max(RELIEF * limitBytes(space, limit), 3 * reserveBytes))
   return Math.max(PAUSE_MS.least, Math.min(PAUSE_MS.most, Math.min(...spare) / FAST_WRITER_BYTES_PER_MS))
+}
+
+/** Each file system once, by its first folder. */
+export function disksOf(spaces: readonly DiskSpace[]): readonly DiskJson[] {
+  return spaces
+    .filter(({ device }, at) => spaces.findIndex((other) => other.device === device) === at)
+    .map(({ path, freeBytes, sizeBytes }) => ({ Path: path, FreeBytes: freeBytes, SizeBytes: sizeBytes }))
 }

@@ -14,8 +14,10 @@ import { acmeObjectProblems } from '../http/acme-client.ts'
 import { orderPlan } from '../http/order-plan.ts'
 import { overruledCertificates } from '../http/overruled-certificates.ts'
 import { lostProxyNodes, proxyNodes, proxyObstacle } from '../http/proxy-service.ts'
+import { routeErrors, routeErrorsText } from '../http/route-errors.ts'
 import { type HostRoutes, routeTable } from '../http/route-table.ts'
 import { middlewareFinder, routeReader } from '../http/service-routes.ts'
+import { shortUrl } from '../http/sites.ts'
 import { HOST_PREFIX } from '../http/web-certificates.ts'
 import { isScoped, storedObject, veiledAnswer, wholeView } from '../people/scoped-view.ts'
 import { shownOrderText } from '../people/shown-texts.ts'
@@ -44,6 +46,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
   const older = olderProxies(view)
   const lost = lostProxies(view)
   const shared = middlewareFinder(view)
+  const failing = routeErrors(view)
   const unread = new Map(view.httpBackends().map(({ id, spec }) => [id, unreadLabels(spec.Labels, shared)]))
   return [...routeTable(view)].flatMap(([host, routes]) => {
     const state = told(certificateState(view, host, routes, nowMs), telling)
@@ -54,6 +57,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
       const secure = route.scheme === 'https' ? state : undefined
       // `route ls` shows only the first problem.
       const isGuarded = steps.some(keepsOut)
+      const errors = failing.get(service.spec.Name ?? '')?.find((one) => one.route === shortUrl(route))
       return {
         URL: routeUrl(route),
         Host: host,
@@ -63,6 +67,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
         Options: routeFeatures(route),
         Tasks: view.tasksOfService(service.id).filter((task) => task.httpRole && isServing(task)).length,
         ...(secure && { Certificate: secure.json }),
+        ...(errors && { Errors: errors.json }),
         Problems: [
           ...general,
           ...(isGuarded ? lost : []),
@@ -72,6 +77,7 @@ function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly R
           ...(secure?.problems ?? []),
           ...(overruled.get(entry) ?? []),
           ...read(service.spec).problems.slice(0, MAX_LINES),
+          ...(errors ? [routeErrorsText(errors)] : []),
           ...(isGuarded ? [] : lost),
         ],
       }

@@ -41,7 +41,10 @@ function withText(value: Fields, name: string): Fields {
 
 function description(value: unknown): Fields {
   const problems = ['VolumeProblem', 'BackupProblem', 'EngineProblem', 'CertificateExpires']
-  return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(withText, fields(value, 'description'))
+  return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(
+    withText,
+    withTroubles(fields(value, 'description')),
+  )
 }
 
 function number(value: unknown, what: string): number {
@@ -83,9 +86,29 @@ function parsePorts(values: readonly unknown[]): readonly number[] {
 function parseCause(value: unknown): TaskCause {
   const { OutOfMemory: memory, HealthCheck: check, EndedByNode } = fields(value, 'cause')
   return {
-    ...(memory !== undefined && { OutOfMemory: { LimitBytes: number(fields(memory, 'cause').LimitBytes, 'limit') } }),
+    ...(memory !== undefined && { OutOfMemory: parseKill(memory) }),
     ...(check !== undefined && { HealthCheck: parseCheck(check) }),
     ...(EndedByNode === true && { EndedByNode }),
+  }
+}
+
+function parseKill(value: unknown): NonNullable<TaskCause['OutOfMemory']> {
+  const { LimitBytes, BelowLimit } = fields(value, 'cause')
+  return { LimitBytes: number(LimitBytes, 'limit'), ...(BelowLimit === true && { BelowLimit }) }
+}
+
+/** Checks what a description says about routes and memory. */
+function withTroubles(description: Fields): Fields {
+  const { FailingRoutes: routes, MemoryShortage: memory } = description
+  const route = (value: unknown): Fields => {
+    const { Route, Service, Status, Percent, Since } = fields(value, 'route')
+    const texts = { Route: text(Route, 'route'), Service: text(Service, 'service'), Since: text(Since, 'since') }
+    return { ...texts, Status: number(Status, 'status'), Percent: within(Percent, 0, 100, 'percent') }
+  }
+  return {
+    ...description,
+    ...(routes !== undefined && { FailingRoutes: list(routes, 'routes', LIMITS.failingRoutes, route) }),
+    ...(memory !== undefined && { MemoryShortage: withText(fields(memory, 'memory'), 'Since') }),
   }
 }
 

@@ -46,7 +46,7 @@ function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[
 }
 
 /** The proxy's table has little room. The hash keeps the names of two long routes apart. */
-function shortUrl(route: Route): string {
+export function shortUrl(route: Route): string {
   const url = routeUrl(route)
   if (url.length <= MAX_URL) return url
   return `${url.slice(0, MAX_URL - 9)}~${createHash('sha256').update(url).digest('hex').slice(0, 8)}`

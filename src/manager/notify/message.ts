@@ -2,6 +2,8 @@
 
 import type { Alert, ChannelRecord, ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
+import { veil } from '../people/veil.ts'
+import type { StoreView } from '../store/types.ts'
 import { clipped } from './clipped.ts'
 import { problemsOf } from './next-alerts.ts'
 import { afterMessage } from './pace.ts'
@@ -39,6 +41,13 @@ export function dueMessage(channel: Channel, watch: ProblemWatch, wallMs: number
       .sort((a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical')),
     leftOut: problemsOf(channel, watch).filter(({ id }) => !ids.has(id)).length,
   }
+}
+
+/** The chat of some stacks learns as little about the others as their users do. */
+export function veiledMessage(view: StoreView, { stacks }: Channel, message: Message): Message {
+  if (stacks.length === 0) return message
+  const shown = (cause: string): string => veil(view, { role: 'viewer', stacks }, cause)
+  return { ...message, alerts: message.alerts.map((alert) => ({ ...alert, cause: shown(alert.cause) })) }
 }
 
 export function afterDelivery(channel: ChannelRecord, { kind }: Message, wallMs: number): Partial<ChannelState> {

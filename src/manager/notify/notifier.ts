@@ -10,7 +10,7 @@ import { Scope, unlessAborted, untilAborted } from '../../lib/scope.ts'
 import { changeChannel } from '../control/channels.ts'
 import type { ControlLoopOptions } from '../control-loops.ts'
 import { channelRequest } from './channel-request.ts'
-import { afterDelivery, dueMessage, type Message } from './message.ts'
+import { afterDelivery, dueMessage, type Message, veiledMessage } from './message.ts'
 import { nextAlerts, withBeginnings } from './next-alerts.ts'
 import { nextOutcome, waitMs } from './outcome.ts'
 import { hasTurn, isUrgent } from './pace.ts'
@@ -112,7 +112,8 @@ export class Notifier {
     if (!mayTell) return
     const channel = view.get('channel', stored.id)
     const message = channel && dueMessage(channel, this.#watch, clock.wallMs())
-    if (message && !isMuted(channel, clock.wallMs())) await this.#attempt(channel, message, signal)
+    if (message && !isMuted(channel, clock.wallMs()))
+      await this.#attempt(channel, veiledMessage(view, channel, message), signal)
   }
 
   async #attempt(channel: Channel, message: Message | undefined, signal: AbortSignal): Promise<void> {

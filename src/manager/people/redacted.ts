@@ -110,7 +110,12 @@ function cluster(stored: Cluster): Cluster {
 }
 
 function node(stored: Node): Node {
-  const { BackupProblem: _target, Proxy: _everyonesRoutes, ...description } = stored.description
+  const {
+    BackupProblem: _target,
+    Proxy: _everyonesRoutes,
+    FailingRoutes: _everyones,
+    ...description
+  } = stored.description
   const { Engine } = description
   return {
     ...stored,

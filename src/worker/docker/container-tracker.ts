@@ -5,6 +5,7 @@ import type { Readable } from 'node:stream'
 import { type Clock, sleep, type Timer } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ContainerWatcher, ObservedContainer } from '../executor.ts'
+import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './container-body.ts'
 import { type EngineClient, isEngineError } from './engine-client.ts'
 import { ENDED_BY_ENGINE, type EngineExits } from './engine-exits.ts'
@@ -37,6 +38,7 @@ const CHECK_LOOK_MS = { first: 2_000, max: 15_000 }
 export class ContainerTracker {
   readonly #engine: EngineClient
   readonly #exits: EngineExits
+  readonly #memory: Pick<MemoryWatch, 'killIn'> | undefined
   readonly #nodeId: string
   readonly #clock: Clock
   readonly #known = new Map<string, Known>()
@@ -57,11 +59,13 @@ export class ContainerTracker {
   constructor(options: {
     readonly engine: EngineClient
     readonly exits: EngineExits
+    readonly memory?: Pick<MemoryWatch, 'killIn'> | undefined
     readonly nodeId: string
     readonly clock: Clock
   }) {
     this.#engine = options.engine
     this.#exits = options.exits
+    this.#memory = options.memory
     this.#nodeId = options.nodeId
     this.#clock = options.clock
   }
@@ -152,7 +156,7 @@ export class ContainerTracker {
         path: `/containers/${containerId}/json`,
       })
       const State = this.#withOomEvent.has(containerId) ? { ...inspected.State, OOMKilled: true } : inspected.State
-      const container = await this.#withCause(observed({ ...inspected, State }), State.FinishedAt ?? '')
+      const container = await this.#withCause(observed({ ...inspected, State }, this.#memory), State.FinishedAt ?? '')
       if (isIncomplete(inspected) && !this.#making.has(container.taskId)) {
         await this.#engine.json({
           method: 'DELETE',

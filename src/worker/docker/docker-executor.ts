@@ -28,6 +28,7 @@ import { holdConnections } from '../proxy/hold-connections.ts'
 import { PasswordSockets } from '../proxy/password-sockets.ts'
 import type { ProxyAccess } from '../proxy/proxy-loader.ts'
 import { TableFolder, tableMount } from '../proxy/table-folder.ts'
+import type { MemoryWatch } from '../usage/memory-watch.ts'
 import {
   type AttachedContainer,
   attachmentsInUse,
@@ -105,6 +106,8 @@ export interface DockerExecutorOptions {
   readonly plugins?: () => Promise<readonly EnginePlugin[]>
   /** Called with the engine's whole answer each time the node is described. */
   readonly onInfo?: ((info: EngineInfo) => void) | undefined
+  /** undefined: only the engine tells of kills for memory */
+  readonly memory?: Pick<MemoryWatch, 'killIn'>
   /** tasks that are known to have ended by themselves while swarmd was stopped */
   readonly endedTasks?: () => Promise<readonly string[]>
   /** Resolves when the container's log is safe, or after a short time. */
@@ -159,7 +162,13 @@ export class DockerExecutor implements Executor {
     this.#limiter = new Limiter(options.concurrency ?? CONCURRENCY)
     this.#pluginLimiter = new Limiter(options.concurrency ?? CONCURRENCY)
     const exits = new EngineExits(options.engine, options.clock, options.endedTasks ?? (async () => []))
-    this.#tracker = new ContainerTracker({ engine: this.#engine, exits, nodeId: options.nodeId, clock: options.clock })
+    this.#tracker = new ContainerTracker({
+      engine: this.#engine,
+      exits,
+      nodeId: options.nodeId,
+      clock: options.clock,
+      memory: options.memory,
+    })
     this.#networks = new LocalNetworks(this.#engine, options)
   }
 

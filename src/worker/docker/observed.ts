@@ -5,6 +5,7 @@ import type { PortConfig } from '../../api/spec.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'
 import type { ObservedContainer } from '../executor.ts'
+import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { NETWORK_COUNT_LABEL, PRE_STOP_MARK, TASK_ID_LABEL } from './container-body.ts'
 import type { RoutedNetworks } from './ingress-replies.ts'
 
@@ -41,10 +42,13 @@ export interface InspectedContainer {
   }
 }
 
-export function observed(container: InspectedContainer): ObservedContainer {
+/** @param memory knows more about kills for memory than the engine */
+export function observed(container: InspectedContainer, memory?: Pick<MemoryWatch, 'killIn'>): ObservedContainer {
   const { State: state } = container
   const tcp = Object.keys(container.Config.ExposedPorts ?? {}).filter((key) => /^\d+(\/tcp)?$/.test(key))
   const failedCheck = failedCheckOf(container)
+  const LimitBytes = container.HostConfig?.Memory ?? 0
+  const kill = stateOf(state.Status) === 'exited' ? memory?.killIn(container.Id, LimitBytes) : undefined
   return {
     taskId: container.Config.Labels?.[TASK_ID_LABEL] ?? '',
     containerId: container.Id,
@@ -54,7 +58,7 @@ export function observed(container: InspectedContainer): ObservedContainer {
     error: state.Error,
     health: healthOf(container),
     ...(failedCheck && { failedCheck }),
-    ...(state.OOMKilled && { outOfMemory: { LimitBytes: container.HostConfig?.Memory ?? 0 } }),
+    ...((kill ?? state.OOMKilled) && { outOfMemory: kill ?? { LimitBytes } }),
     ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
     ...(container.Config.Labels?.[PRE_STOP_MARK] === 'true' && { hasPreStop: true }),
     ports: [

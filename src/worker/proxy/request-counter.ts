@@ -1,11 +1,13 @@
-// Counts the requests of this node's proxies for the metrics, from their access logs. Caddy's own metrics know no routes.
+// Counts the requests of this node's proxies for the metrics and for `status`, from their access logs. Caddy's own metrics know no routes.
 
 import type { Site } from '../../api/http/site.ts'
+import type { NodeDescription } from '../../api/spec.ts'
 import { type Clock, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { Histogram } from '../../lib/histogram.ts'
 import type { Log } from '../../lib/log.ts'
 import { type LoggedRequest, parseLogLine, statusOf } from './caddy-access-log.ts'
+import { FailingRoutes, ROUTE_LOOK_MS } from './failing-routes.ts'
 import { RollingLog } from './rolling-log.ts'
 
 export interface RequestCounterOptions {
@@ -26,6 +28,8 @@ export interface RouteCounts {
   /** by the first digit of the status */
   readonly requests: Map<number, number>
   readonly durations: Histogram
+  /** the status of the last 5xx answer; 0 without one */
+  lastError: number
 }
 
 const POLL_MS = 1_000
@@ -36,6 +40,7 @@ export class RequestCounter {
   readonly #options: RequestCounterOptions
   readonly #logs = new Map<string, RollingLog | undefined>()
   readonly #counts = new Map<string, RouteCounts>()
+  readonly #failing = new FailingRoutes()
   #sites: readonly Site[] = []
   #known: ReadonlySet<string> = new Set()
   #problem = ''
@@ -49,15 +54,26 @@ export class RequestCounter {
     return [...this.#counts.values()]
   }
 
-  async run(signal: AbortSignal): Promise<void> {
+  description(): Pick<NodeDescription, 'FailingRoutes'> {
+    const { report } = this.#failing
+    return report.length > 0 ? { FailingRoutes: report } : {}
+  }
+
+  /** @param isScraped false: nobody reads `counts`, so an idle node looks less often */
+  async run(signal: AbortSignal, isScraped = true): Promise<void> {
     const { clock, log } = this.#options
     const startMs = clock.wallMs()
+    let judgedMs = clock.nowMs()
     while (!signal.aborted) {
       const problem = await this.#round(startMs, signal).then(() => '', errorMessage)
       if (problem && problem !== this.#problem)
         log.warn({ reason: problem }, 'could not count the requests of the proxy')
       this.#problem = problem
-      await sleep(clock, POLL_MS, signal)
+      if (!isScraped || clock.nowMs() - judgedMs >= ROUTE_LOOK_MS) {
+        judgedMs = clock.nowMs()
+        this.#failing.observe(this.counts, judgedMs, clock.wallMs())
+      }
+      await sleep(clock, isScraped ? POLL_MS : ROUTE_LOOK_MS, signal)
     }
     for (const one of this.#logs.values()) await one?.close()
   }
@@ -89,12 +105,19 @@ export class RequestCounter {
     const status = statusOf(logged)
     const digit = Math.min(Math.max(Math.floor(status / 100), 1), 5)
     counts.requests.set(digit, (counts.requests.get(digit) ?? 0) + 1)
+    if (digit === 5) counts.lastError = status
     if (status !== SWITCHED) counts.durations.observe(logged.duration * 1e3)
   }
 
   #countsOf(route: string, service: string): RouteCounts {
     const key = keyOf(route, service)
-    const counts = this.#counts.get(key) ?? { route, service, requests: new Map(), durations: new Histogram() }
+    const counts = this.#counts.get(key) ?? {
+      route,
+      service,
+      requests: new Map(),
+      durations: new Histogram(),
+      lastError: 0,
+    }
     this.#counts.set(key, counts)
     return counts
   }
