@@ -24,6 +24,7 @@ async function create(name: string, stack: string, script: string): Promise<void
     TaskTemplate: {
       ContainerSpec: { Image: 'busybox:latest', Command: ['sh', '-c', script], StopGracePeriod: 1e8 },
       Placement: { Constraints: ['node.hostname==n2'] },
+      Resources: { Reservations: { MemoryBytes: 48 * 2 ** 20 } },
     },
     UpdateConfig: { Monitor: 1e8 },
   })
@@ -79,6 +80,33 @@ t.test('the terminal runs a shell in a task of another node', async (t) => {
   await page.keyboard.type('exit 5\n')
   await dialog.getByRole('status').filter({ hasText: 'exit code 5' }).waitFor()
   await dialog.getByRole('button', { name: 'Close the dialog' }).click()
+})
+
+t.test('a node shows who has reserved its room, and its disks', async (t) => {
+  await page.goto(`${address}#/`)
+  await page.getByRole('region', { name: 'Nodes' }).getByRole('link', { name: 'n2', exact: true }).click()
+  await page.getByRole('heading', { level: 1, name: 'n2' }).waitFor()
+  const rows = (table: string) => page.getByRole('region', { name: `Table of ${table}` }).getByRole('row')
+  await rows('reservations').filter({ hasText: 'page_web' }).getByText('48 MiB').waitFor()
+  await rows('disks')
+    .getByText(/ of [\d.]+ [MGT]iB/)
+    .first()
+    .waitFor()
+  await page.getByRole('region', { name: 'Paths' }).waitFor()
+  await tile('page_web.1 running').waitFor()
+  t.same(await violations(page), [])
+})
+
+t.test('a job shows its runs', async (t) => {
+  await cluster.api(manager, 'POST', '/services/create', {
+    Name: 'page_job',
+    Labels: { [STACK_LABEL]: 'page' },
+    Mode: { ReplicatedJob: {} },
+    TaskTemplate: { ContainerSpec: { Image: 'busybox:latest', Command: ['true'] } },
+  })
+  await page.goto(`${address}#/service/page_job`)
+  await page.getByRole('region', { name: 'Table of runs' }).getByText('succeeded').waitFor()
+  t.same(await violations(page), [])
 })
 
 soakTest('a shell follows the size of its terminal, and ends with its socket', async (t) => {

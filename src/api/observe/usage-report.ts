@@ -2,7 +2,7 @@
 // says which services count, and in which stack.
 
 import { durationMs } from '../../lib/go-text/units.ts'
-import type { UsageColumns, UsageGroup, UsageValues } from './usage.ts'
+import type { DiskJson, UsageColumns, UsageGroup, UsageValues } from './usage.ts'
 
 export interface UsageTier {
   readonly stepMs: number
@@ -51,6 +51,8 @@ export interface UsageReport {
   readonly history: readonly HistoryRow[]
   /** why running tasks are absent from `tasks`; '' if none is */
   readonly problem: string
+  /** missing from older versions */
+  readonly disks?: readonly DiskJson[]
 }
 
 /** undefined unless the text is a duration that the history covers */

@@ -62,7 +62,25 @@ export interface UsageRowJson extends UsageValues {
   readonly Series?: UsageSeries
 }
 
+/** A file system with the data of the Docker Engine or of swarmd. */
+export interface DiskJson {
+  readonly Path: string
+  readonly FreeBytes: number
+  readonly SizeBytes: number
+}
+
+export interface MachineJson {
+  /** as the scheduler counts: also for tasks that start or restart, and for those that the caller does not see */
+  readonly Reserved: UsageBounds
+  /** the services that the caller sees, the largest first */
+  readonly ReservedBy: readonly (UsageBounds & { readonly Name: string })[]
+  /** empty if the node does not tell */
+  readonly Disks: readonly DiskJson[]
+}
+
 export interface UsageJson {
+  /** only with `by=node` and the filter `node` */
+  readonly Machine?: MachineJson
   readonly Rows: readonly UsageRowJson[]
   /** the nodes whose tasks the rows lack */
   readonly Missing: readonly { readonly Node: string; readonly Reason: string }[]

@@ -69,11 +69,14 @@ function reportOf(bytes: Uint8Array): UsageReport | string {
 const MALFORMED = 'its answer is malformed'
 
 /** @throws {TypeError} if a part is absent */
-function isReport({ tasks, history, problem }: UsageReport): boolean {
+function isReport({ tasks, history, problem, disks = [] }: UsageReport): boolean {
   const isAmount = (value: unknown): boolean => Number.isFinite(value) && (value as number) >= 0
   const areValues = (values: UsageValues): boolean => USAGE_FIELDS.every((name) => isAmount(values[name]))
   return (
     typeof problem === 'string' &&
+    disks.every(
+      ({ Path, FreeBytes, SizeBytes }) => typeof Path === 'string' && [FreeBytes, SizeBytes].every(isAmount),
+    ) &&
     tasks.every((task) => typeof task.taskId === 'string' && areValues(task)) &&
     history.every(
       ({ key, name, livedMs, taskPeakBytes, mean, columns }) =>

@@ -32,6 +32,8 @@ export interface UsagePlan {
   readonly nodes: readonly Node[]
   /** those of them that may have something to report */
   readonly asked: readonly Node[]
+  /** the node, if the request is about a single one as a whole */
+  readonly machine: Node | undefined
 }
 
 /**
@@ -58,7 +60,9 @@ export function usagePlan(view: StoreView, rights: Rights, request: UsageRequest
   // A node knows only the stack in which a task began. The service may have left it, so its members must not see what is removed.
   const hasRemoved = sinceMs !== undefined && !isNamed && rights.stacks === undefined
   const existing = all.filter((service) => !counts(service)).map(({ id }) => id)
+  const machine = by === 'node' && request.node !== '' ? nodes[0] : undefined
   return {
+    machine,
     query: {
       by,
       services: services.map((service) => [service.id, stackOf(service)]),
@@ -69,7 +73,11 @@ export function usagePlan(view: StoreView, rights: Rights, request: UsageRequest
     listed: isNamed || request.node === '' ? services : [],
     nodes,
     asked: nodes.filter(
-      (node) => occupied.has(node.id) || mayHaveHistory(node) || (by === 'node' && node.status.state !== 'ready'),
+      (node) =>
+        node === machine ||
+        occupied.has(node.id) ||
+        mayHaveHistory(node) ||
+        (by === 'node' && node.status.state !== 'ready'),
     ),
   }
 }

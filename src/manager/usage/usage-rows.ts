@@ -12,6 +12,7 @@ import type { HistoryRow, UsageReport } from '../../api/observe/usage-report.ts'
 import type { Resources } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
+import { machineJson } from './machine-json.ts'
 import { stackOf, type UsagePlan } from './usage-plan.ts'
 import { rounded, usageSeries } from './usage-series.ts'
 
@@ -32,6 +33,7 @@ export function usageRows(view: StoreView, plan: UsagePlan, answers: NodeAnswers
     return reason ? [{ Node: nodeName(node), Reason: reason }] : []
   })
   return {
+    ...(plan.machine && { Machine: machineJson(view, plan.machine, answers.get(plan.machine.id)) }),
     Rows: [...drafts(view, plan, answers)]
       .map(([id, draft]) => row(view, plan, id, draft))
       .sort((a, b) => compareText(a.Name, b.Name) || compareText(a.ID, b.ID)),

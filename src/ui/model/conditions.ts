@@ -1,5 +1,6 @@
-// The word and the colour for the state of a task, a service or a node.
+// The word and the colour for the state of a task, a service, a node or a job's run.
 
+import type { RunJson } from '../../api/cron/json.ts'
 import type { OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 
@@ -40,6 +41,20 @@ export function nodeCondition({ State, Availability }: OverviewNode): Condition 
   if (State !== 'ready') return { word: State, tone: State === 'down' ? 'critical' : 'warning' }
   if (Availability === 'active') return { word: 'ready', tone: 'good' }
   return { word: Availability === 'drain' ? 'drained' : 'paused', tone: 'idle' }
+}
+
+const RUN_TONES: Readonly<Record<RunJson['State'], Tone>> = {
+  running: 'busy',
+  succeeded: 'good',
+  failed: 'critical',
+  'timed out': 'critical',
+  missed: 'warning',
+  stopped: 'idle',
+  skipped: 'idle',
+}
+
+export function runCondition({ State }: RunJson): Condition {
+  return { word: State, tone: RUN_TONES[State] }
 }
 
 /** The worst of the problems. */

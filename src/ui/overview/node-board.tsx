@@ -76,23 +76,36 @@ function NodeColumn({ node, tiles, usage, isDense }: NodeColumnProps): VNode {
   return (
     <div class={`node ${node ? `is-${nodeCondition(node).tone}` : 'is-waiting'}`}>
       <div class="node-head">
-        <h3 title={name}>{name}</h3>
+        <h3 title={name}>{node ? <a href={linkTo('node', node.ID)}>{name}</a> : name}</h3>
         {node && <Badge {...nodeCondition(node)} />}
       </div>
       {node ? <NodeFacts node={node} usage={usage} /> : <p class="muted">Open a task to see why it waits.</p>}
-      <ul class="tiles" aria-label={`Tasks: ${name}`} onKeyDown={(event) => moveFocus(event, 'a', 'both')}>
-        {shown.map((tile, index) => (
-          <TaskTile key={tile.id} tile={tile} isFirst={index === 0} isDense={isDense} />
-        ))}
-      </ul>
+      <TaskTiles name={name} tiles={shown} isDense={isDense} />
       <div class="node-foot">
         <span class="muted">
           {shown.length < tiles.length && `${shown.length} of `}
           {countText(tiles.length, 'task')}
         </span>
-        {node && <NodeAct node={node} />}
+        {node && <NodeAct node={node} isSmall />}
       </div>
     </div>
+  )
+}
+
+interface TaskTilesProps {
+  /** of their node */
+  readonly name: string
+  readonly tiles: readonly Tile[]
+  readonly isDense: boolean
+}
+
+export function TaskTiles({ name, tiles, isDense }: TaskTilesProps): VNode {
+  return (
+    <ul class="tiles" aria-label={`Tasks: ${name}`} onKeyDown={(event) => moveFocus(event, 'a', 'both')}>
+      {tiles.map((tile, index) => (
+        <TaskTile key={tile.id} tile={tile} isFirst={index === 0} isDense={isDense} />
+      ))}
+    </ul>
   )
 }
 
@@ -111,12 +124,12 @@ function NodeFacts({ node, usage }: { readonly node: OverviewNode; readonly usag
   )
 }
 
-function NodeAct({ node }: { readonly node: OverviewNode }): VNode {
+export function NodeAct({ node, isSmall = false }: { readonly node: OverviewNode; readonly isSmall?: boolean }): VNode {
   const { nodes } = useCluster().picture
   // A machine that has joined again shares its name with its old node.
   const isAmbiguous = [...nodes.values()].some(({ ID, Name }) => Name === node.Name && ID !== node.ID)
   const kind = node.Availability === 'active' ? 'drain' : 'activate'
-  return <ActButton act={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall />
+  return <ActButton act={{ kind, node: isAmbiguous ? node.ID : node.Name }} isSmall={isSmall} />
 }
 
 interface TaskTileProps {

@@ -1,7 +1,7 @@
 // Problems with their causes and what to do, as `swarmctl status` has them.
 
 import type { VNode } from 'preact'
-import type { ProblemJson } from '../../api/observe/problems.ts'
+import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
 import { linkTo } from '../model/place.ts'
 import { Ago } from './ago.tsx'
 import { Command } from './command.tsx'
@@ -32,7 +32,7 @@ function Problem({
   Command: line,
   Since,
 }: ProblemJson): VNode {
-  const link = object.Type === 'service' ? linkTo('service', object.Name) : Stack && linkTo('stack', Stack)
+  const link = linkOf(object, Stack)
   return (
     <li class={Severity}>
       <Icon name={Severity} />
@@ -52,4 +52,9 @@ function Problem({
       {line && <Command line={line} />}
     </li>
   )
+}
+
+function linkOf({ Type, ID, Name }: ProblemObject, stack: string): string {
+  if (Type === 'node') return linkTo('node', ID)
+  return Type === 'service' ? linkTo('service', Name) : stack && linkTo('stack', stack)
 }

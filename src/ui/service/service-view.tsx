@@ -21,6 +21,8 @@ import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { ChangeCard } from './change-card.tsx'
 import { HistoryCard } from './history-card.tsx'
 import { LogCard } from './log-card.tsx'
+import { RouteCard } from './route-card.tsx'
+import { RunCard } from './run-card.tsx'
 import { SpecCard } from './spec-card.tsx'
 import { TaskTable } from './task-table.tsx'
 import { UpdateCard } from './update-card.tsx'
@@ -73,9 +75,11 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
       )}
       {why.value && <WhyCard why={why.value} />}
       {details && <UpdateCard service={service} details={details} slots={slots} />}
+      {Mode === 'job' && <RunCard id={ID} changes={changes} />}
       <Card title="Tasks">
         <WhenLoaded loaded={tasks}>{() => <TaskTable service={service} slots={slots} />}</WhenLoaded>
       </Card>
+      <RouteCard service={service} />
       <UsageCard service={service} />
       {mayReadLogs ? (
         <LogCard service={service} slots={slots} />

@@ -1,4 +1,4 @@
-// The reasons for a service's state, as `swarmctl why` has them.
+// The reasons for the state of a service or a node, as `swarmctl why` has them.
 
 import type { VNode } from 'preact'
 import type { WhyJson, WhyPlacementJson } from '../../api/why.ts'
@@ -13,10 +13,14 @@ import { Command } from '../parts/command.tsx'
 import { useShowMore } from '../parts/show-more.tsx'
 import { Table } from '../parts/table.tsx'
 
-export function WhyCard({ why: { Name, Now, Because, Waits, Placement } }: { readonly why: WhyJson }): VNode | null {
+export function WhyCard({
+  why: { Kind, Name, Now, Because, Waits, Placement },
+}: {
+  readonly why: WhyJson
+}): VNode | null {
   if (Because.length === 0 && Waits.length === 0 && !Placement) return null
   return (
-    <Card title="Why" tools={<Command line={shellText(['swarmctl', 'why', '--type', 'service', Name])} />}>
+    <Card title="Why" tools={<Command line={shellText(['swarmctl', 'why', '--type', Kind, Name])} />}>
       <div class="card-body">
         <p class="sentence">
           <strong>{readable(Now, clock.wallMs())}</strong>

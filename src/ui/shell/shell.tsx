@@ -15,6 +15,7 @@ import { type Followed, usePicture } from '../client/use-picture.ts'
 import { serviceNamed, servicesOf } from '../model/picture.ts'
 import { OVERVIEW_LINK, type Place, placeOf } from '../model/place.ts'
 import { sentenceText } from '../model/texts.ts'
+import { NodeView } from '../node/node-view.tsx'
 import { Overview } from '../overview/overview.tsx'
 import { Ago } from '../parts/ago.tsx'
 import { Icon } from '../parts/icon.tsx'
@@ -60,6 +61,8 @@ function View({ place }: { readonly place: Place }): VNode {
   const { view, name } = place
   const service = view === 'service' ? serviceNamed(picture, name) : undefined
   if (service) return <ServiceView key={service.ID} service={service} />
+  const node = view === 'node' ? picture.nodes.get(name) : undefined
+  if (node) return <NodeView node={node} />
   const services = view === 'stack' ? servicesOf(picture, name) : []
   if (services.length > 0) return <StackView stack={name} services={services} />
   return (

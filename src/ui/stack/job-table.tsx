@@ -1,24 +1,14 @@
 // A stack's jobs with their schedules and last runs.
 
 import type { VNode } from 'preact'
-import type { JobJson, RunJson } from '../../api/cron/json.ts'
+import type { JobJson } from '../../api/cron/json.ts'
 import { ActButton } from '../acts/act-button.tsx'
-import type { Tone } from '../model/conditions.ts'
+import { runCondition } from '../model/conditions.ts'
 import { shortName } from '../model/picture.ts'
 import { linkTo } from '../model/place.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Badge } from '../parts/badge.tsx'
 import { Table } from '../parts/table.tsx'
-
-const TONES: Readonly<Record<RunJson['State'], Tone>> = {
-  running: 'busy',
-  succeeded: 'good',
-  failed: 'critical',
-  'timed out': 'critical',
-  missed: 'warning',
-  stopped: 'idle',
-  skipped: 'idle',
-}
 
 export function JobTable({ jobs, stack }: { readonly jobs: readonly JobJson[]; readonly stack: string }): VNode {
   return (
@@ -29,8 +19,7 @@ export function JobTable({ jobs, stack }: { readonly jobs: readonly JobJson[]; r
             <a href={linkTo('service', Name)}>{shortName(Name, stack)}</a>
           </th>
           <td>
-            {last ? <Badge word={last.State} tone={TONES[last.State]} /> : 'never'}{' '}
-            <Ago time={last?.Ended ?? last?.Started ?? ''} />
+            {last ? <Badge {...runCondition(last)} /> : 'never'} <Ago time={last?.Ended ?? last?.Started ?? ''} />
           </td>
           <td>
             <span class="mono">{Schedule ?? '–'}</span> <span class="muted">{TimeZone}</span>

@@ -1,4 +1,4 @@
-// A stack's HTTP routes with their certificates.
+// A stack's HTTP routes with their errors and certificates.
 
 import type { VNode } from 'preact'
 import type { RouteJson } from '../../api/http/route-json.ts'
@@ -17,8 +17,8 @@ export function RouteTable({
   readonly stack: string
 }): VNode {
   return (
-    <Table label="routes" columns={['Address', 'Service', 'Port', 'Served by', 'Certificate']}>
-      {routes.map(({ URL, Service, ServiceID, Port, Tasks, Certificate, Problems }, index) => (
+    <Table label="routes" columns={['Address', 'Service', 'Port', 'Served by', 'Errors', 'Certificate']}>
+      {routes.map(({ URL, Service, ServiceID, Port, Tasks, Certificate, Errors, Problems }, index) => (
         <tr key={`${ServiceID} ${index}`}>
           <th scope="row">
             {URL}
@@ -34,6 +34,18 @@ export function RouteTable({
           <td>{Port > 0 ? Port : '–'}</td>
           <td>
             <Badge word={countText(Tasks, 'task')} tone={Tasks > 0 ? 'good' : 'critical'} />
+          </td>
+          <td>
+            {Errors ? (
+              <>
+                <Badge word={`${Errors.Percent} % get ${Errors.Status}`} tone="critical" />{' '}
+                <span class="muted">
+                  began <Ago time={Errors.Since} />
+                </span>
+              </>
+            ) : (
+              '–'
+            )}
           </td>
           <td>
             {Certificate ? (

@@ -3,6 +3,7 @@
 // The history has a time axis of its own, which follows the monotonic clock. The wall clock only says how long swarmd was stopped.
 
 import type { Task } from '../../api/objects.ts'
+import type { DiskJson } from '../../api/observe/usage.ts'
 import type { UsageQuery, UsageReport } from '../../api/observe/usage-report.ts'
 import type { TaskState } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
@@ -29,6 +30,7 @@ export interface UsageMonitorOptions {
   readonly meter: Meter
   readonly storage: HistoryStorage
   readonly isShortOfDisk: () => boolean
+  readonly disks?: () => readonly DiskJson[]
   readonly clock: Clock
   readonly log: Log
 }
@@ -114,7 +116,7 @@ export class UsageMonitor {
 
   /** Takes half a second longer if a task is too new to have a rate. */
   async report(query: UsageQuery, signal: AbortSignal): Promise<UsageReport> {
-    const { clock } = this.#options
+    const { clock, disks } = this.#options
     const services = new Set(query.services.map(([serviceId]) => serviceId))
     const chosen = (): readonly Sampled[] =>
       [...this.#sampled.values()].filter(({ owner }) => services.has(owner.serviceId))
@@ -126,6 +128,7 @@ export class UsageMonitor {
       return {
         tasks: chosen().flatMap(({ taskId, sampler: { values } }) => (values ? [{ taskId, ...values }] : [])),
         problem: chosen().find(({ sampler }) => sampler.problem)?.sampler.problem ?? '',
+        ...(query.by === 'node' && disks && { disks: disks() }),
         history: window ? await inSlices(historyRows(this.#history, query, window, this.#allMs), clock) : [],
       }
     })
