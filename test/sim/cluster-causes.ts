@@ -9,7 +9,7 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 import type { Behaviour } from './simulated-engine.ts'
 
 /** Only a kill for memory ends a simulated program with this code, as if a shell had lost its child. */
-const CHILD_KILLED = 12
+export const CHILD_KILLED = 12
 
 export class CauseWatch {
   readonly #cluster: SimulatedCluster

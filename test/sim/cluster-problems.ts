@@ -1,13 +1,18 @@
 // Checks the list of problems. While no fault is active, it has what the client suffers from. In a converged cluster, each problem has a
 // reason, and no lack of replicas stays out of it. Nothing here draws a random number or lets time pass, so it changes no run.
 
+import { allObjects, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import type { Service, Task } from '../../src/api/objects.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
+import { parseTime } from '../../src/lib/clock.ts'
 import { atOnce } from '../../src/lib/slices.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { Onsets } from '../../src/manager/problems/onsets.ts'
+import { Store } from '../../src/manager/store/store.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
+import { lossyBeginning, lossyStepOf } from '../support/lossy-advice.ts'
+import { CHILD_KILLED } from './cluster-causes.ts'
 import type { Client } from './cluster-client.ts'
 import { isSound } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'
@@ -29,7 +34,10 @@ export class ProblemWatch {
 
   /** @throws {ClusterViolation} */
   look(leader: Manager, wallMs: number): void {
-    const listed = new Map(problemsOf(leader, wallMs, Onsets.of(leader.store)).map(({ Key, Kind }) => [Key, Kind]))
+    const problems = problemsOf(leader, wallMs, Onsets.of(leader.store))
+    const listed = new Map(problems.map(({ Key, Kind }) => [Key, Kind]))
+    checkMemory(leader.store, listed, wallMs)
+    checkTexts(leader.store, problems)
     for (const service of leader.store.list('service')) {
       const { id, spec } = service
       const replicas = spec.Mode?.Replicated?.Replicas
@@ -48,6 +56,39 @@ export class ProblemWatch {
   }
 }
 
+/** Programs that are killed for memory exit with a code of their own, and without a limit it is their node that has none left. */
+function checkMemory(store: StoreView, listed: ReadonlyMap<string, string>, wallMs: number): void {
+  for (const { id, status, awayUntil } of store.list('node')) {
+    const agesMs = store
+      .tasksOfNode(id)
+      .filter((task) => task.status.container?.ExitCode === CHILD_KILLED && !task.spec.Resources?.Limits?.MemoryBytes)
+      .flatMap((task) => (task.status.state === 'failed' ? [wallMs - parseTime(task.status.timestamp)] : []))
+    const isListed = listed.has(`node/${id}/memory`)
+    if (isListed && agesMs.length === 0)
+      throw new ClusterViolation('each listed problem has a reason', `memory of ${id}`)
+    if (!isListed && status.state === 'ready' && !awayUntil && agesMs.some((ageMs) => Math.abs(ageMs) < 300_000))
+      throw new ClusterViolation('a node without memory is listed', id)
+  }
+}
+
+function checkTexts(store: StoreView, problems: readonly ProblemJson[]): void {
+  const lossy =
+    problems.find(lossyStepOf) ?? store.list('task').find(({ status }) => lossyBeginning(status.error))?.status
+  if (lossy) throw new ClusterViolation('advice begins without a loss', JSON.stringify(lossy))
+}
+
+/** The running sums are those of a store that has just loaded the same objects. */
+function checkSize(store: StoreView): void {
+  const fresh = new Store()
+  fresh.restore(0, structuredClone(allObjects(store)))
+  const kind = OBJECT_KINDS.find((one) => store.sizeBytes(one) !== fresh.sizeBytes(one))
+  if (kind)
+    throw new ClusterViolation(
+      'the store knows its size',
+      `${kind}: ${store.sizeBytes(kind)}, not ${fresh.sizeBytes(kind)}`,
+    )
+}
+
 function problemsOf(leader: Manager, nowMs: number, onsets?: Onsets): readonly ProblemJson[] {
   const facts = { nowMs, hasLeader: true, reachability: (id: string) => leader.reachability(id) }
   return atOnce(findProblems(leader.store, { ...facts, ...(onsets && { onsets }) }))
@@ -56,6 +97,8 @@ function problemsOf(leader: Manager, nowMs: number, onsets?: Onsets): readonly P
 export function checkProblems(leader: Manager, wallMs: number): void {
   const { store } = leader
   const problems = problemsOf(leader, wallMs + LATER_MS)
+  checkTexts(store, problems)
+  checkSize(store)
   const unexplained = problems.find((problem) => !isExplained(store, problem))
   if (unexplained) throw new ClusterViolation('each listed problem has a reason', JSON.stringify(unexplained))
   const keys = new Set(problems.map(({ Key }) => Key))
@@ -65,6 +108,8 @@ export function checkProblems(leader: Manager, wallMs: number): void {
 
 function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJson): boolean {
   if (Type === 'cluster') return false
+  if (Kind === 'out-of-memory')
+    return store.tasksOfNode(ID).some(({ status }) => status.container?.ExitCode === CHILD_KILLED)
   // A record stays behind when a machine never learns that its join was granted.
   if (Type === 'node') return store.get('node', ID)?.description.Hostname === undefined
   if (Type === 'stack') return store.releasesOf(ID).at(-1)?.state === 'failed'

@@ -3,7 +3,9 @@
 import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
 import type { Node } from '../../src/api/objects.ts'
+import { atOnce } from '../../src/lib/slices.ts'
 import { createNetwork } from '../../src/manager/control/networks.ts'
+import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { registryChange } from './cluster-disruptions.ts'
 import { rebalancing } from './cluster-operator.ts'
 import { PICKY_HOST } from './cluster-programs.ts'
@@ -104,6 +106,12 @@ export const SERVICE_SCENARIOS = {
     await stage.cluster.advance(2_000)
     await stage.crash('db')
     await stage.expect('a slot keeps its room', 'db answers', 15_000, () => stage.isWhole('db'))
+    const isNamed = (): boolean => {
+      const facts = { nowMs: stage.cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
+      const holder = `held by service ${stage.service('db').spec.Name} (3)`
+      return atOnce(findProblems(stage.view, facts)).some(({ Cause }) => Cause.includes(holder))
+    }
+    await stage.expect('who holds the room is named', 'status names db', 45_000, isNamed)
   },
 
   async 'updates in two zones'(stage: Stage): Promise<void> {

@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
+import type { JobRun } from '../../src/api/cron/records.ts'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
 import type { Service, StoreObject, Task } from '../../src/api/objects.ts'
 import { isTerminal, type ServiceSpec, type TaskState } from '../../src/api/spec.ts'
@@ -22,6 +23,7 @@ import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { ServiceController } from '../../src/manager/orchestrator/service-controller.ts'
 import { TaskReaper } from '../../src/manager/orchestrator/task-reaper.ts'
+import { jobProblem } from '../../src/manager/problems/jobs.ts'
 import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { StoreEvent, Transaction } from '../../src/manager/store/types.ts'
@@ -62,6 +64,7 @@ const MAX_CLOCK_ERROR_MS = 80 * MINUTE_MS
 const CLOCK_CHECK_MS = 12 * HOUR_MS
 /** the last three runs, one that failed and one that is being removed, with three attempts each */
 const MAX_TASKS = 15
+const HANG_MS = 7 * HOUR_MS
 
 export function simulateSchedules(options: Options): Promise<ScheduleSimulationResult> {
   return new ScheduleSimulation(options).run()
@@ -309,6 +312,7 @@ class ScheduleSimulation {
       this.#judges.get(job)!.onContainerStart(id)
       const lastsMs = this.#random.below(12) === 0 ? this.#random.below(16 * HOUR_MS) : this.#random.below(MINUTE_MS)
       const end = this.#random.below(5) === 0 ? 'failed' : 'complete'
+      if (lastsMs > HANG_MS) this.#expectHang(task)
       this.#containers.set(id, {
         job,
         state: 'running',
@@ -321,6 +325,34 @@ class ScheduleSimulation {
     const reported = { ...status, state, timestamp: formatTime(this.#clock.wallMs()) }
     // A lost report is repeated after the election.
     this.#propose([{ kind: 'task-status', taskId: id, status: reported }]).catch(() => {})
+  }
+
+  /** A container that still runs after HANG_MS is listed if a due time has passed meanwhile, and the job's runs are usually short. */
+  #expectHang({ id, serviceName }: Task): void {
+    const [leader, errorMs, startMs] = [this.#leader, this.#clockErrorMs, this.#clock.wallMs()]
+    const look = (): void => {
+      const nowMs = this.#clock.wallMs()
+      const { sinceMs = nowMs, dueTimes } = this.#judges.get(serviceName)!.ledger
+      const isUndisturbed =
+        leader === this.#leader &&
+        errorMs === this.#clockErrorMs &&
+        sinceMs < startMs &&
+        this.#times.calmSinceMs < startMs &&
+        this.#times.highestMs <= nowMs
+      if (!isUndisturbed || this.#store.get('task', id)?.desiredState !== 'complete') return
+      const job = this.#job(serviceName)
+      const isLong = ({ outcome, startedMs = 0, endedMs = 0 }: JobRun) =>
+        outcome === 'succeeded' && endedMs - startedMs > HANG_MS / 2
+      if (
+        job.runs?.history.some(isLong) ||
+        !dueTimes.some((dueMs) => dueMs > startMs + MINUTE_MS && dueMs < nowMs - MINUTE_MS)
+      )
+        return
+      this.#mark('a run hangs through a due time', serviceName)
+      if (!jobProblem(this.#store, job, nowMs)?.Summary.endsWith('does not end'))
+        throw new ClusterViolation('a hanging job is listed', `task ${id} of ${serviceName}`)
+    }
+    this.#clock.setTimer(HANG_MS, () => this.#judged(look))
   }
 
   #end(id: string, state: TaskState): void {

@@ -8,6 +8,7 @@ import { atOnce } from '../../../src/lib/slices.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { Onsets } from '../../../src/manager/problems/onsets.ts'
 import type { ProblemFacts } from '../../../src/manager/problems/problem.ts'
+import { lossyStepOf } from '../../support/lossy-advice.ts'
 import type { SmallCluster } from './small-cluster.ts'
 
 const LOOK_SECONDS = 10
@@ -18,6 +19,7 @@ export function problemsOf({ store, clock }: SmallCluster, facts: Partial<Proble
   const problems = atOnce(findProblems(store, { ...known, reachability: () => 'reachable', ...facts }))
   for (const { Command, Advice } of problems)
     for (const [line] of `${Command}\n${Advice}`.matchAll(/(?<=^|`)swarmctl [^`\n]+/g)) commands.add(line)
+  for (const problem of problems) assert.equal(lossyStepOf(problem), undefined, JSON.stringify(problem))
   return problems
 }
 
