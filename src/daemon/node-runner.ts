@@ -110,7 +110,7 @@ export class NodeRunner {
     const isRemoved = errorCode(error) === 'NODE_REMOVED'
     this.#options.log.error({ code: errorCode(error), reason: errorMessage(error) }, 'this cluster node has stopped')
     this.#failure = isRemoved
-      ? 'this node was removed from the swarm: run "swarm leave --force" here, which deletes what this machine has left of the swarm, then join again with a token'
+      ? 'this node was removed from the swarm: check with "node ls" on a manager that this is meant, and run "swarm leave --force" here, which deletes what this machine has left of the swarm, then join again with a token'
       : errorMessage(error)
     if (isRemoved) {
       this.#running = undefined

@@ -188,7 +188,7 @@ t.test('a step whose node is lost has an unknown outcome, and the next release w
   await shop.submit(web('ok:v1'))
   t.equal(
     await reasonOf(shop, 'web'),
-    `a pre_start step of an earlier release may still run on the lost node ${nodeId}; \`swarmctl service rm ${serviceName}\` ends it`,
+    `a pre_start step of an earlier release may still run on the lost node ${nodeId}; wait for it, or \`swarmctl service rm ${serviceName}\` ends it`,
   )
   t.equal(stepRuns(shop).length, 1)
   await shop.request((context) => removeService(context, serviceName))
@@ -205,7 +205,7 @@ t.test('a release that overtakes waits for the step that runs, even without step
     await shop.submit(next)
     t.match(
       await reasonOf(shop, 'web'),
-      /^a pre_start step of an earlier release still runs; `swarmctl service rm web-/,
+      /^a pre_start step of an earlier release still runs; wait for it, or `swarmctl service rm web-/,
     )
     t.match(await finishStep(shop), { desiredState: 'complete' })
     await shop.pass(5_000)

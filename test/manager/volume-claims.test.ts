@@ -172,7 +172,7 @@ t.test('an imported slot waits for a node that has not joined, and for its volum
   t.equal(await places(c, 'data'), '')
   t.match(
     waitText(c, 'data'),
-    'waiting for node late, which has the volume data; `swarmctl volume rm --force late/data`',
+    'waiting for node late, which has the volume data; let its machine join again to keep all data; `swarmctl volume rm --force late/data`',
   )
   await c.changeNode('n3', ({ description }) => ({ description: { ...description, Hostname: 'late' } }))
   await report(c, 'n3', {})

@@ -108,7 +108,7 @@ t.test('a copy or a kept volume of a later branch keeps the task from the old da
   await hear(c, 'n3', [], copies('other', capture(RECOVERED).copy))
   await hear(c, 'n2', [])
   t.equal(await places(c), '')
-  t.match(waitText(c), /which exists only as a copy; `swarmctl volume move --from-copy lost-s2\/data n3`/)
+  t.match(waitText(c), /which exists only as a copy; [^;]+; `swarmctl volume move --from-copy lost-s2\/data n3`/)
   const other = await restored()
   await hear(other, 'n1', [{ lineage: OLD }])
   await hear(other, 'n2', [{ name: 'data.moved', labels: { [KEPT_LABEL]: 'data' }, lineage: RECOVERED }])
@@ -268,7 +268,7 @@ t.test('after a restore, a copy shows that the disk of its volume was set back',
     await hear(c, 'n1', [{ lineage: first.own }])
     await hear(c, 'n2', [], copies(record(c).id, second.copy))
     t.equal(await places(c), '')
-    t.match(waitText(c), /replaced by other or older data; `swarmctl volume move --from-copy n1\/data n2`/)
+    t.match(waitText(c), /replaced by other or older data; [^;]+; `swarmctl volume move --from-copy n1\/data n2`/)
   }
 })
 

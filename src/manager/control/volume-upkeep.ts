@@ -44,6 +44,7 @@ export type UpkeepContext = ControlContext & VolumeLoops & { readonly signal: Ab
 
 const NODES_AT_ONCE = 8
 const ANSWER_WITHIN_MS = 15_000
+const SAVE = 'save it with `swarmctl volume backup`'
 const ONLY_HERE = 'it may have writes that no volume on a node that answers has'
 
 /** Each node's inventory, or why there is none, by the node's id. */
@@ -116,14 +117,18 @@ export async function removeVolume(context: UpkeepContext, id: string, force: bo
     'in use': 'volume is in use',
     moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
     ...(!force && {
-      diverged: 'it has diverged, and may have writes that no other volume has: use --force to delete them',
-      idle: 'a service keeps its data there: use --force to delete the data',
-      missing: `the volume is gone from its node: ${giveUp}`,
-      unreachable: `its node is down: ${giveUp}`,
-      ...(answers && !isRedundant(volume, answers) && { kept: `${ONLY_HERE}: use --force to delete them` }),
-      ...(isAwaited(view, volume) && { unused: 'a task that waits has written to it: use --force to delete the data' }),
+      diverged:
+        'it has diverged, and may have writes that no other volume has: choose with `swarmctl volume use`, or use --force to delete them',
+      idle: `a service keeps its data there: ${SAVE}, then use --force to delete the data`,
+      missing: `the volume is gone from its node: see \`swarmctl volume check\` for what is left, or ${giveUp}`,
+      unreachable: `its node is down: start that node, or ${giveUp}`,
+      ...(answers &&
+        !isRedundant(volume, answers) && { kept: `${ONLY_HERE}: ${SAVE}, then use --force to delete them` }),
+      ...(isAwaited(view, volume) && {
+        unused: `a task that waits has written to it: ${SAVE}, then use --force to delete the data`,
+      }),
       ...((relativesOf(view, volume).length > 0 || hasClaimedTwin(view, volume)) && {
-        unused: 'it may have newer data than the volume that its service uses: use --force to delete the data',
+        unused: `it may have newer data than the volume that its service uses: ${SAVE}, then use --force to delete the data`,
       }),
     }),
   }

@@ -87,7 +87,7 @@ function disk({ description: { DiskPressure: full = [] } }: Node): Fault | undef
     Severity: refusesWrites ? 'critical' : 'warning',
     Summary: `is short of disk and ${refusesWrites ? 'refuses writes as a manager' : 'gets no new tasks'}`,
     Cause: full.map(spaceLeftText).join('; '),
-    Advice: 'Free space on that node, for example with `docker image prune`.',
+    Advice: 'See what takes the space with `docker system df` on that node, and free some.',
   }
 }
 

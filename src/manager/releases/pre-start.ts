@@ -93,7 +93,7 @@ function earlierRun(view: StoreView, release: Release, service: string): string 
     if (task && hasEnded(task)) continue
     const state =
       task && isCutOff(view, task) ? `may still run on the lost node ${nodeName(view, task.nodeId)}` : 'still runs'
-    return `a pre_start step of an earlier release ${state}; \`swarmctl service rm ${job.spec.Name}\` ends it`
+    return `a pre_start step of an earlier release ${state}; wait for it, or \`swarmctl service rm ${job.spec.Name}\` ends it`
   }
   // The task of a removed job needs time to stop.
   const isStopping = removedJobIds(view, release, service)

@@ -31,7 +31,7 @@ export function runningMigration(
   const runs = runsOf(view, service)
   if (runs.length === 0) return undefined
   const lost = runs.find((task) => isDown(view.get('node', task.nodeId)))
-  const advice = `to end it, run \`swarmctl service rm ${step.service}\` and deploy again`
+  const advice = `wait for it, or to end it, run \`swarmctl service rm ${step.service}\` and deploy again`
   if (!lost) return { state: 'waiting', reason: `its earlier run has not ended; ${advice}` }
   const node = nodeName(view, lost.nodeId)
   return { state: 'failed', reason: `its earlier run may go on on the lost node ${node}; ${advice}` }

@@ -11,6 +11,8 @@ import { isLost, lineageOf, recoveryGroup, tasksMounting, usersOf, wholeCopies }
 
 const MAX_CHOICES = 5
 
+export const RESTORE_ADVICE = 'restore a backup if you have one'
+
 /** Names a volume and its rivals, with the command for each choice. */
 export function divergenceText(view: StoreView, volume: Volume): string {
   const all = [volume, ...rivalsOf(view, volume)]
@@ -31,14 +33,16 @@ export function choiceText(view: StoreView, volumes: readonly Volume[]): string 
   const sides = volumes.slice(0, MAX_CHOICES)
   const removal = (volume: Volume): string => `\`swarmctl volume rm --force ${volumeReference(view, volume)}\``
   if (choices.length === 0)
-    return `all sides are gone from their nodes: ${sides.map(removal).join(' and ')} give them up`
+    return `all sides are gone from their nodes: ${RESTORE_ADVICE}; ${sides.map(removal).join(' and ')} give them up`
   const ofRemovedNodes = sides
     .filter((volume) => isOfRemovedNode(view, volume) && !choiceOf(view, volume))
     .map(
       (volume) =>
         `${volumeReference(view, volume)} can be chosen only after its machine has joined again, and ${removal(volume)} gives it up`,
     )
-  return [...choices.sort(), 'the other data is then kept', ...ofRemovedNodes].join('; ')
+  const isAway = (volume: Volume): boolean => isLost(view, volume) && volume.presence !== 'missing'
+  const wait = sides.some(isAway) ? ['bring the lost nodes back to choose among all data'] : []
+  return [...wait, ...choices.sort(), 'the other data is then kept', ...ofRemovedNodes].join('; ')
 }
 
 function isOfRemovedNode(view: StoreView, { nodeId, awaits }: Volume): boolean {

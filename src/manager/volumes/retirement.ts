@@ -159,6 +159,7 @@ function asCopyHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: nu
     State: `it is out of reach on node ${holderName}, and node ${name} has its best copy`,
     Loss: lossOf(view, group, node.id),
     Advice: [
+      `Bring the volume back on node ${holderName} to keep all data`,
       ...(isActive ? [] : [`\`swarmctl node update --availability active ${name}\` lets the node use its copy`]),
       recoverAdvice(view, group, own),
       ...giveUpAdvice(view, group),

@@ -13,7 +13,8 @@ import { nodeName, nodeReference, volumeReference } from './volume-texts.ts'
 export function removalObstacle(view: StoreView, stack: string, nodeId: string, name: string): string {
   const force = `\`swarmctl volume rm --force ${nodeReference(view, nodeId)}/${name}\``
   const user = outsideUser(view, stack, nodeId, name)
-  if (user) return `it has data of the service ${user}, which is not of this stack: ${force} deletes it`
+  if (user)
+    return `it has data of the service ${user}, which is not of this stack: keep it while that service needs it; ${force} deletes it`
   const moving = view.volumesNamed(name).find((one) => one.move && [one.nodeId, one.move.toNodeId].includes(nodeId))
   if (moving)
     return `it is being moved: wait, or end that with \`swarmctl volume move --stop ${volumeReference(view, moving)}\``

@@ -5,7 +5,7 @@ import { formatTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
-import { choiceText, divergenceText } from './choice-texts.ts'
+import { choiceText, divergenceText, RESTORE_ADVICE } from './choice-texts.ts'
 import { isUnheard, nodesInDoubt, unheardNodes } from './history.ts'
 import { relativesOf, rivalsOf } from './lines.ts'
 import { newestUsableCopy, takeoverOf } from './recovery.ts'
@@ -97,11 +97,16 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
   const group = recoveryGroup(view, volume)
   const copy = newestUsableCopy(view, group) ?? wholeCopies(group)[0]
   const giveUp = `\`swarmctl volume rm --force ${reference}\` starts without ${volume.isReplaced ? 'the missing' : 'the'} data${unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''}`
-  if (!copy) return [...others, giveUp]
+  const keep =
+    volume.presence === 'missing' && node
+      ? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`
+      : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
+  if (!copy) return [keep, ...others, giveUp]
   const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length
   const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
   return [
+    keep,
     ...(takeover?.kind === 'due' && takeover.atMs > nowMs
       ? [`a copy takes over at ${toSecond(formatTime(takeover.atMs))}`]
       : []),

@@ -108,7 +108,7 @@ export function announceObject(
   if (Action !== 'keep') return
   const fields = Changes.map(({ Path }) => Path).join(', ')
   stderr.write(
-    `network ${Name} differs from the Compose file (${fields}) and stays as it is: networks cannot be changed. Remove the stack and deploy it again, or give the network another name.\n`,
+    `network ${Name} differs from the Compose file (${fields}) and stays as it is: networks cannot be changed. Give the network another name, or remove the stack and deploy it again.\n`,
   )
 }
 

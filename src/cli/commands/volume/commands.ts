@@ -62,7 +62,7 @@ async function prune(context: Context, flags: Flags): Promise<void> {
   if (Deleted.length > 0) context.stdout.write(`Deleted Volumes:\n${Deleted.join('\n')}\n`)
   if (Spared.length > 0) {
     context.stderr.write(
-      `Not deleted, because they may have writes that no other volume has ("${PROGRAM} volume rm --force" deletes them):\n${Spared.join('\n')}\n`,
+      `Not deleted, because they may have writes that no other volume has ("${PROGRAM} volume backup" saves them, "${PROGRAM} volume rm --force" deletes them):\n${Spared.join('\n')}\n`,
     )
   }
   if (Errors.length > 0) throw new CliError(Errors.join('\n'))

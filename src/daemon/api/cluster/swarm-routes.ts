@@ -129,7 +129,7 @@ export async function refuseEnginesSwarm(engine: Engine, signal?: AbortSignal): 
 export function enginesSwarmProblem(engine: Engine, info: Readonly<Record<string, unknown>>): string | undefined {
   const state = asText(asObject(info.Swarm).LocalNodeState)
   if (state === '' || state === 'inactive') return undefined
-  return `The Docker Engine at ${engine.name} is part of a swarm of its own (${state}). Take it out of that swarm first: docker -H ${engine.name} swarm leave --force. On the last manager this deletes its services, secrets, configs and overlay networks: \`swarmctl -H ${engine.name} swarm import --output swarm.yml\` saves them first`
+  return `The Docker Engine at ${engine.name} is part of a swarm of its own (${state}). On a manager, save that swarm with \`swarmctl -H ${engine.name} swarm import --output swarm.yml\`. Then take the engine out of it: docker -H ${engine.name} swarm leave --force. On the last manager this deletes its services, secrets, configs and overlay networks`
 }
 
 async function init(server: Server, call: Call): Promise<void> {
