@@ -4,10 +4,14 @@
 //
 // So this class writes only one batch at a time. After a failed write, it opens the directory again before the next write, because LevelDB
 // then removes the damaged end of the log. No acknowledged write is lost, because the damaged end contains only the failed write.
+//
+// It does not open a damaged directory (level-damage.ts), because LevelDB would go on without the damaged part and delete it.
 
 import { Level } from 'level'
 import { type Clock, sleep } from './clock.ts'
-import { errorMessage } from './errors.ts'
+import { errorCode, errorMessage } from './errors.ts'
+import { checkLevelDirectory, damagedLevel } from './level-damage.ts'
+import { LevelMark, levelMarkPath } from './level-mark.ts'
 import { Turns } from './turns.ts'
 
 export type LevelOperation =
@@ -25,6 +29,8 @@ export interface LevelFileOptions {
   readonly directory: string
   readonly compression: boolean
   readonly fullDisk: FullDiskPolicy | undefined
+  /** Needed if an older version may replace the directory, because it would leave the mark of the synced writes behind. */
+  readonly owner?: string
 }
 
 export interface LevelWriteOptions {
@@ -45,9 +51,15 @@ export function isDiskFull(error: unknown): boolean {
   return false
 }
 
+/** Everything that belongs to a LevelDB directory. Move or delete it together. */
+export function levelPaths(directory: string): readonly string[] {
+  return [directory, levelMarkPath(directory)]
+}
+
 /** Throws LevelDB's errors unchanged; callers translate them into their own error codes. */
 export class LevelFile {
   readonly #options: LevelFileOptions
+  readonly #mark: LevelMark
   readonly #turns = new Turns()
   readonly #closing = new AbortController()
   #opened: Records | undefined
@@ -59,17 +71,22 @@ export class LevelFile {
 
   constructor(options: LevelFileOptions) {
     this.#options = options
+    this.#mark = new LevelMark(options.directory, options.owner ?? '')
   }
 
-  /** If the disk is full and there is a policy for this, waits for free space. */
+  /**
+   * If the disk is full and there is a policy for this, waits for free space.
+   * @throws {CodedError} LEVEL_DAMAGED if a file is damaged or a synced write is lost; the directory is then unchanged
+   */
   async open(): Promise<void> {
-    for (;;) {
-      try {
-        await this.#open()
-        return
-      } catch (error) {
-        await this.#untilRetry(error)
-      }
+    const { directory } = this.#options
+    await checkLevelDirectory(directory, await this.#mark.read())
+    try {
+      await this.#openWithRetry()
+    } catch (error) {
+      const cause = error instanceof Error ? error.cause : undefined
+      if (errorCode(cause) !== 'LEVEL_CORRUPTION') throw error
+      throw damagedLevel(directory, `is damaged: ${errorMessage(cause)}`)
     }
   }
 
@@ -95,12 +112,24 @@ export class LevelFile {
   async close(): Promise<void> {
     this.giveUp()
     await this.#turns.idle()
+    await this.#mark.close()
     await this.#opened?.close()
   }
 
   get #level(): Records {
     if (!this.#opened) throw new Error('the directory is not open')
     return this.#opened
+  }
+
+  async #openWithRetry(): Promise<void> {
+    for (;;) {
+      try {
+        await this.#open()
+        return
+      } catch (error) {
+        await this.#untilRetry(error)
+      }
+    }
   }
 
   async #open(): Promise<void> {
@@ -121,6 +150,8 @@ export class LevelFile {
       if (this.#failure !== undefined) throw this.#failure
       try {
         await this.#level.batch(batch, batchOptions(sync))
+        // Level neither writes nor syncs an empty batch.
+        if (sync && batch.length > 0) this.#mark.advance()
         return
       } catch (error) {
         if (!isDiskFull(error) || this.#options.fullDisk === undefined) {
@@ -144,7 +175,7 @@ export class LevelFile {
     try {
       if (again) await this.#untilRetry(cause)
       else await this.#options.fullDisk?.onFull()
-      await this.open()
+      await this.#openWithRetry()
     } catch (error) {
       this.#failure = error
       throw error

@@ -1,0 +1,27 @@
+// Moves damaged files out of the way, so that new ones can take their place. Nothing deletes them: they may be the last copy.
+
+import { existsSync } from 'node:fs'
+import { mkdir, open, rename } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+
+/**
+ * Moves those of `paths` that exist, in their order, into a new folder `damaged-TIME` beside the first. When the promise resolves, the move
+ * survives a crash.
+ * @param paths files or directories of one directory
+ * @returns the folder; undefined if none of the paths exists
+ */
+export async function setAside(paths: readonly string[], wallMs: number): Promise<string | undefined> {
+  const present = paths.filter((path) => existsSync(path))
+  if (present[0] === undefined) return undefined
+  const parent = dirname(present[0])
+  let time = Math.floor(wallMs)
+  while (existsSync(join(parent, `damaged-${time}`))) time++
+  const folder = join(parent, `damaged-${time}`)
+  await mkdir(folder, { recursive: true, mode: 0o700 })
+  for (const path of present) await rename(path, join(folder, basename(path)))
+  for (const path of [folder, parent]) {
+    const directory = await open(path, 'r')
+    await directory.sync().finally(() => directory.close())
+  }
+  return folder
+}
