@@ -32,8 +32,10 @@ export async function checkLevelDirectory(directory: string, synced: SyncedPosit
       const { wholeBytes, flaw } = readLevelLog(file)
       // Only a mark shows that the writes in a hole were never synced.
       if (flaw === 'changed' || (flaw === 'hole' && !synced)) throw refuse(`is damaged after byte ${wholeBytes}`)
-      if (number === synced?.log && wholeBytes < synced.sizeBytes)
+      if (number !== synced?.log) return
+      if (wholeBytes < synced.sizeBytes)
         throw refuse(`has lost acknowledged writes: ${synced.sizeBytes} bytes were synced, and ${wholeBytes} are left`)
+      if (file.readUInt32LE() !== synced.head) throw refuse('has the content of another log')
     })
   }
 }

@@ -3,7 +3,7 @@
 //
 // The mark is written after the log's sync and has no sync of its own. So it may be behind after a power cut, but it is never ahead.
 
-import { constants, readdirSync, statSync } from 'node:fs'
+import { closeSync, constants, openSync, readdirSync, readSync, statSync } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from './crc32c.ts'
@@ -14,6 +14,8 @@ export interface SyncedPosition {
   /** number of the write-ahead log */
   readonly log: number
   readonly sizeBytes: number
+  /** the checksum with which that log begins; it tells the log from an earlier one under its name */
+  readonly head: number
 }
 
 const FORMAT = 1
@@ -29,6 +31,7 @@ export class LevelMark {
   readonly #owner: string
   readonly #turns = new Turns()
   #file: FileHandle | undefined
+  #last: SyncedPosition | undefined
 
   /** @param owner the mark of another owner is ignored; at most 64 characters */
   constructor(directory: string, owner: string) {
@@ -39,8 +42,8 @@ export class LevelMark {
   /** undefined if there is no valid mark, as in the data of versions that wrote none */
   async read(): Promise<SyncedPosition | undefined> {
     const text = await readFile(levelMarkPath(this.#directory), 'latin1').catch(() => '')
-    const [, log, sizeBytes] = text.split(' ')
-    const position = { log: Number(log), sizeBytes: Number(sizeBytes) }
+    const [, log, sizeBytes, head] = text.split(' ')
+    const position = { log: Number(log), sizeBytes: Number(sizeBytes), head: Number(head) }
     return text.slice(0, MARK_BYTES) === this.#encode(position) ? position : undefined
   }
 
@@ -48,6 +51,7 @@ export class LevelMark {
   advance(): void {
     const position = this.#endOfLog()
     if (!position) return
+    this.#last = position
     const write = async (): Promise<void> => {
       this.#file ??= await open(levelMarkPath(this.#directory), constants.O_WRONLY | constants.O_CREAT, 0o600)
       await this.#file.write(this.#encode(position), 0, 'latin1')
@@ -63,18 +67,30 @@ export class LevelMark {
     await file?.close()
   }
 
-  /** The kernel answers both calls from memory; waiting for the thread pool would delay each write by two turns of the event loop. */
+  /** The kernel answers these calls from memory; waiting for the thread pool would delay each write by two turns of the event loop. */
   #endOfLog(): SyncedPosition | undefined {
     try {
       const log = levelNumbers(readdirSync(this.#directory), 'log').at(-1) ?? 0
-      return { log, sizeBytes: statSync(join(this.#directory, levelName(log, 'log'))).size }
+      const path = join(this.#directory, levelName(log, 'log'))
+      return { log, sizeBytes: statSync(path).size, head: log === this.#last?.log ? this.#last.head : headOf(path) }
     } catch {
       return undefined
     }
   }
 
-  #encode({ log, sizeBytes }: SyncedPosition): string {
-    const line = `${FORMAT} ${log} ${sizeBytes} ${this.#owner}`
+  #encode({ log, sizeBytes, head }: SyncedPosition): string {
+    const line = `${FORMAT} ${log} ${sizeBytes} ${head} ${this.#owner}`
     return `${`${line} ${crc32c(Buffer.from(line))}`.padEnd(MARK_BYTES - 1)}\n`
   }
+}
+
+function headOf(path: string): number {
+  const head = Buffer.alloc(4)
+  const file = openSync(path, 'r')
+  try {
+    readSync(file, head)
+  } finally {
+    closeSync(file)
+  }
+  return head.readUInt32LE()
 }
