@@ -23,6 +23,8 @@ export interface CoreLimits {
    */
   readonly electionTicks: number
   readonly heartbeatTicks: number
+  /** how long a member waits for the other voters after its start, before it votes without them (start-guard.ts) */
+  readonly startWaitTicks: number
   /** maximum size of the entries in one append message; a larger entry is sent alone */
   readonly maxMessageBytes: number
   /** maximum number of unanswered appends to one follower */
@@ -140,6 +142,7 @@ export interface CoreStatus extends SoftState {
 export const DEFAULT_LIMITS: CoreLimits = {
   electionTicks: 10,
   heartbeatTicks: 2,
+  startWaitTicks: 0,
   maxMessageBytes: 1024 * 1024,
   maxInflightMessages: 256,
   maxInflightBytes: 8 * 1024 * 1024,

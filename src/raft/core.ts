@@ -7,6 +7,7 @@ import { assert } from '../lib/errors.ts'
 import { Ballot } from './ballot.ts'
 import type { CoreContext } from './context.ts'
 import { type CoreOptions, type CoreStatus, DEFAULT_LIMITS, type Ready, type SoftState } from './core-types.ts'
+import { stateLost } from './damage.ts'
 import { Election } from './election.ts'
 import { type AppendResult, Leadership } from './leadership.ts'
 import { RaftLog } from './log.ts'
@@ -16,6 +17,7 @@ import type { VoteResult } from './quorum.ts'
 import { refuseReads } from './read-rounds.ts'
 import { Requests } from './requests.ts'
 import { SAFETY_RULES } from './rules.ts'
+import { StartGuard } from './start-guard.ts'
 import type { ConfChange, ConfState, HardState, Message, RaftId, RefusalCode, Role, SnapshotMeta } from './types.ts'
 import { WriteQueue } from './write-queue.ts'
 
@@ -32,6 +34,7 @@ const RELUCTANT_TIMEOUTS = 3
 
 export class RaftCore {
   readonly #context: CoreContext
+  readonly #guard: StartGuard
   readonly #election: Election
   readonly #requests: Requests
   readonly #writes = new WriteQueue()
@@ -42,6 +45,8 @@ export class RaftCore {
   #campaignsToPass = 0
   /** how many election timeouts it has skipped since it last knew a leader */
   #campaignsPassed = 0
+  /** The leader of this term has an acknowledgement of this member for the entries up to this index. */
+  #acknowledged = { term: 0, index: 0 }
   /** a snapshot that has replaced the log and is not yet in a Ready */
   #restored: SnapshotMeta | undefined
   /** values in the last Ready, so that the next one reports only changes */
@@ -63,7 +68,8 @@ export class RaftCore {
       membership: new Membership(rules, log),
       outbox: new Outbox(id, () => ballot.term),
     }
-    this.#election = new Election(this.#context)
+    this.#guard = new StartGuard(this.#context)
+    this.#election = new Election(this.#context, this.#guard)
     this.#requests = new Requests(this.#context)
     this.#lastHardState = stored.hardState
     this.#lastSoftState = this.softState()
@@ -71,6 +77,7 @@ export class RaftCore {
 
   tick(): void {
     this.#requests.tick()
+    this.#guard.tick()
     if (this.#leadership) {
       if (!this.#leadership.tick()) this.#follow('')
     } else if (this.#election.tick()) {
@@ -96,6 +103,7 @@ export class RaftCore {
     this.#campaignsPassed = 0
   }
 
+  /** @throws {CodedError} RAFT_STATE_LOST if the message shows that this member has lost acknowledged entries */
   step(message: Message): void {
     if (this.#admit(message)) this.#handle(message)
     this.#settle()
@@ -330,8 +338,7 @@ export class RaftCore {
         break
       case 'heartbeat':
         this.#heard(message.from)
-        this.#context.log.commitTo(message.commit)
-        this.#context.outbox.send(message.from, { kind: 'heartbeat-reply', readContext: message.readContext })
+        this.#heartbeat(message)
         break
       case 'install-snapshot':
         this.#heard(message.from)
@@ -372,7 +379,20 @@ export class RaftCore {
     this.#election.heardLeader()
   }
 
-  #append({ from, prevIndex, prevTerm, entries, commit }: MessageOf<'append'>): void {
+  /** The commit index of a heartbeat is never beyond what this member has acknowledged. */
+  #heartbeat({ from, term, commit, readContext }: MessageOf<'heartbeat'>): void {
+    const { log, outbox } = this.#context
+    if (commit > log.lastIndex) throw forgotten(commit)
+    this.#acknowledged = { term, index: commit }
+    // A log that was set back may have other entries than the leader's, unless it ends with one of this leader.
+    if (log.lastTerm === term) {
+      log.commitTo(commit)
+      this.#guard.end()
+    }
+    outbox.send(from, { kind: 'heartbeat-reply', readContext })
+  }
+
+  #append({ from, term, prevIndex, prevTerm, entries, commit }: MessageOf<'append'>): void {
     const { log, outbox } = this.#context
     const accept = (index: number) =>
       outbox.sendAfterPersist(from, { kind: 'append-reply', index, reject: false, hintIndex: 0, hintTerm: 0 })
@@ -382,6 +402,7 @@ export class RaftCore {
     }
     const last = log.appendAfter(prevIndex, prevTerm, entries)
     if (last === undefined) {
+      if (term === this.#acknowledged.term && prevIndex <= this.#acknowledged.index) throw forgotten(prevIndex)
       const hint = log.lastAgreeing(prevIndex, prevTerm)
       const body = { kind: 'append-reply', index: prevIndex, reject: true } as const
       outbox.send(from, { ...body, hintIndex: hint.index, hintTerm: hint.term })
@@ -389,6 +410,7 @@ export class RaftCore {
     }
     this.#writes.cutAfter(log.writing)
     log.commitTo(Math.min(commit, last))
+    if (log.lastTerm === term && last >= commit) this.#guard.end()
     accept(last)
   }
 
@@ -410,7 +432,7 @@ export class RaftCore {
     if (this.#role !== (pre ? 'pre-candidate' : 'candidate')) return
     // Ignore a late reply to an earlier pre-vote. A grant repeats the term of its request, which is now this member's term plus one.
     if (pre && granted && term !== this.#context.ballot.term + 1) return
-    this.#tally(this.#election.record(from, granted))
+    this.#tally(pre ? this.#election.recordPreVote(from, granted) : this.#election.record(from, granted))
   }
 
   #forwarded(message: MessageOf<'propose'> | MessageOf<'read-index'>): void {
@@ -445,7 +467,7 @@ export class RaftCore {
     if (campaign === 'pre-vote') {
       this.#role = 'pre-candidate'
       this.#election.ask(true, false)
-      this.#tally(this.#election.record(id, true))
+      this.#tally(this.#election.recordPreVote(id, true))
       return
     }
     this.#role = 'candidate'
@@ -470,6 +492,7 @@ export class RaftCore {
     else if (this.#role === 'pre-candidate') this.#campaign('vote')
     else {
       this.#role = 'leader'
+      this.#guard.end()
       this.#lead(this.#context.id)
       this.#leadership = new Leadership(this.#context)
     }
@@ -517,6 +540,12 @@ export class RaftCore {
     const changed = ballot.term !== last.term || ballot.vote !== last.vote || (writes && log.commit !== last.commit)
     return changed ? { term: ballot.term, vote: ballot.vote, commit: log.commit } : undefined
   }
+}
+
+function forgotten(index: number): Error {
+  return stateLost(
+    `it lacks entry ${index}, which it has acknowledged, so its disk or machine was set back to an earlier time`,
+  )
 }
 
 function fromLeader(message: Message): boolean {

@@ -3,19 +3,22 @@
 
 import type { CoreContext } from './context.ts'
 import { type VoteResult, voteResult } from './quorum.ts'
+import type { StartGuard } from './start-guard.ts'
 import type { Message, RaftId } from './types.ts'
 
 type VoteRequest = Extract<Message, { readonly kind: 'vote' }>
 
 export class Election {
   readonly #context: CoreContext
+  readonly #guard: StartGuard
   readonly #votes = new Map<RaftId, boolean>()
   /** ticks since the leader's last message, this member's last vote for another member, or the last `reset` */
   #elapsed = 0
   #timeoutTicks = 0
 
-  constructor(context: CoreContext) {
+  constructor(context: CoreContext, guard: StartGuard) {
     this.#context = context
+    this.#guard = guard
     this.reset()
   }
 
@@ -66,6 +69,19 @@ export class Election {
     return voteResult(this.#context.membership.sets, this.#votes)
   }
 
+  /** Counts a pre-vote. This member's own one counts as soon as the guard allows it. */
+  recordPreVote(voter: RaftId, granted: boolean): VoteResult {
+    const { id, ballot, log } = this.#context
+    const own = { term: ballot.term, lastIndex: log.lastIndex, lastTerm: log.lastTerm }
+    if (voter !== id) {
+      // A member that grants a pre-vote is not ahead of this one.
+      if (granted) this.#guard.heard(voter, own)
+      this.record(voter, granted)
+    }
+    if (this.#guard.allows({ ...own, term: own.term + 1 })) this.record(id, true)
+    return voteResult(this.#context.membership.sets, this.#votes)
+  }
+
   /**
    * Answers a vote request for the current term, or a pre-vote for a later term.
    * @param leader the leader that this member follows in the current term; '' if it knows none
@@ -75,7 +91,10 @@ export class Election {
     const free = request.pre
       ? request.term > ballot.term
       : rules.mayVote(ballot.vote, request.from) && (leader === '' || leader === request.from)
-    if (!free || !log.isUpToDate(request.lastIndex, request.lastTerm)) {
+    const { from, term, pre, lastIndex, lastTerm, transfer } = request
+    this.#guard.heard(from, { term: pre ? term - 1 : term, lastIndex, lastTerm })
+    // The target of a transfer has the leader's whole log.
+    if (!free || !log.isUpToDate(lastIndex, lastTerm) || !(transfer || this.#guard.allows(request))) {
       outbox.send(request.from, { kind: 'vote-reply', pre: request.pre, granted: false })
     } else if (request.pre) {
       outbox.send(request.from, { kind: 'vote-reply', pre: true, granted: true }, request.term)

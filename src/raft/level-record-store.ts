@@ -2,6 +2,7 @@
 
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { type FullDiskPolicy, isDiskFull, LevelFile } from '../lib/level-file.ts'
+import { stateLost } from './damage.ts'
 import type { RecordOperation, RecordStore, RecordWriteOptions } from './record-store.ts'
 
 const LOCKED = 'LEVEL_LOCKED'
@@ -11,17 +12,21 @@ export class LevelRecordStore implements RecordStore {
   readonly #directory: string
   readonly #file: LevelFile
 
-  /** @param fullDisk what to do when the disk is full; without it, all writes fail after the disk was full once */
-  constructor(directory: string, fullDisk?: FullDiskPolicy) {
+  /**
+   * @param fullDisk what to do when the disk is full; without it, all writes fail after the disk was full once
+   * @param owner the member's id
+   */
+  constructor(directory: string, fullDisk?: FullDiskPolicy, owner = '') {
     this.#directory = directory
     // Encrypted records do not get smaller, so LevelDB must not waste time on compression.
-    this.#file = new LevelFile({ directory, compression: false, fullDisk })
+    this.#file = new LevelFile({ directory, compression: false, fullDisk, owner })
   }
 
   async open(): Promise<void> {
     try {
       await this.#file.open()
     } catch (error) {
+      if (errorCode(error) === 'LEVEL_DAMAGED') throw stateLost(errorMessage(error))
       const cause = error instanceof Error ? (error.cause ?? error) : error
       if (errorCode(cause) === LOCKED)
         throw new CodedError('RAFT_STORAGE_LOCKED', `${this.#directory} is in use by another process`, { cause })

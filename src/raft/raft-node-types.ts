@@ -85,6 +85,8 @@ export const MAX_PROPOSAL_BYTES = MAX_ENTRY_BYTES - 64
 
 export interface RaftNodeOptions<Result> {
   readonly id: RaftId
+  /** true if this member has had state, so that an empty storage means a loss */
+  readonly hasJoined?: boolean | undefined
   /** opened and closed by the node */
   readonly storage: RaftStorage
   readonly stateMachine: StateMachine<Result>

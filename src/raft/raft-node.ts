@@ -2,13 +2,14 @@
 // entries. Other folders use only this class, with its storage and transport.
 
 import { sleep } from '../lib/clock.ts'
-import { assert, CodedError } from '../lib/errors.ts'
+import { assert, CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { Scope, untilAborted } from '../lib/scope.ts'
 import { ApplyQueue } from './apply-queue.ts'
 import { isJoint } from './conf-change.ts'
 import { bootstrapState, RaftCore } from './core.ts'
 import { CoreDriver } from './core-driver.ts'
 import { DEFAULT_LIMITS, type ProposalResult, type Ready, type SoftState } from './core-types.ts'
+import { stateLost } from './damage.ts'
 import { LeaderWatch } from './leader-watch.ts'
 import { MembershipWaiters } from './membership-waiters.ts'
 import { NodeEvents } from './node-events.ts'
@@ -33,6 +34,8 @@ import type { ConfChange, ConfState, Entry, Member, RaftId, StoredState } from '
 
 /** `beginAnew` applies this many entries, which takes some milliseconds, and then lets other work run. */
 const ENTRIES_PER_SLICE = 50
+/** In election timeouts. A member without a leader sends a pre-vote after two at most. */
+const START_WAIT = 3
 
 /**
  * Call `run` once. Before that, call `bootstrap` or `beginAnew` on the first member of a new cluster. Requests fail
@@ -151,7 +154,7 @@ export class RaftNode<Result> {
   /**
    * Recovers the state from disk, then takes part in the cluster until `signal` aborts. Transfer the leadership before
    * you stop a leader. At the end, `run` closes the storage and the transport.
-   * @throws {CodedError} errors that stop a node: RAFT_FORMAT_UNKNOWN, RAFT_RECORD_CORRUPT, RAFT_KEY_UNKNOWN,
+   * @throws {CodedError} errors that stop a node: those of `isDamage`, RAFT_FORMAT_UNKNOWN,
    *   RAFT_STORAGE_FAILED, RAFT_STORAGE_LOCKED; or a broken invariant
    */
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
@@ -332,6 +335,8 @@ export class RaftNode<Result> {
   async #recover(): Promise<void> {
     const { id, random, storage, stateMachine, transport, clock, log } = this.#options
     const stored = await this.#open()
+    const loss = this.#options.hasJoined && storage.isEmpty ? 'its log is missing' : storage.lossOf(id)
+    if (loss !== undefined) throw stateLost(loss)
     const reader = storage.readSnapshot()
     if (reader) {
       try {
@@ -342,7 +347,11 @@ export class RaftNode<Result> {
     }
     if (this.#scope.signal.aborted) return
     const { commitNewsMs } = this.#config
-    const limits = { commitNewsWaits: commitNewsMs > 0, ...this.#config.limits }
+    const limits = {
+      commitNewsWaits: commitNewsMs > 0,
+      startWaitTicks: START_WAIT * this.#electionTicks,
+      ...this.#config.limits,
+    }
     const core = new RaftCore({ id, random, stored, limits })
     const schedule = () => this.#driver?.schedule()
     const onError = (error: unknown) => this.#fail(error)
@@ -534,6 +543,10 @@ export class RaftNode<Result> {
     this.#core = undefined
     this.#driver?.stop()
     this.#apply?.stop()
+    // Only the present leader knows of the loss. After a restart without that leader, this member would vote again. If the note cannot
+    // be written, the loss is still the error that counts.
+    if (errorCode(error) === 'RAFT_STATE_LOST')
+      this.#options.storage.markLost(this.id, errorMessage(error)).catch(() => {})
     this.#scope.spawn('raft', () => Promise.reject(error))
   }
 

@@ -10,18 +10,21 @@ import type { RecordOperation, RecordStore } from './record-store.ts'
 import { type RecoveredState, recoverState } from './storage-recovery.ts'
 import {
   chunkKey,
+  decodeLost,
   encodeEntry,
   encodeKept,
+  encodeLost,
   encodeSnapshot,
   encodeState,
   encodeStoreFormat,
   entryKey,
   FORMAT_KEY,
   keptKey,
+  LOST_KEY,
   SNAPSHOT_KEY,
   STATE_KEY,
 } from './stored-records.ts'
-import type { Entry, HardState, SnapshotMeta, StoredState } from './types.ts'
+import type { Entry, HardState, RaftId, SnapshotMeta, StoredState } from './types.ts'
 
 /** Maximum size of a snapshot's chunk. */
 const MAX_CHUNK_BYTES = 1024 * 1024
@@ -121,8 +124,8 @@ export class RaftStorage {
 
   /**
    * Opens the store and returns the member's durable state, which is empty for a new member.
-   * @throws {CodedError} RAFT_STORAGE_LOCKED; RAFT_STORAGE_FAILED; RAFT_RECORD_CORRUPT if durable data is damaged or
-   *   missing; RAFT_KEY_UNKNOWN; RAFT_FORMAT_UNKNOWN
+   * @throws {CodedError} RAFT_STORAGE_LOCKED; RAFT_STORAGE_FAILED; RAFT_STATE_LOST or RAFT_RECORD_CORRUPT if durable data
+   *   is damaged or missing; RAFT_KEY_UNKNOWN; RAFT_FORMAT_UNKNOWN
    */
   async open(): Promise<StoredState> {
     await this.#records.open()
@@ -149,6 +152,19 @@ export class RaftStorage {
     if (!this.isEmpty)
       throw new CodedError('RAFT_STORAGE_NOT_EMPTY', 'this node is already a member of a cluster: it has a Raft log')
     await this.replace(state, chunks)
+  }
+
+  /** Notes durably that the member `id` must not start from this state again. */
+  markLost(id: RaftId, reason: string): Promise<void> {
+    this.#queue.push({ kind: 'put', key: LOST_KEY, value: this.#codec.seal(LOST_KEY, encodeLost({ id, reason })) })
+    return this.#flushed()
+  }
+
+  /** The reason that `markLost` has noted for this member. */
+  lossOf(id: RaftId): string | undefined {
+    const record = this.#records.get(LOST_KEY)
+    const lost = record && decodeLost(this.#codec.open(LOST_KEY, record))
+    return lost?.id === id ? lost.reason : undefined
   }
 
   /** Replaces the whole stored state atomically. */

@@ -17,7 +17,7 @@ export interface RecordWriteOptions {
 
 /** Keys are ASCII and sorted by their bytes. A `[from, to)` range excludes `to`. */
 export interface RecordStore {
-  /** @throws {CodedError} RAFT_STORAGE_LOCKED if another process uses the store, RAFT_STORAGE_FAILED */
+  /** @throws {CodedError} RAFT_STORAGE_LOCKED if another process uses the store; RAFT_STATE_LOST; RAFT_STORAGE_FAILED */
   open(): Promise<void>
   close(): Promise<void>
   /** Call this before `close`: writes that wait for free disk space then fail instead. */

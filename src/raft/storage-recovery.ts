@@ -1,5 +1,5 @@
 // Reads a member's durable state at the start and proves that it is complete. A write that a crash interrupted was
-// never acknowledged and may be missing. If anything else is missing or damaged, the node stops with an error.
+// never acknowledged and may be missing. If anything else is missing or damaged, the member stops with an error.
 
 import { EMPTY_STATE } from './core.ts'
 import type { KeptSnapshot, SnapshotRecord } from './kept-snapshots.ts'
@@ -118,7 +118,7 @@ async function readLog(
   for await (const [key, value] of records.range(...ENTRY_RANGE)) {
     const index = indexOfEntryKey(key)
     firstStored ??= index
-    if (index > snapshotIndex && (last?.index ?? 0) < snapshotIndex) {
+    if (index > snapshotIndex && (last === undefined || last.index < snapshotIndex)) {
       entries = []
       last = { index: snapshotIndex, term: snapshotTerm }
     }

@@ -5,7 +5,7 @@ import { decode, encode } from '../lib/codec.ts'
 import { decodeConfState, encodeConfState } from './conf-state-codec.ts'
 import type { KeptSnapshot, SnapshotRecord } from './kept-snapshots.ts'
 import { corrupt, unknownFormat } from './record-codec.ts'
-import type { Entry, EntryKind, HardState } from './types.ts'
+import type { Entry, EntryKind, HardState, RaftId } from './types.ts'
 
 /** Increase this when the kinds of records or their keys change. */
 const STORE_FORMAT = 1
@@ -13,10 +13,13 @@ const ENTRY_FORMAT = 1
 const STATE_FORMAT = 1
 const SNAPSHOT_FORMAT = 1
 const KEPT_FORMAT = 1
+const LOST_FORMAT = 1
 
 export const FORMAT_KEY = 'format'
 export const STATE_KEY = 'state'
 export const SNAPSHOT_KEY = 'snapshot'
+/** Versions that do not know this record ignore it. */
+export const LOST_KEY = 'lost'
 export const ENTRY_RANGE = ['entry/', 'entry0'] as const
 export const CHUNK_RANGE = ['chunk/', 'chunk0'] as const
 export const KEPT_RANGE = ['kept/', 'kept0'] as const
@@ -125,6 +128,22 @@ export function decodeKept(key: string, plain: Uint8Array): KeptSnapshot {
   const [, replacedMs, snapshot] = decodeFields(key, plain, KEPT_FORMAT, 3)
   if (typeof replacedMs !== 'number' || !(snapshot instanceof Uint8Array)) throw corrupt(key, 'it is no snapshot')
   return { ...decodeSnapshot(snapshot, key), replacedMs }
+}
+
+/** Says that the member `id` has lost state, although all records are whole. */
+export interface LostRecord {
+  readonly id: RaftId
+  readonly reason: string
+}
+
+export function encodeLost({ id, reason }: LostRecord): Uint8Array {
+  return encode([LOST_FORMAT, id, reason])
+}
+
+export function decodeLost(plain: Uint8Array): LostRecord {
+  const [, id, reason] = decodeFields(LOST_KEY, plain, LOST_FORMAT, 3)
+  if (typeof id !== 'string' || typeof reason !== 'string') throw corrupt(LOST_KEY, 'it names no member')
+  return { id, reason }
 }
 
 export function encodeStoreFormat(): Uint8Array {

@@ -10,7 +10,7 @@ import { RecordCodec } from '../../src/raft/record-codec.ts'
 import type { RaftTransport } from '../../src/raft/transport.ts'
 import { TextList } from './simulated-cluster.ts'
 
-const nobody: RaftTransport = {
+export const NO_PEERS: RaftTransport = {
   start: () => {},
   setMembers: () => {},
   send: () => {},
@@ -29,7 +29,7 @@ export function startProposer(directory: string, options: { readonly bootstrap?:
     id: 'n1',
     storage,
     stateMachine: machine,
-    transport: nobody,
+    transport: NO_PEERS,
     clock,
     random,
     log: silentLog,

@@ -1,12 +1,14 @@
 import { spawn } from 'node:child_process'
-import { readdir, stat, truncate } from 'node:fs/promises'
+import { readdir, readFile, stat, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import t, { type Test } from 'tap'
 import { SystemClock } from '../../src/lib/clock.ts'
+import { levelMarkPath } from '../../src/lib/level-mark.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { LevelRecordStore } from '../../src/raft/level-record-store.ts'
+import { SNAPSHOT_KEY } from '../../src/raft/stored-records.ts'
 import { SimulatedDisk } from '../sim/disk.ts'
 import { VirtualClock } from '../sim/virtual-clock.ts'
 import { quickOrFull } from '../support/soak.ts'
@@ -41,9 +43,16 @@ t.test('an incomplete last write in LevelDB was never acknowledged and may be mi
   const directory = join(t.testdir(), 'raft')
   const first = storageOn(new LevelRecordStore(directory))
   await first.open()
-  for (const index of [1, 2, 3]) await first.write({ entries: [entry(index, 1)] })
+  for (const index of [1, 2]) await first.write({ entries: [entry(index, 1)] })
   await first.close()
+  const mark = await readFile(levelMarkPath(directory))
+  const crashing = storageOn(new LevelRecordStore(directory))
+  await crashing.open()
+  await crashing.write({ entries: [entry(3, 1)] })
+  await crashing.close()
   await tearTail(directory, 5)
+  await t.rejects(storageOn(new LevelRecordStore(directory)).open(), { code: 'RAFT_STATE_LOST' }, 'after its sync')
+  await writeFile(levelMarkPath(directory), mark)
   const second = storageOn(new LevelRecordStore(directory))
   const { entries } = await second.open()
   t.same(
@@ -65,9 +74,19 @@ t.test('a second process learns that the disk is in use', async (t) => {
 })
 
 t.test('a LevelDB that cannot be opened causes an error', async (t) => {
-  const directory = t.testdir({ raft: { CURRENT: 'MANIFEST-000001\n', 'MANIFEST-000001': 'garbage' } })
+  const directory = t.testdir({ raft: { LOCK: {} } })
   const storage = storageOn(new LevelRecordStore(join(directory, 'raft')))
   await t.rejects(storage.open(), { code: 'RAFT_STORAGE_FAILED', message: /cannot be opened/ })
+})
+
+t.test('a compacted log without the record of its snapshot is corrupt', async (t) => {
+  const records = new MemoryRecordStore()
+  const storage = storageOn(records)
+  await storage.open()
+  const hardState = { term: 1, vote: '', commit: 5 }
+  await storage.replace({ hardState, snapshot: meta(5, 1), entries: [entry(6, 1)] }, chunks('a'))
+  await records.write([{ kind: 'delete', key: SNAPSHOT_KEY }])
+  await t.rejects(storageOn(records).open(), { code: 'RAFT_RECORD_CORRUPT' })
 })
 
 t.test('the simulated disk loses only writes that were not synced', async (t) => {

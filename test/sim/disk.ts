@@ -5,8 +5,10 @@ import type { Clock } from '../../src/lib/clock.ts'
 import { compareText } from '../../src/lib/compare-text.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
+import { stateLost } from '../../src/raft/damage.ts'
 import type { RecordOperation, RecordStore } from '../../src/raft/record-store.ts'
 import { applyOperations } from '../raft/memory-record-store.ts'
+import type { Damage } from '../support/file-damage.ts'
 
 export interface DiskFaults {
   /** duration of a synced write, uniform in [min, max] */
@@ -32,6 +34,8 @@ export class SimulatedDisk {
   #durable = new Map<string, Uint8Array>()
   #unsynced: Unsynced[] = []
   #handle: Handle | undefined
+  /** Stands for LevelFile's mark of the synced writes, which shows that the content is older. */
+  #isBehindMark = false
   faults: DiskFaults
   /** from now on, every write fails, as on a full or broken disk */
   broken = false
@@ -66,9 +70,48 @@ export class SimulatedDisk {
   erase(): void {
     this.#durable = new Map()
     this.#unsynced = []
+    this.#isBehindMark = false
+  }
+
+  /** Takes a snapshot of the machine. The result sets the disk back to it, mark included; no process may have the disk open then. */
+  freeze(): () => void {
+    const durable = new Map(this.#durable)
+    return () => {
+      this.#durable = new Map(durable)
+      this.#unsynced = []
+    }
+  }
+
+  /** Damages one record, or with `missing` sometimes all. No process may have the disk open. */
+  damage(damage: Damage): void {
+    const records = [...this.#durable]
+    const [key, value] = records[this.#random.below(records.length)] ?? []
+    if (key === undefined || value === undefined) return
+    // The first byte is the format. LevelFile's checksums keep a wrong one from looking like a newer version.
+    const at = 1 + this.#random.below(value.length - 1)
+    switch (damage) {
+      case 'missing':
+        if (this.#random.float() < 0.3) this.erase()
+        else this.#durable.delete(key)
+        break
+      case 'empty':
+      case 'cut short':
+        this.#durable.set(key, value.subarray(0, damage === 'empty' ? 0 : at))
+        break
+      case 'a wrong byte':
+        this.#durable.set(
+          key,
+          value.map((byte, offset) => (offset === at ? byte ^ 0x15 : byte)),
+        )
+        break
+      case 'older':
+        this.#isBehindMark = true
+        break
+    }
   }
 
   open(handle: Handle): Map<string, Uint8Array> {
+    if (this.#isBehindMark) throw stateLost('the simulated disk has lost synced writes')
     if (this.#handle) throw new CodedError('RAFT_STORAGE_LOCKED', 'the simulated disk is in use')
     this.#handle = handle
     const records = new Map(this.#durable)

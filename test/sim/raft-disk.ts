@@ -49,6 +49,14 @@ export class SimDisk {
     return write
   }
 
+  /** Takes a snapshot of the synced content. The result sets the disk back to it. */
+  freeze(): () => void {
+    const image = this.#image
+    return () => {
+      this.#image = image
+    }
+  }
+
   /** @param below chooses how many of the unsynced writes survive */
   crash(below: (bound: number) => number): void {
     for (let survivors = below(this.#queue.length + 1); survivors > 0; survivors--) this.complete()

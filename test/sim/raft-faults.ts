@@ -40,6 +40,16 @@ export function breakRule(broken: BrokenRule): Pick<SimulationOptions, 'rules' |
   }
 }
 
+/** Conditions in which committed entries are often on only two of three disks. */
+export const LAGGING: Partial<Profile> = {
+  voters: 3,
+  durationMs: 8_000,
+  lossRate: 0,
+  crashEveryMs: Infinity,
+  partitionEveryMs: 4_000,
+  partitionMs: 20_000,
+}
+
 /** Conditions in which the broken rule soon becomes visible: crashes, short partitions, and the rule's own subject. */
 export function provoke(broken: BrokenRule): Partial<Profile> {
   const rough: Partial<Profile> = {

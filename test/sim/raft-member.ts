@@ -71,7 +71,7 @@ export class SimMember {
   get up(): boolean {
     return this.#core !== undefined
   }
-  /** The cluster has removed the member and told it so, so it has stopped for good. */
+  /** The member has stopped for good: the cluster has removed it and told it so, or its disk is lost. */
   get retired(): boolean {
     return this.#retired
   }
@@ -115,6 +115,17 @@ export class SimMember {
     this.#disk.crash((bound) => this.#random.below(bound))
     this.#listener?.onCrash()
     this.#listener = undefined
+  }
+
+  /** The disk cannot be used any more, so the member stops for good. */
+  loseDisk(): void {
+    this.#retired = true
+    this.crash()
+  }
+
+  /** See `SimDisk.freeze`. Set the disk back only while the member is down. */
+  freezeDisk(): () => void {
+    return this.#disk.freeze()
   }
 
   /** Passes an input to the core and carries out the results; does nothing while the member is down. */

@@ -21,6 +21,17 @@ t.test('complete nodes keep all guarantees with faults and recover, and a seed r
   }
 })
 
+t.test('complete nodes notice damaged disks and are replaced, and all guarantees hold', async (t) => {
+  for (const [damage, seed] of variants([
+    ['files', 16],
+    ['set back', 3],
+  ] as const)) {
+    const { failure, damaged } = await simulateNodes({ seed, damage })
+    t.equal(failure, undefined, damage)
+    t.ok(damaged > 0, damage)
+  }
+})
+
 soakTest('complete nodes with new seeds keep all guarantees', async (t) => {
   const random = new SystemRandom()
   const first = random.below(2 ** 31)

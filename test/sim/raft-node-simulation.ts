@@ -1,21 +1,32 @@
 // A simulated cluster of complete RaftNodes: production's driver, storage and transport on virtual time. The faults are broken and
-// stalled networks, killed processes, machines without power, lost unsynced writes and drifting clocks; an operator changes the
-// membership. It is slower than raft-simulation.ts, which runs only the core, and checks the same guarantees.
+// stalled networks, killed processes, machines without power, lost unsynced writes, damaged disks and drifting clocks; an operator
+// changes the membership. It is slower than raft-simulation.ts, which runs only the core, and checks the same guarantees.
 
 import { createHash } from 'node:crypto'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { ConnectionRaftTransport } from '../../src/raft/connection-raft-transport.ts'
+import { isDamage } from '../../src/raft/damage.ts'
 import { RaftNode } from '../../src/raft/raft-node.ts'
 import { RaftStorage } from '../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../src/raft/record-codec.ts'
 import type { ConfChangeStep, Member, RaftId } from '../../src/raft/types.ts'
+import { DAMAGES } from '../support/file-damage.ts'
 import { CALM_DISK, SimulatedDisk } from './disk.ts'
 import type { RegisterOperation } from './linearizability.ts'
 import { CALM, SimulatedNetwork } from './network.ts'
 import { RaftCheckers, Violation } from './raft-checkers.ts'
 import { History } from './raft-clients.ts'
+import {
+  DAMAGE_EVERY_MS,
+  type DamageKind,
+  damageOf,
+  REPLACE_RETRY_MS,
+  RESTART_SPREAD_MS,
+  replacementStep,
+  SET_BACK_MS,
+} from './raft-damage.ts'
 import { RegisterMachine } from './raft-register-machine.ts'
 import { encodeOperation } from './raft-registers.ts'
 import type { SimulationResult } from './raft-simulation.ts'
@@ -35,9 +46,12 @@ const NONE = new Set(['PROPOSAL_DROPPED', 'NO_LEADER', 'NOT_LEADER', 'PROPOSAL_Q
 
 export async function simulateNodes(options: {
   readonly seed: number
+  /** default: chosen by the seed */
+  readonly damage?: DamageKind
   readonly onTrace?: (line: string) => void
 }): Promise<SimulationResult> {
-  return new NodeSimulation(options.seed, options.onTrace ?? (() => {})).run()
+  const { seed, damage = damageOf(seed), onTrace = () => {} } = options
+  return new NodeSimulation(seed, damage, onTrace).run()
 }
 
 class NodeSimulation {
@@ -58,19 +72,27 @@ class NodeSimulation {
   readonly #keepEntries: number
   /** removed members, which stay away once they know it */
   readonly #gone = new Set<RaftId>()
+  readonly #damage: DamageKind
+  /** Members whose disks were damaged. No other member may stop with such an error. */
+  readonly #victims = new Set<RaftId>()
+  /** No disk is damaged until all members have applied this entry, which proves that they know of the last change of members. */
+  #settledIndex = Infinity
+  #damaged = 0
+  #frozen: { readonly id: RaftId; readonly setBack: () => void } | undefined
   #members = 0
   #healed = false
   #events = 0
   #highestTerm = 0
   #failure: Error | undefined
 
-  constructor(seed: number, onTrace: (line: string) => void) {
+  constructor(seed: number, damage: DamageKind, onTrace: (line: string) => void) {
     const random = new SeededRandom(seed)
     this.#random = random
+    this.#damage = damage
     this.#onTrace = onTrace
     this.#durationMs = 10_000 + random.float() * 20_000
     this.#voters = 3 + random.below(3)
-    this.#drift = random.float() < 0.5 ? 1 + random.float() * 0.4 : 1
+    this.#drift = random.float() < 0.5 && damage !== 'set back' ? 1 + random.float() * 0.4 : 1
     this.#snapshotInterval = random.float() < 0.7 ? 5 + random.below(60) : 10_000
     this.#keepEntries = random.below(20)
     this.#network = new SimulatedNetwork({ clock: this.#clock, random: random.fork() })
@@ -99,6 +121,7 @@ class NodeSimulation {
       applied: this.#checkers.highestApplied,
       terms: this.#highestTerm,
       members: this.#members,
+      damaged: this.#damaged,
     }
   }
 
@@ -110,6 +133,7 @@ class NodeSimulation {
       const change = { steps: [{ kind: 'add-voter', member: memberOf(id) } as const] }
       await this.#wait(first.node.changeMembership(change), 10_000)
     }
+    this.#settledIndex = first.node.status().lastIndex + 1
   }
 
   async #launch(): Promise<Running> {
@@ -136,6 +160,7 @@ class NodeSimulation {
     const machine = new RegisterMachine(id, this.#checkers)
     const node = new RaftNode<string>({
       id,
+      hasJoined: this.#victims.has(id),
       storage,
       stateMachine: machine,
       transport,
@@ -158,7 +183,9 @@ class NodeSimulation {
     this.#running.set(id, running)
     void node.run({ signal: running.abort.signal }).catch((error: unknown) => {
       // The code of a killed process continues to run here and may fail; that of a running one must not.
-      if (this.#running.get(id) === running) this.#fail(error)
+      if (this.#running.get(id) !== running) return
+      if (isDamage(error) && this.#victims.has(id)) this.#replace(id).catch((next: unknown) => this.#fail(next))
+      else this.#fail(error)
     })
     return running
   }
@@ -209,13 +236,14 @@ class NodeSimulation {
       () => this.#partition(),
     )
     this.#every(
-      sometimes(0.6, () => between(1_000, 6_000), Infinity),
+      sometimes(this.#damage === 'none' ? 0.6 : 0, () => between(1_000, 6_000), Infinity),
       () => this.#changeMembership(),
     )
     this.#every(
       sometimes(0.4, () => between(1_000, 6_000), Infinity),
       () => this.#transfer(),
     )
+    if (this.#damage !== 'none') this.#every(DAMAGE_EVERY_MS, () => this.#damageDisk())
     const thinkMs = between(20, 400)
     const clients = 2 + random.below(4)
     for (let client = 0; client < clients; client++) this.#clientLater(thinkMs)
@@ -238,8 +266,60 @@ class NodeSimulation {
     const all = how === 'power' && this.#random.float() < 0.3
     for (const { id } of all ? [...this.#running.values()] : [victim]) {
       this.#stop(id, how)
-      this.#clock.setTimer(this.#random.float() * 4_000, () => this.#restart(id))
+      this.#clock.setTimer(this.#random.float() * 4_000, () => {
+        if (!this.#healed) this.#restart(id)
+      })
     }
+  }
+
+  #damageDisk(): void {
+    const ids = [...this.#disks.keys()].filter((id) => !this.#gone.has(id))
+    const isSettled = (id: RaftId): boolean => {
+      const running = this.#running.get(id)
+      return running !== undefined && (statusOf(running)?.applied ?? 0) >= this.#settledIndex
+    }
+    if (this.#frozen || !ids.every(isSettled)) return
+    const id = this.#pick(ids)!
+    const disk = this.#disks.get(id)!
+    if (this.#damage === 'set back') {
+      this.#trace(`a snapshot of the machine of ${id} is taken`)
+      this.#frozen = { id, setBack: disk.freeze() }
+      return
+    }
+    const damage = this.#pick(DAMAGES)!
+    this.#stop(id, 'kill')
+    this.#trace(`the disk of ${id} is damaged: ${damage}`)
+    this.#victims.add(id)
+    disk.damage(damage)
+    this.#restart(id)
+  }
+
+  async #replace(damaged: RaftId): Promise<void> {
+    this.#damaged++
+    this.#settledIndex = Infinity
+    this.#gone.add(damaged)
+    this.#stop(damaged, 'kill')
+    const fresh = memberOf((await this.#launch()).id)
+    const next = (): void => {
+      const leader = this.#leader()
+      const status = leader?.node.status()
+      const step = status && replacementStep(status.conf, damaged, fresh)
+      if (step) leader?.node.changeMembership({ steps: [step] }).catch(ignoreCoded)
+      if (status && !step) this.#settledIndex = status.lastIndex + 1
+      else this.#clock.setTimer(REPLACE_RETRY_MS, next)
+    }
+    next()
+  }
+
+  /** @returns the members that stay down meanwhile */
+  #setBack(): readonly RaftId[] {
+    if (!this.#frozen) return []
+    const stopped = this.#random.float() < 0.5 ? [...this.#disks.keys()] : [this.#frozen.id]
+    for (const id of stopped) if (this.#running.has(id)) this.#stop(id, 'kill')
+    this.#trace(`${this.#frozen.id} is set back`)
+    this.#victims.add(this.#frozen.id)
+    this.#frozen.setBack()
+    return stopped
   }
 
   #restart(id: RaftId): void {
@@ -340,9 +420,12 @@ class NodeSimulation {
     this.#healed = true
     this.#network.faults = CALM
     this.#network.healAll()
+    const stopped = this.#setBack()
     for (const [id, disk] of this.#disks) {
       disk.faults = CALM_DISK
-      this.#restart(id)
+      if (stopped.includes(id))
+        this.#clock.setTimer(SET_BACK_MS + this.#random.float() * RESTART_SPREAD_MS, () => this.#restart(id))
+      else this.#restart(id)
     }
     const done = new Set<RaftId>()
     const poll = () => {

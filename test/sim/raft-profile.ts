@@ -74,6 +74,7 @@ export function drawProfile(random: SeededRandom): Profile {
     patienceMs: between(500, 5_000),
     limits: {
       heartbeatTicks: 1 + random.below(3),
+      startWaitTicks: 30,
       maxMessageBytes: sometimes(0.5, () => between(40, 2_000), 1_000_000),
       maxInflightMessages: sometimes(0.5, () => 1 + random.below(8), 256),
       maxUncommittedBytes: sometimes(0.2, () => between(200, 5_000), 1_000_000),

@@ -7,7 +7,7 @@ import { SAFETY_RULES } from '../../src/raft/rules.ts'
 import { ScriptCluster } from '../raft/script-cluster.ts'
 import { quickOrFull, soakTest, variants } from '../support/soak.ts'
 import { type Property, Violation } from './raft-checkers.ts'
-import { BROKEN_RULES, type BrokenRule, breakRule, provoke } from './raft-faults.ts'
+import { BROKEN_RULES, type BrokenRule, breakRule, LAGGING, provoke } from './raft-faults.ts'
 import { simulate } from './raft-simulation.ts'
 
 const FIXED_SEEDS = quickOrFull(1, 20)
@@ -34,6 +34,25 @@ soakTest('new seeds keep all guarantees and recover', async (t) => {
     t.equal(result.failure, undefined, `seed ${seed}`)
   }
   t.comment(`seeds ${first} to ${seed - 1}`)
+})
+
+t.test('members with damaged disks are replaced, and all guarantees hold', async (t) => {
+  for (const damage of ['files', 'set back'] as const) {
+    const runs = [1, 2, 3, 4].map((seed) => simulate({ seed, damage, profile: { durationMs: 10_000 } }))
+    for (const { failure } of runs) t.equal(failure, undefined, damage)
+    t.ok(runs.some(({ damaged }) => damaged > 0))
+  }
+})
+
+t.test('the checkers detect a member that was set back and votes at once', async (t) => {
+  const run = (seed: number, startWaitTicks: number) =>
+    simulate({ seed, damage: 'set back', profile: { ...LAGGING, limits: { startWaitTicks } } }).failure
+  for (let seed = 1; seed < 200; seed++) {
+    if (!(run(seed, 0) instanceof Violation)) continue
+    t.equal(run(seed, 30), undefined, `seed ${seed} is innocent when the member waits`)
+    return
+  }
+  t.fail('by no seed')
 })
 
 t.test('a seed repeats its run exactly', async (t) => {

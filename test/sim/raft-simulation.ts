@@ -3,12 +3,22 @@
 
 import { createHash } from 'node:crypto'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { isDamage } from '../../src/raft/damage.ts'
 import { SAFETY_RULES, type SafetyRules } from '../../src/raft/rules.ts'
 import { bootstrapState, EMPTY_STATE } from '../../src/raft/stored-state.ts'
 import type { ConfChangeStep, ConfState, Member, Message, RaftId } from '../../src/raft/types.ts'
 import type { RegisterOperation } from './linearizability.ts'
 import { RaftCheckers, Violation } from './raft-checkers.ts'
 import { History, MemberRequests } from './raft-clients.ts'
+import {
+  DAMAGE_EVERY_MS,
+  type DamageKind,
+  damageOf,
+  REPLACE_RETRY_MS,
+  RESTART_SPREAD_MS,
+  replacementStep,
+  SET_BACK_MS,
+} from './raft-damage.ts'
 import type { StoredSnapshot } from './raft-disk.ts'
 import { EventQueue } from './raft-events.ts'
 import { type MemberEnvironment, SimMember } from './raft-member.ts'
@@ -21,6 +31,8 @@ export interface SimulationOptions {
   readonly answerBeforeSync?: boolean
   /** replaces values that the seed would choose */
   readonly profile?: Partial<Profile>
+  /** default: chosen by the seed, but none if `profile` is given */
+  readonly damage?: DamageKind
   readonly onTrace?: (line: string) => void
 }
 
@@ -35,6 +47,8 @@ export interface SimulationResult {
   readonly applied: number
   readonly terms: number
   readonly members: number
+  /** how many members have stopped with a damaged disk */
+  readonly damaged: number
 }
 
 const MAX_MEMBERS = 7
@@ -58,6 +72,11 @@ class Simulation {
   readonly #digest = createHash('sha256')
   /** cut directions, by partition */
   readonly #partitions = new Set<(from: RaftId, to: RaftId) => boolean>()
+  readonly #damage: DamageKind
+  /** No disk is damaged until all members have applied this entry, which proves that they know of the last replacement. */
+  #settledIndex = 0
+  #damaged = 0
+  #frozen: { readonly member: SimMember; readonly setBack: () => void } | undefined
   #healed = false
   #eventCount = 0
   #highestTerm = 0
@@ -65,7 +84,14 @@ class Simulation {
   constructor(options: SimulationOptions) {
     this.#options = options
     this.#random = new SeededRandom(options.seed)
-    this.#profile = { ...drawProfile(this.#random), ...options.profile }
+    this.#damage = options.damage ?? (options.profile ? 'none' : damageOf(options.seed))
+    this.#profile = {
+      ...drawProfile(this.#random),
+      ...(this.#damage !== 'none' && { membershipEveryMs: Infinity }),
+      // A member hears all others during its wait only if their clocks are about as fast as its own.
+      ...(this.#damage === 'set back' && { drift: 1 }),
+      ...options.profile,
+    }
   }
 
   run(): SimulationResult {
@@ -89,6 +115,7 @@ class Simulation {
       applied: this.#checkers.highestApplied,
       terms: this.#highestTerm,
       members: this.#members.size,
+      damaged: this.#damaged,
     }
   }
 
@@ -108,6 +135,9 @@ class Simulation {
     this.#every(partitionEveryMs, () => this.#partition())
     this.#every(membershipEveryMs, () => this.#changeMembership())
     this.#every(transferEveryMs, () => this.#transfer())
+    if (this.#damage === 'files') this.#every(DAMAGE_EVERY_MS, () => this.#damageDisk())
+    if (this.#damage === 'set back')
+      this.#events.after(this.#random.float() * this.#profile.durationMs, () => this.#freeze())
   }
 
   #step(limitMs: number): boolean {
@@ -161,7 +191,7 @@ class Simulation {
       this.#events.after(late + this.#random.float() * delayMs, () => {
         const target = this.#members.get(to)
         this.#trace(`${from} > ${to} ${describe(message)}`)
-        target?.receive(message, snapshot)
+        if (target) this.#deliver(target, message, snapshot)
         if (snapshot && first)
           sender.later(delayMs, () => sender.input((core) => core.reportSnapshot(to, target?.up ?? false)))
       })
@@ -170,6 +200,46 @@ class Simulation {
     if (snapshot) sender.later(2_000, () => sender.input((core) => core.reportSnapshot(to, false)))
     else if (this.#random.float() < noticeRate)
       sender.later(delayMs, () => sender.input((core) => core.reportUnreachable(to)))
+  }
+
+  #deliver(target: SimMember, message: Message, snapshot: StoredSnapshot | undefined): void {
+    try {
+      target.receive(message, snapshot)
+    } catch (error) {
+      // No other member may believe that it has lost entries.
+      if (!isDamage(error) || !this.#healed || target !== this.#frozen?.member) throw error
+      this.#replace(target)
+    }
+  }
+
+  /** The core never sees what its storage refuses, so all kinds of damage to a file are the same here. */
+  #damageDisk(): void {
+    const members = [...this.#members.values()].filter((member) => !member.retired)
+    if (members.every((member) => member.appliedIndex >= this.#settledIndex)) this.#replace(this.#pick(members)!)
+  }
+
+  #freeze(): void {
+    const member = this.#pick([...this.#members.values()])!
+    this.#trace(`a snapshot of the machine of ${member.id} is taken`)
+    this.#frozen = { member, setBack: member.freezeDisk() }
+  }
+
+  #replace(damaged: SimMember): void {
+    const fresh = memberOf(`n${this.#members.size + 1}`)
+    this.#trace(`${damaged.id} is damaged, and ${fresh.id} replaces it`)
+    this.#damaged++
+    this.#settledIndex = Infinity
+    damaged.loseDisk()
+    this.#launch(fresh.id)
+    const next = (): void => {
+      const leader = this.#leader()
+      const status = leader?.core?.status()
+      const step = status && replacementStep(status.conf, damaged.id, fresh)
+      if (step) leader?.input((core) => core.proposeConfChange({ steps: [step] }))
+      if (status && !step) this.#settledIndex = status.lastIndex + 1
+      else this.#events.after(REPLACE_RETRY_MS, next)
+    }
+    next()
   }
 
   /** Starts a client's next operation. If an answer does not arrive in time, the client stops waiting for it. */
@@ -215,7 +285,7 @@ class Simulation {
       if (this.#random.float() < this.#profile.noticeRate) this.#notice(member, victim.id)
     }
     this.#events.after(this.#random.float() * this.#profile.downMs, () => {
-      if (!victim.up && !victim.retired) this.#boot(victim)
+      if (!this.#healed && !victim.up && !victim.retired) this.#boot(victim)
     })
   }
 
@@ -286,7 +356,22 @@ class Simulation {
     this.#trace('healed')
     this.#healed = true
     this.#partitions.clear()
-    for (const member of this.#members.values()) if (!member.up && !member.retired) this.#boot(member)
+    const stopped = this.#setBack()
+    for (const member of this.#members.values()) {
+      if (stopped.includes(member))
+        this.#events.after(SET_BACK_MS + this.#random.float() * RESTART_SPREAD_MS, () => this.#boot(member))
+      else if (!member.up && !member.retired) this.#boot(member)
+    }
+  }
+
+  /** @returns the members that stay down meanwhile */
+  #setBack(): readonly SimMember[] {
+    if (!this.#frozen) return []
+    const stopped = this.#random.float() < 0.5 ? [...this.#members.values()] : [this.#frozen.member]
+    for (const member of stopped) if (member.up) member.crash()
+    this.#trace(`${this.#frozen.member.id} is set back`)
+    this.#frozen.setBack()
+    return stopped
   }
 
   /** Liveness: there must be a leader, a write through each member, and the same state on all members. */
