@@ -256,6 +256,11 @@ export class ClusterNode {
     return this.#managerRole.manager
   }
 
+  /** While the state of this node's manager is damaged: a text for users that says what is wrong and what to do. */
+  get damage(): string | undefined {
+    return this.#managerRole.damage
+  }
+
   /** Whether the encryption of this manager's keys on disk matches the cluster's autolock setting. */
   get keysAreSettled(): boolean {
     return this.#managerRole.keysAreSettled
@@ -342,6 +347,11 @@ export class ClusterNode {
    */
   beginAnew(given: SwarmSpec, from: number | undefined): Promise<void> {
     return this.#managerRole.beginAnew(given, from)
+  }
+
+  /** If the manager's state is damaged, keeps its readable part for `beginAnew`. Call this after `run` has ended. */
+  salvage(): Promise<void> {
+    return this.#managerRole.salvage()
   }
 
   /**

@@ -5,6 +5,7 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode } from '../lib/errors.ts'
+import { levelPaths } from '../lib/level-file.ts'
 import type { Log } from '../lib/log.ts'
 
 export interface EarlierStateOptions {
@@ -51,7 +52,9 @@ export class EarlierState {
     const hasRaftLog = await this.#hasRaftLog()
     const before = await namesIn(directory)
     // The node's files go first and return last, so that no node starts without its log after a crash.
-    const moved = [...nodeFiles, raftLog, raftKey].map((path) => basename(path)).filter((name) => before.includes(name))
+    const moved = [...nodeFiles, ...levelPaths(raftLog), raftKey]
+      .map((path) => basename(path))
+      .filter((name) => before.includes(name))
     const folder = join(directory, `earlier-${Math.floor(clock.wallMs())}`)
     if (moved.length > 0) await mkdir(folder, { mode: 0o700 })
     for (const name of moved) await rename(join(directory, name), join(folder, name))

@@ -108,7 +108,8 @@ export class Swarmd {
     if (this.#joiningAs !== undefined) return { kind: 'pending', nodeId: this.#joiningAs }
     const { node, failure } = this.#runner
     if (!node) return failure ? { kind: 'error', message: failure } : { kind: 'inactive' }
-    const { nodeId, address: nodeAddress, manager } = node
+    const { nodeId, address: nodeAddress, manager, damage } = node
+    if (damage) return { kind: 'error', message: damage, isDamaged: true }
     if (!manager) return { kind: 'worker', nodeId, nodeAddress, managers: node.managers }
     return {
       kind: 'manager',
@@ -187,11 +188,12 @@ export class Swarmd {
   /** Makes this machine the only manager of the cluster in a backup. @returns the node's id */
   restore(request: RestoreRequest): Promise<string> {
     return this.#turns.take(async () => {
-      if (this.node || this.#locked) throw swarmExists()
-      await this.#earlier.refuseRaftLog()
+      if ((this.node && !this.node.damage) || this.#locked) throw swarmExists()
+      if (!this.node) await this.#earlier.refuseRaftLog()
       const { clock, random, log } = this.#options
       const addresses = this.#chooseAddresses(request)
       const { identity, membership, state } = restoredNode({ request, addresses, wallMs: clock.wallMs(), random })
+      await this.#runner.stop()
       await this.#begin(identity, membership, { first: state })
       const { nodeId, clusterId } = identity
       log.warn({ nodeId, clusterId, index: request.backup.index }, 'swarm restored from a backup')
@@ -244,14 +246,14 @@ export class Swarmd {
       this.#locked = false
       this.#options.log.info({ nodeId: identity.nodeId }, 'unlocked')
       this.#runner.start(node)
-      await this.#runner.waitUntil(() => node.manager?.status() !== undefined, UNLOCK_TIMEOUT_MS)
+      await this.#runner.waitUntil(() => (node.manager?.status() ?? node.damage) !== undefined, UNLOCK_TIMEOUT_MS)
     })
   }
 
   /** Makes this manager the only manager of its cluster, without asking the others. If that fails, the manager continues as before. */
   async #forceNewCluster(running: ClusterNode, request: InitRequest): Promise<string> {
     const before = await this.#membershipFile.read()
-    if (!running.manager) throw notManager()
+    if (!running.manager && !running.damage) throw notManager()
     if (!before) throw missingFile(this.#membershipFile.path)
     const addresses = this.#addressesAgain(request, before)
     // A manager that could not start again from its disk must not become the only one.
@@ -263,6 +265,7 @@ export class Swarmd {
     const membership = newMembership(addresses, managers, newRaftId(nodeId, random))
     const node = this.#newNode(identity, membership)
     try {
+      await running.salvage()
       await node.beginAnew(request.given, request.fromSnapshot)
     } catch (error) {
       log.error({ code: errorCode(error), reason: errorMessage(error) }, 'force-new-cluster failed')

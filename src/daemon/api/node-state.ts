@@ -11,7 +11,7 @@ export type ClusterState =
   /** This machine is joining: it has a node id, but is not connected to the cluster yet. */
   | { readonly kind: 'pending'; readonly nodeId: string }
   | { readonly kind: 'locked' }
-  | { readonly kind: 'error'; readonly message: string }
+  | { readonly kind: 'error'; readonly message: string; readonly isDamaged?: true }
   | {
       readonly kind: 'worker'
       readonly nodeId: string
@@ -53,9 +53,14 @@ export function requireManager(state: ClusterState): ManagerState {
     case 'pending':
       throw notManager('Manager is being prepared or has trouble connecting to the cluster.')
     case 'inactive':
-    case 'error':
       throw notManager()
+    case 'error':
+      throw state.isDamaged ? new CodedError('NOT_MANAGER', state.message) : notManager()
   }
+}
+
+export function isDamaged(state: ClusterState): boolean {
+  return state.kind === 'error' && state.isDamaged === true
 }
 
 export function notManager(

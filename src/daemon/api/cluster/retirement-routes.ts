@@ -80,6 +80,8 @@ async function leave(server: Server, call: Call): Promise<void> {
       'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
     )
   }
+  if (state.kind === 'error' && state.isDamaged && !force)
+    throw new CodedError('CONFLICT', `${state.message} To delete the state and leave all the same, use \`--force\`.`)
   if (state.kind === 'manager' && !force) throw managerLeaveRefusal(state, server.clock.wallMs())
   await cluster.leave(force)
   server.events.refresh()

@@ -24,7 +24,7 @@ import {
   versionParameter,
 } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
-import { requireManager, swarmExists } from '../node-state.ts'
+import { isDamaged, requireManager, swarmExists } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 
 type Server = ServerContext<MembershipAccess & DiskAccess>
@@ -138,7 +138,7 @@ async function init(server: Server, call: Call): Promise<void> {
   const state = call.state()
   if (state.kind !== 'inactive' && !body.ForceNewCluster) throw swarmExists()
   // ForceNewCluster starts from a manager's state, so it is refused on a worker. On a machine in no cluster, the flag has no effect.
-  if (state.kind !== 'inactive') requireManager(state)
+  if (state.kind !== 'inactive' && !isDamaged(state)) requireManager(state)
   const from = call.query.get('fromSnapshot') ?? ''
   if (from !== '' && !body.ForceNewCluster) throw refusal('fromSnapshot is for ForceNewCluster')
   const fromSnapshot = from === '' ? undefined : snapshotIndex(from)
