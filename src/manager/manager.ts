@@ -67,6 +67,7 @@ export interface ManagerOptions {
   readonly raftId: string
   /** host:port at which other nodes reach this node's control port */
   readonly address: string
+  readonly hasJoined?: RaftNodeOptions<readonly TransactionResult[]>['hasJoined']
   readonly storage: RaftNodeOptions<readonly TransactionResult[]>['storage']
   readonly transport: RaftNodeOptions<readonly TransactionResult[]>['transport']
   /** overrides the snapshot settings in the cluster's spec */
@@ -171,6 +172,7 @@ export class Manager {
     const machine = new StoreMachine({ store: this.store, log: options.log, clock: options.clock })
     this.raft = new RaftNode({
       id: options.raftId,
+      hasJoined: options.hasJoined,
       storage: options.storage,
       stateMachine: machine,
       transport: options.transport,

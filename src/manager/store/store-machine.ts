@@ -130,7 +130,7 @@ export class StoreMachine {
     )
     throw new CodedError(
       'STATE_DIVERGED',
-      `this manager's state at index ${checkpoint.index} differs from the leader's; demote it, let it leave and join again to get a fresh copy`,
+      `this manager's state at index ${checkpoint.index} differs from the leader's`,
     )
   }
 }
