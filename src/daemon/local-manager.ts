@@ -1,7 +1,7 @@
 // This node's manager: connects `Manager`, which knows neither disks nor sockets, to the Raft log on disk, the control port and the
 // node's certificate.
 
-import { mkdir, rm } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupState } from '../api/backup/backup-archive.ts'
 import type { ManagerAddress } from '../api/dispatcher.ts'
@@ -23,6 +23,7 @@ import type { SecretDrivers } from '../manager/dispatcher/secret-request.ts'
 import { Manager, nodeOfRaftId } from '../manager/manager.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/membership/feature-level.ts'
 import { ConnectionRaftTransport, RAFT_PATH, RAFT_SNAPSHOT_PATH } from '../raft/connection-raft-transport.ts'
+import { stateLost } from '../raft/damage.ts'
 import { LevelRecordStore } from '../raft/level-record-store.ts'
 import { RaftStorage } from '../raft/raft-storage.ts'
 import { RecordCodec } from '../raft/record-codec.ts'
@@ -101,6 +102,7 @@ export class LocalManager {
       nodeId: identity.value.nodeId,
       raftId: membership.raftId,
       address: membership.advertiseAddress,
+      hasJoined: membership.joined,
       storage: new RaftStorage({ records: recordStore(options), codec, clock }),
       transport: this.#transport,
       secretDrivers: options.secretDrivers,
@@ -161,12 +163,6 @@ export class LocalManager {
     }
     const autolock = new Autolock({ identityFile, recordKeys, codec, stored, clock, log })
     return new LocalManager(options, codec, autolock)
-  }
-
-  /** Deletes the Raft log and its keys, because this node is no longer a manager. */
-  static async erase(directory: string, random: Random): Promise<void> {
-    await rm(raftDirectory(directory), { recursive: true, force: true })
-    await new RecordKeyFile(directory, random).remove()
   }
 
   /** Whether this manager's keys on disk are encrypted with the cluster's unlock key, or not encrypted if the cluster has none. */
@@ -234,6 +230,7 @@ export class LocalManager {
     if (!this.#listening) await this.listen()
     scope.spawn('manager', (running) => this.manager.run({ signal: running }))
     scope.spawn('membership', (running) => this.#member.keep(running))
+    scope.spawn('own log', () => this.#requireOwnLog())
     scope.spawn('autolock', (running) => this.#autolock.follow(this.manager, running))
     scope.spawn('backups', async (running) => {
       await this.manager.raft.ready
@@ -263,6 +260,17 @@ export class LocalManager {
   /** Leaves the consensus group: see `ConsensusMember.leave`. */
   leaveConsensus(signal: AbortSignal): Promise<void> {
     return this.#member.leave(signal)
+  }
+
+  /** `--force-new-cluster` gives the only manager a new id. With the one before, it would wait for a leader for good. */
+  async #requireOwnLog(): Promise<void> {
+    const { directory, membership, managers } = this.#options
+    const { raft, nodeId } = this.manager
+    await raft.ready
+    const [only, ...others] = raft.status().conf.voters
+    if (only === undefined || only === membership.raftId || others.length + managers().length > 0) return
+    if (membership.joined && nodeOfRaftId(only) === nodeId)
+      throw stateLost(`membership.json and ${raftDirectory(directory)} are from different times`)
   }
 
   #serve(): void {
@@ -311,8 +319,8 @@ export class LocalManager {
  * Opens the store of the Raft log. While the disk is full, writes to it wait instead of failing, because the other managers can go on
  * without this one.
  */
-function recordStore({ directory, disk, clock }: LocalManagerOptions): LevelRecordStore {
-  return new LevelRecordStore(raftDirectory(directory), { clock, onFull: () => disk.full() })
+function recordStore({ directory, disk, membership, clock }: LocalManagerOptions): LevelRecordStore {
+  return new LevelRecordStore(raftDirectory(directory), { clock, onFull: () => disk.full() }, membership.raftId)
 }
 
 export function raftDirectory(directory: string): string {

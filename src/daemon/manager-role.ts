@@ -1,5 +1,6 @@
 // Promotion and demotion: runs this node's manager while the node's certificate says `manager`. A promoted node joins Raft in
-// `#joinConsensus`; a demoted node deletes the cluster's state from its disk.
+// `#joinConsensus`; a demoted node deletes the cluster's state from its disk. A manager whose state is damaged stays out of Raft
+// until the others have a leader, and then joins as a new member.
 
 import { mkdir } from 'node:fs/promises'
 import type { BackupState } from '../api/backup/backup-archive.ts'
@@ -9,8 +10,13 @@ import { sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { isDiskFull } from '../lib/level-file.ts'
 import { Scope } from '../lib/scope.ts'
+import { PeerClient } from '../lib/tls-request.ts'
 import type { IssueReply } from '../manager/ca/issue-request.ts'
 import type { Manager } from '../manager/manager.ts'
+import { awaitLeader } from '../manager/membership/await-leader.ts'
+import { damageAdvice, type ManagerDamage } from '../manager/membership/damage-advice.ts'
+import { OWN_FEATURE_LEVEL } from '../manager/membership/feature-level.ts'
+import { isDamage } from '../raft/damage.ts'
 import { Engine } from './api/engine/engine.ts'
 import type { ScheduledBackups } from './backup/scheduled-backups.ts'
 import { type CurrentIdentity, certificateOf } from './identity/identity.ts'
@@ -20,6 +26,8 @@ import { LocalManager } from './local-manager.ts'
 import type { Machine } from './machine.ts'
 import { parseEngineAddress } from './options.ts'
 import { SecretPlugins } from './plugins/secret-plugins.ts'
+import { RaftFiles } from './raft-files.ts'
+import { askMember } from './raft-membership.ts'
 
 export interface ManagerRoleOptions extends Machine {
   /** the swarm directory under the data root */
@@ -37,15 +45,29 @@ export interface ManagerRoleOptions extends Machine {
 
 const MANAGER_RETRY_MS = 1000
 const DISK_RETRY_MS = 1000
+/** In one run of swarmd. Each repair leaves a copy of the state on the disk. */
+const MAX_REPAIRS = 3
 
 export class ManagerRole {
   readonly #options: ManagerRoleOptions
+  readonly #files: RaftFiles
   #membership: Membership
   #local: LocalManager | undefined
+  #damage: Omit<ManagerDamage, 'directory' | 'others'> | undefined
+  #repairs = 0
 
   constructor(options: ManagerRoleOptions) {
     this.#options = options
+    this.#files = new RaftFiles(options)
     this.#membership = options.membership
+  }
+
+  /** While this manager's state is damaged: a text for users that says what is wrong and what to do. */
+  get damage(): string | undefined {
+    if (!this.#damage) return undefined
+    const { directory, managers } = this.#options
+    const others = managers().length === 0 ? 'none' : this.#repairs < MAX_REPAIRS ? 'awaited' : 'exhausted'
+    return damageAdvice({ ...this.#damage, directory, others })
   }
 
   /** This node's manager, once it is a member of the consensus group; undefined before, and on workers. */
@@ -92,10 +114,18 @@ export class ManagerRole {
     return this.#prepare((local) => local.beginAnew(given, from))
   }
 
+  /** If the state is damaged, keeps its readable part for `beginAnew`: see `RaftFiles.salvage`. Call this after `run` has ended. */
+  async salvage(): Promise<void> {
+    if (this.#damage) await this.#files.salvage(this.#membership.raftId)
+  }
+
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      if (this.role === 'manager') await this.#runManager(signal)
+      if (this.role === 'manager') await this.#runManager(signal).catch((error: unknown) => this.#repair(error, signal))
       else {
+        // This process has seen no demotion. The certificate may be an older file, and the log the cluster's only one.
+        if (await this.#files.hasLog()) await this.#setAside(signal)
+        if (signal.aborted) return
         await this.#erase(signal)
         await this.#roleChange(signal)
       }
@@ -142,7 +172,8 @@ export class ManagerRole {
 
   /** Runs until the signal aborts, the node is demoted, or the consensus group has removed this member. */
   async #runManager(signal: AbortSignal): Promise<void> {
-    const { disk, onChange, requestRenewal, clock, log } = this.#options
+    const { onChange, requestRenewal, clock, log } = this.#options
+    if (!this.#local) await this.#files.requireUsable(this.#membership.raftId)
     const local = this.#local ?? (await this.#createManager(signal))
     this.#local = local
     const scope = new Scope(signal)
@@ -166,17 +197,64 @@ export class ManagerRole {
       await scope.close()
     }
     if (signal.aborted) return
-    // The disk reserve is deleted first, because the writes below may need its space.
-    await disk.dropReserve()
+    // The log goes first, because a log without a member's id counts as damage.
+    await this.#erase(signal)
     await this.#save({ ...this.#membership, raftId: '', joined: false }, signal)
     if (signal.aborted) return
-    await this.#erase(signal)
     if (this.role === 'manager') {
       // The certificate still says `manager`. Either the one with the new role has not arrived yet, or this node was
       // promoted again in the meantime.
       requestRenewal()
       await sleep(clock, MANAGER_RETRY_MS, signal)
     }
+  }
+
+  /**
+   * Leaves damaged state untouched until the other managers have a leader, or have demoted this node.
+   * @throws `error` unless it means damage
+   */
+  async #repair(error: unknown, signal: AbortSignal): Promise<void> {
+    const code = errorCode(error)
+    if (!isDamage(error) && code !== 'STATE_DIVERGED') throw error
+    const { onChange, log } = this.#options
+    const reason = errorMessage(error)
+    // A new cluster would apply the same log again, and stop at the same entry.
+    this.#damage = { reason, canSalvage: code !== 'STATE_DIVERGED' && (await this.#files.canSalvage()) }
+    log.error({ code, reason: this.damage }, 'the Raft state of this manager is damaged')
+    onChange()
+    const scope = new Scope(signal)
+    const waits = [this.#roleChange(scope.signal)]
+    if (this.#repairs < MAX_REPAIRS) waits.push(this.#awaitLeader(scope.signal))
+    if (this.role === 'manager') await Promise.race(waits)
+    await scope.close()
+    await Promise.all(waits)
+    if (signal.aborted) return
+    this.#repairs++
+    await this.#setAside(signal)
+    this.#damage = undefined
+    onChange()
+  }
+
+  async #awaitLeader(signal: AbortSignal): Promise<void> {
+    const { identity, managers, clock } = this.#options
+    const { raftId, advertiseAddress: address } = this.#membership
+    const request = { raftId, address, featureLevel: OWN_FEATURE_LEVEL }
+    const client = new PeerClient({ credentials: identity.credentials, clock })
+    try {
+      await awaitLeader(
+        { managers, refresh: (target, limit) => askMember(client, target, 'refresh', request, limit), clock },
+        signal,
+      )
+    } finally {
+      client.close()
+    }
+  }
+
+  /** The member's id goes with its log, because the votes and acknowledgements of that id are in it. */
+  async #setAside(signal: AbortSignal): Promise<void> {
+    await this.#options.disk.dropReserve()
+    await this.writeWithRetry(() => this.#files.setAside(), signal)
+    if (!signal.aborted) await this.#save({ ...this.#membership, raftId: '', joined: false }, signal)
   }
 
   /**
@@ -217,9 +295,10 @@ export class ManagerRole {
 
   /** Deletes the Raft log and its keys. A worker has no cluster state on its disk, so its private key need not stay encrypted. */
   async #erase(signal: AbortSignal | undefined): Promise<void> {
-    const { directory, identityFile, disk, random } = this.#options
+    const { identityFile, disk } = this.#options
+    // The disk reserve is deleted first, because the next writes may need its space.
     await disk.dropReserve()
-    await LocalManager.erase(directory, random)
+    await this.#files.erase()
     if (this.role === 'manager' || !identityFile.unlockKey) return
     await this.writeWithRetry(() => identityFile.seal(undefined), signal)
   }

@@ -46,7 +46,11 @@ export function serveMembers(port: ControlPort, manager: Manager): () => void {
           const member = { ...request, nodeId: client?.nodeId ?? '' }
           if (message.url === `${PREFIX}add`) await manager.addMember(member)
           else if (message.url === `${PREFIX}leave`) await manager.releaseMember(member)
-          else await manager.refreshMember(member)
+          else {
+            // A manager with damaged state takes the answer as proof of a majority without it.
+            await manager.raft.readIndex()
+            await manager.refreshMember(member)
+          }
         }
       } catch (error) {
         status = error instanceof CodedError && !error.retryable ? 409 : 503

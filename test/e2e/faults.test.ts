@@ -1,11 +1,15 @@
 // Faults of real processes: acknowledged writes survive, and containers are replaced only where they are lost. There are three managers;
 // n3 is demoted for the faults of a worker.
 
+import { cpSync, readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
+import { damageFile } from '../support/file-damage.ts'
 import { variants } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
+import { electionsSince, markLogs, newestRaftFile } from './support/raft-log.ts'
 import { settled, taskContainers, tasksOf, wantedTasks } from './support/workload.ts'
 import { startWriters, storedSecrets, whatWasSeen } from './support/writers.ts'
 
@@ -80,6 +84,41 @@ for (const [fault, prefix, end] of variants([
         .toSorted(),
       'no task was moved',
     )
+  })
+}
+
+for (const [at, damage] of variants(['was set back to a snapshot', 'has a wrong byte in its log'] as const).entries()) {
+  t.test(`a follower that ${damage} gets a new copy by itself, and touches no container`, async (t) => {
+    const before = await allContainers()
+    const leader = await cluster.leader()
+    const [follower = n1] = others(leader)
+    const directory = join(follower.paths.swarmdData, 'swarm')
+    const snapshot = join(t.testdir(), 'swarm')
+    const setAside = (): number => readdirSync(directory).filter((name) => name.startsWith('damaged-')).length
+    const setAsideBefore = setAside()
+    const mark = markLogs(lab.hosts)
+    await follower.killSwarmd()
+    cpSync(directory, snapshot, { recursive: true, filter: (path) => !path.endsWith('/reserve') })
+    await follower.startSwarmd()
+    const prefix = `faults-damage${at}`
+    const stream = startWriters([follower], prefix)
+    await stream.more(10, WAIT_MS)
+    await stream.stop()
+    const stored = await storedSecrets(cluster, follower, prefix)
+    await follower.killSwarmd()
+    if (damage === 'was set back to a snapshot') {
+      rmSync(directory, { recursive: true })
+      cpSync(snapshot, directory, { recursive: true })
+    } else await damageFile(newestRaftFile(follower, '.log'), 'a wrong byte', undefined)
+    await follower.startSwarmd()
+
+    // A new leader has no acknowledgement to miss, so the follower then only catches up.
+    const catchesUp = () => damage === 'was set back to a snapshot' && electionsSince(mark, lab.hosts).length > 0
+    const isHealed = async () =>
+      (setAside() > setAsideBefore || catchesUp()) && (await cluster.swarmState(follower)).ControlAvailable
+    await cluster.waitFor('it is a manager again', isHealed, WAIT_MS, leader)
+    t.strictSame(await storedSecrets(cluster, follower, prefix), stored)
+    t.strictSame(await allContainers(), before, 'no container was touched')
   })
 }
 

@@ -1,13 +1,15 @@
 // One machine with Docker: from nothing to a running service, through a restart, and back to nothing.
 
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
+import { damageFile, filesBelow } from '../support/file-damage.ts'
 import { soakTest } from '../support/soak.ts'
 import { clusterFiles } from './support/cluster-files.ts'
 import { bareLab } from './support/fresh-cluster.ts'
+import { newestRaftFile } from './support/raft-log.ts'
 import { waitFor } from './support/wait-for.ts'
 
 const WAIT_MS = 120_000
@@ -59,6 +61,54 @@ t.test('a restart of swarmd restarts no container and loses no state', async (t)
   await host.restartSwarmd()
   t.match(await answer(), /^hello version=1 /)
   t.equal(await swarmctl('node', 'ls', '-q'), node)
+  t.equal(await swarmctl('stack', 'ls', '--format', '{{.Name}} {{.Services}}'), 'hello 1')
+  t.equal(await containers(), before)
+})
+
+const directory = join(host.paths.swarmdData, 'swarm')
+const damaged = () =>
+  waitFor('the damage is told', async () => (await swarmctl('info')).includes('Swarm: error'), WAIT_MS)
+
+t.test('an only manager that has lost writes touches nothing, and the command that it names works', async (t) => {
+  const before = await containers()
+  for (const name of ['kept', 'maybe-lost']) await swarmctl('config', 'create', name, '/etc/hostname')
+  await host.stopSwarmd()
+  const log = newestRaftFile(host, '.log')
+  await damageFile(log, 'cut short', undefined, 1)
+  const files = await filesBelow(join(directory, 'raft'))
+  await host.startSwarmd()
+  await damaged()
+  const told = /\.log has lost acknowledged writes.*`swarmctl swarm init --force-new-cluster`/
+  t.match(await host.swarmctl(['status']), { code: 1, stderr: told })
+  t.match((await host.docker(['info'], { to: 'swarmd' })).stdout, told)
+  t.match(await host.swarmctl(['swarm', 'leave']), { code: 1, stderr: told })
+  t.match(await host.swarmctl(['swarm', 'init']), { code: 1 })
+  t.match(await answer(), /^hello version=1 /)
+
+  await swarmctl('swarm', 'init', '--force-new-cluster')
+  t.match(await swarmctl('config', 'ls', '--format', '{{.Name}}'), /^kept/)
+  t.equal(await containers(), before)
+  const folder = readdirSync(directory).find((name) => name.startsWith('damaged-'))!
+  t.same(await filesBelow(join(directory, folder, 'raft')), files)
+})
+
+soakTest('an only manager without a readable snapshot names a restore, which works', async (t) => {
+  const before = await containers()
+  const backup = join(host.paths.dir, 'single.backup')
+  const passphrase = ['--passphrase-file', '/etc/hostname']
+  t.teardown(() => rmSync(backup, { force: true }))
+  await swarmctl('swarm', 'backup', '-o', backup, ...passphrase)
+  await host.killSwarmd()
+  rmSync(join(directory, 'raft'), { recursive: true })
+  await host.startSwarmd()
+  await damaged()
+  const { stderr } = await host.swarmctl(['status'])
+  t.match(stderr, /CURRENT is missing.*--from-backup/)
+  t.notMatch(stderr, /force-new-cluster/)
+  t.match(await host.swarmctl(['swarm', 'init', '--force-new-cluster']), { code: 1, stderr: /no readable snapshot/ })
+  await damaged()
+  await swarmctl('swarm', 'init', '--from-backup', backup, ...passphrase)
+  await host.restartSwarmd()
   t.equal(await swarmctl('stack', 'ls', '--format', '{{.Name}} {{.Services}}'), 'hello 1')
   t.equal(await containers(), before)
 })

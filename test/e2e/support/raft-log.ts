@@ -1,5 +1,6 @@
-/** Reads elections from the managers' logs, because a client need not notice them. */
-import { readFileSync } from 'node:fs'
+/** Reads elections from the managers' logs, because a client need not notice them, and finds the files of Raft. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { LabHost } from '../../../lab/lab-host.ts'
 
 interface LogLine {
@@ -28,4 +29,14 @@ export function linesSince(mark: LogMark, host: LabHost, msg: string): readonly 
 export function electionsSince(mark: LogMark, hosts: readonly LabHost[]): readonly number[] {
   const terms = hosts.flatMap((host) => linesSince(mark, host, 'leading the cluster').map(({ term }) => term ?? 0))
   return [...new Set(terms)].toSorted((a, b) => a - b)
+}
+
+export function newestRaftFile(host: LabHost, ending: '.log' | '.ldb'): string {
+  const directory = join(host.paths.swarmdData, 'swarm', 'raft')
+  return join(
+    directory,
+    readdirSync(directory)
+      .sort()
+      .findLast((name) => name.endsWith(ending))!,
+  )
 }

@@ -1,0 +1,118 @@
+// A manager's Raft log and its key on disk, while no manager runs on them: deletes them, sets them aside, or saves what is readable.
+
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+import { Readable } from 'node:stream'
+import type { Clock } from '../lib/clock.ts'
+import { writeFileDurably } from '../lib/durable-file.ts'
+import { CodedError } from '../lib/errors.ts'
+import { salvageLevelDirectory } from '../lib/level-damage.ts'
+import { levelPaths } from '../lib/level-file.ts'
+import type { Log } from '../lib/log.ts'
+import type { Random } from '../lib/random.ts'
+import { setAside } from '../lib/set-aside.ts'
+import { stateLost } from '../raft/damage.ts'
+import { LevelRecordStore } from '../raft/level-record-store.ts'
+import { RaftStorage } from '../raft/raft-storage.ts'
+import { RecordCodec } from '../raft/record-codec.ts'
+import { type SalvagedState, salvageState } from '../raft/salvage-state.ts'
+import type { IdentityFile } from './identity/identity-file.ts'
+import { RecordKeyFile } from './identity/record-key-file.ts'
+import { raftDirectory } from './local-manager.ts'
+
+export interface RaftFilesOptions {
+  /** the swarm directory under the data root */
+  readonly directory: string
+  readonly identityFile: Pick<IdentityFile, 'unlockKey'>
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
+export class RaftFiles {
+  readonly #options: RaftFilesOptions
+  readonly #log: string
+  readonly #key: RecordKeyFile
+
+  constructor(options: RaftFilesOptions) {
+    this.#options = options
+    this.#log = raftDirectory(options.directory)
+    this.#key = new RecordKeyFile(options.directory, options.random)
+  }
+
+  async hasLog(): Promise<boolean> {
+    return existsSync(this.#log) && (await readdir(this.#log)).length > 0
+  }
+
+  /**
+   * Call this before a manager starts, because it would make a new key or take a new id.
+   * @throws {CodedError} RAFT_STATE_LOST if there is a log without its key or its member's id
+   */
+  async requireUsable(raftId: string): Promise<void> {
+    if (!(await this.hasLog())) return
+    if (!existsSync(this.#key.path)) throw stateLost(`${this.#key.path} is missing`)
+    if (raftId === '') throw stateLost(`membership.json is older than ${this.#log}`)
+  }
+
+  async erase(): Promise<void> {
+    for (const path of levelPaths(this.#log)) await rm(path, { recursive: true, force: true })
+    await this.#key.remove()
+  }
+
+  /** Moves the log into a folder of its own, with a copy of the key. */
+  async setAside(): Promise<void> {
+    const { clock, log } = this.#options
+    const folder = await setAside(levelPaths(this.#log), clock.wallMs())
+    if (folder === undefined) return
+    const { path } = this.#key
+    if (existsSync(path)) await writeFileDurably(join(folder, basename(path)), await readFile(path), 0o600)
+    log.warn({ folder }, 'set the Raft log aside; it contains secrets')
+  }
+
+  /** Whether `salvage` would work. Changes nothing. */
+  async canSalvage(): Promise<boolean> {
+    return (await this.#readable()) !== undefined
+  }
+
+  /**
+   * Sets a damaged log aside, and puts its readable part in its place. Only a new cluster can start from that part: for the member
+   * `raftId`, it stays damaged.
+   * @throws {CodedError} FAILED_PRECONDITION if no snapshot is whole; nothing is changed then
+   */
+  async salvage(raftId: string): Promise<void> {
+    const { clock, log } = this.#options
+    const readable = await this.#readable()
+    if (!readable) {
+      throw new CodedError(
+        'FAILED_PRECONDITION',
+        `${this.#log} has no readable snapshot to start from. Nothing was changed; \`swarmctl status\` says what else is possible`,
+      )
+    }
+    const { state, chunks, codec } = readable
+    const fresh = `${this.#log}.new`
+    for (const path of levelPaths(fresh)) await rm(path, { recursive: true, force: true })
+    await mkdir(fresh, { mode: 0o700 })
+    const storage = new RaftStorage({ records: new LevelRecordStore(fresh), codec, clock })
+    try {
+      await storage.open()
+      await storage.replace(state, Readable.from(chunks))
+      await storage.markLost(raftId, `${this.#log} has only the readable part of a damaged log`)
+    } finally {
+      await storage.close()
+    }
+    await this.setAside()
+    await rename(fresh, this.#log)
+    for (const path of levelPaths(fresh)) await rm(path, { force: true })
+    log.warn({ lastIndex: (state.entries.at(-1) ?? state.snapshot).index }, 'kept the readable part of the Raft log')
+  }
+
+  async #readable(): Promise<(SalvagedState & { readonly codec: RecordCodec }) | undefined> {
+    const { identityFile, random } = this.#options
+    if (!existsSync(this.#key.path)) return undefined
+    const { ring } = await this.#key.load(identityFile.unlockKey)
+    const codec = new RecordCodec({ keys: ring, random })
+    const salvaged = salvageState(await salvageLevelDirectory(this.#log), codec)
+    return salvaged && { ...salvaged, codec }
+  }
+}

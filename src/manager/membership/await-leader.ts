@@ -1,0 +1,52 @@
+// A manager with damaged state gives that state up only when the other managers have a leader without it, who can send it a new copy.
+
+import type { ManagerAddress } from '../../api/dispatcher.ts'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { CodedError } from '../../lib/errors.ts'
+
+export interface AwaitLeaderOptions {
+  /** the other managers, the most likely leader first; read again before each round */
+  readonly managers: () => readonly ManagerAddress[]
+  /** Sends a `refresh` for the damaged member. @throws as `ConsensusMemberOptions.ask` */
+  readonly refresh: (target: ManagerAddress, signal: AbortSignal) => Promise<void>
+  readonly clock: Clock
+}
+
+const RETRY_MS = 1000
+/** A frozen manager must not keep this one from asking the next. */
+const ANSWER_TIMEOUT_MS = 10_000
+
+/** Resolves when a leader has answered, or `signal` aborts. */
+export async function awaitLeader(options: AwaitLeaderOptions, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    for (const target of options.managers()) {
+      const answer = await ask(options, target, signal)
+      // The leader may have become a manager after this node's list was written.
+      if (answer === 'leads' || (answer && (await ask(options, answer, signal)) === 'leads')) return
+    }
+    await sleep(options.clock, RETRY_MS, signal)
+  }
+}
+
+/** @returns the leader's address, if a follower has named it */
+async function ask(
+  { refresh, clock }: AwaitLeaderOptions,
+  target: ManagerAddress,
+  signal: AbortSignal,
+): Promise<'leads' | ManagerAddress | undefined> {
+  if (signal.aborted) return undefined
+  const limit = new AbortController()
+  const stop = (): void => limit.abort()
+  const timer = clock.setTimer(ANSWER_TIMEOUT_MS, stop)
+  signal.addEventListener('abort', stop)
+  try {
+    await refresh(target, limit.signal)
+    return 'leads'
+  } catch (error) {
+    if (!(error instanceof CodedError)) return undefined
+    return error.code === 'MEMBER_REMOVED' ? 'leads' : (error.details.leader as ManagerAddress | undefined)
+  } finally {
+    timer.cancel()
+    signal.removeEventListener('abort', stop)
+  }
+}
