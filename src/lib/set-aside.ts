@@ -21,7 +21,11 @@ export async function setAside(paths: readonly string[], wallMs: number): Promis
   for (const path of present) await rename(path, join(folder, basename(path)))
   for (const path of [folder, parent]) {
     const directory = await open(path, 'r')
-    await directory.sync().finally(() => directory.close())
+    try {
+      await directory.sync()
+    } finally {
+      await directory.close()
+    }
   }
   return folder
 }
