@@ -1,11 +1,17 @@
-// Replaces a file atomically: writes a new file, syncs it, renames it and syncs the directory. After a crash, the file has either its old
-// or its new content.
+// Writes files so that they survive a power cut. A synced file alone does not: its name is in its folder, which needs a sync of its own.
 
-import { open, rename, rm } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { fsyncSync } from 'node:fs'
+import { mkdir, open, rename, rm } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { errorCode } from './errors.ts'
+
+/** Pipes, terminals and some file systems have nothing to sync. */
+const UNSYNCABLE: ReadonlySet<string | undefined> = new Set(['EINVAL', 'ENOTSUP', 'EROFS'])
+/** Windows syncs no folder, and a user may write to a folder that he cannot read. */
+const CLOSED_FOLDER: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'EISDIR'])
 
 /**
- * When the promise resolves, the file survives a crash. After a failure, no temporary file is left.
+ * Replaces the file at once: after a crash, it has either its old or its new content. After a failure, no temporary file is left.
  * @param mode file mode: 0o600 for anything secret
  */
 export async function writeFileDurably(path: string, data: string | Uint8Array, mode: number): Promise<void> {
@@ -24,10 +30,51 @@ export async function writeFileDurably(path: string, data: string | Uint8Array, 
     await rm(temporary, { force: true }).catch(() => {})
     throw error
   }
-  const directory = await open(dirname(path), 'r')
+  await syncFolder(dirname(path))
+}
+
+/** For a path that a user has named: it may be a link, a pipe or a device, which a rename would replace. */
+export async function writeInPlace(path: string, data: string | Uint8Array, mode: number): Promise<void> {
+  const file = await open(path, 'w', mode)
   try {
-    await directory.sync()
+    const isFile = (await file.stat()).isFile()
+    if (isFile) await file.chmod(mode)
+    await file.writeFile(data)
+    if (!isFile) return
+    await file.sync()
   } finally {
-    await directory.close()
+    await file.close()
+  }
+  await syncFolder(dirname(path))
+}
+
+/** Call this after a file in the folder was created, renamed or removed. */
+export async function syncFolder(path: string): Promise<void> {
+  try {
+    const folder = await open(path, 'r')
+    try {
+      await folder.sync()
+    } finally {
+      await folder.close()
+    }
+  } catch (error) {
+    if (!UNSYNCABLE.has(errorCode(error)) && !CLOSED_FOLDER.has(errorCode(error))) throw error
+  }
+}
+
+/** As `mkdir -p`. */
+export async function makeFolderDurably(path: string, mode: number): Promise<void> {
+  const first = await mkdir(path, { recursive: true, mode })
+  if (first === undefined) return
+  for (let made = resolve(path); made.length >= resolve(first).length && made !== dirname(made); made = dirname(made))
+    await syncFolder(dirname(made))
+}
+
+/** Syncs what was written to a standard stream, if that is redirected to a file. */
+export function syncOutput(stream: object): void {
+  try {
+    if ('fd' in stream && typeof stream.fd === 'number') fsyncSync(stream.fd)
+  } catch (error) {
+    if (!UNSYNCABLE.has(errorCode(error)) && errorCode(error) !== 'EBADF') throw error
   }
 }

@@ -1,6 +1,7 @@
 // `swarmctl context import` stores an exported docker context, for machines without the docker CLI.
 
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
+import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
 import { dirname, join } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { nameProblem } from '../../api/remote-access.ts'
@@ -27,10 +28,10 @@ async function importContext(context: Context, _flags: Flags, operands: readonly
   const description = JSON.stringify({ ...parseMeta(meta), Name: name })
   for (const [path, data] of files) {
     const [, part] = TLS_FILES.exec(path) ?? []
-    if (part) write(join(contextTlsFolder(directory, name), `${part}.pem`), data, 0o700, 0o600)
+    if (part) await write(join(contextTlsFolder(directory, name), `${part}.pem`), data, 0o700, 0o600)
   }
   // meta.json is written last, because docker and swarmctl use the context as soon as this file exists.
-  write(metaFile, Buffer.from(description), 0o755, 0o644)
+  await write(metaFile, Buffer.from(description), 0o755, 0o644)
   context.stdout.write(`${name}\n`)
   context.stderr.write(`Successfully imported context ${JSON.stringify(name)}\n`)
 }
@@ -65,9 +66,9 @@ function parseMeta(data: Buffer): object {
   throw new CliError('invalid context: meta.json is not a JSON object')
 }
 
-function write(path: string, data: Uint8Array, folderMode: number, fileMode: number): void {
-  mkdirSync(dirname(path), { recursive: true, mode: folderMode })
-  writeFileSync(path, data, { mode: fileMode })
+async function write(path: string, data: Uint8Array, folderMode: number, fileMode: number): Promise<void> {
+  await makeFolderDurably(dirname(path), folderMode)
+  await writeFileDurably(path, data, fileMode)
 }
 
 export const contextImportCommand: Command = {

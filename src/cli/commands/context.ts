@@ -1,7 +1,9 @@
 // `swarmctl context` manages the certificates of users. `docker context export` copies an existing context with its key, while
 // `swarmctl context export` makes a new key. To avoid confusion, it refuses the names of this machine's contexts.
 
-import { closeSync, existsSync, openSync, rmSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { syncFolder, syncOutput } from '../../lib/durable-file.ts'
 import { ADMIN } from '../../api/people/rights.ts'
 import { rightsFromJson, rightsJson, type UserJson } from '../../api/people/user-json.ts'
 import type { AccessJson, AccessRequestJson, GrantedAccessJson } from '../../api/remote-access.ts'
@@ -48,8 +50,14 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
     }
     const granted = await ofNewManagers(LACK, client.json<GrantedAccessJson>('POST', PATH, { body }))
     const archive = contextArchive(name, granted, keyPem, context.clock.wallMs())
-    if (output === undefined) context.stdout.write(archive)
-    else writeSync(output, archive)
+    if (output === undefined) {
+      context.stdout.write(archive)
+      syncOutput(context.stdout)
+    } else {
+      writeFileSync(output, archive)
+      fsyncSync(output)
+      await syncFolder(dirname(path))
+    }
     if (path !== '-') context.stderr.write(`Written file ${JSON.stringify(path)}\n`)
     context.stderr.write((await notes(client, granted, OtherAddresses)).map((note) => `${note}\n`).join(''))
   } catch (error) {

@@ -1,7 +1,7 @@
 // `swarmctl support-bundle` saves the node's state for a bug report. The file contains no secrets.
 
-import { writeFile } from 'node:fs/promises'
 import { formatTime } from '../../lib/clock.ts'
+import { syncOutput, writeInPlace } from '../../lib/durable-file.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { BROKEN_PIPE, CliError } from '../line/cli-error.ts'
 import type { Command, Context } from '../line/command.ts'
@@ -19,10 +19,11 @@ async function run(context: Context, flags: Flags): Promise<void> {
   if (path === '-') {
     context.endWithReader(BROKEN_PIPE)
     context.stdout.write(archive)
+    syncOutput(context.stdout)
     return
   }
   try {
-    await writeFile(path, archive, { mode: 0o600 })
+    await writeInPlace(path, archive, 0o600)
   } catch (error) {
     throw new CliError(`failed to write the bundle: ${errorMessage(error)}`)
   }

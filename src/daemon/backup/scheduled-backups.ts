@@ -1,10 +1,10 @@
 // Every manager writes its own backups, on the schedule in the cluster's settings. So the loss of one manager's disk does not matter.
 
-import { mkdir, readdir, rm } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BackupSettings, backupSettings } from '../../api/cluster-settings.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../../lib/clock.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
@@ -123,7 +123,7 @@ export class ScheduledBackups {
     const { index } = view
     const sealed = await sealedBackup(view, recipient, clock)
     if (signal.aborted) return
-    await mkdir(folder, { recursive: true, mode: 0o700 })
+    await makeFolderDurably(folder, 0o700)
     const wallMs = Math.floor(clock.wallMs() / 1000) * 1000
     const name = fileName(wallMs, nodeId)
     const path = join(folder, name)

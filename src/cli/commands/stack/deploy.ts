@@ -81,7 +81,7 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
   await releasesFor(context, prepared, { message: '', rollsBackOnFailure: desired.rollsBackOnFailure === true })
   for (const warning of [...(plan.Warnings ?? []), ...warnings.values()]) context.stderr.write(`${warning}\n`)
   const out = flags.maybe('out')
-  if (out !== undefined) writePlan(out, { desired, plan })
+  if (out !== undefined) await writePlan(out, { desired, plan })
   if (!flags.on('quiet')) {
     context.stdout.write(format === 'json' ? `${JSON.stringify(plan, undefined, 2)}\n` : planText(plan))
   }

@@ -2,11 +2,11 @@
 // instead of the contents of secrets. Only its owner can read the file, because the environment variables of services
 // may contain passwords.
 
-import { chmodSync, writeFileSync } from 'node:fs'
 import { LIMITS } from '../../../api/limits.ts'
 import type { SecretSpec } from '../../../api/spec.ts'
 import { isRecord } from '../../../api/spec-equality.ts'
 import type { BaseObject, PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import { writeInPlace } from '../../../lib/durable-file.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { readFileWithin } from '../../../lib/read-file.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -22,16 +22,13 @@ export interface KeptPlan {
   readonly plan: StackPlan
 }
 
-export function writePlan(
+export async function writePlan(
   path: string,
   { desired, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
-): void {
+): Promise<void> {
   const kept = { ...desired, secrets: desired.secrets.map(digested) }
   try {
-    writeFileSync(path, `${JSON.stringify({ Format: FORMAT, Desired: kept, Plan: plan }, undefined, 1)}\n`, {
-      mode: 0o600,
-    })
-    chmodSync(path, 0o600)
+    await writeInPlace(path, `${JSON.stringify({ Format: FORMAT, Desired: kept, Plan: plan }, undefined, 1)}\n`, 0o600)
   } catch (error) {
     throw new CliError(`cannot write the plan: ${errorMessage(error)}`)
   }

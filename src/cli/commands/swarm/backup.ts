@@ -1,13 +1,12 @@
 // `swarmctl swarm backup` writes the state of the cluster to an encrypted file, or shows the contents of such a file.
 
 import { once } from 'node:events'
-import { fsyncSync } from 'node:fs'
 import { type Backup, readBackup } from '../../../api/backup/backup-archive.ts'
 import { KINDS } from '../../../api/kinds/kinds.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { newAgeKey, openAgeFile, sealWithPassphrase } from '../../../lib/age-file.ts'
 import { parseTime } from '../../../lib/clock.ts'
-import { writeFileDurably } from '../../../lib/durable-file.ts'
+import { syncOutput, writeFileDurably } from '../../../lib/durable-file.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import type { ApiClient } from '../../docker/client.ts'
@@ -79,18 +78,9 @@ async function write(context: Context, output: string, sealed: Uint8Array): Prom
     context.endWithReader(BROKEN_PIPE)
     const { stdout } = context
     if (!stdout.write(sealed)) await once(stdout, 'drain')
-    if ('fd' in stdout && typeof stdout.fd === 'number') syncFile(stdout.fd)
+    syncOutput(stdout)
   } catch (error) {
     throw new CliError(`failed to write the backup: ${errorMessage(error)}`)
-  }
-}
-
-function syncFile(fd: number): void {
-  try {
-    fsyncSync(fd)
-  } catch (error) {
-    // fsync fails with EINVAL for a pipe, which cannot be synced.
-    if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error
   }
 }
 

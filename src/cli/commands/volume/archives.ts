@@ -1,10 +1,12 @@
 // `swarmctl volume backup` and `swarmctl volume restore`.
 
 import { open, rename, rm, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { syncFolder, syncOutput } from '../../../lib/durable-file.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import type { Context } from '../../line/command.ts'
@@ -22,8 +24,9 @@ export async function backUp(context: Context, flags: Flags, [volume = '']: read
   const archive = await client.stream('GET', `${volumePath(volume)}/archive`, { lasts: 'long' })
   if (path === '-') context.endWithReader(BROKEN_PIPE)
   try {
-    if (path === '-') await pipeline(archive, context.stdout, { end: false })
-    else await save(archive, path)
+    if (path !== '-') return await save(archive, path)
+    await pipeline(archive, context.stdout, { end: false })
+    syncOutput(context.stdout)
   } catch (error) {
     archive.destroy()
     throw new CliError(`the backup is not complete: ${errorMessage(error)}`)
@@ -41,6 +44,7 @@ async function save(archive: Readable, path: string): Promise<void> {
     const file = await open(partial, 'wx', 0o600)
     await pipeline(archive, file.createWriteStream({ flush: true }))
     await rename(partial, path)
+    await syncFolder(dirname(path))
   } finally {
     await rm(partial, { force: true })
   }
