@@ -201,6 +201,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     cluster,
     engine: engineAddress,
     auditFile: join(options.dataRoot, 'audit', 'audit.log'),
+    execFolder: join(options.execRoot, 'execs'),
     supportBundle: () =>
       supportBundle({ sample: () => sampler.take(true), engine: new Engine(engineAddress, clock), logs, clock }),
     clock,

@@ -771,12 +771,21 @@ t.test('the logs of a terminal are raw, and an unreachable node is reported at t
     yield logLines([STREAM.stdout, 'before'])
     throw new Error('node is not available')
   }
-  const { text } = await ask(other.socket, 'GET', '/services/web/logs?stdout=1')
-  t.match(text, /before\n/)
-  t.match(
-    text,
-    /Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream\..*node is not available/,
-  )
+  const path = '/services/web/logs?stdout=1'
+  const warning =
+    /Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream\..*node is not available/
+  const stream = await open(other.socket, path)
+  await stream.until(warning)
+  t.match(stream.text(), /before\n/)
+  stream.close()
+  await t.rejects(ask(other.socket, 'GET', path), { code: 'ECONNRESET' }, 'a log that breaks is no complete response')
+  other.cluster.logs = async function* () {
+    yield* []
+    throw new Error('node is not available')
+  }
+  t.match((await ask(other.socket, 'GET', path)).text, warning)
+  cluster.logs = other.cluster.logs
+  await t.rejects(ask(socket, 'GET', path), { code: 'ECONNRESET' }, 'a terminal has no other way to tell')
 })
 
 t.test('followed logs include tasks that start later', async (t) => {

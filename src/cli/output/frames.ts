@@ -8,7 +8,7 @@ export const STDERR = 2
 /**
  * Yields the content of each frame: a line of a log, or one write of the container. `stream` is STDERR if the container
  * wrote to stderr.
- * @throws {CliError} if the stream contains an error of the daemon
+ * @throws {CliError} if the stream contains an error of the daemon, or ends within a frame
  */
 export async function* frames(
   body: AsyncIterable<unknown>,
@@ -26,4 +26,5 @@ export async function* frames(
       yield { stream, line }
     }
   }
+  if (buffer.length > 0) throw new CliError('the output is incomplete: the connection to the daemon was lost')
 }

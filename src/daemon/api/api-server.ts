@@ -1,6 +1,7 @@
 // Serves the Docker Engine API. Every request passes the door (door/door.ts). Those about the cluster are then answered from the replicated
 // store, by this node or by the leader; all others go to an engine. Errors become Docker's JSON.
 
+import { BrokenExecs } from './engine/broken-execs.ts'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
@@ -62,6 +63,8 @@ export interface ApiServerOptions {
   readonly supportBundle?: () => Promise<Buffer>
   /** the file for this node's audit log; undefined: none is written */
   readonly auditFile?: string
+  /** where the execs with an open stream are noted for the next swarmd; undefined: nowhere */
+  readonly execFolder?: string
   /** default: where the engine looks for plugins */
   readonly pluginPlaces?: PluginPlaces
   /** swarmd's version, for /version */
@@ -88,6 +91,7 @@ export class ApiServer {
   readonly #http: Server
   readonly #listeners: Listeners
   readonly #clusterView: ClusterView
+  readonly #brokenExecs: BrokenExecs
   readonly #ownTasks: OwnTasks
   /**
    * The socket that shows only this machine's containers. Error texts tell users to connect to it. If there are
@@ -130,6 +134,7 @@ export class ApiServer {
       void this.#serveRaw(this.#originOf(request), () => upgradeRequest(request, socket, head))
     })
     const engines = new ClusterEngines(options.cluster, options.clock)
+    this.#brokenExecs = new BrokenExecs(options.execFolder)
     this.#ownTasks = new OwnTasks(engines, options.clock)
     this.#clusterView = new ClusterView({ ...options, engines, events: this.#events, ownSocket: () => this.#ownSocket })
     this.#listeners = new Listeners(
@@ -196,6 +201,7 @@ export class ApiServer {
   }
 
   async close(): Promise<void> {
+    this.#brokenExecs.close()
     this.#events.close()
     this.#door.close()
     await this.#listeners.close()
@@ -237,6 +243,7 @@ export class ApiServer {
   async #directRaw(visit: Visit, request: RawRequest): Promise<number> {
     if (isOwnPath(visit.target.path)) throw pageNotFound()
     const version = acceptedMinor(visit.target.minor, (await this.#engine.knownLimits()).newestMinor)
+    this.#brokenExecs.watch(visit, request.client)
     if (visit.rights.role !== 'admin') return this.#ownTasks.serveRaw(visit, request, version)
     if (visit.seesCluster && this.#clusterView.concerns(visit)) return this.#clusterView.serveRaw(visit, request)
     return passRaw(this.#engine, request, await readRawBody(request))
@@ -265,6 +272,7 @@ export class ApiServer {
   async #direct(visit: Visit, request: IncomingMessage, response: ServerResponse, version: number): Promise<void> {
     const { route, rights, name } = visit
     this.#lookUps.mark(request)
+    this.#brokenExecs.refuseExitCode(visit)
     if (rights.role !== 'admin') {
       if (route && name.object !== 'container') return this.#answer(visit, route, request, response, version)
       return this.#ownTasks.serve(visit, request, response, version)

@@ -15,7 +15,7 @@ import { isScoped, wholeView } from '../../../manager/people/scoped-view.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { parseUnixTime } from '../engine/events-route.ts'
-import { type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
+import { breakOff, type Call, flagParameter, parameter, writeChunk } from '../http/call.ts'
 import type { ManagerState } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { type KeptStream, keepsLogs, nodeName, openKeptLogs } from './kept-log-streams.ts'
@@ -33,6 +33,14 @@ interface Reading {
   readonly kept: readonly KeptStream[]
 }
 
+interface LogProblem {
+  readonly text: string
+  /** some of the log's lines were read */
+  readonly hadBegun: boolean
+}
+
+/** Clients drop what they have not read yet when a response breaks off. */
+const LAST_READ_MS = 500
 /** Without `follow`, this many logs are being opened at a time. */
 const OPENING_MAX = 16
 /** Without `follow`, the logs of this many tasks are sorted together, because each may hold a connection and its buffer. */
@@ -95,24 +103,30 @@ export async function streamLogs(call: Call, server: Server, state: ManagerState
     })
     call.response.flushHeaders()
     endWhenHidden(call, state, source.serviceId ?? stored[0]?.serviceId ?? '')
-    const problems: string[] = []
+    const problems: LogProblem[] = []
     const send = async (output: LogOutput): Promise<void> => {
       problems.push(...(await relayLogs(output, server, state, { source, options, lines, kept: kept?.streams ?? [] })))
     }
     if (!options.follow) await send(call)
-    else if (!(await whileLeading(server, call, send))) {
-      // The log of a terminal has no frame for an error.
-      if (source.tty) call.response.destroy()
-      problems.push(LEAD_LOST)
-    }
-    if (problems.length > 0 && !source.tty && !call.signal.aborted) {
-      const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.join(', ')}\n`
-      call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
-    }
-    call.response.end()
+    else if (!(await whileLeading(server, call, send))) problems.push({ text: LEAD_LOST, hadBegun: false })
+    await finish(call, server, source, problems)
   } finally {
     await kept?.close()
   }
+}
+
+/**
+ * As in Docker, a last frame names the logs that are incomplete. A terminal's log has no such frame, and many clients skip it. So the
+ * response also breaks off, unless it only lacks whole logs: dashboards must still show a service that has a task on a lost node.
+ */
+async function finish(call: Call, { clock }: Server, { tty }: LogSource, problems: readonly LogProblem[]): Promise<void> {
+  if (problems.length > 0 && !tty && !call.signal.aborted) {
+    const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.map((one) => one.text).join(', ')}\n`
+    call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))
+  }
+  if (!problems.some(({ hadBegun }) => tty || hadBegun)) return void call.response.end()
+  await sleep(clock, LAST_READ_MS, call.signal)
+  breakOff(call.response)
 }
 
 function missingText(missing: readonly string[]): string {
@@ -131,17 +145,22 @@ async function relayLogs(
   { cluster, clock }: Server,
   state: ManagerState,
   { source, options, lines, kept }: Reading,
-): Promise<readonly string[]> {
-  const problems: string[] = []
+): Promise<readonly LogProblem[]> {
+  const problems: LogProblem[] = []
   const noted = (what: string, nodeId: string, open: Log): Log =>
     async function* () {
+      let hadBegun = false
       try {
-        yield* open()
+        for await (const some of open()) {
+          hadBegun ||= some.length > 0
+          yield some
+        }
       } catch (error) {
         if (output.signal.aborted) return
         const node = wholeView(state.view).get('node', nodeId)
         const name = `node ${node ? nodeName(node) : nodeId}`
-        problems.push(`${what} on ${name}: ${errorMessage(error).replace(`node ${nodeId}`, () => name)}`)
+        const text = `${what} on ${name}: ${errorMessage(error).replace(`node ${nodeId}`, () => name)}`
+        problems.push({ text, hadBegun })
       }
     }
   const followedId = options.follow ? source.serviceId : undefined

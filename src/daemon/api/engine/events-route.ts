@@ -7,7 +7,7 @@ import { untilAborted } from '../../../lib/scope.ts'
 import { type ClusterEvent, encodeEvent, matchesEvent } from '../../../manager/control/events.ts'
 import { type Filters, parseFilters } from '../../../manager/control/filters.ts'
 import type { EventHub } from '../cluster/event-hub.ts'
-import { type Call, parameter, sendText } from '../http/call.ts'
+import { breakOff, type Call, parameter, sendText } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'
 import type { ServerContext } from '../server-context.ts'
 import { engineSearch } from './container-routes.ts'
@@ -132,8 +132,11 @@ async function live(server: ServerContext, call: Call, path: string, filters: Fi
     else await sleep(clock, Math.max(0, span.untilMs - clock.wallMs()) + ENGINE_END_MS, ended.signal)
   } finally {
     stop()
+    // Only `until` is a regular end. An engine that shuts down ends its stream as if it were complete.
+    const isWhole = span.untilMs !== undefined && (!ended.signal.aborted || incoming.complete)
     outgoing.destroy()
-    response.end()
+    if (isWhole) response.end()
+    else breakOff(response)
   }
 }
 

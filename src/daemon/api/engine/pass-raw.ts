@@ -4,6 +4,7 @@
 import type { Duplex } from 'node:stream'
 import { CodedError } from '../../../lib/errors.ts'
 import { headerOf, type RawRequest, withoutHeaders } from '../http/raw-request.ts'
+import { outputLost } from './broken-execs.ts'
 import type { Engine } from './engine.ts'
 
 const MAX_HEAD_BYTES = 64 * 1024
@@ -59,9 +60,13 @@ function closeTogether(client: Duplex, upstream: Duplex): void {
     [client, upstream],
     [upstream, client],
   ] as const) {
-    side.on('error', () => other.destroy())
     side.on('close', () => other.end(() => other.destroy()))
   }
+  client.on('error', () => upstream.destroy())
+  // A socket fails also if a command ends before it has read its input. Only a tunnel's own errors mean that output is lost.
+  upstream.on('error', (error) =>
+    client.destroy(error instanceof CodedError && !upstream.readableEnded ? outputLost() : undefined),
+  )
 }
 
 /** Watches the data until the response's headers are complete. '' if they never are. */

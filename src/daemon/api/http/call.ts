@@ -280,6 +280,12 @@ export async function writeChunk(call: Pick<Call, 'response' | 'signal'>, chunk:
   }
 }
 
+/** Closes the connection after all that is written, but without the end of the response, so that every client sees a failure. */
+export function breakOff(response: ServerResponse): void {
+  if (response.destroyed) return
+  response.write('', () => response.destroy())
+}
+
 /** Whether the request can be repeated without harm: it only reads, or the id of the object that it creates or removes is known. */
 export function isRepeatable(call: Pick<Call, 'method' | 'path' | 'removal'>): boolean {
   if (call.method === 'DELETE') return call.removal.id !== undefined

@@ -1,6 +1,7 @@
 // `docker events` for all nodes. This manager combines the cluster's events with the events of each node's engine, which it reads over one
 // stream for each node. Nodes that join later are included; a broken stream continues after its last event.
 
+import { breakOff } from '../http/call.ts'
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../../api/objects.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
@@ -92,6 +93,7 @@ export async function streamClusterEvents(
       stopFollowing()
       nodes.close()
     }
+    if (ended.signal.aborted) return breakOff(response)
   }
   response.end()
 }

@@ -1,0 +1,63 @@
+// The raw stream of an exec cannot say that it broke, and the docker CLI then asks for the exit code. It would take a command that still
+// runs for one that has ended with 0. So the question fails for an exec whose output was cut off.
+
+import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
+import { rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
+import { CodedError, errorCode } from '../../../lib/errors.ts'
+import { RecentMap } from '../../../lib/recent-map.ts'
+import type { Visit } from '../door/visit.ts'
+
+/** A client asks at once, so only the execs of one outage have to be kept. */
+const BROKEN_KEPT = 1024
+const EXEC_ID = /^[0-9a-f]{64}$/
+
+export class BrokenExecs {
+  readonly #broken = new RecentMap<string, boolean>(BROKEN_KEPT)
+  readonly #folder: string | undefined
+  #isClosed = false
+
+  /** @param folder has a file for each open stream, because a slow client may notice the end of swarmd only when the next one runs */
+  constructor(folder: string | undefined) {
+    this.#folder = folder
+    if (folder === undefined) return
+    for (const id of existsSync(folder) ? readdirSync(folder) : []) this.#broken.set(id, true)
+    rmSync(folder, { recursive: true, force: true })
+    mkdirSync(folder, { recursive: true, mode: 0o700 })
+  }
+
+  /** Call this with each request that takes over its connection. */
+  watch({ name, id }: Visit, client: Duplex): void {
+    if (name.path !== '/exec/{id}/start') return
+    client.on('error', (error) => {
+      if (errorCode(error) === 'OUTPUT_LOST') this.#broken.set(id, true)
+    })
+    if (this.#folder === undefined || !EXEC_ID.test(id) || client.destroyed) return
+    const path = join(this.#folder, id)
+    // An exec works without its file.
+    const written = writeFile(path, '').catch(() => {})
+    client.once('close', () => {
+      if (!this.#isClosed) written.then(() => rm(path, { force: true })).catch(() => {})
+    })
+  }
+
+  /** Call this before swarmd drops its connections. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Fails once, so that a client can still wait for the command's end. @throws {CodedError} OUTPUT_LOST */
+  refuseExitCode({ name, id }: Visit): void {
+    if (name.path !== '/exec/{id}/json' || !this.#broken.get(id)) return
+    this.#broken.set(id, false)
+    throw outputLost()
+  }
+}
+
+export function outputLost(): CodedError {
+  return new CodedError(
+    'OUTPUT_LOST',
+    'the connection to the node was lost while the command ran: its output is incomplete, and it may still be running',
+  )
+}
