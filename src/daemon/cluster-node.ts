@@ -1,6 +1,7 @@
 // This machine as a node of one cluster. A node is always a worker, and also a manager while its certificate says so (manager-role.ts). To
 // change a node's role, the cluster tells the node to renew its certificate.
 
+import { swarmdProgram } from './resume-command.ts'
 import { setMaxListeners } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -158,6 +159,7 @@ export class ClusterNode {
     this.volumes = new EngineVolumes({
       engine: new EngineClient(engine),
       runDirectory: join(options.execRoot, 'volumes'),
+      pauseGuard: { program: swarmdProgram(), engine },
       clock,
       random,
       log,

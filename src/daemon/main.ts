@@ -1,5 +1,7 @@
 // The program swarmd: reads its flags, creates and connects its components, and stops cleanly on SIGINT and SIGTERM.
 
+import { resumeCommand } from './resume-command.ts'
+import { RESUME_COMMAND } from '../worker/volumes/pause-guard.ts'
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { NodeDescription } from '../api/spec.ts'
@@ -290,9 +292,13 @@ async function refuseSwarmWhereReachable(engine: Engine, log: Log): Promise<void
 }
 
 async function main(): Promise<void> {
-  nameThisProcess('swarmd')
   let log = createLog({ level: 'info' })
   try {
+    if (process.argv[2] === RESUME_COMMAND && process.argv.length === 5) {
+      await resumeCommand(process.argv.slice(3), log)
+      process.exit(0)
+    }
+    nameThisProcess('swarmd')
     const options = await parseOptions(process.argv.slice(2), VERSION)
     log = createLog({ level: options.logLevel, format: options.logFormat })
     await run(options, log)

@@ -1,5 +1,6 @@
 // The volumes of a real Docker Engine. Copies lie in the engine's data directory, so that a copy becomes a volume by a rename.
 
+import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { constants, existsSync } from 'node:fs'
 import { copyFile, mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,7 +12,7 @@ import { captured, granted, type Lineage, unpacked } from '../../api/volumes/lin
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import { type Changes, type Inventory, keptName, type Order, type SourceVolume } from '../../api/volumes/orders.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
-import { type Clock, formatTime, sleep } from '../../lib/clock.ts'
+import { type Clock, formatTime } from '../../lib/clock.ts'
 import { duplexPair } from '../../lib/duplex-pair.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -38,6 +39,8 @@ export interface EngineVolumesOptions {
   readonly engine: EngineClient
   /** for small files that have to be written even when the disk is full */
   readonly runDirectory: string
+  /** undefined: after a crash, only the next start resumes paused containers */
+  readonly pauseGuard?: PauseGuard
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -64,7 +67,6 @@ interface Disk {
 /** The number is the version of the directory's layout. */
 const DIRECTORY = 'swarmd-volumes/1'
 const PAUSED_PREFIX = 'paused-'
-const RESUME_RETRY_MS = 1_000
 
 export class EngineVolumes implements NodeVolumes {
   readonly #options: EngineVolumesOptions
@@ -346,25 +348,19 @@ export class EngineVolumes implements NodeVolumes {
   ): Promise<number> {
     const pausedFile = await this.#runFile(PAUSED_PREFIX)
     const names = volumes.map(({ name }) => name)
+    const { pauseGuard, log } = this.#options
+    const dismiss = pauseGuard && maxPauseMs > 0 ? guardPause(pauseGuard, pausedFile, maxPauseMs, log) : undefined
     try {
       return await this.#containers.whileStill(names, maxPauseMs, pausedFile, work)
     } finally {
+      dismiss?.()
       this.#resume(pausedFile) // the engine may have been away when the pause ended
     }
   }
 
   #resume(pausedFile: string): void {
-    const { clock, log } = this.#options
-    this.#scope.spawn('resume', async (signal) => {
-      while (existsSync(pausedFile) && !signal.aborted) {
-        try {
-          await this.#containers.resume(pausedFile)
-        } catch (error) {
-          log.warn({ err: errorMessage(error) }, 'could not resume containers after a copy, will try again')
-          await sleep(clock, RESUME_RETRY_MS, signal)
-        }
-      }
-    })
+    const parts = { ...this.#options, containers: this.#containers }
+    this.#scope.spawn('resume', (signal) => resumeListed(parts, pausedFile, signal))
   }
 
   async #runFile(prefix: string): Promise<string> {

@@ -1,0 +1,51 @@
+// Resumes the containers of a copy if swarmd dies or stands still during their pause, whether or not it comes back. A shell waits for the
+// end of a pipe from swarmd, and costs next to nothing. Only if containers are then still listed as paused, it starts `swarmd resume`.
+
+import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { type Clock, sleep } from '../../lib/clock.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { nodeProgram } from '../../lib/node-program.ts'
+import type { VolumeContainers } from './volume-containers.ts'
+
+export const RESUME_COMMAND = 'resume'
+
+export interface PauseGuard {
+  /** the path of swarmd */
+  readonly program: string
+  readonly engine: string
+}
+
+/** The values are in the environment, so that the shell does not look like swarmd to whoever kills that by its name. */
+const SCRIPT = `timeout "$LIMIT" cat; [ ! -e "$PAUSED" ] || exec "$NODE" "$PROGRAM" ${RESUME_COMMAND} "$ENGINE" "$PAUSED"`
+/** A swarmd that runs ends the pause at its limit itself. */
+const MARGIN_MS = 5_000
+const RETRY_MS = 1_000
+
+/** @returns the function to call when the pause has ended */
+export function guardPause({ program, engine }: PauseGuard, pausedFile: string, maxPauseMs: number, log: Log): () => void {
+  const LIMIT = String(Math.ceil((maxPauseMs + MARGIN_MS) / 1000))
+  const env = { PATH: process.env.PATH, LIMIT, PAUSED: pausedFile, NODE: nodeProgram(), PROGRAM: program, ENGINE: engine }
+  const shell = spawn('sh', ['-c', SCRIPT], { detached: true, cwd: '/', stdio: ['pipe', 'ignore', 'ignore'], env })
+  shell.on('error', (error) => log.warn({ err: error.message }, 'could not start the guard of a pause'))
+  shell.stdin.on('error', () => {})
+  shell.unref()
+  return () => shell.stdin.destroy()
+}
+
+/** Resolves when the containers in the file run again, or when `signal` aborts. The engine may be away meanwhile. */
+export async function resumeListed(
+  { containers, clock, log }: { readonly containers: VolumeContainers; readonly clock: Clock; readonly log: Log },
+  pausedFile: string,
+  signal: AbortSignal,
+): Promise<void> {
+  while (existsSync(pausedFile) && !signal.aborted) {
+    try {
+      await containers.resume(pausedFile)
+    } catch (error) {
+      log.warn({ err: errorMessage(error) }, 'could not resume containers after a copy, will try again')
+      await sleep(clock, RETRY_MS, signal)
+    }
+  }
+}
