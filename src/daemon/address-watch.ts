@@ -3,9 +3,10 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { ADDRESS_GONE, type DataPlaneProblem } from '../api/data-plane.ts'
+import { withChecksum } from '../lib/checksum.ts'
 import { type Clock, sleep, untilMultipleMs } from '../lib/clock.ts'
 import { writeFileDurably } from '../lib/durable-file.ts'
-import { CodedError, errorMessage } from '../lib/errors.ts'
+import { errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { hostCommand } from '../overlay/kernel/host-command.ts'
 import { hostSurvey, SURVEY_ARGS } from '../overlay/kernel/host-survey.ts'
@@ -60,10 +61,7 @@ export class AddressWatch {
     }
   }
 
-  /**
-   * undefined: the machine's addresses cannot be read.
-   * @throws {CodedError} STATE_UNREADABLE
-   */
+  /** undefined: the machine's addresses cannot be read. */
   async look(): Promise<AddressNews | undefined> {
     const { listenAddress, advertiseAddress, dataPathAddress } = this.#options.membership
     const [before, listing] = await Promise.all([this.#read(), hostCommand('')(['ip', ...SURVEY_ARGS])])
@@ -91,20 +89,19 @@ export class AddressWatch {
     return { next: replaced.size > 0 ? next : undefined, problems }
   }
 
+  /** An unreadable file counts as missing: `look` writes it again from the machine's addresses. */
   async #read(): Promise<Places> {
-    const value = (await readJson(this.#path)) as
-      | { readonly format?: number; readonly places: Places }
+    const value = (await readJson(this.#path).catch(() => undefined)) as
+      | { readonly format?: number; readonly places?: Places }
       | null
       | undefined
-    if (value === undefined) return {}
-    if (value?.format === FORMAT) return value.places
-    throw new CodedError('STATE_UNREADABLE', `${this.#path} has a format that this version of swarmd does not know`)
+    return (value?.format === FORMAT && value.places) || {}
   }
 
   /** Never throws: a node works without the file, and only cannot follow. */
   async #write(places: Places): Promise<void> {
     try {
-      await writeFileDurably(this.#path, `${JSON.stringify({ format: FORMAT, places })}\n`, 0o600)
+      await writeFileDurably(this.#path, withChecksum(`${JSON.stringify({ format: FORMAT, places })}\n`), 0o600)
     } catch (error) {
       this.#options.log.warn({ reason: errorMessage(error) }, "could not save the devices of this node's addresses")
     }

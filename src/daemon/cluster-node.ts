@@ -1,7 +1,6 @@
 // This machine as a node of one cluster. A node is always a worker, and also a manager while its certificate says so (manager-role.ts). To
 // change a node's role, the cluster tells the node to renew its certificate.
 
-import { swarmdProgram } from './resume-command.ts'
 import { setMaxListeners } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,7 +12,7 @@ import type { Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { sleep } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
-import { CodedError } from '../lib/errors.ts'
+import { CodedError, errorMessage } from '../lib/errors.ts'
 import { tlsPeerSockets } from '../lib/peer-sockets.ts'
 import { Scope } from '../lib/scope.ts'
 import { PeerClient } from '../lib/tls-request.ts'
@@ -57,6 +56,7 @@ import { ManagerRole } from './manager-role.ts'
 import type { MembershipFacts } from './metrics/node-facts.ts'
 import { parseEngineAddress } from './options.ts'
 import { DriverPlugins } from './plugins/driver-plugins.ts'
+import { swarmdProgram } from './resume-command.ts'
 
 export interface ClusterNodeOptions extends Machine {
   /** the swarm directory under the data root */
@@ -101,6 +101,8 @@ export class ClusterNode {
   #rejoiningAt: ManagerAddress | undefined
   #taskSocket: TaskSocketKind = 'swarmd'
   #hasLiveRestore = true
+  /** the last write of the managers to the membership file */
+  #noted: Promise<void> | undefined
   #onRegistered: () => void = () => {}
   /** Resolves when a leader has accepted this node's first session. */
   readonly registered: Promise<void>
@@ -173,7 +175,7 @@ export class ClusterNode {
       log,
     })
     this.#logs = new LogKeeper({
-      folder: logFolder(join(directory, 'logs')),
+      folder: logFolder(join(directory, 'logs'), clock),
       executor: this.#executor,
       safeguards: new LogLinks({ engine: new EngineClient(engine), folder: join(directory, 'logs', 'running'), log }),
       pressure: () => disk.state.pressure,
@@ -203,7 +205,7 @@ export class ClusterNode {
       peerSockets: tlsPeerSockets(hostOf(membership.listenAddress), credentials, clock),
       usage: this.usage,
       logs: this.#logs,
-      storage: new LevelWorkerStorage(join(directory, 'worker'), { clock, onFull: () => disk.full() }),
+      storage: new LevelWorkerStorage(join(directory, 'worker'), options),
       clock,
       random,
       log,
@@ -391,6 +393,7 @@ export class ClusterNode {
       unsubscribeDisk()
       unsubscribeIdentity()
       await scope.close()
+      await this.#noted
       await disk.leaveReserve()
       this.client.close()
     }
@@ -469,6 +472,9 @@ export class ClusterNode {
   #onCluster(message: ClusterMessage): void {
     this.#onRegistered()
     const { role, taskSocket = 'swarmd', cleanUp, keptImages } = message
+    this.#noted = this.#options.membershipFile
+      .noteManagers(message.managers)
+      .catch((error: unknown) => this.#options.log.warn({ reason: errorMessage(error) }, 'could not save the managers'))
     this.#taskSocket = taskSocket
     this.#keptImages = keptImages
     this.#logs.set(message.keptLogs ?? keptLogSettings(undefined))

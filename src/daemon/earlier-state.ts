@@ -7,6 +7,7 @@ import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode } from '../lib/errors.ts'
 import { levelPaths } from '../lib/level-file.ts'
 import type { Log } from '../lib/log.ts'
+import { withCopy } from './identity/mirrored-file.ts'
 
 export interface EarlierStateOptions {
   /** the swarm directory under the data root; the paths below are entries of it */
@@ -52,7 +53,7 @@ export class EarlierState {
     const hasRaftLog = await this.#hasRaftLog()
     const before = await namesIn(directory)
     // The node's files go first and return last, so that no node starts without its log after a crash.
-    const moved = [...nodeFiles, ...levelPaths(raftLog), raftKey]
+    const moved = [...nodeFiles.flatMap(withCopy), ...levelPaths(raftLog), ...withCopy(raftKey)]
       .map((path) => basename(path))
       .filter((name) => before.includes(name))
     const folder = join(directory, `earlier-${Math.floor(clock.wallMs())}`)

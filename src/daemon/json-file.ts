@@ -1,6 +1,7 @@
 // Reads small JSON files with this machine's state; lib/durable-file.ts writes them.
 
 import { readFile } from 'node:fs/promises'
+import { parseChecked } from '../lib/checksum.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 
 /**
@@ -9,9 +10,19 @@ import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
  */
 export async function readJson(path: string): Promise<unknown> {
   try {
-    return JSON.parse(await readFile(path, 'utf8'))
+    return parseChecked(await readFile(path, 'utf8'))
   } catch (error) {
     if (errorCode(error) === 'ENOENT') return undefined
     throw new CodedError('STATE_UNREADABLE', `${path} cannot be read: ${errorMessage(error)}`, { cause: error })
   }
+}
+
+/** The file is not damaged, so it must stay as it is. */
+export function ofNewerVersion(code: string, path: string): CodedError {
+  const message = `${path} has a format that this version of swarmd does not know`
+  return new CodedError(code, message, { details: { isNewer: true } })
+}
+
+export function isOfNewerVersion(error: unknown): boolean {
+  return error instanceof CodedError && error.details.isNewer === true
 }

@@ -1,7 +1,5 @@
 // The program swarmd: reads its flags, creates and connects its components, and stops cleanly on SIGINT and SIGTERM.
 
-import { resumeCommand } from './resume-command.ts'
-import { RESUME_COMMAND } from '../worker/volumes/pause-guard.ts'
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { NodeDescription } from '../api/spec.ts'
@@ -18,6 +16,7 @@ import { buildOf } from '../overlay/process/build-of.ts'
 import { hostRoutes } from '../overlay/report/host-facts.ts'
 import { RoleSockets } from '../worker/docker/role-sockets.ts'
 import { TaskSocket } from '../worker/docker/task-socket.ts'
+import { RESUME_COMMAND } from '../worker/volumes/pause-guard.ts'
 import { joinHostPort } from './addresses.ts'
 import { ApiServer } from './api/api-server.ts'
 import { refuseEnginesSwarm } from './api/cluster/swarm-routes.ts'
@@ -34,6 +33,7 @@ import type { MetricsServer } from './metrics/metrics-server.ts'
 import { Sampler } from './metrics/sampler.ts'
 import { netProgram, removeNetProcess, startNetProcess } from './net-process.ts'
 import { type DaemonOptions, parseEngineAddress, parseOptions } from './options.ts'
+import { resumeCommand } from './resume-command.ts'
 import { netLog, ownLog } from './support/log-tail.ts'
 import { supportBundle } from './support/support-bundle.ts'
 import { Swarmd } from './swarmd.ts'
@@ -222,7 +222,7 @@ async function serve(options: DaemonOptions, log: Log): Promise<void> {
     metrics = await serveMetrics(options, sampler, clock, log)
     // A starting engine answers only when its networks exist, and some of these need swarmd's network driver. So swarmd
     // does not wait long for the answer.
-    const refused = (await swarmd.isMember()) && refuseSwarmWhereReachable(new Engine(engineAddress, clock), log)
+    const refused = swarmd.isMember() && refuseSwarmWhereReachable(new Engine(engineAddress, clock), log)
     if (refused) await Promise.race([refused, sleep(clock, ENGINE_ANSWER_MS)])
     await swarmd.start()
     const group = await groupId(options.group)

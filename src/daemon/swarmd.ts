@@ -10,6 +10,7 @@ import { unlessAborted } from '../lib/scope.ts'
 import { Turns } from '../lib/turns.ts'
 import { parseUnlockKey } from '../manager/ca/unlock-key.ts'
 import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
+import { LevelWorkerStorage } from '../worker/level-worker-storage.ts'
 import { AddressWatch, type MemberAddresses } from './address-watch.ts'
 import { chooseAddresses, DEFAULT_LISTEN_ADDRESS, machineAddresses, type NodeAddresses } from './addresses.ts'
 import type { InitRequest, JoinRequest, RestoreRequest } from './api/access/membership-access.ts'
@@ -26,6 +27,7 @@ import { RecordKeyFile } from './identity/record-key-file.ts'
 import { raftDirectory } from './local-manager.ts'
 import type { Machine } from './machine.ts'
 import { newCluster } from './new-cluster.ts'
+import { hasNodeFiles, type NodeFiles, openNodeFiles } from './node-files.ts'
 import { NodeRunner } from './node-runner.ts'
 
 export interface MachineDataPlane extends DataPlane, WitnessControl {
@@ -55,12 +57,15 @@ export class Swarmd {
   readonly #directory: string
   readonly #identityFile: IdentityFile
   readonly #membershipFile: MembershipFile
+  readonly #files: NodeFiles
   readonly #earlier: EarlierState
   readonly #runner: NodeRunner
   /** While a join is in progress: the node id that this machine has received from the cluster. */
   #joiningAs: string | undefined
   /** Whether this manager's keys on disk are encrypted, and nobody has entered the unlock key since swarmd started. */
   #locked = false
+  /** Why the node's files cannot be read, for users. No node runs then. */
+  #damage: string | undefined
   #isClosing = false
   /** Runs init, join, leave and unlock one after the other. */
   readonly #turns = new Turns()
@@ -74,10 +79,12 @@ export class Swarmd {
     this.#directory = join(options.dataRoot, 'swarm')
     this.#identityFile = new IdentityFile(this.#directory, options.random)
     this.#membershipFile = new MembershipFile(this.#directory)
+    const recordKeyFile = new RecordKeyFile(this.#directory, options.random)
+    this.#files = { identityFile: this.#identityFile, membershipFile: this.#membershipFile, recordKeyFile }
     this.#earlier = new EarlierState({
       directory: this.#directory,
       raftLog: raftDirectory(this.#directory),
-      raftKey: new RecordKeyFile(this.#directory, options.random).path,
+      raftKey: recordKeyFile.path,
       nodeFiles: [this.#identityFile.path, this.#membershipFile.path],
       clock,
       log,
@@ -107,6 +114,7 @@ export class Swarmd {
     if (this.#locked) return { kind: 'locked' }
     if (this.#joiningAs !== undefined) return { kind: 'pending', nodeId: this.#joiningAs }
     const { node, failure } = this.#runner
+    if (!node && this.#damage) return { kind: 'error', message: this.#damage, isDamaged: true }
     if (!node) return failure ? { kind: 'error', message: failure } : { kind: 'inactive' }
     const { nodeId, address: nodeAddress, manager, damage } = node
     if (damage) return { kind: 'error', message: damage, isDamaged: true }
@@ -124,27 +132,29 @@ export class Swarmd {
     }
   }
 
-  /** Whether this machine belongs to a cluster, according to its identity file. */
-  async isMember(): Promise<boolean> {
-    return (await this.#identityFile.read()) !== undefined
+  /** Whether this machine belongs to a cluster, according to its files. */
+  isMember(): boolean {
+    return hasNodeFiles(this.#files)
   }
 
   /**
    * Starts the node whose identity is on disk, if there is one; a locked manager waits for `unlock`.
-   * @throws {CodedError} IDENTITY_UNREADABLE, STATE_UNREADABLE, LISTEN_FAILED
+   * @throws {CodedError} IDENTITY_UNREADABLE, STATE_UNREADABLE if a newer version has written a file; LISTEN_FAILED
    */
   async start(): Promise<void> {
-    const stored = await this.#identityFile.read()
-    const membership = await this.#membershipFile.read()
-    if (!stored || !membership) return
-    if (stored.key.kind === 'sealed') {
+    const { onChange, clock, log } = this.#options
+    const stored = await openNodeFiles(this.#files, clock, log)
+    if (stored.kind === 'ready') {
+      this.#runner.start(this.#newNode(stored.identity, await this.#withPresentAddresses(stored.membership)))
+    } else if (stored.kind === 'locked') {
       this.#locked = true
-      this.#options.log.warn({ nodeId: stored.nodeId }, 'this manager is locked: run "swarm unlock"')
-      this.#options.onChange()
-      return
+      log.warn({ nodeId: stored.nodeId }, 'this manager is locked: run "swarm unlock"')
+      onChange()
+    } else if (stored.kind === 'damaged') {
+      this.#damage = stored.message
+      log.error({ reason: stored.message }, 'this node cannot start, because its files are damaged')
+      onChange()
     }
-    const identity = await this.#identityFile.load()
-    if (identity) this.#runner.start(this.#newNode(identity, await this.#withPresentAddresses(membership)))
   }
 
   /**
@@ -189,7 +199,7 @@ export class Swarmd {
   restore(request: RestoreRequest): Promise<string> {
     return this.#turns.take(async () => {
       if ((this.node && !this.node.damage) || this.#locked) throw swarmExists()
-      if (!this.node) await this.#earlier.refuseRaftLog()
+      if (!this.node && !this.#damage) await this.#earlier.refuseRaftLog()
       const { clock, random, log } = this.#options
       const addresses = this.#chooseAddresses(request)
       const { identity, membership, state } = restoredNode({ request, addresses, wallMs: clock.wallMs(), random })
@@ -226,8 +236,9 @@ export class Swarmd {
   leave(force: boolean): Promise<void> {
     return this.#turns.take(async () => {
       const { node } = this
-      if (!node && !this.#runner.failure && !(await this.isMember())) throw notInSwarm()
+      if (!node && !this.#runner.failure && !this.isMember()) throw notInSwarm()
       if (this.#locked) await this.#removeLockedContainers()
+      if (this.#damage) await this.#removeFormerContainers()
       if (node?.manager && force) await this.#leaveConsensus(node)
       node?.announceLeave()
       await this.#runner.stop()
@@ -347,7 +358,12 @@ export class Swarmd {
     how: { readonly first: BackupState } | { readonly role: 'manager' | 'worker' },
   ): Promise<void> {
     this.#runner.clearFailure()
+    const damage = this.#damage
+    if (this.isMember()) await this.#removeFormerContainers(identity.nodeId)
     const earlier = await this.#earlier.setAside()
+    // Damaged files stay where they were set aside.
+    const retire = damage ? async () => {} : earlier.retire
+    this.#damage = undefined
     try {
       await this.#identityFile.save(identity)
       await this.#membershipFile.write(membership)
@@ -360,10 +376,11 @@ export class Swarmd {
       await Promise.race([node.registered, sleep(this.#options.clock, REGISTER_TIMEOUT_MS)])
     } catch (error) {
       const continuesInBackground = 'role' in how && errorCode(error) === 'JOIN_TIMEOUT'
-      await (continuesInBackground ? earlier.retire() : this.#forget(earlier.putBack))
+      await (continuesInBackground ? retire() : this.#forget(earlier.putBack))
+      if (!continuesInBackground) this.#damage = damage
       throw error
     }
-    await earlier.retire()
+    await retire()
   }
 
   /** Stops the node and deletes its identity. @param clearDisk deletes the rest of what the node has stored */
@@ -376,6 +393,7 @@ export class Swarmd {
     await clearDisk()
     this.#runner.clearFailure()
     this.#locked = false
+    this.#damage = undefined
     this.#options.onChange()
   }
 
@@ -385,6 +403,24 @@ export class Swarmd {
     const membership = await this.#membershipFile.read()
     if (!stored || !membership) return
     await this.#runner.removeContainers(this.#newNode({ ...stored, keyPem: '' }, membership))
+  }
+
+  /**
+   * Removes the task containers of a node whose files are damaged. Under a new id, this machine would never stop them, and they would write
+   * to the volumes beside their successors. The stored tasks know the node's id, even if the identity is lost.
+   */
+  async #removeFormerContainers(newNodeId?: string): Promise<void> {
+    const storage = new LevelWorkerStorage(join(this.#directory, 'worker'), this.#options)
+    const { assigned } = await storage.open()
+    await storage.close()
+    const stored = await this.#identityFile.read().catch(() => undefined)
+    const nodeId = stored?.nodeId ?? assigned.flatMap((one) => (one.kind === 'task' ? one.task.nodeId : []))[0]
+    if (nodeId === undefined || nodeId === newNodeId) return
+    // This starts swarmd-net, without which the engine cannot take a container off its networks.
+    await this.#options.dataPlane.facts().catch(() => {})
+    const nobody = { nodeId, clusterId: '', certPem: '', keyPem: '', rootsPem: [] }
+    const nowhere = { listen: DEFAULT_LISTEN_ADDRESS, advertise: DEFAULT_LISTEN_ADDRESS, dataPath: '' }
+    await this.#runner.removeContainers(this.#newNode(nobody, newMembership(nowhere, [], '')))
   }
 
   /** For `leave --force` on a manager: leaves the consensus group, if the other managers answer in time. */

@@ -1,23 +1,35 @@
-// Stores the worker's state in a LevelDB directory, which only one process can open at a time.
+// Stores the worker's state in a LevelDB directory, which only one process can open at a time. A damaged directory is set
+// aside: the leader sends the assignments again, and the engine shows what has become of the tasks.
 
+import type { Clock } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
-import { type FullDiskPolicy, LevelFile } from '../lib/level-file.ts'
+import { LevelFile, levelPaths } from '../lib/level-file.ts'
+import type { Log } from '../lib/log.ts'
+import { setAside } from '../lib/set-aside.ts'
 import { fromRecords, toRecords, type WorkerChange, type WorkerState, type WorkerStorage } from './worker-storage.ts'
+
+export interface LevelWorkerStorageOptions {
+  readonly clock: Clock
+  readonly log: Log
+  /** told when the disk is full; without it, writes then fail with WORKER_STORAGE_FAILED */
+  readonly disk?: { full(): Promise<void> }
+}
 
 export class LevelWorkerStorage implements WorkerStorage {
   readonly #directory: string
-  readonly #file: LevelFile
+  readonly #options: LevelWorkerStorageOptions
+  #file: LevelFile
 
-  /** @param fullDisk what to do when the disk is full; without it, writes fail with WORKER_STORAGE_FAILED */
-  constructor(directory: string, fullDisk?: FullDiskPolicy) {
+  constructor(directory: string, options: LevelWorkerStorageOptions) {
     this.#directory = directory
-    this.#file = new LevelFile({ directory, compression: true, fullDisk })
+    this.#options = options
+    this.#file = this.#newFile()
   }
 
   async open(): Promise<WorkerState> {
     const records: [string, Uint8Array][] = []
     try {
-      await this.#file.open()
+      await this.#file.open().catch((error: unknown) => this.#replaceDamaged(error))
       for await (const record of this.#file.records()) records.push(record)
     } catch (error) {
       const cause = error instanceof Error ? (error.cause ?? error) : error
@@ -44,6 +56,21 @@ export class LevelWorkerStorage implements WorkerStorage {
 
   async close(): Promise<void> {
     await this.#file.close()
+  }
+
+  async #replaceDamaged(error: unknown): Promise<void> {
+    if (errorCode(error) !== 'LEVEL_DAMAGED') throw error
+    const { clock, log } = this.#options
+    const folder = await setAside(levelPaths(this.#directory), clock.wallMs())
+    log.warn({ reason: errorMessage(error), folder }, "set aside the worker's damaged storage, and began a new one")
+    this.#file = this.#newFile()
+    await this.#file.open()
+  }
+
+  #newFile(): LevelFile {
+    const { clock, disk } = this.#options
+    const fullDisk = disk && { clock, onFull: () => disk.full() }
+    return new LevelFile({ directory: this.#directory, compression: true, fullDisk })
   }
 
   #failed(verb: string, cause: unknown): CodedError {

@@ -294,6 +294,7 @@ t.test('a manager that has lost a file keeps its Raft log through every refused 
   const token = (await cluster.docker(n1, 'swarm', 'join-token', '-q', 'manager')).trim()
   await n2.killSwarmd()
   const findMembership = lose('membership.json')
+  lose('membership.json.copy')
   await n2.startSwarmd()
   const stored = () => [readdirSync(join(directory, 'raft')), fileOf(n2, 'raft.key'), fileOf(n2, 'identity.json')]
   const before = stored()
@@ -308,7 +309,7 @@ t.test('a manager that has lost a file keeps its Raft log through every refused 
   // A join can fail after the cluster has accepted it. n3 is a manager of the lost majority.
   const log = join(n3.paths.swarmdData, 'swarm', 'raft')
   const files = readdirSync(log)
-  renameSync(join(log, '../identity.json'), join(log, '../lost.json'))
+  for (const name of ['identity.json', 'identity.json.copy']) renameSync(join(log, '..', name), join(log, '../lost'))
   for (const line of await taskContainers(n3)) await n3.docker(['rm', '-f', line.split(' ')[0]!], { to: 'engine' })
   await n3.startSwarmd()
   const joinAt = (address: string) =>

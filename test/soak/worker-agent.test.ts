@@ -44,7 +44,7 @@ function startAgent() {
   })
   const agent = new Agent({
     ...{ nodeId: 'node1', dialer: network.dialer('worker1'), executor, clock, random, log: silentLog },
-    storage: new LevelWorkerStorage(join(engine.dir, 'worker')),
+    storage: new LevelWorkerStorage(join(engine.dir, 'worker'), { clock: new SystemClock(), log: silentLog }),
     managers: [address],
     address: '',
     dataPathAddress: '',

@@ -1,18 +1,22 @@
 // The worker's stored state: the same tests for the storage on disk and in memory.
 
-import { mkdtempSync, readdirSync, readFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Level } from 'level'
 import t from 'tap'
 import type { TaskStatus } from '../../src/api/objects.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
 import { encode } from '../../src/lib/codec.ts'
 import { errorCode } from '../../src/lib/errors.ts'
+import { silentLog } from '../../src/lib/log.ts'
 import { LevelWorkerStorage } from '../../src/worker/level-worker-storage.ts'
 import { StorageWriter } from '../../src/worker/storage-writer.ts'
 import type { WorkerChange, WorkerStorage } from '../../src/worker/worker-storage.ts'
+import { DAMAGES, damageFile, filesBelow } from '../support/file-damage.ts'
 import { MemoryWorkerStorage } from './memory-worker-storage.ts'
 import { makeConfig, makeSecret, makeTask } from './task-factory.ts'
 
+const PARTS = { clock: new SystemClock(), log: silentLog }
 const sync = { sync: true }
 const status: TaskStatus = { ...makeTask({ id: 'a' }).status, state: 'running', message: 'started' }
 
@@ -80,12 +84,12 @@ conformance('the storage in memory', () => {
 const root = t.testdir()
 conformance('the storage on disk', () => {
   const directory = mkdtempSync(join(root, 'level-'))
-  return { storage: new LevelWorkerStorage(directory), again: () => new LevelWorkerStorage(directory) }
+  return { storage: new LevelWorkerStorage(directory, PARTS), again: () => new LevelWorkerStorage(directory, PARTS) }
 })
 
 t.test('no byte of a secret reaches the disk', async (t) => {
   const directory = join(t.testdir(), 'level')
-  const storage = new LevelWorkerStorage(directory)
+  const storage = new LevelWorkerStorage(directory, PARTS)
   await storage.open()
   await storage.write([{ kind: 'assigned', assigned: { kind: 'secret', secret: makeSecret('s1', 'PAYLOAD') } }], sync)
   await storage.close()
@@ -96,17 +100,47 @@ t.test('no byte of a secret reaches the disk', async (t) => {
 
 t.test('a second process, and a record of a newer version, are refused with a code', async (t) => {
   const directory = join(t.testdir(), 'level')
-  const storage = new LevelWorkerStorage(directory)
+  const storage = new LevelWorkerStorage(directory, PARTS)
   await storage.open()
-  const second = new LevelWorkerStorage(directory)
+  const second = new LevelWorkerStorage(directory, PARTS)
   t.equal(await second.open().then(() => undefined, errorCode), 'WORKER_STORAGE_LOCKED')
   await storage.close()
   const level = new Level<string, Uint8Array>(directory, { valueEncoding: 'view' })
   await level.put('assigned/task/x', encode([99, {}]))
   await level.close()
-  const older = new LevelWorkerStorage(directory)
+  const older = new LevelWorkerStorage(directory, PARTS)
   t.equal(await older.open().then(() => undefined, errorCode), 'WORKER_STORAGE_UNKNOWN_FORMAT')
   await older.close()
+})
+
+t.test('after any damage of a file, the storage opens with a state that it has had, or sets all aside', async (t) => {
+  const root = t.testdir()
+  const session = async (directory: string, sessionId?: string): Promise<string> => {
+    const storage = new LevelWorkerStorage(join(directory, 'worker'), PARTS)
+    const known = await storage.open()
+    if (sessionId) await storage.write([{ kind: 'session', sessionId }], sync)
+    await storage.close()
+    return known.sessionId
+  }
+  const good = join(root, 'good')
+  await session(good, 'first')
+  const older = await filesBelow(good)
+  await session(good, 'second')
+  for (const name of (await filesBelow(good)).keys()) {
+    for (const damage of DAMAGES) {
+      const directory = join(root, `${name.replace('/', '-')} ${damage}`)
+      cpSync(good, directory, { recursive: true })
+      await damageFile(join(directory, name), damage, older.get(name))
+      const before = [...(await filesBelow(directory)).values()]
+      const found = await session(directory)
+      const aside = [...(await filesBelow(directory))].flatMap(([path, bytes]) => (/^damaged-/.test(path) ? bytes : []))
+      t.same(
+        { found, aside },
+        found === '' ? { found, aside: before } : { found: 'second', aside: [] },
+        `${name}: ${damage}`,
+      )
+    }
+  }
 })
 
 t.test('a writer writes in order, combines changes, and reports when they are durable', async (t) => {

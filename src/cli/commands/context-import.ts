@@ -1,10 +1,10 @@
 // `swarmctl context import` stores an exported docker context, for machines without the docker CLI.
 
 import { existsSync } from 'node:fs'
-import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
 import { dirname, join } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { nameProblem } from '../../api/remote-access.ts'
+import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin, readStdinWithin } from '../../lib/read-file.ts'
 import { readTar } from '../../lib/read-tar.ts'

@@ -3,10 +3,10 @@
 
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { syncFolder, syncOutput } from '../../lib/durable-file.ts'
 import { ADMIN } from '../../api/people/rights.ts'
 import { rightsFromJson, rightsJson, type UserJson } from '../../api/people/user-json.ts'
 import type { AccessJson, AccessRequestJson, GrantedAccessJson } from '../../api/remote-access.ts'
+import { syncFolder, syncOutput } from '../../lib/durable-file.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { suggestions } from '../../lib/suggest.ts'
 import { tarOf } from '../../lib/tar.ts'

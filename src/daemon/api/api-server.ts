@@ -1,7 +1,6 @@
 // Serves the Docker Engine API. Every request passes the door (door/door.ts). Those about the cluster are then answered from the replicated
 // store, by this node or by the leader; all others go to an engine. Errors become Docker's JSON.
 
-import { BrokenExecs } from './engine/broken-execs.ts'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
@@ -28,6 +27,7 @@ import { OpenConnections } from './door/open-connections.ts'
 import type { RequestName } from './door/request-name.ts'
 import { RequestTable } from './door/request-table.ts'
 import type { Visit } from './door/visit.ts'
+import { BrokenExecs } from './engine/broken-execs.ts'
 import { Engine, type EngineAddress } from './engine/engine.ts'
 import { FailedLookUps, lookedUpImage } from './engine/failed-look-ups.ts'
 import { NetworkParts } from './engine/network-parts.ts'

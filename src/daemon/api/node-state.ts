@@ -11,6 +11,7 @@ export type ClusterState =
   /** This machine is joining: it has a node id, but is not connected to the cluster yet. */
   | { readonly kind: 'pending'; readonly nodeId: string }
   | { readonly kind: 'locked' }
+  /** `isDamaged`: the node's files or its Raft state cannot be read. Its containers run on, and the message names the ways out. */
   | { readonly kind: 'error'; readonly message: string; readonly isDamaged?: true }
   | {
       readonly kind: 'worker'
@@ -59,8 +60,9 @@ export function requireManager(state: ClusterState): ManagerState {
   }
 }
 
-export function isDamaged(state: ClusterState): boolean {
-  return state.kind === 'error' && state.isDamaged === true
+/** Whether the machine has no working membership that would forbid it to start, restore or join a cluster. */
+export function isFree(state: ClusterState): boolean {
+  return state.kind === 'inactive' || (state.kind === 'error' && state.isDamaged === true)
 }
 
 export function notManager(

@@ -2,6 +2,7 @@
 // image that has been unused for several days.
 
 import { join } from 'node:path'
+import { withChecksum } from '../../lib/checksum.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import type { CleanUpOptions } from '../../worker/docker/clean-up.ts'
 import { readJson } from '../json-file.ts'
@@ -14,6 +15,6 @@ export function unusedImagesFile(directory: string): CleanUpOptions['memory'] {
   return {
     // If the file cannot be read, images count as unused only from now on, and are removed later.
     read: () => readJson(path).catch(() => undefined),
-    write: (value) => writeFileDurably(path, `${JSON.stringify(value)}\n`, 0o644),
+    write: (value) => writeFileDurably(path, withChecksum(`${JSON.stringify(value)}\n`), 0o644),
   }
 }

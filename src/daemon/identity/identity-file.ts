@@ -1,14 +1,18 @@
 // Stores this node's identity on disk. Certificate and private key are in one file that is replaced atomically, so that they always match.
 // With autolock, a manager's private key is encrypted.
 
-import { chmod, mkdir, readFile, rm } from 'node:fs/promises'
+import { chmod, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { parseChecked } from '../../lib/checksum.ts'
+import { makeFolderDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { openSealed, seal } from '../../lib/key-seal.ts'
 import type { Random } from '../../lib/random.ts'
 import { Turns } from '../../lib/turns.ts'
+import { issuerOf } from '../../lib/x509-node.ts'
+import { isOfNewerVersion, ofNewerVersion } from '../json-file.ts'
 import { certificateOf, type Identity } from './identity.ts'
+import { type MirroredFile, removeMirrored, writeMirrored } from './mirrored-file.ts'
 
 /** Versions of the file's format. In version 1, the private key is not encrypted; in version 2, the cluster's unlock key encrypts it. */
 const CLEAR_FORMAT = 1
@@ -21,7 +25,7 @@ export interface StoredIdentity extends Omit<Identity, 'keyPem'> {
   readonly key: { readonly kind: 'clear' | 'sealed'; readonly text: string }
 }
 
-export class IdentityFile {
+export class IdentityFile implements MirroredFile {
   readonly path: string
   readonly #directory: string
   readonly #random: Random
@@ -70,15 +74,24 @@ export class IdentityFile {
     const { key, ...rest } = stored
     const identity = { ...rest, keyPem: key.kind === 'clear' ? key.text : this.#open(key.text, unlockKey) }
     try {
-      const { identity: named } = certificateOf(identity)
-      if (named.nodeId !== identity.nodeId || named.clusterId !== identity.clusterId)
-        throw new CodedError('CERTIFICATE_INVALID', 'the certificate names another node')
+      requireMatching(identity)
     } catch (error) {
       throw this.#unreadable(errorMessage(error), error)
     }
     this.#last = identity
     this.#unlockKey = key.kind === 'sealed' ? unlockKey : undefined
     return identity
+  }
+
+  isValid(text: string): boolean {
+    try {
+      const { key, ...rest } = this.#parse(text)
+      if (key.kind === 'clear') requireMatching({ ...rest, keyPem: key.text })
+      else issuerOf(rest.certPem, rest.rootsPem)
+      return true
+    } catch (error) {
+      return isOfNewerVersion(error)
+    }
   }
 
   /** Resolves when the identity is safely on disk. */
@@ -101,20 +114,19 @@ export class IdentityFile {
     await this.#turns.take(async () => {
       this.#last = undefined
       this.#unlockKey = undefined
-      await rm(this.path, { force: true })
-      await rm(`${this.path}.new`, { force: true })
+      await removeMirrored(this.path)
     })
   }
 
   async #write(identity: Identity, unlockKey: Uint8Array | undefined): Promise<void> {
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 })
+    await makeFolderDurably(this.#directory, 0o700)
     await chmod(this.#directory, 0o700)
     const { clusterId, nodeId, certPem, keyPem, rootsPem } = identity
     const shared = { clusterId, nodeId, certPem, rootsPem }
     const content = unlockKey
       ? { formatVersion: SEALED_FORMAT, ...shared, sealedKey: seal(unlockKey, CONTEXT, keyPem, this.#random) }
       : { formatVersion: CLEAR_FORMAT, ...shared, keyPem }
-    await writeFileDurably(this.path, `${JSON.stringify(content, undefined, 2)}\n`, 0o600)
+    await writeMirrored(this.path, `${JSON.stringify(content, undefined, 2)}\n`)
     this.#last = identity
   }
 
@@ -126,17 +138,13 @@ export class IdentityFile {
   }
 
   #parse(text: string): StoredIdentity {
-    let value: Readonly<Record<string, unknown>>
-    try {
-      value = (JSON.parse(text) ?? {}) as Readonly<Record<string, unknown>>
-    } catch {
-      throw this.#unreadable('it is not JSON') // the parser's own message might contain the private key
-    }
+    const value = (parseChecked(text) ?? {}) as Readonly<Record<string, unknown>>
     const { formatVersion, clusterId, nodeId, certPem, keyPem, sealedKey, rootsPem } = value
-    if (formatVersion !== CLEAR_FORMAT && formatVersion !== SEALED_FORMAT)
-      throw this.#unreadable(`its format is ${String(formatVersion)}, this swarmd knows ${SEALED_FORMAT}`)
+    if (typeof formatVersion === 'number' && formatVersion > SEALED_FORMAT)
+      throw ofNewerVersion('IDENTITY_UNREADABLE', this.path)
     const key = formatVersion === SEALED_FORMAT ? sealedKey : keyPem
     if (
+      (formatVersion !== CLEAR_FORMAT && formatVersion !== SEALED_FORMAT) ||
       typeof clusterId !== 'string' ||
       typeof nodeId !== 'string' ||
       typeof certPem !== 'string' ||
@@ -150,10 +158,14 @@ export class IdentityFile {
   }
 
   #unreadable(why: string, cause?: unknown): CodedError {
-    return new CodedError(
-      'IDENTITY_UNREADABLE',
-      `cannot read this node's identity from ${this.path}: ${why}. Restore the file, or remove it and join the cluster again.`,
-      { cause },
-    )
+    return new CodedError('IDENTITY_UNREADABLE', `cannot read this node's identity from ${this.path}: ${why}`, {
+      cause,
+    })
   }
+}
+
+function requireMatching(identity: Identity): void {
+  const { identity: named } = certificateOf(identity)
+  if (named.nodeId !== identity.nodeId || named.clusterId !== identity.clusterId)
+    throw new CodedError('CERTIFICATE_INVALID', 'the certificate names another node')
 }

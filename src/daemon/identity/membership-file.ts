@@ -2,12 +2,15 @@
 // consensus group.
 
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { ManagerAddress } from '../../api/dispatcher.ts'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { parseChecked } from '../../lib/checksum.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
+import { Turns } from '../../lib/turns.ts'
 import type { NodeAddresses } from '../addresses.ts'
-import { readJson } from '../json-file.ts'
+import { isOfNewerVersion, ofNewerVersion, readJson } from '../json-file.ts'
+import { type MirroredFile, writeMirrored } from './mirrored-file.ts'
 
 const FORMAT = 1
 
@@ -17,7 +20,7 @@ export interface Membership {
   readonly advertiseAddress: string
   /** IP address for the traffic between containers; '' means the advertised address */
   readonly dataPathAddress: string
-  /** The managers when the file was written. The worker's storage has a newer list. */
+  /** The worker's storage has a list too, which may be newer. */
   readonly managers: readonly ManagerAddress[]
   /** This manager's id in the consensus group; '' on a worker. */
   readonly raftId: string
@@ -49,8 +52,9 @@ export function newRaftId(nodeId: string, random: Random): string {
   return `${nodeId}-${random.id().slice(0, 8)}`
 }
 
-export class MembershipFile {
+export class MembershipFile implements MirroredFile {
   readonly path: string
+  readonly #turns = new Turns()
 
   constructor(directory: string) {
     this.path = join(directory, 'membership.json')
@@ -59,14 +63,43 @@ export class MembershipFile {
   /** @throws {CodedError} STATE_UNREADABLE */
   async read(): Promise<Membership | undefined> {
     const value = await readJson(this.path)
-    if (value === undefined) return undefined
-    if (typeof value !== 'object' || value === null || !('format' in value) || value.format !== FORMAT) {
-      throw new CodedError('STATE_UNREADABLE', `${this.path} has a format that this version of swarmd does not know`)
-    }
-    return value as unknown as Membership
+    return value === undefined ? undefined : this.#membershipOf(value)
   }
 
-  async write(membership: Membership): Promise<void> {
-    await writeFileDurably(this.path, `${JSON.stringify({ format: FORMAT, ...membership }, undefined, 2)}\n`, 0o600)
+  isValid(text: string): boolean {
+    try {
+      this.#membershipOf(parseChecked(text))
+      return true
+    } catch (error) {
+      return isOfNewerVersion(error)
+    }
+  }
+
+  write(membership: Membership): Promise<void> {
+    return this.#turns.take(() => this.#write(membership))
+  }
+
+  /** A node that loses the worker's storage must still find a manager, although those of its join may all be gone. */
+  noteManagers(managers: readonly ManagerAddress[]): Promise<void> {
+    return this.#turns.take(async () => {
+      const stored = await this.read()
+      if (stored && managers.length > 0 && !isDeepStrictEqual(stored.managers, managers))
+        await this.#write({ ...stored, managers })
+    })
+  }
+
+  #write(membership: Membership): Promise<void> {
+    return writeMirrored(this.path, `${JSON.stringify({ format: FORMAT, ...membership }, undefined, 2)}\n`)
+  }
+
+  #membershipOf(value: unknown): Membership {
+    // An older version writes the checksum back as an ordinary field.
+    const { format, check: _, ...fields } = (value ?? {}) as Readonly<Record<string, unknown>>
+    if (typeof format === 'number' && format > FORMAT) throw ofNewerVersion('STATE_UNREADABLE', this.path)
+    const { listenAddress, advertiseAddress, dataPathAddress, raftId, managers, joined } = fields
+    const hasTexts = [listenAddress, advertiseAddress, dataPathAddress, raftId].every((one) => typeof one === 'string')
+    if (format !== FORMAT || !hasTexts || !Array.isArray(managers) || typeof joined !== 'boolean')
+      throw new CodedError('STATE_UNREADABLE', `${this.path} cannot be read: a field is missing`)
+    return fields as unknown as Membership
   }
 }

@@ -1,18 +1,20 @@
 // Stores the keys that encrypt this node's Raft records: the current key, and earlier keys that old records may still need. Only the file's
 // owner can read it. With autolock, the file itself is encrypted.
 
-import { readFile, rm } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { writeFileDurably } from '../../lib/durable-file.ts'
+import { parseChecked } from '../../lib/checksum.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { openSealed, seal } from '../../lib/key-seal.ts'
 import type { Random } from '../../lib/random.ts'
 import { type KeyRing, RECORD_KEY_BYTES, type RecordKey } from '../../raft/record-codec.ts'
+import { type MirroredFile, removeMirrored, writeMirrored } from './mirrored-file.ts'
 
 const FILE_NAME = 'raft.key'
 /** Version of the encrypted file's format. The unencrypted file has no version: each line is `id:base64`, the current key first. */
 const SEALED_FORMAT = 2
 const CONTEXT = 'raft.key'
+const CLEAR_TEXT = /^(?:[\w-]+:[A-Za-z0-9+/]{43}=\n)+$/
 
 export interface StoredKeys {
   readonly ring: KeyRing
@@ -22,7 +24,7 @@ export interface StoredKeys {
   readonly unlockKeys: number
 }
 
-export class RecordKeyFile {
+export class RecordKeyFile implements MirroredFile {
   readonly path: string
   readonly #random: Random
 
@@ -62,7 +64,15 @@ export class RecordKeyFile {
     const plain = lines.join('')
     const sealed = unlockKeys.map((key) => seal(key, CONTEXT, plain, this.#random))
     const text = sealed.length === 0 ? plain : `${JSON.stringify({ format: SEALED_FORMAT, sealed })}\n`
-    await writeFileDurably(this.path, text, 0o600)
+    await writeMirrored(this.path, text)
+  }
+
+  isValid(text: string): boolean {
+    try {
+      return CLEAR_TEXT.test(text) || typeof (parseChecked(text) as { readonly format?: unknown }).format === 'number'
+    } catch {
+      return false
+    }
   }
 
   newKey(): RecordKey {
@@ -72,8 +82,7 @@ export class RecordKeyFile {
 
   /** Deletes the keys. Records that were encrypted with them cannot be read any more. */
   async remove(): Promise<void> {
-    await rm(this.path, { force: true })
-    await rm(`${this.path}.new`, { force: true })
+    await removeMirrored(this.path)
   }
 
   async #read(): Promise<string | undefined> {
@@ -88,7 +97,7 @@ export class RecordKeyFile {
   #open(text: string, unlockKey: Uint8Array | undefined): { readonly plain: string; readonly unlockKeys: number } {
     let value: { readonly format?: unknown; readonly sealed?: unknown }
     try {
-      value = JSON.parse(text) as typeof value
+      value = parseChecked(text) as typeof value
     } catch {
       throw this.#unreadable('is damaged')
     }

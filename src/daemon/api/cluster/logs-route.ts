@@ -119,7 +119,12 @@ export async function streamLogs(call: Call, server: Server, state: ManagerState
  * As in Docker, a last frame names the logs that are incomplete. A terminal's log has no such frame, and many clients skip it. So the
  * response also breaks off, unless it only lacks whole logs: dashboards must still show a service that has a task on a lost node.
  */
-async function finish(call: Call, { clock }: Server, { tty }: LogSource, problems: readonly LogProblem[]): Promise<void> {
+async function finish(
+  call: Call,
+  { clock }: Server,
+  { tty }: LogSource,
+  problems: readonly LogProblem[],
+): Promise<void> {
   if (problems.length > 0 && !tty && !call.signal.aborted) {
     const text = `Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${problems.map((one) => one.text).join(', ')}\n`
     call.response.write(encodeFrame(STREAM.systemError, Buffer.from(text, 'utf8')))

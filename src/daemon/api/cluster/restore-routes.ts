@@ -7,7 +7,7 @@ import { remoteAddress } from '../../addresses.ts'
 import type { MembershipAccess } from '../access/membership-access.ts'
 import { type Call, decodeJson, parameter, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
-import { isDamaged, swarmExists } from '../node-state.ts'
+import { isFree, swarmExists } from '../node-state.ts'
 import type { ServerContext } from '../server-context.ts'
 import { refuseEnginesSwarm } from './swarm-routes.ts'
 
@@ -44,7 +44,7 @@ export function restoreRoutes(server: ServerContext<MembershipAccess>): readonly
 
 /** The client decrypts the backup and sends the archive, so that this machine never gets the key of the backup. */
 async function restore({ cluster, engine, events }: ServerContext<MembershipAccess>, call: Call): Promise<void> {
-  if (call.state().kind !== 'inactive' && !isDamaged(call.state())) throw swarmExists()
+  if (!isFree(call.state())) throw swarmExists()
   const availability = (['active', 'pause', 'drain'] as const).find((each) => each === parameter(call, 'availability'))
   if (availability === undefined)
     throw refusal(`invalid availability ${JSON.stringify(parameter(call, 'availability'))}`)

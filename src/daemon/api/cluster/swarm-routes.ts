@@ -24,7 +24,7 @@ import {
   versionParameter,
 } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
-import { isDamaged, requireManager, swarmExists } from '../node-state.ts'
+import { isFree, requireManager, swarmExists } from '../node-state.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'
 
 type Server = ServerContext<MembershipAccess & DiskAccess>
@@ -136,9 +136,9 @@ async function init(server: Server, call: Call): Promise<void> {
   const body = decodeJson(call, initDecoder)
   if (body.ForceNewCluster) call.visit.trail.notes('--force-new-cluster')
   const state = call.state()
-  if (state.kind !== 'inactive' && !body.ForceNewCluster) throw swarmExists()
+  if (!isFree(state) && !body.ForceNewCluster) throw swarmExists()
   // ForceNewCluster starts from a manager's state, so it is refused on a worker. On a machine in no cluster, the flag has no effect.
-  if (state.kind !== 'inactive' && !isDamaged(state)) requireManager(state)
+  if (!isFree(state)) requireManager(state)
   const from = call.query.get('fromSnapshot') ?? ''
   if (from !== '' && !body.ForceNewCluster) throw refusal('fromSnapshot is for ForceNewCluster')
   const fromSnapshot = from === '' ? undefined : snapshotIndex(from)
@@ -176,7 +176,7 @@ async function init(server: Server, call: Call): Promise<void> {
 
 async function join(server: Server, call: Call): Promise<void> {
   const body = decodeJson(call, joinDecoder)
-  if (call.state().kind !== 'inactive') throw swarmExists()
+  if (!isFree(call.state())) throw swarmExists()
   validateJoin(body)
   await refuseEnginesSwarm(server.engine)
   await server.cluster.join({

@@ -1,7 +1,6 @@
 // `docker events` for all nodes. This manager combines the cluster's events with the events of each node's engine, which it reads over one
 // stream for each node. Nodes that join later are included; a broken stream continues after its last event.
 
-import { breakOff } from '../http/call.ts'
 import type { ServerResponse } from 'node:http'
 import type { Node } from '../../../api/objects.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
@@ -12,6 +11,7 @@ import type { StoreEvent } from '../../../manager/store/types.ts'
 import type { EventHub } from '../cluster/event-hub.ts'
 import { eventSpan, inOrder, MAX_BUFFERED_BYTES, opened, passLines, recorded, timeOf } from '../engine/events-route.ts'
 import type { Target } from '../http/api-version.ts'
+import { breakOff } from '../http/call.ts'
 import type { EventFormat } from '../http/event-format.ts'
 import type { ManagerState } from '../node-state.ts'
 import {

@@ -1,0 +1,78 @@
+// A small file that nothing else can replace, such as a key, has a copy beside it. Each write gives both a checksum and the next serial
+// number. So if one of them is missing, damaged or older, swarmd's start mends it from the other, and readers need not know the copy.
+
+import { readFile, rm } from 'node:fs/promises'
+import { checked, withChecksum } from '../../lib/checksum.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { writeFileDurably } from '../../lib/durable-file.ts'
+import { errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { setAside } from '../../lib/set-aside.ts'
+
+export interface MirroredFile {
+  readonly path: string
+  /** Judges a text without a checksum, which an older version or a person has written. */
+  isValid(text: string): boolean
+}
+
+interface Version {
+  readonly path: string
+  /** undefined: missing */
+  readonly text: string | undefined
+  /** undefined: no right checksum */
+  readonly serial: number | undefined
+}
+
+export function withCopy(path: string): readonly [string, string] {
+  return [path, `${path}.copy`]
+}
+
+export async function writeMirrored(path: string, text: string): Promise<void> {
+  const serials = (await versionsOf(path)).map(({ serial = 0 }) => serial)
+  const stored = withChecksum(text, Math.max(...serials) + 1)
+  for (const each of withCopy(path)) await writeFileDurably(each, stored, 0o600)
+}
+
+export async function removeMirrored(path: string): Promise<void> {
+  for (const each of withCopy(path).flatMap((one) => [one, `${one}.new`])) await rm(each, { force: true })
+}
+
+/**
+ * Call this before the file is read or written. Only if the file itself needs mending, a full disk is an error.
+ * @returns false, and changes nothing, if neither the file nor its copy is usable
+ */
+export async function mendMirrored(file: MirroredFile, clock: Clock, log: Log): Promise<boolean> {
+  const [own, copy] = await versionsOf(file.path)
+  const { text = '' } = own
+  const isForeign = checked(text).kind === 'unchecked' && file.isValid(text)
+  const [newer, other] = (copy.serial ?? -1) > (own.serial ?? -1) ? [copy, own] : [own, copy]
+  if (!isForeign && newer.serial === undefined) return false
+  try {
+    if (isForeign) await writeMirrored(file.path, text)
+    else if (newer.text !== undefined && newer.text !== other.text) {
+      // An older version is not kept: with autolock, it may show a key that has been encrypted since.
+      const folder = other.serial === undefined ? await setAside([other.path], clock.wallMs()) : undefined
+      await writeFileDurably(other.path, newer.text, 0o600)
+      log.warn({ path: other.path, from: newer.path, folder }, 'replaced a missing, damaged or outdated file')
+    }
+  } catch (error) {
+    if (!isForeign && other === own) throw error
+    log.warn({ path: file.path, reason: errorMessage(error) }, 'could not write the copy of a file')
+  }
+  return true
+}
+
+function versionsOf(path: string): Promise<readonly [Version, Version]> {
+  const [own, copy] = withCopy(path)
+  return Promise.all([versionAt(own), versionAt(copy)])
+}
+
+async function versionAt(path: string): Promise<Version> {
+  const text = await readFile(path, 'utf8').catch((error: unknown) => {
+    if (errorCode(error) === 'ENOENT') return undefined
+    if (errorCode(error) === 'EIO') return ''
+    throw error
+  })
+  const found = checked(text ?? '')
+  return { path, text, serial: found.kind === 'intact' ? found.serial : undefined }
+}

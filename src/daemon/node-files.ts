@@ -1,0 +1,72 @@
+// The files without which this machine is no node: its identity, its membership, and on a manager the keys of the Raft records. At swarmd's
+// start, each is mended from its copy. If that fails, no node runs, so nothing touches containers, volumes or the Raft log.
+
+import { existsSync } from 'node:fs'
+import type { Clock } from '../lib/clock.ts'
+import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
+import type { Log } from '../lib/log.ts'
+import { setAside } from '../lib/set-aside.ts'
+import type { Identity } from './identity/identity.ts'
+import type { IdentityFile } from './identity/identity-file.ts'
+import type { Membership, MembershipFile } from './identity/membership-file.ts'
+import { mendMirrored, withCopy } from './identity/mirrored-file.ts'
+import type { RecordKeyFile } from './identity/record-key-file.ts'
+import { isOfNewerVersion } from './json-file.ts'
+
+export interface NodeFiles {
+  readonly identityFile: IdentityFile
+  readonly membershipFile: MembershipFile
+  readonly recordKeyFile: RecordKeyFile
+}
+
+export type StoredNode =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'locked'; readonly nodeId: string }
+  | { readonly kind: 'ready'; readonly identity: Identity; readonly membership: Membership }
+  /** `message` is for users, with the ways out */
+  | { readonly kind: 'damaged'; readonly message: string }
+
+const ADVICE = [
+  'Its copy is not usable either. Containers and volumes are untouched.',
+  'If you have a backup of the file, put it back and restart swarmd.',
+  'Otherwise join again with the command that "docker swarm join-token worker" or "manager" shows on a manager,',
+  'or run "swarmctl swarm init --from-backup FILE" if this was the only manager. Both keep the volumes, but may replace the containers.',
+].join(' ')
+
+export function hasNodeFiles({ identityFile, membershipFile }: NodeFiles): boolean {
+  return [identityFile.path, membershipFile.path].flatMap(withCopy).some((path) => existsSync(path))
+}
+
+/** @throws {CodedError} IDENTITY_UNREADABLE, STATE_UNREADABLE if a newer version has written a file */
+export async function openNodeFiles(files: NodeFiles, clock: Clock, log: Log): Promise<StoredNode> {
+  const { identityFile, membershipFile, recordKeyFile } = files
+  if (!hasNodeFiles(files)) return { kind: 'none' }
+  await mendMirrored(identityFile, clock, log)
+  await mendMirrored(membershipFile, clock, log)
+  const node = await readNode(files).catch((error: unknown): StoredNode => {
+    const isDamage = errorCode(error) === 'IDENTITY_UNREADABLE' || errorCode(error) === 'STATE_UNREADABLE'
+    if (!isDamage || isOfNewerVersion(error)) throw error
+    return { kind: 'damaged', message: `${errorMessage(error)}. ${ADVICE}` }
+  })
+  if (!(await mendMirrored(recordKeyFile, clock, log)) && node.kind !== 'damaged') {
+    // The manager then finds that it cannot read its Raft log, and other managers can replace that.
+    const folder = await setAside(withCopy(recordKeyFile.path), clock.wallMs())
+    if (folder) log.error({ path: recordKeyFile.path, folder }, 'set aside the damaged keys of the Raft log')
+  }
+  return node
+}
+
+async function readNode({ identityFile, membershipFile }: NodeFiles): Promise<StoredNode> {
+  const stored = await identityFile.read()
+  if (!stored) throw missing(identityFile.path)
+  const membership = await membershipFile.read()
+  if (!membership) throw missing(membershipFile.path)
+  if (stored.key.kind === 'sealed') return { kind: 'locked', nodeId: stored.nodeId }
+  const identity = await identityFile.load()
+  if (!identity) throw missing(identityFile.path)
+  return { kind: 'ready', identity, membership }
+}
+
+function missing(path: string): CodedError {
+  return new CodedError('STATE_UNREADABLE', `${path} is missing`)
+}
