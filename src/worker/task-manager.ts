@@ -438,7 +438,9 @@ export class TaskManager implements ContainerWatcher {
       desired: desiredOf(entry),
       status: entry.status,
       container: entry.container,
-      dependencies: waits && this.#options.order(entry.task!) === undefined ? 'missing' : 'present',
+      // The stored tasks may be older than the cluster's, and a task that has run and is forgotten must not run again.
+      dependencies:
+        waits && (!this.#confirmed || this.#options.order(entry.task!) === undefined) ? 'missing' : 'present',
       unhealthy: entry.unhealthy,
       drain: this.#options.dataPlane && hasEndpoint(entry) && !entry.drained ? 'due' : 'none',
       contact: this.#contact(entry)?.kind,

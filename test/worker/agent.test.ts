@@ -339,6 +339,23 @@ t.test('a worker that has lost its disk keeps healthy containers and removes una
   await second.stop()
 })
 
+t.test('a worker whose storage is older than the cluster runs no forgotten task again', async (t) => {
+  const { manager, startAgent, until, engine, clock, storage, network } = world()
+  const m1 = manager('m1')
+  await storage.open()
+  await storage.write([{ kind: 'assigned', assigned: assigned(makeTask({ id: 'forgotten' })) }])
+  await storage.close()
+  m1.assigned = [assigned(makeTask({ id: 'a' }))]
+  network.cut('worker1', 'm1')
+  const { stop } = startAgent([m1])
+  await clock.advance(10_000)
+  t.equal(engine.containers().length, 0)
+  network.healAll()
+  await until(() => m1.state('a') === 'running', 'the present task')
+  t.equal(engine.containers().length, 1)
+  await stop()
+})
+
 t.test('a restart of the engine fails its tasks; with live-restore they keep running', async (t) => {
   const { manager, startAgent, until, engine, clock } = world()
   const m1 = manager('m1')
