@@ -79,7 +79,8 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   // Clients can already connect to the holder's sockets. Their calls wait until the servers below accept them.
   await dataPlane.open()
   if (dataPlane.engine.endpoints.size > 0) containers.wake()
-  void interiors.restore()
+  // Without a state, this would take the name server from the containers.
+  if (dataPlane.state.self) void interiors.restore()
   const build = await buildOf(program)
   const facts = (): DataPlaneFacts => {
     const { egressSubnet, egressGateway } = dataPlane.config
@@ -91,6 +92,7 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   const control = controlMethods({
     dataPlane,
     containers,
+    interiors,
     witness,
     program,
     namespace: `/run/netns/${dataPlaneConfig({ instance, dataPathPort: DEFAULT_DATA_PATH_PORT }).namespace}`,
@@ -135,6 +137,7 @@ function driverMethods(
     },
     ...networkDriverMethods({
       engine: dataPlane.engine,
+      recall: () => dataPlane.recall.networks(),
       state: () => dataPlane.state,
       network: (networkId) => dataPlane.network(networkId),
       attach: (local) => dataPlane.attach(local),
@@ -154,6 +157,7 @@ interface ControlParts {
   readonly namespace: string
   readonly dataPlane: NodeDataPlane
   readonly containers: EngineContainers
+  readonly interiors: ContainerInteriors
   readonly witness: WitnessPost
   readonly holder: HolderLink
   readonly version: () => VersionAnswer
@@ -169,6 +173,7 @@ type Calls = {
 function controlMethods({
   dataPlane,
   containers,
+  interiors,
   program,
   namespace,
   witness,
@@ -181,7 +186,10 @@ function controlMethods({
     Apply: async ({ engine, ...change }) => {
       dataPlane.engine.location = engine // saved with the first container
       containers.wake()
-      await dataPlane.apply(change)
+      const isFirst = !dataPlane.state.self
+      await dataPlane.apply(change).finally(() => {
+        if (isFirst && dataPlane.state.self) void interiors.restore()
+      })
       return nothing
     },
     Watch: async ({ serial }, signal) => {

@@ -22,13 +22,16 @@ import { Turns } from '../lib/turns.ts'
 import type { DataPlaneStatistics, DrainOptions } from './control/client.ts'
 import type { EngineView } from './dns/dns-clients.ts'
 import { NameService } from './dns/name-service.ts'
+import { EngineRecall } from './driver/engine-recall.ts'
 import { EngineState } from './driver/engine-state.ts'
 import { Leftovers } from './driver/leftovers.ts'
+import { containerLinks } from './kernel/container-links.ts'
 import { KernelDataPlane } from './kernel/kernel-data-plane.ts'
 import { type HostPort, ReservedPorts } from './ports/reserved-ports.ts'
 import { sctpEndpoints } from './ports/sctp-port.ts'
 import { PathKeeper } from './probe/path-keeper.ts'
 import type { HolderLink } from './process/holder-link.ts'
+import { driverName } from './process/instance.ts'
 import {
   bridgePort,
   type DataPlaneConfig,
@@ -67,6 +70,7 @@ const AUDIT_EVERY_MS = 5000
 /** Of this many audits, one also checks the tunnels of encrypted networks. */
 const TUNNEL_AUDITS = 6
 const NETWORK_TIMEOUT_MS = 8000
+const RECALL_TIMEOUT_MS = 5000
 /** How often `drained` checks a task's connections. Each check starts about five programs, so it should not run more often. */
 const DRAIN_POLL_MS = 250
 /**
@@ -86,6 +90,7 @@ export class NodeDataPlane {
   readonly #log: Log
   readonly #stateFile: StateFile
   readonly engine: EngineState
+  readonly recall: EngineRecall
   readonly #report: DataPlaneReporter
   readonly #ports: ReservedPorts
   readonly #names: NameService
@@ -115,6 +120,8 @@ export class NodeDataPlane {
     this.#log = log
     this.#stateFile = new StateFile(join(stateDirectory, 'desired.jsonl'), log)
     this.engine = new EngineState(join(stateDirectory, 'engine.json'), log)
+    const limit = (): AbortSignal => this.after(RECALL_TIMEOUT_MS)
+    this.recall = new EngineRecall({ engine: this.engine, driver: driverName(instance), limit, log })
     this.#ports = new ReservedPorts({ ownerOf: ownerOfPort, addresses: hostAddresses, sctpEndpoints, log })
     const [state, locals] = [() => this.state, () => this.engine.locals()]
     const onProblems = (): void => this.#report.post()
@@ -202,7 +209,8 @@ export class NodeDataPlane {
   /** Loads the state that was saved last, and applies it to the kernel. After a failure, the next audit tries again. */
   async open(): Promise<void> {
     await Promise.all([this.engine.load(), this.#names.load(), this.#encryption.open()])
-    this.#store = await this.#stateFile.load()
+    const saved = await this.#stateFile.load()
+    if (this.recall.explains(await containerLinks(this.config), saved.state)) this.#store = saved
     await this.#paths.start()
     if (this.state.self || this.#isRemovalUnfinished()) await this.#queue.take(undefined).catch(() => {})
     await this.refresh()
@@ -371,6 +379,7 @@ export class NodeDataPlane {
       await this.#takeDown()
       return
     }
+    if (!this.#kernel) await this.recall.endpoints(await containerLinks(this.config), this.config.ipv6Prefix)
     const { config } = this
     if (!this.#kernel || this.#hasOldConfig) {
       await this.#kernel?.close()

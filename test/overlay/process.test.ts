@@ -89,6 +89,18 @@ t.test('the saved state', async (t) => {
     t.equal(statSync(path).mode & 0o777, 0o600)
   })
 
+  t.test('is not read with a wrong byte, or without a part of its last rewrite', async (t) => {
+    const path = join(t.testdir({}), 'desired.jsonl')
+    const many = Array.from({ length: 300 }, (_, at) => endpoint(`t${at}`, '10.0.0.1'))
+    await (await open(path)).change(everything(1, ...many))
+    const text = readFileSync(path, 'utf8')
+    const withoutLastLine = text.slice(0, text.lastIndexOf('\n', text.length - 2) + 1)
+    for (const damaged of [text.replace('10.0.0.1"', '10.0.0.7"'), withoutLastLine]) {
+      writeFileSync(path, damaged)
+      t.equal((await open(path)).store.state.self, undefined)
+    }
+  })
+
   t.test('is read up to an incomplete line, and not at all in another format', async (t) => {
     const path = join(t.testdir({}), 'desired.jsonl')
     const { change } = await open(path)

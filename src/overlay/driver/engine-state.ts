@@ -1,9 +1,12 @@
 // Remembers what the engine has created with our network driver: networks, end points (attachments of containers to
 // networks), and addresses on the egress network. The engine announces each of them only once, so they are saved on
-// disk. An engine that has crashed may never remove some of them; the class Leftovers does.
+// disk. An engine that has crashed may never remove some of them; the class Leftovers does. EngineRecall reads from the
+// engine what damaged files lack.
 
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { parseChecked, withChecksum } from '../../lib/checksum.ts'
+import { writeFileDurably } from '../../lib/durable-file.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { LocalAttachment } from '../records/desired-state.ts'
@@ -81,7 +84,7 @@ export class EngineState {
   /** `undefined`: the file is missing or unreadable. */
   async #read<T extends { readonly format: number }>(path: string): Promise<T | undefined> {
     try {
-      const saved = JSON.parse(await readFile(path, 'utf8')) as T
+      const saved = parseChecked(await readFile(path, 'utf8')) as T
       return saved.format === FORMAT ? saved : undefined
     } catch (error) {
       if (errorCode(error) !== 'ENOENT')
@@ -118,16 +121,16 @@ export class EngineState {
         networks: [...this.networks.values()],
         location: this.location,
       } satisfies Saved)
-      await replace(`${this.#path}${CONTAINERS_SUFFIX}`, JSON.stringify(containers), false)
+      await replace(`${this.#path}${CONTAINERS_SUFFIX}`, withChecksum(JSON.stringify(containers)))
       if (networks === this.#savedNetworks) continue
       // synced, since after a power loss the engine still has its networks but does not announce them again
-      await replace(this.#path, networks, true)
+      await writeFileDurably(this.#path, withChecksum(networks), 0o600)
       this.#savedNetworks = networks
     }
   }
 }
 
-async function replace(path: string, content: string, flush: boolean): Promise<void> {
-  await writeFile(`${path}.new`, content, { mode: 0o600, flush })
+async function replace(path: string, content: string): Promise<void> {
+  await writeFile(`${path}.new`, content, { mode: 0o600 })
   await rename(`${path}.new`, path)
 }

@@ -8,17 +8,7 @@ import { parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { containerPort, DNS_ADDRESS, egressGatewayOf, gatewayBlock, gatewayIpv6 } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
-import {
-  ENDPOINT_DNS_KEY,
-  ENDPOINT_OTHERS_KEY,
-  ENDPOINT_PORTS_KEY,
-  ENDPOINT_SIBLINGS_KEY,
-  NETWORK_ID_KEY,
-  othersOf,
-  portsOf,
-  siblingsOf,
-  upstreamsOf,
-} from '../records/driver-options.ts'
+import { ENDPOINT_SIBLINGS_KEY, NETWORK_ID_KEY, optionsOfLocal, siblingsOf } from '../records/driver-options.ts'
 import type { ContainerInteriors } from './container-interiors.ts'
 import type { EngineNetwork, EngineState } from './engine-state.ts'
 import { isLinkName, LINK_NAME_KEY } from './link-name.ts'
@@ -26,6 +16,8 @@ import { isLinkName, LINK_NAME_KEY } from './link-name.ts'
 /** What the drivers need from the data plane. */
 export interface DriverHost {
   readonly engine: EngineState
+  /** Reads the networks that `engine` lacks from the engine. */
+  readonly recall?: () => Promise<void>
   readonly state: () => DesiredState
   /** Resolves when the kernel has the network. @throws {CodedError} NETWORK_UNKNOWN after a timeout */
   readonly network: (networkId: string) => Promise<void>
@@ -92,6 +84,7 @@ async function deleteNetwork(host: DriverHost, request: Answer): Promise<Answer>
 }
 
 async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer> {
+  if (!host.engine.networks.has(idOf(request.NetworkID))) await host.recall?.()
   const { network, gateway } = networkOf(host, request)
   const endpointId = idOf(request.EndpointID)
   const given = record(request.Interface)
@@ -113,18 +106,15 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
     const stale = local.networkId === network.networkId && local.addresses[0] === addresses[0]
     if (stale && local.endpointId !== endpointId) await forget(host, local.endpointId)
   }
-  const ports = gateway ? portsOf(record(request.Options)[ENDPOINT_PORTS_KEY]) : []
-  const nameServers = upstreamsOf(record(request.Options)[ENDPOINT_DNS_KEY])
-  const others = othersOf(record(request.Options)[ENDPOINT_OTHERS_KEY])
+  const { ports, ...options } = optionsOfLocal(record(request.Options))
   const local: LocalAttachment = {
     endpointId,
     engineNetworkId: network.id,
     networkId: network.networkId,
     mac,
     addresses,
-    ...(nameServers.length > 0 && { nameServers }),
-    ...(ports.length > 0 && { ports }),
-    ...(others && { others }),
+    ...options,
+    ...(gateway && ports && { ports }),
   }
   const siblings = siblingsOf(record(request.Options)[ENDPOINT_SIBLINGS_KEY])
   const { ipv6Prefix } = completeRanges(host.state().self?.ranges)

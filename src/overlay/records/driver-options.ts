@@ -2,7 +2,7 @@
 // them, and the engine's network driver in swarmd-net reads them.
 
 import { DNS_ADDRESS } from './data-plane-config.ts'
-import { DNS_DRIVER_OPTION, type HostModePort, type OtherNetworks } from './desired-state.ts'
+import { DNS_DRIVER_OPTION, type HostModePort, type LocalAttachment, type OtherNetworks } from './desired-state.ts'
 
 /** The engine's name of swarmd's network driver. It ends in a number if several nodes share a machine. */
 export const OUR_DRIVER = /^swarmctl\d*$/
@@ -58,7 +58,7 @@ export const ENDPOINT_OTHERS_KEY = 'io.swarmctl.others'
 /** Option of a task's end point on the ingress network, if another network has the default route. swarmd then routes the replies. */
 export const ENDPOINT_REPLIES_KEY = 'io.swarmctl.replies'
 
-export function othersOf(option: unknown): OtherNetworks | undefined {
+function othersOf(option: unknown): OtherNetworks | undefined {
   return option === 'gateway' || option === 'internal' ? option : undefined
 }
 
@@ -98,4 +98,18 @@ export const ENDPOINT_SIBLINGS_KEY = 'io.swarmctl.siblings'
 
 export function siblingsOf(option: unknown): number {
   return typeof option === 'string' && /^\d{1,2}$/.test(option) ? Number(option) : 1
+}
+
+/** What an end point's options say about its attachment. */
+export function optionsOfLocal(
+  options: Readonly<Record<string, unknown>>,
+): Pick<LocalAttachment, 'nameServers' | 'ports' | 'others'> {
+  const nameServers = upstreamsOf(options[ENDPOINT_DNS_KEY])
+  const ports = portsOf(options[ENDPOINT_PORTS_KEY])
+  const others = othersOf(options[ENDPOINT_OTHERS_KEY])
+  return {
+    ...(nameServers.length > 0 && { nameServers }),
+    ...(ports.length > 0 && { ports }),
+    ...(others && { others }),
+  }
 }

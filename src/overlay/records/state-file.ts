@@ -4,6 +4,7 @@
 
 import { type FileHandle, mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { parseChecked, withChecksum } from '../../lib/checksum.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { Turns } from '../../lib/turns.ts'
@@ -15,6 +16,8 @@ const REWRITE_MIN_BYTES = 1024 * 1024
 
 interface Header {
   readonly format: number
+  /** how many lines the state of the last rewrite has; older versions do not say it */
+  readonly lines?: number
 }
 
 export class StateFile {
@@ -32,24 +35,25 @@ export class StateFile {
   }
 
   /**
-   * Reads the saved state. Ignores an unreadable end of the file, and a file of another format: swarmd sends the whole state after each
-   * start.
+   * Reads the saved state, up to the first damaged line. A part of a rewritten state is no state that has ever been true, so it counts as
+   * none, like a file of another format: swarmd sends the whole state after each start.
    */
   async load(): Promise<DesiredStore> {
     const store = new DesiredStore()
-    const lines = (await readText(this.#path)).split('\n').filter((line) => line !== '')
+    let lackingLines = 0
     try {
-      const header = lines[0] === undefined ? undefined : (JSON.parse(lines[0]) as Header)
-      if (header?.format === FORMAT) {
-        for (const line of lines.slice(1)) store.apply(JSON.parse(line) as DesiredChange)
+      const [first, ...lines] = (await readText(this.#path)).split('\n').filter((line) => line !== '')
+      const header = first === undefined ? undefined : (parseChecked(first) as Header)
+      if (header?.format !== FORMAT) return store
+      lackingLines = header.lines ?? 0
+      for (const line of lines) {
+        store.apply(parseChecked(line) as DesiredChange)
+        lackingLines--
       }
     } catch (error) {
-      this.#log.warn(
-        { path: this.#path, reason: errorMessage(error) },
-        'cannot read the end of the saved data plane state',
-      )
+      this.#log.warn({ path: this.#path, reason: errorMessage(error) }, 'cannot read all of the saved data plane state')
     }
-    return store
+    return lackingLines > 0 ? new DesiredStore() : store
   }
 
   /**
@@ -58,7 +62,7 @@ export class StateFile {
    * @throws system errors: the file then has an older state
    */
   append(change: DesiredChange, store: DesiredStore): Promise<void> {
-    const line = change.complete ? undefined : `${JSON.stringify(change)}\n`
+    const line = change.complete ? undefined : lineOf(change)
     return this.#turns.take(() => this.#append(line, store))
   }
 
@@ -109,13 +113,17 @@ export class StateFile {
 }
 
 function* linesOf(store: DesiredStore): Generator<string> {
-  yield `${JSON.stringify({ format: FORMAT } satisfies Header)}\n`
   const { self, revision } = store.state
   const records = store.records()
+  yield lineOf({ format: FORMAT, lines: Math.max(1, Math.ceil(records.length / RECORDS_PER_LINE)) })
   for (let at = 0; at === 0 || at < records.length; at += RECORDS_PER_LINE) {
     const set = records.slice(at, at + RECORDS_PER_LINE)
-    yield `${JSON.stringify({ self, revision, complete: at === 0, set, removed: [] } satisfies DesiredChange)}\n`
+    yield lineOf({ self, revision, complete: at === 0, set, removed: [] })
   }
+}
+
+function lineOf(value: Header | DesiredChange): string {
+  return `${withChecksum(JSON.stringify(value))}\n`
 }
 
 async function readText(path: string): Promise<string> {

@@ -87,7 +87,7 @@ export class Encryption {
       return
     }
     try {
-      this.#keys = await readKeys(this.#keyPath)
+      this.#keys = await readKeys(this.#keyPath, this.#options.clock, this.#options.log)
       this.#newestAtMs = this.#options.clock.nowMs()
       if (this.#keys.length === 0) await this.#keep([makeKey(1)])
       this.#driver = found

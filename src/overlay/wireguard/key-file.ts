@@ -1,10 +1,18 @@
 // This node's WireGuard keys. They are created here, readable by root only, and the private keys never leave the node.
 
-import { generateKeyPairSync } from 'node:crypto'
-import { mkdir, open, readFile, rename } from 'node:fs/promises'
+import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { makeFolderDurably, writeFileDurably } from '../../lib/durable-file.ts'
+import { errorCode } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { setAside } from '../../lib/set-aside.ts'
 import type { OwnKey } from './plan.ts'
+
+const KEY_BYTES = 32
+/** what precedes the bytes of an X25519 private key (RFC 8410) */
+const PKCS8_START = Buffer.from('302e020100300506032b656e04220420', 'hex')
 
 export function makeKey(generation: number): OwnKey {
   const { d = '', x = '' } = generateKeyPairSync('x25519').privateKey.export({ format: 'jwk' })
@@ -12,39 +20,34 @@ export function makeKey(generation: number): OwnKey {
   return { generation, publicKey: base64(x), privateKey: base64(d) }
 }
 
-/**
- * Returns the keys, newest first; empty: no key has been created yet.
- * @throws {CodedError} WIREGUARD_KEYS_UNREADABLE
- */
-export async function readKeys(path: string): Promise<readonly OwnKey[]> {
+/** Returns the keys, newest first; empty: there is none. A damaged file is set aside, since other nodes follow a new key. */
+export async function readKeys(path: string, clock: Clock, log: Log): Promise<readonly OwnKey[]> {
   try {
     const content: unknown = JSON.parse(await readFile(path, 'utf8'))
-    if (!Array.isArray(content) || !content.every(isKey)) throw new Error('unknown format')
-    return content
+    if (Array.isArray(content) && content.every(isKey)) return content
   } catch (error) {
     if (errorCode(error) === 'ENOENT') return []
-    throw new CodedError('WIREGUARD_KEYS_UNREADABLE', `cannot read ${path}: ${errorMessage(error)}`, {
-      cause: error,
-    })
+    if (!(error instanceof SyntaxError) && errorCode(error) !== 'EIO') throw error
   }
+  log.warn({ folder: await setAside([path], clock.wallMs()) }, 'set aside the damaged keys of encrypted networks')
+  return []
 }
 
 /** Syncs the file to disk, since a key that other nodes know must survive a power loss. */
 export async function writeKeys(path: string, keys: readonly OwnKey[]): Promise<void> {
-  await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-  const file = await open(`${path}.new`, 'w', 0o600)
-  try {
-    await file.chmod(0o600)
-    await file.writeFile(`${JSON.stringify(keys)}\n`)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-  await rename(`${path}.new`, path)
+  await makeFolderDurably(dirname(path), 0o700)
+  await writeFileDurably(path, `${JSON.stringify(keys)}\n`, 0o600)
 }
 
 function isKey(value: unknown): value is OwnKey {
   if (typeof value !== 'object' || value === null) return false
   const { generation, publicKey, privateKey } = value as Record<string, unknown>
-  return Number.isInteger(generation) && typeof publicKey === 'string' && typeof privateKey === 'string'
+  return Number.isInteger(generation) && typeof privateKey === 'string' && publicKey === publicKeyOf(privateKey)
+}
+
+function publicKeyOf(privateKey: string): string {
+  const bytes = Buffer.from(privateKey, 'base64')
+  if (bytes.length !== KEY_BYTES) return ''
+  const key = createPrivateKey({ key: Buffer.concat([PKCS8_START, bytes]), format: 'der', type: 'pkcs8' })
+  return createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-KEY_BYTES).toString('base64')
 }

@@ -1,0 +1,147 @@
+// Reads from the Docker Engine what a damaged or outdated EngineState lacks. The engine announces each network and end point only once,
+// but it keeps all that it has told the driver.
+
+import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
+import { errorMessage } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import { bridgePort } from '../records/data-plane-config.ts'
+import { type DesiredState, EGRESS_NETWORK_ID } from '../records/desired-state.ts'
+import { NETWORK_ID_KEY, optionsOfLocal } from '../records/driver-options.ts'
+import { askEngine, type EngineLocation } from './engine-api.ts'
+import type { EngineNetwork, EngineState } from './engine-state.ts'
+
+/** The fields that are read from GET /networks. */
+interface ListedNetwork {
+  readonly Id: string
+  readonly Driver: string
+  readonly Options: Readonly<Record<string, string>> | null
+  readonly IPAM: { readonly Config: readonly { readonly Subnet?: string }[] | null }
+}
+
+interface Settings {
+  readonly NetworkID: string
+  readonly EndpointID: string
+  readonly MacAddress: string
+  readonly IPAddress: string
+  readonly GlobalIPv6Address: string
+  readonly DriverOpts?: Readonly<Record<string, string>> | null
+}
+
+/** Only an inspection has `SandboxKey` and `DriverOpts`. */
+interface Container {
+  readonly Id: string
+  readonly NetworkSettings: {
+    readonly SandboxKey?: string
+    readonly Networks: Readonly<Record<string, Settings>> | null
+  } | null
+}
+
+export interface EngineRecallOptions {
+  readonly engine: EngineState
+  /** the engine's name of this node's network driver */
+  readonly driver: string
+  /** An engine that starts answers nothing until the driver has answered it, so each recall has a time limit. */
+  readonly limit: () => AbortSignal
+  readonly log: Log
+}
+
+export class EngineRecall {
+  readonly #options: EngineRecallOptions
+
+  constructor(options: EngineRecallOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Whether the saved states can be applied without cutting off a container that runs. If not, the kernel has to stay as it is until swarmd
+   * has sent the present state and said where the engine is.
+   * @param links the bridge ports of containers
+   */
+  explains(links: readonly string[], { self, networks }: DesiredState): boolean {
+    const { engine } = this.#options
+    const linked = [...engine.locals()].filter(({ endpointId }) => links.includes(bridgePort(endpointId)))
+    const hasNetworks = linked.every(({ networkId }) => networkId === EGRESS_NETWORK_ID || networks.has(networkId))
+    return links.length === 0 || (!!self && hasNetworks && (!!engine.location || this.#unknown(links).length === 0))
+  }
+
+  /** Adds the driver's networks. Never rejects. */
+  networks(): Promise<void> {
+    return this.#try((location, signal) => this.#readNetworks(location, signal))
+  }
+
+  /** Adds the end points and networks of running containers that have these links. Never rejects. */
+  async endpoints(links: readonly string[], ipv6Prefix: string): Promise<void> {
+    const { engine } = this.#options
+    if (this.#unknown(links).length === 0) return
+    const sought = (container: Container | undefined): readonly Settings[] =>
+      Object.values(container?.NetworkSettings?.Networks ?? {}).filter(
+        ({ EndpointID }) => links.includes(bridgePort(EndpointID)) && !engine.endpoints.get(EndpointID)?.joined,
+      )
+    await this.#try(async (location, signal) => {
+      await this.#readNetworks(location, signal)
+      for (const listed of (await askEngine<readonly Container[]>(location, '/containers/json', signal)) ?? []) {
+        if (sought(listed).length === 0) continue
+        const container = await askEngine<Container>(location, `/containers/${listed.Id}/json`, signal)
+        for (const settings of sought(container))
+          this.#addEndpoint(settings, container?.NetworkSettings?.SandboxKey ?? '', ipv6Prefix)
+      }
+    })
+  }
+
+  #unknown(links: readonly string[]): readonly string[] {
+    const { engine } = this.#options
+    const known = [...engine.locals()].filter(({ engineNetworkId }) => engine.networks.has(engineNetworkId))
+    const names = new Set(known.map(({ endpointId }) => bridgePort(endpointId)))
+    return links.filter((name) => !names.has(name))
+  }
+
+  async #readNetworks(location: EngineLocation, signal: AbortSignal): Promise<void> {
+    const { engine, driver } = this.#options
+    const listed = (await askEngine<readonly ListedNetwork[]>(location, '/networks', signal)) ?? []
+    for (const { Id: id, Driver, Options, IPAM } of listed) {
+      const networkId = Options?.[NETWORK_ID_KEY]
+      if (Driver !== driver || !networkId || engine.networks.has(id)) continue
+      engine.networks.set(id, { id, networkId, subnets: (IPAM.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []) })
+    }
+  }
+
+  #addEndpoint(settings: Settings, sandbox: string, ipv6Prefix: string): void {
+    const { engine } = this.#options
+    const { NetworkID, EndpointID: endpointId, MacAddress: mac, IPAddress, GlobalIPv6Address, DriverOpts } = settings
+    const network = engine.networks.get(NetworkID)
+    if (!network) return
+    const { id: engineNetworkId, networkId } = network
+    // The IPv6 address on a gateway network is the driver's own addition.
+    const addresses = [IPAddress, GlobalIPv6Address].filter((address) => isIn(network, address))
+    const local = {
+      endpointId,
+      engineNetworkId,
+      networkId,
+      mac,
+      addresses,
+      sandbox,
+      ...optionsOfLocal(DriverOpts ?? {}),
+    }
+    engine.endpoints.set(endpointId, { local, joined: true, ipv6Prefix })
+    if (networkId === EGRESS_NETWORK_ID) engine.egress.add(IPAddress)
+  }
+
+  async #try(read: (location: EngineLocation, signal: AbortSignal) => Promise<void>): Promise<void> {
+    const { engine, limit, log } = this.#options
+    const count = (): number => engine.networks.size + engine.endpoints.size
+    const before = count()
+    try {
+      if (engine.location) await read(engine.location, limit())
+      if (count() === before) return
+      log.warn({ count: count() - before }, 'read networks and end points from the engine that the saved state lacked')
+      await engine.save()
+    } catch (error) {
+      log.warn({ reason: errorMessage(error) }, 'could not read networks and end points from the engine')
+    }
+  }
+}
+
+function isIn({ subnets }: EngineNetwork, text: string): boolean {
+  const address = parseAddress(text)
+  return subnets.map(parseCidr).some((subnet) => subnet && address && containsAddress(subnet, address))
+}
