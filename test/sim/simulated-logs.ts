@@ -34,6 +34,7 @@ export function memoryFolder(files: Map<string, Buffer> = new Map(), pause: Paus
     },
     writeDurably: (name, bytes) => later(() => void files.set(name, bytes)),
     remove: (name) => later(() => void files.delete(name)),
+    setAside: (name) => later(() => files.delete(name)),
   }
 }
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
 import { captured, confirmed, firstLineage, granted, type Lineage } from '../../src/api/volumes/lineage.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
 import { newVolume } from '../../src/manager/volumes/binding.ts'
@@ -15,7 +16,7 @@ const COPY = 'data.lost-20260101-000003-copy'
 const LONG_AGO = '2000-01-01T00:00:00.000000000Z'
 const FAR_AHEAD = '2999-01-01T00:00:00.000000000Z'
 
-const marks = new VolumeMarks(new SeededRandom(1))
+const marks = new VolumeMarks(new SeededRandom(1), new SystemClock())
 const used = granted(firstLineage('data', 's'), { serviceName: 'db', slot: 1 }, LONG_AGO)
 const capture = (isWritten: boolean) =>
   captured(used, { name: 'data', holders: ['n2'], history: '', stillAt: FAR_AHEAD }, isWritten)

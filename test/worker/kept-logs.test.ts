@@ -1,6 +1,6 @@
 // What a node evicts, how it reads many logs as one, and what it does with broken files.
 
-import { readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import t from 'tap'
@@ -18,6 +18,7 @@ import { logFolder } from '../../src/worker/logs/log-folder.ts'
 import { LogShelf } from '../../src/worker/logs/log-shelf.ts'
 import { taskLogStream } from '../../src/worker/logs/log-streams.ts'
 import { containerOf, logLine, memoryFolder } from '../sim/simulated-logs.ts'
+import { damageFile, filesBelow } from '../support/file-damage.ts'
 
 const BOUNDS = { sizeBytes: 2 ** 20, ageMs: 1_000 }
 const ALL: LogOptions = { follow: false, tail: undefined, since: '', until: '', stdout: true, stderr: true }
@@ -140,10 +141,10 @@ t.test('a log that outgrows its room keeps its end', async (t) => {
   t.same(kept, numbers.slice(-kept.length))
 })
 
-t.test('files are for root only; a restart removes those that are cut short or unknown', async (t) => {
+t.test('files are for root only; a restart sets aside those that are damaged or unknown', async (t) => {
   const path = join(t.testdir(), 'logs')
   const opened = async (): Promise<LogShelf> => {
-    const shelf = new LogShelf(logFolder(path), silentLog)
+    const shelf = new LogShelf(logFolder(path, new SystemClock()), silentLog)
     await shelf.load()
     return shelf
   }
@@ -156,8 +157,16 @@ t.test('files are for root only; a restart removes those that are cut short or u
   truncateSync(join(path, 'cut.log'), statSync(join(path, 'cut.log')).size - 1)
   truncateSync(join(path, 'empty.log'))
   writeFileSync(join(path, 'newer.log'), 'swarmd log 2 00000002\n{}')
-  t.same(await read(await opened(), ALL), ['whole'])
-  t.same(readdirSync(path), ['whole.log'])
+  writeFileSync(join(path, 'deletions.json'), '')
+  const second = await opened()
+  t.same(await read(second, ALL), ['whole'])
+
+  await put(second, 'wrong', [logLine(2, 'wrong')])
+  await damageFile(join(path, 'wrong.log'), 'a wrong byte', undefined, 0.95)
+  await t.rejects(read(second, ALL), { code: 'LOG_DAMAGED' })
+  t.same(await read(second, ALL), ['whole'])
+  const aside = ['cut.log', 'deletions.json', 'empty.log', 'newer.log', 'wrong.log'].map((name) => `damaged/${name}`)
+  t.same([...(await filesBelow(path)).keys()].map((name) => name.replace(/-\d+/, '')).sort(), [...aside, 'whole.log'])
 })
 
 t.test('a container that is being removed has an empty log, and any other refusal is an error', async (t) => {

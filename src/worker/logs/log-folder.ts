@@ -2,7 +2,9 @@
 
 import { mkdir, open, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Clock } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
+import { setAside } from '../../lib/set-aside.ts'
 
 export interface LogFolder {
   /** Creates the folder if it is missing. Call this first. */
@@ -15,9 +17,11 @@ export interface LogFolder {
   /** Replaces the file at once, and syncs it. */
   writeDurably(name: string, bytes: Buffer): Promise<void>
   remove(name: string): Promise<void>
+  /** Moves a damaged file out of the folder's names. */
+  setAside(name: string): Promise<unknown>
 }
 
-export function logFolder(path: string): LogFolder {
+export function logFolder(path: string, clock: Clock): LogFolder {
   return {
     names: async () => {
       await mkdir(path, { recursive: true, mode: 0o700 })
@@ -36,5 +40,6 @@ export function logFolder(path: string): LogFolder {
     write: (name, bytes) => writeFile(join(path, name), bytes, { mode: 0o600 }),
     writeDurably: (name, bytes) => writeFileDurably(join(path, name), bytes, 0o600),
     remove: (name) => rm(join(path, name), { force: true }),
+    setAside: (name) => setAside([join(path, name)], clock.wallMs()),
   }
 }

@@ -3,7 +3,8 @@
 import type { KeptLogSettings } from '../../api/cluster-settings.ts'
 import { KEPT_LIMITS } from '../../api/logs/kept-logs.ts'
 import type { Frame } from '../../api/logs/log-frames.ts'
-import { errorMessage } from '../../lib/errors.ts'
+import { parseChecked, withChecksum } from '../../lib/checksum.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { Turns } from '../../lib/turns.ts'
 import { evictions } from './eviction.ts'
@@ -40,15 +41,15 @@ export class LogShelf {
     return this.#deletions.get(serviceName)
   }
 
-  /** Reads the folder, and removes what a crash has left broken or half deleted. */
+  /** Reads the folder, sets aside what is damaged, and removes what a crash has left half deleted. */
   load(): Promise<void> {
     return this.#turns.take(async () => {
       const names = await this.#folder.names()
-      if (names.includes(DELETIONS_FILE)) this.#deletions = await this.#readDeletions()
+      if (names.includes(DELETIONS_FILE)) this.#deletions = new Map(await this.#readDeletions())
       for (const name of names.filter((one) => one.endsWith(LOG_SUFFIX))) {
-        const log = await readHeader(this.#folder, name).catch((error: unknown) => this.#warn(name, error))
-        if (log && !this.#isDeleted(log)) this.#logs.set(log.origin.taskId, log)
-        else await this.#folder.remove(name)
+        const log = await readHeader(this.#folder, name).catch((error: unknown) => this.#setAside(name, error))
+        if (log && this.#isDeleted(log)) await this.#folder.remove(name)
+        else if (log) this.#logs.set(log.origin.taskId, log)
       }
     })
   }
@@ -86,17 +87,26 @@ export class LogShelf {
       // On a full disk, only the removal makes room for the note.
       await this.#remove(own)
       const json: DeletionsJson = { format: 1, services }
-      await this.#folder.writeDurably(DELETIONS_FILE, Buffer.from(JSON.stringify(json)))
+      await this.#folder.writeDurably(DELETIONS_FILE, Buffer.from(withChecksum(JSON.stringify(json))))
       return own.length
     })
   }
 
-  /** The lines of a block; none if its log was evicted meanwhile, or the block is damaged. */
+  /**
+   * The lines of a block; none if its log was evicted meanwhile.
+   * @throws {CodedError} LOG_DAMAGED, once: the log is then set aside, so that the others can be read
+   */
   async read(log: KeptLog, block: Block): Promise<readonly Frame[]> {
     try {
       return await readBlock(this.#folder, log, block)
     } catch (error) {
-      if (this.#logs.get(log.origin.taskId) === log) this.#warn(fileOf(log.origin), error)
+      const { taskId } = log.origin
+      const isDamaged = await this.#turns.take(async () => {
+        if (this.#logs.get(taskId) !== log) return false
+        await this.#setAside(fileOf(log.origin), error)
+        return this.#logs.delete(taskId)
+      })
+      if (isDamaged) throw new CodedError('LOG_DAMAGED', `the kept log of task ${taskId} is damaged, and was set aside`)
       return []
     }
   }
@@ -112,15 +122,23 @@ export class LogShelf {
     }
   }
 
-  async #readDeletions(): Promise<Map<string, number>> {
+  async #readDeletions(): Promise<DeletionsJson['services'] | undefined> {
     const bytes = await this.#folder.read(DELETIONS_FILE, 0, await this.#folder.sizeOf(DELETIONS_FILE))
-    const { format, services } = JSON.parse(bytes.toString()) as DeletionsJson
-    if (format !== 1) throw new Error(`${DELETIONS_FILE} has an unknown format`)
-    return new Map(services)
+    let json: DeletionsJson
+    try {
+      json = parseChecked(bytes.toString()) as DeletionsJson
+    } catch (error) {
+      return await this.#setAside(DELETIONS_FILE, error)
+    }
+    if (json.format !== 1) throw new Error(`${DELETIONS_FILE} has an unknown format`)
+    return json.services
   }
 
-  #warn(file: string, error: unknown): undefined {
-    this.#log.warn({ file, err: errorMessage(error) }, 'could not read a kept log')
+  /** @throws `error` if it says nothing about the file */
+  async #setAside(file: string, error: unknown): Promise<undefined> {
+    if (['EMFILE', 'ENFILE', 'ENOMEM'].includes(errorCode(error) ?? '')) throw error
+    this.#log.warn({ file, err: errorMessage(error) }, 'setting aside a damaged file of the kept logs')
+    await this.#folder.setAside(file).catch(() => {}) // on a full disk, the next start tries again
     return undefined
   }
 }

@@ -7,6 +7,7 @@ import { mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { covers, type Lineage, parseLineage, reusableGenerations } from '../../api/volumes/lineage.ts'
 import type { FoundCopies, Order, Progress } from '../../api/volumes/orders.ts'
+import { checked, withChecksum } from '../../lib/checksum.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
@@ -37,7 +38,7 @@ export class CopyStore {
     for (const id of (await namesIn(this.#root)).filter(isId)) {
       const lineages = await this.#lineages(id)
       const detailsOf = async ([generation, lineage]: readonly [number, Lineage | undefined]) => {
-        const [, sinceMs] = (await textIn(join(this.#directory(id), String(generation), 'since'))).split(' ')
+        const [, sinceMs] = await readSince(join(this.#directory(id), String(generation), 'since'))
         return { takenAt: Number(sinceMs) > 0 ? formatTime(Number(sinceMs)) : '', lineage }
       }
       found.push({ id, generations: [...lineages.keys()], details: await Promise.all([...lineages].map(detailsOf)) })
@@ -59,7 +60,7 @@ export class CopyStore {
     const incoming = await this.#prepare(volume.id, keep)
     const files = this.filesOf(volume.id, 'incoming')
     const sinceFile = join(incoming, 'since')
-    const [stamp, since, mark] = (await textIn(sinceFile)).split(' ')
+    const [stamp, since, mark] = await readSince(sinceFile)
     // An older swarmd may have missed a renamed folder. All files are then compared, but not while tasks are paused.
     let isExact = mark === 'exact'
     let sinceMs = stamp === volume.stamp && (isExact || !isLive) ? Number(since) || 0 : 0
@@ -97,7 +98,7 @@ export class CopyStore {
       throw error
     } finally {
       await sync.finish()
-      await writeFileDurably(sinceFile, `${volume.stamp} ${sinceMs}${isExact ? ' exact' : ''}`, 0o600)
+      await writeFileDurably(sinceFile, withChecksum(`${volume.stamp} ${sinceMs} ${isExact ? 'exact' : ''} `), 0o600)
     }
   }
 
@@ -152,6 +153,12 @@ export class CopyStore {
     if (!isId(id)) throw new CodedError('MALFORMED', 'invalid id of a volume')
     return join(this.#root, id)
   }
+}
+
+/** With a wrong time, the next copy would skip changed files. Without one, it compares all. */
+async function readSince(path: string): Promise<readonly string[]> {
+  const text = await textIn(path)
+  return checked(text).kind === 'damaged' ? [] : text.split(' ')
 }
 
 function isId(text: string): boolean {

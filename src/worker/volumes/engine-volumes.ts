@@ -1,6 +1,5 @@
 // The volumes of a real Docker Engine. Copies lie in the engine's data directory, so that a copy becomes a volume by a rename.
 
-import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { constants, existsSync } from 'node:fs'
 import { copyFile, mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -26,6 +25,7 @@ import { ChangedFiles, markTime } from './changed-files.ts'
 import { CopyStore } from './copy-store.ts'
 import { namesIn, removeTree, sparingDisk, syncDisk } from './directories.ts'
 import { lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
+import { guardPause, type PauseGuard, resumeListed } from './pause-guard.ts'
 import { PauseReaders } from './pause-readers.ts'
 import { runProgram } from './program.ts'
 import { rsyncVersion } from './rsync.ts'
@@ -84,7 +84,7 @@ export class EngineVolumes implements NodeVolumes {
   constructor(options: EngineVolumesOptions) {
     this.#options = options
     const containers = new VolumeContainers(options)
-    const parts = { ...options, containers, marks: new VolumeMarks(options.random) }
+    const parts = { ...options, containers, marks: new VolumeMarks(options.random, options.clock) }
     this.#containers = containers
     this.#catalog = new VolumeCatalog({ ...parts, root: async () => (await this.#disk()).volumes })
     this.#report = new VolumeReport(parts)

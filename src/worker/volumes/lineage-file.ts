@@ -2,6 +2,7 @@
 
 import { writeFile } from 'node:fs/promises'
 import { type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
+import { parseChecked, withChecksum } from '../../lib/checksum.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { textIn } from './directories.ts'
@@ -15,7 +16,7 @@ export async function readLineage(path: string): Promise<Lineage | undefined> {
   const text = await textIn(path)
   let value: { readonly format?: unknown } | null
   try {
-    value = JSON.parse(text) as typeof value
+    value = parseChecked(text) as typeof value
   } catch {
     return undefined
   }
@@ -29,7 +30,7 @@ export async function readLineage(path: string): Promise<Lineage | undefined> {
  * @returns false if there is no such file and no room for one
  */
 export async function writeLineage(path: string, lineage: Lineage): Promise<boolean> {
-  const text = `${JSON.stringify({ format: FORMAT, ...lineage }).padEnd(LEAST_BYTES - 1)}\n`
+  const text = `${withChecksum(JSON.stringify({ format: FORMAT, ...lineage })).padEnd(LEAST_BYTES - 1)}\n`
   try {
     await writeFileDurably(path, text, 0o600)
     return true

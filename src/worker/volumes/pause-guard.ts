@@ -24,9 +24,21 @@ const MARGIN_MS = 5_000
 const RETRY_MS = 1_000
 
 /** @returns the function to call when the pause has ended */
-export function guardPause({ program, engine }: PauseGuard, pausedFile: string, maxPauseMs: number, log: Log): () => void {
+export function guardPause(
+  { program, engine }: PauseGuard,
+  pausedFile: string,
+  maxPauseMs: number,
+  log: Log,
+): () => void {
   const LIMIT = String(Math.ceil((maxPauseMs + MARGIN_MS) / 1000))
-  const env = { PATH: process.env.PATH, LIMIT, PAUSED: pausedFile, NODE: nodeProgram(), PROGRAM: program, ENGINE: engine }
+  const env = {
+    PATH: process.env.PATH,
+    LIMIT,
+    PAUSED: pausedFile,
+    NODE: nodeProgram(),
+    PROGRAM: program,
+    ENGINE: engine,
+  }
   const shell = spawn('sh', ['-c', SCRIPT], { detached: true, cwd: '/', stdio: ['pipe', 'ignore', 'ignore'], env })
   shell.on('error', (error) => log.warn({ err: error.message }, 'could not start the guard of a pause'))
   shell.stdin.on('error', () => {})

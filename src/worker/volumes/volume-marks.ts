@@ -4,9 +4,11 @@
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { branchedOff, changed, firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
-import { parseTime } from '../../lib/clock.ts'
+import { checked } from '../../lib/checksum.ts'
+import { type Clock, parseTime } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import type { Random } from '../../lib/random.ts'
+import { setAside } from '../../lib/set-aside.ts'
 import { textIn } from './directories.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import { hasChangedSince } from './recent-files.ts'
@@ -21,15 +23,20 @@ export interface MarkedVolume {
 
 export class VolumeMarks {
   readonly #random: Random
+  readonly #clock: Clock
   readonly #turns = new TurnsByKey()
 
-  constructor(random: Random) {
+  constructor(random: Random, clock: Clock) {
+    this.#clock = clock
     this.#random = random
   }
 
-  /** Empty if the volume has none. */
-  stampOf(directory: string): Promise<string> {
-    return textIn(stampFile(directory))
+  /** Empty if the volume has none. A lineage with a checksum knows the stamp too, in case its own file is lost or damaged. */
+  async stampOf(directory: string): Promise<string> {
+    const [stored, text] = await Promise.all([textIn(stampFile(directory)), textIn(lineageFile(directory))])
+    if (checked(text).kind !== 'intact') return stored
+    const { stamp = stored } = JSON.parse(text) as { readonly stamp?: string }
+    return isRemnant(stored, stamp) ? stamp : stored
   }
 
   /** Gives a volume without a stamp one. undefined if that fails, for example on a full disk. */
@@ -49,6 +56,7 @@ export class VolumeMarks {
       const stamp = await this.#stamp(directory)
       if (stamp === '') return undefined
       const stored = await readLineage(lineageFile(directory))
+      if (!stored) await setAside([lineageFile(directory)], this.#clock.wallMs()).catch(() => {}) // the disk may be full
       const before = stored?.stamp === stamp ? stored : firstLineage(name, stamp)
       let after = await change(before)
       if (isKept && after.state > before.state) after = await change(branchedOff(before))
@@ -68,26 +76,33 @@ export class VolumeMarks {
   write(directory: string, lineage: Lineage): Promise<void> {
     return this.#turns.run(directory, async () => {
       await writeLineage(lineageFile(directory), lineage)
-      if ((await this.stampOf(directory)) !== lineage.stamp)
+      if ((await textIn(stampFile(directory))) !== lineage.stamp)
         await writeFileDurably(stampFile(directory), lineage.stamp, 0o600)
     })
   }
 
+  /** The lineage goes first, because it would bring the stamp back. */
   clear(directory: string): Promise<void> {
     return this.#turns.run(directory, async () => {
-      for (const file of [stampFile(directory), lineageFile(directory)]) await rm(file, { force: true })
+      for (const file of [lineageFile(directory), stampFile(directory)]) await rm(file, { force: true })
     })
   }
 
   async #stamp(directory: string): Promise<string> {
     const known = await this.stampOf(directory)
-    if (known) return known
-    const stamp = this.#random.id()
+    if (known && known === (await textIn(stampFile(directory)))) return known
+    const stamp = known || this.#random.id()
     return writeFileDurably(stampFile(directory), stamp, 0o600).then(
       () => stamp,
-      () => '',
+      () => known,
     )
   }
+}
+
+/** Whether `stored` is what damage has left of the stamp. Two stamps are random, so they agree in few places. */
+function isRemnant(stored: string, stamp: string): boolean {
+  const agreeing = Array.from(stamp).filter((letter, at) => stored[at] === letter).length
+  return stamp.startsWith(stored) || agreeing > stamp.length / 2 || !/^[\w-]+$/.test(stored)
 }
 
 function stampFile(directory: string): string {
