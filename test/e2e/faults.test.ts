@@ -6,8 +6,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { damageFile } from '../support/file-damage.ts'
+import { DAMAGES, damageFile } from '../support/file-damage.ts'
 import { variants } from '../support/soak.ts'
+import { DamagedNode } from './support/damaged-node.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { electionsSince, markLogs, newestRaftFile } from './support/raft-log.ts'
 import { settled, taskContainers, tasksOf, wantedTasks } from './support/workload.ts'
@@ -121,6 +122,20 @@ for (const [at, damage] of variants(['was set back to a snapshot', 'has a wrong 
     t.strictSame(await allContainers(), before, 'no container was touched')
   })
 }
+
+t.test('a follower whose files are all damaged at once goes on with the same containers', async (t) => {
+  const leader = await cluster.leader()
+  const [follower = n1] = others(leader)
+  const node = new DamagedNode(cluster, follower, leader)
+  await node.prepare()
+  for (const damage of DAMAGES) {
+    await node.damage(damage, (name) => !name.endsWith('.copy'))
+    await node.check()
+    const isManager = async () => (await cluster.swarmState(follower)).ControlAvailable
+    t.ok(await cluster.waitFor('it is a manager again', isManager, WAIT_MS, leader), damage)
+  }
+  await node.remove()
+})
 
 t.test(
   'without a quorum writes and reads fail in limited time, and the return of one manager is enough to recover',

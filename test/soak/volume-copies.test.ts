@@ -29,6 +29,7 @@ t.test('a pause ends at its limit and after a crash of swarmd, and the last whol
   await lab.swarmctl('volume copy --detach busy n3')
   await lab.until('the container is paused', isPaused)
   await n2.killSwarmd()
+  await lab.until('the container runs without swarmd', async () => !(await isPaused()))
   await n2.startSwarmd()
   const { ID, Copies } = await lab.volume('busy', (volume) => volume.Copies.length === 1)
   t.equal(await isPaused(), false)
