@@ -7,6 +7,8 @@ import type { Scenario } from './cluster-scenarios.ts'
 export interface ClusterProfile {
   /** services get hooks */
   readonly hasHooks?: true
+  /** the storages of workers are damaged */
+  readonly damagesWorkers?: true
   /** engines tell of kills for memory and of the output of health checks */
   readonly hasCauses?: true
   /** A client judges what really serves. Programs listen late or die late, the registry fails, and nodes are drained while all is calm. */

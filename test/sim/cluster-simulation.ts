@@ -9,6 +9,7 @@ import { Client } from './cluster-client.ts'
 import { WrongClocks } from './cluster-clocks.ts'
 import { complaints } from './cluster-convergence.ts'
 import { cutAllButOneManager, cutLeader, cutMostWorkers, cutWorkersInTurn } from './cluster-cuts.ts'
+import { WorkerDamage } from './cluster-damage.ts'
 import { DataPlaneWatch } from './cluster-data-plane.ts'
 import { loseMajority, resetEstranged } from './cluster-disaster.ts'
 import { drawDisruption } from './cluster-disruptions.ts'
@@ -96,6 +97,7 @@ class ClusterSimulation {
   readonly #guests: GuestOperator
   readonly #starting: StartingTasksWatch
   readonly #peopleRandom: SeededRandom
+  readonly #damage: WorkerDamage | undefined
   readonly #people: People | undefined
   readonly #pipelines: Pipelines | undefined
   readonly #clocks: WrongClocks | undefined
@@ -136,6 +138,7 @@ class ClusterSimulation {
     if (profile.releaseEveryMs) this.#pipelines = new Pipelines(cluster, requests, this.#client, random.fork())
     this.#clientRandom = random.fork()
     if (profile.setsClocks) this.#clocks = new WrongClocks(cluster, random.fork())
+    if (profile.damagesWorkers) this.#damage = new WorkerDamage(cluster, random.fork())
     cluster.observers.add((event, view) => {
       if (profile.hasClient && this.#phase === 'calm') this.#availability.observe(event, view)
     })
@@ -228,6 +231,7 @@ class ClusterSimulation {
     cluster.trace('', 'faults begin')
     this.#faults.begin()
     this.#clocks?.begin()
+    this.#damage?.begin(() => this.#phase === 'storm')
     for (let left = rewinds; left >= 0; left--) {
       await cluster.advance(stormMs / (rewinds + 1))
       if (left > 0) await this.#rewinds.rewind()

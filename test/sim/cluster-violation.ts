@@ -67,6 +67,7 @@ export type ClusterProperty =
   | 'the audit log is bounded'
   | 'an access changes only on request'
   | 'pre_start before the container'
+  | 'a damaged worker starts no forgotten task'
   | 'no traffic before post_start'
   | 'pre_stop before the signal'
   | 'one release runs at a time'

@@ -95,6 +95,17 @@ t.test('a stored cause is true, complete and without secrets', async (t) => {
     t.ok(seen.has(mark), mark)
 })
 
+t.test('workers go on with a storage that is lost or older', async (t) => {
+  const seen = new Set<string>()
+  for (const seed of quickOrFull([1], [1, 2, 3, 4, 5, 6, 7, 8])) {
+    const profile = { ...SHORT, workers: 1, stormMs: 20_000, taskHistory: 0, damagesWorkers: true } as const
+    const result = await simulateCluster({ seed, profile })
+    t.equal(report(result), 'converged', `seed ${seed}`)
+    for (const mark of Object.keys(result.marks)) seen.add(mark)
+  }
+  for (const mark of ["a worker's storage is lost", "a worker's storage is older"]) t.ok(seen.has(mark), mark)
+})
+
 t.test('hooks run in their order, through restarts of workers and engines', async (t) => {
   const seen = new Set<string>()
   for (const seed of quickOrFull([4], [1, 2, 3, 4, 5, 6, 7, 8])) {

@@ -1,0 +1,70 @@
+// Damages the storage of workers while faults last. LevelFile notices a file that is missing, empty, cut short or has a wrong byte, and the
+// worker then begins with an empty storage. Only a storage that is older as a whole looks sound.
+
+import type { SeededRandom } from '../../src/lib/random.ts'
+import { DAMAGES } from '../support/file-damage.ts'
+import type { SimMachine } from './cluster-machine.ts'
+import { ClusterViolation } from './cluster-violation.ts'
+import type { SimulatedCluster } from './simulated-cluster.ts'
+
+const EVERY_MS = 2_000
+/** An older storage is the harder case, so it comes more often. */
+const CHOICES = [...DAMAGES, 'older', 'older', 'older'] as const
+
+export class WorkerDamage {
+  readonly #cluster: SimulatedCluster
+  readonly #random: SeededRandom
+  /** by node id: sets the disk back to a moment at which a task had just been assigned */
+  readonly #snapshots = new Map<string, () => void>()
+  /** tasks that the managers have deleted */
+  readonly #deleted = new Set<string>()
+  /** node and task, for those that were deleted and had no container when the node's storage was damaged */
+  readonly #barred = new Set<string>()
+
+  constructor(cluster: SimulatedCluster, random: SeededRandom) {
+    this.#cluster = cluster
+    this.#random = random
+    cluster.observers.add(({ old, new: task }) => {
+      if (old?.kind === 'task' && !task) this.#deleted.add(old.id)
+      if (task?.kind !== 'task' || task.status.state !== 'preparing' || this.#snapshots.has(task.nodeId)) return
+      const machine = cluster.machines.find(({ files }) => files?.nodeId === task.nodeId)
+      if (machine) this.#snapshots.set(task.nodeId, machine.workerDisk.freeze())
+    })
+    for (const { engine } of cluster.machines) {
+      const { onProgram } = engine
+      engine.onProgram = (task, event) => {
+        onProgram(task, event)
+        if (event.kind !== 'start' || !this.#barred.has(`${task.nodeId} ${task.id}`)) return
+        cluster.guard(() => {
+          throw new ClusterViolation('a damaged worker starts no forgotten task', task.id)
+        })
+      }
+    }
+  }
+
+  begin(lasts: () => boolean): void {
+    const { clock, machines } = this.#cluster
+    clock.setTimer(this.#random.float() * 2 * EVERY_MS, () => {
+      if (!lasts()) return
+      const machine = machines[this.#random.below(machines.length)]!
+      if (machine.up && !machine.busy && !machine.isStalled) this.#damage(machine)
+      this.begin(lasts)
+    })
+  }
+
+  #damage(machine: SimMachine): void {
+    const cluster = this.#cluster
+    const { nodeId } = machine.files!
+    const setBack = this.#snapshots.get(nodeId)
+    const damage = CHOICES[this.#random.below(CHOICES.length)]!
+    if (damage === 'older' && !setBack) return
+    cluster.trace(machine.host, `swarmd is killed, and the worker's storage is damaged: ${damage}`)
+    cluster.mark(damage === 'older' ? "a worker's storage is older" : "a worker's storage is lost")
+    machine.kill()
+    if (damage === 'older') setBack?.()
+    else machine.workerDisk.erase()
+    const present = new Set(machine.engine.containers().map(({ taskId }) => taskId))
+    for (const id of this.#deleted) if (!present.has(id)) this.#barred.add(`${nodeId} ${id}`)
+    machine.start()
+  }
+}
