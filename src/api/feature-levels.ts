@@ -70,6 +70,8 @@ export const LEVELS = {
   errorRatio: 12,
   /** An older leader would keep an outdated difference of clocks, and create tasks without their index. */
   clocks: 12,
+  /** An older leader would give a clone the session, and keep its record for good. */
+  clones: 12,
 } as const
 export type Feature = keyof typeof LEVELS
 

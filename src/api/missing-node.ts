@@ -1,6 +1,7 @@
 // How a node's record says that the leader waits for it: because many nodes are silent (manager/dispatcher/loss-brake.ts), or after a
 // restore. The status message carries it, because a manager of any version replaces that when the node returns or goes down.
 
+import { mayLoseContainers } from './engine-outage.ts'
 import type { Node } from './objects.ts'
 
 export const SPARED = 'many nodes are silent, so the leader waits before it replaces their tasks'
@@ -17,5 +18,5 @@ export function isBypassedAsMissing({ status }: Node): boolean {
 
 /** Whether new connections prefer the tasks of other nodes. */
 export function isBypassed(node: Node): boolean {
-  return node.awayUntil !== undefined || isBypassedAsMissing(node)
+  return node.awayUntil !== undefined || isBypassedAsMissing(node) || mayLoseContainers(node.description)
 }

@@ -59,6 +59,13 @@ export function isFenced(task: Task): boolean {
   return task.stopAloneAfterMs !== undefined
 }
 
+/** Whether the task can write to a named volume or a folder of its machine, also on shared storage. */
+export function writesToMount({ spec }: Task): boolean {
+  return (spec.ContainerSpec?.Mounts ?? []).some(
+    ({ Type = 'volume', Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly,
+  )
+}
+
 /** Whether the task has a node but still waits for an address that depends on the node. */
 export function awaitsAddresses(task: Task): boolean {
   return (

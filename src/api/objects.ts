@@ -1,6 +1,7 @@
 // The objects of the replicated store. They are immutable: an update replaces the whole object. `spec` is what the user
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports.
 
+import type { CloneRecord } from './clones.ts'
 import type { JobRuns, ScheduleState } from './cron/records.ts'
 import type { DataPlaneReport } from './data-plane.ts'
 import type { StandsFor, StepJob } from './hooks/step-job.ts'
@@ -155,6 +156,8 @@ export interface Node extends Base {
   readonly drainedAt?: string
   /** the feature level of the node's swarmd, if it is below that of the leader with which the node has registered */
   readonly olderLevel?: number
+  /** set while another machine with this node's identity runs, and is refused */
+  readonly clone?: CloneRecord
 }
 
 export interface VirtualIp {

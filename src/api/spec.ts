@@ -317,6 +317,8 @@ export interface NodeDescription {
   readonly BackupProblem?: string
   /** Why the Docker Engine does not answer; undefined if it does. */
   readonly EngineProblem?: string
+  /** Set earlier than `EngineProblem`, also during a restart; see api/engine-outage.ts. undefined from older workers. */
+  readonly EngineOutage?: 'containers-stay' | 'containers-stop' | 'no-containers'
   /** When the node's certificate expires (RFC 3339); only set while its renewal is overdue. */
   readonly CertificateExpires?: string
   /** undefined while the node has enough memory */
