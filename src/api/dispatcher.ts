@@ -146,7 +146,15 @@ export type WorkerMessage =
        * although the assignments may have replaced it.
        */
       readonly mayWait?: boolean
+      /** the same in all sessions of one run of the worker; undefined from older workers, which do not know `roll-call` */
+      readonly runId?: string
     }
+  /** The answer to `roll-call`, also before `welcome`. `runsMs`: time since the start of the worker */
+  | { readonly kind: 'present'; readonly call: number; readonly runsMs: number }
+  /** The only message on its connection: this machine was refused as a clone, and still runs. `address` as in `hello` */
+  | { readonly kind: 'clone'; readonly address: string }
+  /** The only message on its connection: asks for a `redirect`, which lists the managers. */
+  | { readonly kind: 'managers' }
   /** The report of the node's data plane has changed. */
   | { readonly kind: 'data-path'; readonly report: DataPlaneReport }
   /** `takesPace`: the worker follows the answer's `nextMs`; undefined from older workers, like `wallMs`. `quiet`: see `HeartbeatPace.quietMs` */
@@ -227,6 +235,8 @@ export type ManagerMessage =
   | SitesMessage
   /** Without a pace, the worker keeps its own. */
   | ({ readonly kind: 'heartbeat-ack'; readonly sequence: number } & Partial<HeartbeatPace>)
+  /** Two workers claim to be this node, and the leader asks whether both run. */
+  | { readonly kind: 'roll-call'; readonly call: number }
   | { readonly kind: 'status-ack'; readonly sequence: number }
   | {
       readonly kind: 'assignments'
@@ -311,6 +321,8 @@ export const SESSION_CLOSE = {
   malformed: 4004,
   /** no heartbeat arrived in time */
   expired: 4005,
+  /** another machine is this node; only for workers with a `runId` */
+  clone: 4006,
 } as const
 
 export interface LogOptions {

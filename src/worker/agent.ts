@@ -9,6 +9,7 @@ import type { AttachmentRequest, ImageRequest, ManagerAddress, ManagerMessage } 
 import { LEVELS } from '../api/feature-levels.ts'
 import { copyName } from '../api/images/copy-name.ts'
 import { completeRanges } from '../api/node-ranges.ts'
+import { isStoppedAttachment } from '../api/object-facts.ts'
 import type { Network, Task, TaskStatus } from '../api/objects.ts'
 import type { Holdings } from '../api/resumption.ts'
 import { isTerminal, type NodeDescription } from '../api/spec.ts'
@@ -26,9 +27,11 @@ import { AssignmentReceiver } from './assignment-receiver.ts'
 import { type AssignedObject, AssignmentSet } from './assignment-set.ts'
 import { type Attached, Attachments, isAttachment } from './attachments.ts'
 import { removeAllTasks, removeTaskFiles } from './cleanup.ts'
+import { reportClone, requireNoOtherSelf } from './clone-checks.ts'
 import { DataPlaneLink } from './data-plane-link.ts'
 import { DataPlaneReporter } from './data-plane-reporter.ts'
 import type { WitnessHost } from './departure.ts'
+import { EngineWatch } from './engine-watch.ts'
 import type { ContainerWatcher, Executor } from './executor.ts'
 import { ImagePrefetcher } from './image-prefetcher.ts'
 import { ImageRequests } from './image-requests.ts'
@@ -97,6 +100,12 @@ export interface AgentOptions {
   readonly onClusterChange: (message: ClusterMessage) => void
 }
 
+export interface AgentRun {
+  readonly signal: AbortSignal
+  /** Starts this node's manager. It is called when no other machine was found to be that manager. */
+  readonly startManager?: (() => void) | undefined
+}
+
 /** The parts that exist only while the worker runs. */
 interface Running {
   readonly scope: Scope
@@ -112,6 +121,7 @@ export class Agent {
   readonly #options: AgentOptions
   readonly #assignments = new AssignmentSet()
   readonly #statuses: StatusSender
+  readonly #engine: EngineWatch
   readonly #describer: NodeDescriber
   readonly #picker: ManagerPicker
   readonly #writer: StorageWriter
@@ -158,14 +168,24 @@ export class Agent {
       current?.session.send({ kind: 'data-path', report })
       return current !== undefined
     })
+    this.#engine = new EngineWatch({
+      ...options,
+      ask: async () => ({
+        ...(await options.executor.describe()),
+        ...(options.volumes && { VolumeProblem: await options.volumes.problem() }),
+      }),
+      hasAttachments: () => !this.attachments().every(isStoppedAttachment),
+      onChange: () => this.#describer.changed(),
+      onDoubt: () => this.#describer.refresh(),
+    })
     this.#describer = new NodeDescriber({
       ...options,
       describe: async () => ({
-        ...options.describe(await options.executor.describe()),
+        ...options.describe(await this.#engine.describe()),
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
-        ...(options.volumes && { VolumeProblem: await options.volumes.problem() }),
       }),
       onChange: () => this.#sendDescription(),
+      facts: () => this.#engine.facts,
     })
     const runs = ({ id, httpRole }: Task): boolean =>
       httpRole === 'proxy' && this.#tasks?.container(id)?.state === 'running'
@@ -275,10 +295,10 @@ export class Agent {
 
   /**
    * Runs until `signal` aborts, then sends the last statuses and a goodbye. Containers keep running.
-   * @throws {CodedError} NODE_REMOVED if the cluster has removed this node; WORKER_STORAGE_LOCKED, WORKER_STORAGE_FAILED,
-   *   WORKER_STORAGE_UNKNOWN_FORMAT
+   * @throws {CodedError} NODE_REMOVED if the cluster has removed this node; NODE_CLONED if another machine is this node;
+   *   WORKER_STORAGE_LOCKED, WORKER_STORAGE_FAILED, WORKER_STORAGE_UNKNOWN_FORMAT
    */
-  async run(options: { readonly signal: AbortSignal }): Promise<void> {
+  async run(options: AgentRun): Promise<void> {
     const { nodeId, storage, executor, dataPlane, volumes, usage, dialer, localApi, clock, random, log } = this.#options
     const known = await storage.open()
     const scope = new Scope(options.signal)
@@ -355,12 +375,20 @@ export class Agent {
     const writing = new AbortController()
     const written = this.#writer.run(writing.signal)
     try {
+      this.#restoreManagers(known)
+      if (options.startManager) {
+        const managers = known.managers.length > 0 ? known.managers : this.managers
+        await requireNoOtherSelf({ ...this.#options, managers }, scope.signal)
+        if (scope.signal.aborted) return
+        options.startManager()
+      }
       this.#restore(known, tasks)
       this.#tasks = tasks
       scope.spawn('storage', () => written)
       scope.spawn('tasks', (signal) => tasks.run(signal))
       scope.spawn('proxies', (signal) => proxies.run(signal))
       scope.spawn('engine', (signal) => executor.watch(this.#watcher(tasks), signal))
+      scope.spawn('engine watch', (signal) => this.#engine.run(tasks, signal))
       scope.spawn('session', (signal) => this.#runSessions({ scope, tasks, receiver, streams }, signal))
       if (usage) scope.spawn('usage', (signal) => usage.run(() => this.#unfinished(tasks), signal))
       const { attachmentsInUse } = this.#options
@@ -393,12 +421,20 @@ export class Agent {
     return removeAllTasks(this.#options, options.signal)
   }
 
-  #restore(known: WorkerState, tasks: TaskManager): void {
-    this.#assignments.restore(known.assigned)
-    this.#previousSessionId = known.sessionId
+  /** Call this after `run` has ended with NODE_CLONED. Runs until `signal` aborts. */
+  reportClone(signal: AbortSignal): Promise<void> {
+    return reportClone({ ...this.#options, managers: this.managers }, this.#options.address, signal)
+  }
+
+  #restoreManagers(known: WorkerState): void {
     const given = this.#options.managers
     const remembered = known.managers.filter(({ address }) => !given.some((manager) => manager.address === address))
     this.#picker.update([...given, ...remembered])
+  }
+
+  #restore(known: WorkerState, tasks: TaskManager): void {
+    this.#assignments.restore(known.assigned)
+    this.#previousSessionId = known.sessionId
     for (const task of this.#assignments.tasks())
       if (!isAttachment(task)) tasks.assign(task, known.statuses.get(task.id))
   }
@@ -419,6 +455,7 @@ export class Agent {
     const { logs } = this.#options
     return {
       onList: (containers, withSteps) => {
+        this.#engine.onList()
         logs?.onList(containers, (taskId) => this.#assignments.task(taskId))
         tasks.onList(containers, withSteps)
         this.#proxies?.poke()
@@ -434,7 +471,10 @@ export class Agent {
         logs?.onGone(container)
         tasks.onGone(container)
       },
-      onLost: (error) => tasks.onLost(error),
+      onLost: (error, loss) => {
+        tasks.onLost()
+        this.#engine.onLost(error, loss)
+      },
     }
   }
 

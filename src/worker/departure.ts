@@ -2,6 +2,7 @@
 // own, and leaves a witness. It touches no container.
 
 import { setMaxListeners } from 'node:events'
+import { writesToMount } from '../api/object-facts.ts'
 import type { Task } from '../api/objects.ts'
 import { drainTimeMs } from '../api/service-labels.ts'
 import type { WatchedContainer, WitnessOrder } from '../api/witness.ts'
@@ -66,8 +67,5 @@ export class Departure {
 
 export function watched(task: Task, container: ObservedContainer | undefined): readonly WatchedContainer[] {
   if (container?.state !== 'running') return []
-  const writes = (task.spec.ContainerSpec?.Mounts ?? []).some(
-    ({ Type = 'volume', Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly,
-  )
-  return [{ taskId: task.id, containerId: container.containerId, pid: container.pid, writes }]
+  return [{ taskId: task.id, containerId: container.containerId, pid: container.pid, writes: writesToMount(task) }]
 }

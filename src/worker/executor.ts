@@ -54,6 +54,13 @@ export interface MissingImage {
   readonly isRefused: boolean
 }
 
+export interface EngineLoss {
+  /** false: no container outlasts the engine's next start */
+  readonly hasLiveRestore: boolean
+  /** It has begun to stop all containers. */
+  readonly isShuttingDown: boolean
+}
+
 export interface ContainerWatcher {
   /**
    * Called with all containers of this node's tasks after each connection to the engine. A container that is not in the list does not
@@ -64,7 +71,7 @@ export interface ContainerWatcher {
   readonly onChange: (container: ObservedContainer) => void
   readonly onGone: (container: Pick<ObservedContainer, 'taskId' | 'containerId'>) => void
   /** The engine does not answer, so the known state may be outdated until the next `onList`. */
-  readonly onLost: (error: unknown) => void
+  readonly onLost: (error: unknown, loss: EngineLoss) => void
 }
 
 /**
@@ -85,6 +92,8 @@ export interface Executor {
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.
    */
   start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
+  /** Whether the process of a container that was last seen running still exists; undefined if that cannot be seen. Needs no engine. */
+  runs(container: ObservedContainer): boolean | undefined
   /**
    * The TCP ports on which the container listens now, in ascending order, without those that only loopback reaches. undefined if it does
    * not run or cannot be seen. Never throws.

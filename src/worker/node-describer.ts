@@ -5,11 +5,14 @@ import { type Clock, sleep } from '../lib/clock.ts'
 import { errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { unlessAborted } from '../lib/scope.ts'
+import type { EngineFacts } from './engine-watch.ts'
 
 export interface NodeDescriberOptions {
   readonly describe: () => Promise<NodeDescription>
-  /** Called with each changed description, but not with the first one. */
-  readonly onChange: (description: NodeDescription) => void
+  /** What is added to the description, and must not wait for the engine. */
+  readonly facts: () => EngineFacts
+  /** Called when the description has changed, but not for the first one. */
+  readonly onChange: () => void
   readonly clock: Clock
   readonly log: Log
 }
@@ -30,7 +33,12 @@ export class NodeDescriber {
 
   /** undefined until `first` has resolved */
   get description(): NodeDescription | undefined {
-    return this.#description
+    return this.#description && { ...this.#description, ...this.#options.facts() }
+  }
+
+  /** Call this when `facts` returns something else. */
+  changed(): void {
+    if (this.#description) this.#options.onChange()
   }
 
   /** Reads the description again soon. */
@@ -55,7 +63,7 @@ export class NodeDescriber {
 
   /** Runs until `signal` aborts. */
   async follow(signal: AbortSignal): Promise<void> {
-    const { describe, onChange, clock, log } = this.#options
+    const { describe, clock, log } = this.#options
     while (!signal.aborted) {
       await new Promise<void>((resolve) => {
         const wake = (): void => {
@@ -74,7 +82,7 @@ export class NodeDescriber {
         const description = await unlessAborted(describe(), signal)
         if (!description || JSON.stringify(description) === JSON.stringify(this.#description)) continue
         this.#description = description
-        onChange(description)
+        this.changed()
       } catch (error) {
         log.debug({ err: errorMessage(error) }, 'could not read the description of the Docker Engine')
       }

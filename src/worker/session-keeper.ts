@@ -2,17 +2,20 @@
 // when a session ends.
 
 import type { ManagerAddress } from '../api/dispatcher.ts'
+import { realClock } from '../lib/awake-clock.ts'
 import { type Clock, sleep } from '../lib/clock.ts'
 import { type Dialer, isUnreachable } from '../lib/connection.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'
+import { cloneError } from './clone-checks.ts'
 import { DIAL_TIMEOUT_MS, dialManager, type ManagerRoute } from './dial-manager.ts'
 import type { ManagerPicker } from './manager-picker.ts'
 import { type AgentMessage, Session, type SessionEnd, type SessionOptions, type Welcome } from './session.ts'
 import { type ManagerConnection, StandbyKeeper } from './standby-keeper.ts'
 
 export interface SessionKeeperOptions extends Pick<SessionOptions, 'contact' | 'goodbye' | 'isFenced'> {
+  readonly nodeId: string
   readonly dialer: Dialer
   readonly picker: ManagerPicker
   readonly clock: Clock
@@ -41,12 +44,16 @@ const REPLACED_PAUSE_MS = 2_000
 export class SessionKeeper {
   readonly #options: SessionKeeperOptions
   readonly #standbys: StandbyKeeper
+  readonly #runId: string
+  readonly #startMs: number
   #current: ManagerSession | undefined
   /** ends the present wait, dial or session, because this manager leads now */
   #onCall: (leader: ManagerAddress) => void = () => {}
 
   constructor(options: SessionKeeperOptions) {
     this.#options = options
+    this.#runId = options.random.id()
+    this.#startMs = realClock(options.clock).nowMs()
     this.#standbys = new StandbyKeeper({ ...options, onCall: (leader) => this.#onCall(leader) })
   }
 
@@ -55,7 +62,7 @@ export class SessionKeeper {
     return this.#current
   }
 
-  /** @throws {CodedError} NODE_REMOVED */
+  /** @throws {CodedError} NODE_REMOVED, NODE_CLONED */
   async run(listener: SessionListener, signal: AbortSignal): Promise<void> {
     try {
       while (!signal.aborted) {
@@ -112,6 +119,8 @@ export class SessionKeeper {
         )
         await sleep(clock, REPLACED_PAUSE_MS * (0.5 + random.float()), signal)
         return
+      case 'clone':
+        throw cloneError(this.#options.nodeId)
       case 'removed':
         throw new CodedError('NODE_REMOVED', end.reason || 'this node was removed from the cluster')
       case 'stopped':
@@ -132,7 +141,8 @@ export class SessionKeeper {
       connection,
       contact,
       clock,
-      hello: listener.onConnected(),
+      hello: { ...listener.onConnected(), runId: this.#runId },
+      runsMs: () => realClock(clock).nowMs() - this.#startMs,
       patienceMs: picker.patienceMs,
       goodbye,
       isFenced,

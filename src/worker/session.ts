@@ -22,7 +22,7 @@ import { readFrame } from './read-frame.ts'
 
 export type Welcome = Extract<ManagerMessage, { kind: 'welcome' }>
 /** The messages that the agent handles. */
-export type AgentMessage = Exclude<ManagerMessage, { kind: 'welcome' | 'redirect' | 'heartbeat-ack' }>
+export type AgentMessage = Exclude<ManagerMessage, { kind: 'welcome' | 'redirect' | 'heartbeat-ack' | 'roll-call' }>
 
 export type SessionEnd =
   | {
@@ -33,6 +33,8 @@ export type SessionEnd =
   | { readonly kind: 'lost'; readonly reason: string }
   /** Another session of this node has replaced this one. */
   | { readonly kind: 'replaced' }
+  /** Another machine is this node, and stays. */
+  | { readonly kind: 'clone' }
   /** The cluster has removed this node, or its role has changed; `reason` says which. */
   | { readonly kind: 'removed'; readonly reason: string }
   | { readonly kind: 'stopped' }
@@ -44,6 +46,8 @@ export interface SessionOptions {
   readonly contact: Pick<LeaderContact, 'sent'>
   /** how long a leader with many workers may take for its welcome */
   readonly patienceMs?: number | undefined
+  /** time since the start of the worker */
+  readonly runsMs: () => number
   /** whether a task of this node stops without a leader */
   readonly isFenced: () => boolean
   /** whether the worker would learn of another leader without noticing the silence of this one */
@@ -72,6 +76,7 @@ const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>([
   'welcome',
   'redirect',
   'heartbeat-ack',
+  'roll-call',
   'status-ack',
   'assignments',
   'withdrawn',
@@ -176,6 +181,9 @@ export class Session {
         this.#heard()
         this.#acknowledged(message)
         return
+      case 'roll-call':
+        this.send({ kind: 'present', call: message.call, runsMs: this.#options.runsMs() })
+        return
       case 'status-ack':
       case 'assignments':
       case 'withdrawn':
@@ -260,6 +268,9 @@ export class Session {
         break
       case SESSION_CLOSE.replaced:
         this.#finish({ kind: 'replaced' })
+        break
+      case SESSION_CLOSE.clone:
+        this.#finish({ kind: 'clone' })
         break
       default:
         this.#finish({ kind: 'lost', reason: info.reason || (info.clean ? 'closed' : 'connection lost') })

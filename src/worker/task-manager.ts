@@ -24,6 +24,7 @@ import type { Welcome } from './session.ts'
 import { type CauseView, secretsOf, statusCause, unhealthyCause } from './status-cause.ts'
 import { type NodeVolumes, volumeGone } from './volumes/node-volumes.ts'
 import { hasRivalWriter, type RunningTask } from './volumes/rival-writer.ts'
+import type { LastKnown } from './without-engine.ts'
 
 export interface TaskManagerOptions {
   readonly executor: Executor
@@ -62,7 +63,10 @@ interface Entry {
   drained: boolean
   readonly endedHooks: Set<HookPhase>
   hasStep: boolean
+  hasTriedStart: boolean
   container: TaskView['container']
+  /** valid while `container` is unknown */
+  lastSeen: ObservedContainer | undefined
   performing: (Effect & { readonly abort: AbortController }) | undefined
   failuresInRow: number
   retry: Timer | undefined
@@ -278,10 +282,36 @@ export class TaskManager implements ContainerWatcher {
     this.#changed(entry)
   }
 
-  onLost(error: unknown): void {
+  onLost(): void {
     this.#listed = false
-    this.#log.warn({ err: errorMessage(error) }, 'the Docker Engine does not answer')
-    for (const entry of this.#entries.values()) entry.container = 'unknown'
+    for (const entry of this.#entries.values()) {
+      entry.lastSeen = lastSeen(entry)
+      entry.container = 'unknown'
+    }
+  }
+
+  lastKnown(): readonly LastKnown[] {
+    return [...this.#entries.values()].map((entry) => {
+      const { taskId, task, assigned, status, hasTriedStart, hasStep } = entry
+      return { taskId, task: assigned ? task : undefined, status, container: lastSeen(entry), hasTriedStart, hasStep }
+    })
+  }
+
+  /** Changes the error of a task that stays in its state. */
+  setError(taskId: string, error: string): void {
+    const entry = this.#entries.get(taskId)
+    if (!entry?.task || this.#isHeld) return
+    entry.status = later({ ...entry.status, error })
+    this.#options.onStatus(entry.task, entry.status, entry.unhealthy)
+  }
+
+  /** Ends a task without its engine. A container that the engine shows later is stopped. */
+  giveUp(taskId: string, state: 'shutdown' | 'failed' | 'rejected', error: string): void {
+    const entry = this.#entries.get(taskId)
+    if (!entry || this.#isHeld) return
+    if (state !== 'shutdown') entry.status = { ...entry.status, cause: { ...entry.status.cause, EndedByNode: true } }
+    this.#report(entry, { kind: 'report', state, message: state === 'shutdown' ? state : entry.status.message, error })
+    this.#changed(entry)
   }
 
   #insert(taskId: string, container: Entry['container']): Entry {
@@ -295,7 +325,9 @@ export class TaskManager implements ContainerWatcher {
       drained: false,
       endedHooks: new Set(),
       hasStep: false,
+      hasTriedStart: false,
       container,
+      lastSeen: undefined,
       performing: undefined,
       failuresInRow: 0,
       retry: undefined,
@@ -515,6 +547,7 @@ export class TaskManager implements ContainerWatcher {
   #perform(entry: Entry, step: Effect): void {
     const abort = new AbortController()
     entry.performing = { ...step, abort }
+    if (step.kind === 'start') entry.hasTriedStart = true
     if (step.kind === 'hooks' && step.phase === 'pre_start') entry.hasStep = true
     if ('why' in step && step.why === 'unhealthy' && entry.task && !entry.unhealthy) {
       entry.unhealthy = true
@@ -617,7 +650,7 @@ export class TaskManager implements ContainerWatcher {
     // A worker that stops no longer hears the container's exit code. Its next start finds the failure, as after a crash.
     if (final && step.kind === 'start' && this.#scope.signal.aborted) return
     if (final) {
-      this.#report(entry, failure(entry.status, errorMessage(error)))
+      if (!isTerminal(entry.status.state)) this.#report(entry, failure(entry.status, errorMessage(error)))
       return
     }
     // The engine does not answer, or could not stop or remove the container: try again until it succeeds.
@@ -673,6 +706,11 @@ const RANK = { created: 0, running: 1, exited: 2 } as const
 /** Managers take only a later status of the same state. One millisecond is enough, and users still see since when the state lasts. */
 function later(status: TaskStatus): TaskStatus {
   return { ...status, timestamp: formatTime(parseTime(status.timestamp) + 1) }
+}
+
+function lastSeen(entry: Entry): ObservedContainer | undefined {
+  if (entry.container === 'unknown') return entry.lastSeen
+  return entry.container === 'absent' ? undefined : entry.container
 }
 
 function desiredOf(entry: Entry): Task['desiredState'] {

@@ -7,7 +7,7 @@ import type { NodeDescription, PortConfig } from '../../src/api/spec.ts'
 import { type Clock, formatTime, type Timer } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { ENDED_BY_ENGINE } from '../../src/worker/docker/engine-exits.ts'
-import type { ContainerWatcher, ObservedContainer } from '../../src/worker/executor.ts'
+import type { ContainerWatcher, EngineLoss, ObservedContainer } from '../../src/worker/executor.ts'
 import { SimulatedHooks } from './simulated-hooks.ts'
 
 /** The script of a container. By default, each step succeeds after a short time, and the container runs until it is stopped. */
@@ -72,6 +72,9 @@ export class SimulatedEngine {
   /** by task id; those of a removed container stay, because its step may */
   readonly #hooks = new Map<string, SimulatedHooks>()
   #up = true
+  #hasLiveRestore = false
+  /** set while it hangs: the requests that wait */
+  #frozen: (() => void)[] | undefined
   #made = 0
   /** called when a running container gets its stop signal */
   onStopSignal: (taskId: string) => void = () => {}
@@ -106,8 +109,10 @@ export class SimulatedEngine {
   /** Stops the engine. Without live-restore, its containers stop too. */
   goDown(options: { readonly liveRestore?: boolean } = {}): void {
     this.#up = false
+    this.#hasLiveRestore = options.liveRestore === true
+    this.thaw()
     for (const { watcher, end } of this.#watchers) {
-      watcher.onLost(engineDown())
+      watcher.onLost(engineDown(), this.loss)
       end()
     }
     if (!options.liveRestore) for (const hooks of this.#hooks.values()) hooks.kill()
@@ -121,6 +126,32 @@ export class SimulatedEngine {
 
   goUp(): void {
     this.#up = true
+  }
+
+  get loss(): EngineLoss {
+    return { hasLiveRestore: this.#hasLiveRestore, isShuttingDown: !this.#hasLiveRestore }
+  }
+
+  /** As under SIGSTOP: connections stay, containers run, and requests and events wait. */
+  freeze(): void {
+    this.#frozen ??= []
+  }
+
+  thaw(): void {
+    const waiting = this.#frozen ?? []
+    this.#frozen = undefined
+    for (const go of waiting) go()
+  }
+
+  /** undefined unless it is frozen */
+  thawed(): Promise<void> | undefined {
+    const waiting = this.#frozen
+    return waiting && new Promise((resolve) => waiting.push(resolve))
+  }
+
+  /** As the kernel knows it. */
+  runs(containerId: string): boolean {
+    return this.#containers.get(containerId)?.view.state === 'running'
   }
 
   /** Ends the container's process without a stop signal. */
@@ -313,7 +344,12 @@ export class SimulatedEngine {
     container.view = { ...container.view, ...change }
     const { health } = change
     if (health === 'healthy' || health === 'unhealthy') this.onProgram(container.task, { kind: health })
-    if (this.#up) for (const { watcher } of this.#watchers) watcher.onChange(container.view)
+    this.#emit((watcher) => watcher.onChange(container.view))
+  }
+
+  #emit(event: (watcher: ContainerWatcher) => void): void {
+    if (this.#frozen) this.#frozen.push(() => this.#emit(event))
+    else if (this.#up) for (const { watcher } of this.#watchers) event(watcher)
   }
 
   #end(container: SimulatedContainer, exitCode: number, notice: 'told' | 'silent' = 'told'): void {
@@ -335,7 +371,7 @@ export class SimulatedEngine {
       this.#end(container, 137)
     }
     this.#containers.delete(container.view.containerId)
-    if (this.#up) for (const { watcher } of this.#watchers) watcher.onGone(container.view)
+    this.#emit((watcher) => watcher.onGone(container.view))
   }
 }
 

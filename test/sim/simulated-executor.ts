@@ -40,6 +40,7 @@ export class SimulatedExecutor implements Executor {
   }
 
   async describe(): Promise<NodeDescription> {
+    await this.#engine.thawed()
     this.#check()
     return this.#engine.description
   }
@@ -48,7 +49,10 @@ export class SimulatedExecutor implements Executor {
     while (!signal.aborted) {
       this.#waiting = this.#engine.up ? undefined : watcher
       if (this.#engine.up) await this.#engine.watch(watcher, signal)
-      else await this.#wait(RECONNECT_MS, signal).catch(() => {}) // `signal` has aborted, which ends the loop
+      else {
+        watcher.onLost(engineDown(), this.#engine.loss)
+        await this.#wait(RECONNECT_MS, signal).catch(() => {}) // `signal` has aborted, which ends the loop
+      }
     }
   }
 
@@ -61,6 +65,7 @@ export class SimulatedExecutor implements Executor {
     if (behaviour.createError) throw taskFailed(behaviour.createError)
     if ((task.spec.ContainerSpec?.Secrets ?? []).length > 0) this.#files.add(task.id)
     await this.#wait(behaviour.createMs ?? DEFAULT_MS.create)
+    await this.#engine.thawed()
     this.#check()
     return this.#engine.create(task, behaviour)
   }
@@ -84,6 +89,7 @@ export class SimulatedExecutor implements Executor {
     this.#check()
     const behaviour = this.#engine.behaviourAt(container.containerId)
     await this.#wait(behaviour?.startMs ?? DEFAULT_MS.start)
+    await this.#engine.thawed()
     this.#check()
     if (behaviour?.startError) {
       this.#engine.refuseStart(container.containerId)
@@ -95,6 +101,10 @@ export class SimulatedExecutor implements Executor {
     const started = this.#engine.start(container.containerId)
     if (!started) throw taskFailed('starting container failed: the container is gone')
     return started
+  }
+
+  runs({ containerId }: ObservedContainer): boolean | undefined {
+    return this.#engine.runs(containerId)
   }
 
   async listeningPorts({ containerId }: ObservedContainer): Promise<readonly number[] | undefined> {
@@ -112,6 +122,8 @@ export class SimulatedExecutor implements Executor {
   }
 
   async stop(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+    await this.#engine.thawed()
+    if (signal.aborted) throw stepAborted()
     this.#check()
     const left = new Promise<never>((_, reject) => {
       signal.addEventListener('abort', () => reject(stepAborted()), { once: true })

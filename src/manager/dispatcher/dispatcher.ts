@@ -10,6 +10,7 @@ import {
   type StreamRequest,
   type WorkerMessage,
 } from '../../api/dispatcher.ts'
+import { runsNothing } from '../../api/engine-outage.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Node } from '../../api/objects.ts'
 import type { Tunnel } from '../../api/tunnel.ts'
@@ -27,9 +28,11 @@ import { loginOfTasks } from '../orchestrator/job-runs.ts'
 import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 import { Attachments } from './attachments.ts'
 import { ClockWatch } from './clock-watch.ts'
+import { CloneGuard } from './clone-guard.ts'
 import { clusterMessage, concernsWorkers, managerAddresses } from './cluster-message.ts'
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
+import { describedNode } from './described-node.ts'
 import { DriverSecrets } from './driver-secrets.ts'
 import { heartbeatPace } from './heartbeat-pace.ts'
 import { explainedForOldWorker } from './image-sources.ts'
@@ -56,6 +59,7 @@ const HELLOS = { sliceMs: 30, crowdedAbove: 32 } as const
 const CHANGES_PER_TRANSACTION = 100
 
 type Hello = Extract<WorkerMessage, { kind: 'hello' }>
+type Goodbye = Extract<WorkerMessage, { kind: 'goodbye' }>
 type Heartbeat = Extract<WorkerMessage, { kind: 'heartbeat' }>
 
 export interface DispatcherOptions {
@@ -83,6 +87,7 @@ export class Dispatcher {
   readonly #sessions = new Map<string, Session>()
   readonly #dataPlane: DataPlaneDispatch
   readonly #departures: Departures
+  readonly #clones: CloneGuard
   readonly #sites: SiteDispatch
   readonly #attachments: Attachments
   readonly #secrets: DriverSecrets
@@ -122,6 +127,12 @@ export class Dispatcher {
       heartbeatMs: () => this.heartbeatMs,
       // A failed write needs no retry here: heartbeats and testimonies are repeated.
       write: (nodeId, change) => this.#write(nodeId, change, () => {}),
+    })
+    this.#clones = new CloneGuard({
+      ...options,
+      sessions: this.#sessions,
+      liveness: this.#liveness,
+      write: (nodeId, change) => void this.#write(nodeId, change, () => {}),
     })
     this.#watch = new NodeWatch({
       ...options,
@@ -195,6 +206,7 @@ export class Dispatcher {
       this.clocks.lead()
       this.#dataPlane.lead()
       this.#keptImages.lead()
+      this.#clones.lead()
       if (this.#isLarge) this.#returning.expect(this.#view.count('node'))
       schedule()
       await untilAborted(scope.signal)
@@ -203,6 +215,7 @@ export class Dispatcher {
       sweep?.cancel()
       unsubscribe()
       this.#scope = undefined
+      this.#clones.clear()
       const reason = 'this manager is no longer the leader'
       for (const session of this.#sessions.values()) session.close(SESSION_CLOSE.leadershipLost, reason)
       for (const connection of this.#nameless) connection.close(SESSION_CLOSE.leadershipLost, reason)
@@ -223,6 +236,7 @@ export class Dispatcher {
     const nowMs = this.#clock.nowMs()
     this.#watch.look()
     this.clocks.look()
+    this.#clones.sweep(nowMs)
     const areReturning = this.#returning.areWaiting || this.#liveness.areArriving(nowMs)
     this.#dataPlane.expire(nowMs, (nodeId) => areReturning || this.#liveness.isSpared(nodeId))
   }
@@ -240,7 +254,7 @@ export class Dispatcher {
     }
     let session: Session | undefined
     let hello: Hello | undefined
-    let goodbye: Extract<WorkerMessage, { kind: 'goodbye' }> | undefined
+    let goodbye: Goodbye | undefined
     let ended = false
     const helloTimer = this.#clock.setTimer(HELLO_TIMEOUT_MS, () =>
       connection.close(SESSION_CLOSE.malformed, 'no hello came'),
@@ -256,11 +270,17 @@ export class Dispatcher {
         connection.close(SESSION_CLOSE.malformed, errorMessage(error).slice(0, 100))
       }
     }
-    const register = (): void =>
+    const addressOr = (given: string): string => given || hostOf(connection.remoteAddress)
+    const admit = (): void =>
       handle(() => {
         this.#nameless.delete(connection)
         if (hello) session ??= this.#register(nodeId, connection, hello)
         hello = undefined
+      })
+    const register = (): void =>
+      handle(() => {
+        if (hello && !session)
+          this.#clones.judge({ nodeId, connection, runId: hello.runId, address: addressOr(hello.address), admit })
       })
     const receive = (message: WorkerMessage): void => {
       if (message.kind === 'hello') {
@@ -271,7 +291,13 @@ export class Dispatcher {
         helloTimer.cancel()
         this.#nameless.delete(connection)
         this.#departures.testifies(nodeId, connection, message.sequence, message.testimony)
-      } else if (!session) throw new CodedError('MALFORMED', 'a session begins with hello')
+      } else if (message.kind === 'present') this.#clones.answered(connection, message)
+      else if (message.kind === 'clone') {
+        // Behind a NAT, a clone still advertises the address of the first machine.
+        const isOwn = message.address !== this.#view.get('node', nodeId)?.status.address
+        this.#clones.reported(nodeId, addressOr(isOwn ? message.address : ''))
+      } else if (message.kind === 'managers') sendRedirect(connection, undefined, this.#view)
+      else if (!session) throw new CodedError('MALFORMED', 'a session begins with hello')
       else if (message.kind === 'goodbye') goodbye = message
       else this.#receive(scope, session, message)
     }
@@ -287,17 +313,22 @@ export class Dispatcher {
         helloTimer.cancel()
         this.#nameless.delete(connection)
         this.#departures.closed(nodeId, connection)
-        if (!session) return
-        session.ended()
-        if (this.#sessions.get(nodeId) !== session) return
-        this.#sessions.delete(nodeId)
-        if (!this.#view.get('node', nodeId)) return
-        this.#liveness.closed(nodeId, this.#clock.nowMs(), goodbye?.graceMs)
-        this.#dataPlane.ended(nodeId, goodbye?.graceMs)
-        if (goodbye?.hasWitness) this.#departures.sessionEnded(nodeId)
+        if (session) this.#ended(session, goodbye)
+        this.#clones.closed(nodeId, connection)
       },
     })
     if (first) onMessage(first)
+  }
+
+  #ended(session: Session, goodbye: Goodbye | undefined): void {
+    const { nodeId } = session
+    session.ended()
+    if (this.#sessions.get(nodeId) !== session) return
+    this.#sessions.delete(nodeId)
+    if (!this.#view.get('node', nodeId)) return
+    this.#liveness.closed(nodeId, this.#clock.nowMs(), goodbye?.graceMs)
+    this.#dataPlane.ended(nodeId, goodbye?.graceMs)
+    if (goodbye?.hasWitness) this.#departures.sessionEnded(nodeId)
   }
 
   /** Accepts a worker's connection to `/bulk`, which carries a node stream. */
@@ -403,21 +434,21 @@ export class Dispatcher {
     this.#nextImages.begins(session, hello.featureLevel)
     const address = hello.address || remoteHost
     const now = formatTime(this.#clock.wallMs())
-    void this.#write(nodeId, (node) => ({
+    const registered = (node: Node): Node => ({
       ...withDataPath(this.#view, withLevel(node, hello.featureLevel), hello.dataPath),
-      description: hello.description,
       status: { state: 'ready', message: '', address },
       dataPathAddress: hello.dataPathAddress,
-      downSince: '',
+      downSince: runsNothing(hello.description) ? node.downSince : '',
       readySince: (isResumed && node.status.state === 'ready' && node.readySince) || now,
-    }))
+    })
+    void this.#write(nodeId, (node) => describedNode(registered(node), hello.description, now))
     this.#log.info({ nodeId, sessionId: session.id, address }, 'node registered')
   }
 
   #receive(
     scope: Scope,
     session: Session,
-    message: Exclude<WorkerMessage, { kind: 'hello' | 'goodbye' | 'witness' }>,
+    message: Exclude<WorkerMessage, { kind: 'hello' | 'goodbye' | 'witness' | 'present' | 'clone' | 'managers' }>,
   ): void {
     const { nodeId } = session
     const nowMs = this.#clock.nowMs()
@@ -462,7 +493,7 @@ export class Dispatcher {
         void this.#write(nodeId, (node) => withDataPath(this.#view, node, message.report))
         break
       case 'describe':
-        void this.#write(nodeId, (node) => ({ ...node, description: message.description }))
+        void this.#write(nodeId, (node) => describedNode(node, message.description, formatTime(this.#clock.wallMs())))
         break
       case 'status':
         scope.spawn('status', async () => this.#report(session, message))
@@ -584,9 +615,13 @@ function hostOf(remoteAddress: string): string {
 /** A follower's answer to a worker: the address of the leader. */
 export function redirect(connection: Connection, leader: ManagerAddress | undefined, view: StoreView): void {
   connection.listen({ onMessage: () => {}, onClose: () => {} })
+  sendRedirect(connection, leader, view)
+  connection.close(SESSION_CLOSE.leadershipLost, 'this manager is not the leader')
+}
+
+function sendRedirect(connection: Connection, leader: ManagerAddress | undefined, view: StoreView): void {
   const message = { kind: 'redirect', leader, managers: managerAddresses(view) } as const
   connection.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
-  connection.close(SESSION_CLOSE.leadershipLost, 'this manager is not the leader')
 }
 
 function withLevel({ olderLevel: _before, ...node }: Node, featureLevel: number): Node {

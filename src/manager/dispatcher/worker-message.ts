@@ -220,7 +220,14 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         ...(message.takesRows === true && { takesRows: true }),
         ...(message.holdings !== undefined && { holdings: parseHoldings(message.holdings) }),
         ...(message.mayWait === true && { mayWait: true }),
+        ...(message.runId !== undefined && { runId: text(message.runId, 'runId').slice(0, MAX_ID) }),
       }
+    case 'present':
+      return { kind: 'present', call: number(message.call, 'call'), runsMs: number(message.runsMs, 'runsMs') }
+    case 'clone':
+      return { kind: 'clone', address: text(message.address, 'address').slice(0, MAX_ID) }
+    case 'managers':
+      return { kind: 'managers' }
     case 'data-path':
       return { kind: 'data-path', report: parseDataPath(message.report) }
     case 'heartbeat':

@@ -1,5 +1,6 @@
-// Nodes that are absent, and what that means for the managers' quorum.
+// Nodes that are absent or exist twice, and what that means for the managers' quorum.
 
+import { runsNothing } from '../../api/engine-outage.ts'
 import { isSpared, SPARED } from '../../api/missing-node.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
@@ -64,6 +65,7 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
     if (isPromoted && ageMs(parseTime(node.meta.updatedAt), facts.nowMs) > PROMOTION_MS)
       return [ofNode(node, 'absent', notJoined(view, node))]
     if (node.spec.Availability === 'drain') return []
+    if (runsNothing(node.description)) return [ofNode(node, 'absent', withoutEngine(view, node))]
     if (node.status.state === 'down') return [ofNode(node, 'absent', down(view, node))]
     if (node.status.state !== 'unknown') return []
     if (parseTime(node.awaitedUntil ?? '') > facts.nowMs) return [ofNode(node, 'absent', awaited(view, node))]
@@ -74,9 +76,24 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
   })
 }
 
+export function clonedNodes(view: StoreView): readonly ProblemJson[] {
+  return view.list('node').flatMap((node) => {
+    if (!node.clone) return []
+    return ofNode(node, 'clone', {
+      Kind: 'node-fault',
+      Severity: 'warning',
+      Summary: `a clone of node ${nodeName(view, node.id)} runs at ${node.clone.address}, and is refused`,
+      Cause: `it has the identity of the machine at ${node.status.address}, which stays the node`,
+      Advice: 'Switch the clone off, or let it leave the swarm and join as a node of its own.',
+      Command: '',
+      Since: node.clone.since,
+    })
+  })
+}
+
 function isUnreachable(node: Node, { reachability }: ProblemFacts): boolean {
   const sight = reachability(node.id)
-  return sight === 'unknown' ? node.status.state === 'down' : sight === 'unreachable'
+  return sight === 'unknown' ? node.status.state === 'down' && !runsNothing(node.description) : sight === 'unreachable'
 }
 
 function quorumOf(managers: number): number {
@@ -120,6 +137,15 @@ function down(view: StoreView, node: Node): Finding {
       'Start its machine, Docker and swarmd, and let it reach the managers; drain it if it stays off, or remove it if it is gone for good.',
     Command: whyNode(view, node),
     Since: node.downSince,
+  }
+}
+
+function withoutEngine(view: StoreView, node: Node): Finding {
+  return {
+    ...down(view, node),
+    Summary: `node ${nodeName(view, node.id)} has a Docker Engine that does not answer, so it is down`,
+    Cause: node.description.EngineProblem ?? '',
+    Advice: 'Start or restart Docker on that node; drain the node if it stays off.',
   }
 }
 

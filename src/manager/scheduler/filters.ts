@@ -1,5 +1,6 @@
 // The filters that a node has to pass to get a task, with the order and the error texts of Docker Swarm.
 
+import { lacksEngine } from '../../api/engine-outage.ts'
 import { isEncrypted } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { MountSpec, NodeDescription } from '../../api/spec.ts'
@@ -41,14 +42,17 @@ function onNodes(what: string): Pick<Filter, 'what' | 'explain'> {
 
 const ready: SharedFilter = {
   asks: null,
-  check: ({ node }) => node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active',
+  check: ({ node }) =>
+    node.status.state === 'ready' &&
+    (node.spec.Availability ?? 'active') === 'active' &&
+    !lacksEngine(node.description),
   explain: (nodes) =>
     nodes === 1 ? '1 node not available for new tasks' : `${nodes} nodes not available for new tasks`,
   what: 'not available for new tasks',
-  detail: ({ node: { status, spec } }) =>
-    status.state === 'ready'
-      ? `its availability is ${spec.Availability}`
-      : `it is ${status.state}${status.message ? `: ${status.message}` : ''}`,
+  detail: ({ node: { status, spec, description } }) => {
+    if (status.state !== 'ready') return `it is ${status.state}${status.message ? `: ${status.message}` : ''}`
+    return lacksEngine(description) ? 'its Docker Engine does not answer' : `its availability is ${spec.Availability}`
+  },
   dependsOnTasks: false,
 }
 

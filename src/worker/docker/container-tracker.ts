@@ -27,8 +27,8 @@ interface Known {
 
 const RECONNECT_MS = { first: 50, max: 1_000 }
 const INSPECTS_AT_ONCE = 8
-/** An engine may learn of a kill for memory only after the container's end, so `oom` is among them. */
-const EVENTS = ['start', 'die', 'destroy', 'health_status', 'oom']
+/** An engine may learn of a kill for memory only after the container's end, so `oom` is among them. `kill` may begin a shutdown. */
+const EVENTS = ['start', 'die', 'destroy', 'health_status', 'oom', 'kill']
 /**
  * No event tells that a check of a starting container has failed, except `exec_die`, which would also come for every check of every
  * healthy container. So a starting container is inspected again, less often the longer it takes.
@@ -55,6 +55,8 @@ export class ContainerTracker {
   /** reports a container's state to the watcher; set while events are read */
   #tell: ((containerId: string) => void) | undefined
   #count = 0
+  /** set from a signal that another process has sent to a container, until the engine has shown that it does not shut down */
+  #signalCheck: Promise<void> | undefined
 
   constructor(options: {
     readonly engine: EngineClient
@@ -81,8 +83,10 @@ export class ContainerTracker {
       } catch (error) {
         if (signal.aborted) return
         if (error instanceof CodedError && error.code === 'ENGINE_TOO_OLD') throw error
-        watcher.onLost(error)
+        const { hasLiveRestore } = this.#exits
+        watcher.onLost(error, { hasLiveRestore, isShuttingDown: this.#signalCheck !== undefined && !hasLiveRestore })
       }
+      this.#signalCheck = undefined
       this.#engine.forget()
       await sleep(this.#clock, pauseMs, signal)
       pauseMs = Math.min(RECONNECT_MS.max, pauseMs * 2)
@@ -288,6 +292,13 @@ export class ContainerTracker {
     const taskId = attributes[TASK_ID_LABEL] ?? ''
     const action = event.Action.split(':')[0]
     const before = this.#known.get(containerId)?.container
+    if (action === 'kill') {
+      if (this.#stopping.has(containerId) || this.#exits.hasLiveRestore) return
+      this.#signalCheck ??= this.#exits.requireRunning().then(() => {
+        this.#signalCheck = undefined
+      }, broken)
+      return
+    }
     if (action === 'oom') this.#withOomEvent.add(containerId)
     if (action === 'destroy') {
       this.#withOomEvent.delete(containerId)

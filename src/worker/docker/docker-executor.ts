@@ -46,10 +46,10 @@ import {
 } from './container-body.ts'
 import { ContainerHooks } from './container-hooks.ts'
 import { containerLogs } from './container-logs.ts'
+import { ContainerProcesses } from './container-processes.ts'
 import { ContainerTracker } from './container-tracker.ts'
 import { type EngineInfo, type EnginePlugin, nodeDescription } from './describe-engine.ts'
 import { EngineClient, isEngineError } from './engine-client.ts'
-import { EngineDescriber } from './engine-describer.ts'
 import { EngineExits } from './engine-exits.ts'
 import { apiRank, checkFeatures } from './engine-features.ts'
 import { engineSecurity } from './engine-security.ts'
@@ -126,7 +126,7 @@ const DEPARTURES_RETRY_MS = 1_000
 export class DockerExecutor implements Executor {
   readonly #options: DockerExecutorOptions
   readonly #engine: EngineClient
-  readonly #describer: EngineDescriber
+  readonly #processes: ContainerProcesses
   readonly #images: ImageFetcher
   readonly #files: TaskFiles
   readonly #hooks: ContainerHooks
@@ -151,7 +151,7 @@ export class DockerExecutor implements Executor {
   #watcher: ContainerWatcher | undefined
 
   constructor(options: DockerExecutorOptions) {
-    this.#describer = new EngineDescriber((signal) => this.#askForDescription(signal), options.clock)
+    this.#processes = new ContainerProcesses(options.engineProc)
     this.#options = options
     this.#engine = new EngineClient(options.engine)
     this.#images = new ImageFetcher(new ImagePuller({ engine: this.#engine, clock: options.clock }), options.log)
@@ -172,12 +172,8 @@ export class DockerExecutor implements Executor {
     this.#networks = new LocalNetworks(this.#engine, options)
   }
 
-  describe(): Promise<NodeDescription> {
-    return this.#describer.describe()
-  }
-
-  async #askForDescription(signal: AbortSignal): Promise<NodeDescription> {
-    const info = this.#engine.json<EngineInfo>({ method: 'GET', path: '/info', signal })
+  async describe(): Promise<NodeDescription> {
+    const info = this.#engine.json<EngineInfo>({ method: 'GET', path: '/info' })
     const [told, more] = await Promise.all([info, this.#options.plugins?.()])
     this.#options.onInfo?.(told)
     return nodeDescription(told, more)
@@ -203,7 +199,7 @@ export class DockerExecutor implements Executor {
         released(gone.taskId)
         watcher.onGone(gone)
       },
-      onLost: (error) => watcher.onLost(error),
+      onLost: (error, loss) => watcher.onLost(error, loss),
     }
     this.#watcher = watcher
     try {
@@ -405,8 +401,9 @@ export class DockerExecutor implements Executor {
           .started(taskId, containerId)
           .then(() => (this.#withOneGateway.has(taskId) ? undefined : this.#joinOthers(taskId, containerId))),
       ])
-      if (now) return now
-      throw taskFailed('starting container failed: the container is gone')
+      if (!now) throw taskFailed('starting container failed: the container is gone')
+      this.#processes.runs(now) // only a container that still runs can show that the engine's processes are visible
+      return now
     } catch (error) {
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
       this.#networks.forget() // somebody may have removed a network, so check all networks before the next use
@@ -429,6 +426,10 @@ export class DockerExecutor implements Executor {
       // A short program may have ended meanwhile, and its namespace with it.
       if ((await this.#tracker.inspect(containerId))?.state === 'running') throw error
     }
+  }
+
+  runs(container: ObservedContainer): boolean | undefined {
+    return this.#processes.runs(container)
   }
 
   listeningPorts(container: ObservedContainer): Promise<readonly number[] | undefined> {

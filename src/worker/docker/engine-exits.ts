@@ -50,6 +50,16 @@ export class EngineExits {
     }
   }
 
+  /** Of the engine that has last listed its containers; true if that is unknown. */
+  get hasLiveRestore(): boolean {
+    return this.#listed?.hasLiveRestore ?? true
+  }
+
+  /** @throws {CodedError} ENGINE_UNAVAILABLE while the engine shuts down */
+  async requireRunning(): Promise<void> {
+    await this.#askStart()
+  }
+
   /** Call this when an exit is first seen. @throws {CodedError} ENGINE_UNAVAILABLE while the engine shuts down: ask the next one */
   async wasEnded({ taskId, exitCode }: ObservedContainer, finishedAt: string): Promise<boolean> {
     const [before, listing] = [this.#listed, this.#listing]

@@ -1,0 +1,180 @@
+// Keeps a node's session for the first of two machines with its identity. A clone looks like a restart or a new address, but for one thing:
+// the earlier swarmd still runs. So the leader calls both, and only if both answer, the one that has started later is a clone.
+
+import { CLONE_REPORT_MS } from '../../api/clones.ts'
+import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, type WorkerMessage } from '../../api/dispatcher.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
+import { type Clock, formatTime, type Timer } from '../../lib/clock.ts'
+import { encode } from '../../lib/codec.ts'
+import type { Connection } from '../../lib/connection.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { Log } from '../../lib/log.ts'
+import type { StoreView } from '../store/types.ts'
+import type { Liveness } from './liveness.ts'
+import type { NodeChange } from './node-writes.ts'
+
+export interface CloneGuardOptions {
+  readonly view: StoreView
+  readonly sessions: ReadonlyMap<string, unknown>
+  readonly liveness: Pick<Liveness, 'isExpected' | 'heard'>
+  /** A failure needs no retry, because the clone reports again. */
+  readonly write: (nodeId: string, change: NodeChange) => void
+  readonly clock: Clock
+  readonly log: Log
+}
+
+/** A swarmd that has said `hello`. */
+export interface Applicant {
+  readonly nodeId: string
+  readonly connection: Connection
+  /** undefined for an older worker, which answers no call */
+  readonly runId: string | undefined
+  readonly address: string
+  /** opens its session */
+  readonly admit: () => void
+}
+
+interface Waiting {
+  readonly applicant: Applicant
+  readonly timer: Timer
+  /** undefined: it waits for the node's return after an election */
+  readonly call?: { readonly holder: Applicant; readonly number: number; readonly startedMs: Map<Connection, number> }
+}
+
+/** A machine with a new address waits this long, because its old connection is silent. Workers wait twice as long for their welcome. */
+const ANSWER_MS = 1_500
+const GONE_AFTER_MS = 3 * CLONE_REPORT_MS
+
+export class CloneGuard {
+  readonly #options: CloneGuardOptions
+  /** by node: who has opened the last session, until its connection closes */
+  readonly #holders = new Map<string, Applicant>()
+  readonly #waiting = new Map<Connection, Waiting>()
+  /** by node: when its clone has last reported */
+  readonly #reportedMs = new Map<string, number>()
+  #calls = 0
+
+  constructor(options: CloneGuardOptions) {
+    this.#options = options
+  }
+
+  /** Call this when this manager becomes the leader. */
+  lead(): void {
+    const { view, clock } = this.#options
+    for (const { id, clone } of view.list('node')) if (clone) this.#reportedMs.set(id, clock.nowMs())
+  }
+
+  clear(): void {
+    for (const { timer } of this.#waiting.values()) timer.cancel()
+    this.#waiting.clear()
+    this.#holders.clear()
+    this.#reportedMs.clear()
+  }
+
+  /** Admits the applicant, at once if nothing speaks against it, or closes its connection. */
+  judge(applicant: Applicant, mayWait = true): void {
+    const { view, sessions, liveness, clock } = this.#options
+    const { nodeId, connection, runId, address } = applicant
+    const node = view.get('node', nodeId)
+    if (this.#waiting.has(connection)) return
+    if (!node || runId === undefined || !hasFeature(view.cluster(), 'clones')) {
+      this.#admit(applicant)
+      return
+    }
+    const holder = sessions.has(nodeId) ? this.#holders.get(nodeId) : undefined
+    const hasMoved = node.status.address !== '' && node.status.address !== address
+    if (holder?.runId !== undefined && holder.runId !== runId) this.#call(applicant, holder)
+    else if (holder || !hasMoved || node.status.state === 'down') this.#admit(applicant)
+    else if (node.clone?.address === address) this.#refuse(applicant)
+    // The first machine may be on its way to this leader. A manager has looked for its first machine itself.
+    else if (mayWait && !node.manager && liveness.isExpected(nodeId))
+      this.#waiting.set(connection, { applicant, timer: clock.setTimer(ANSWER_MS, () => this.#judgeAgain(applicant)) })
+    else this.#admit(applicant)
+  }
+
+  answered(connection: Connection, { call: number, runsMs }: Extract<WorkerMessage, { kind: 'present' }>): void {
+    for (const { applicant, call } of [...this.#waiting.values()]) {
+      if (call?.number !== number || ![applicant.connection, call.holder.connection].includes(connection)) continue
+      call.startedMs.set(connection, this.#options.clock.nowMs() - runsMs)
+      const [own, holders] = [applicant, call.holder].map((one) => call.startedMs.get(one.connection))
+      if (own === undefined || holders === undefined) continue
+      this.#endWait(applicant.connection)
+      // The clone has the session if the first machine was silent or cut off when it came.
+      this.#refuse(own < holders ? call.holder : applicant)
+      if (own < holders) this.#admit(applicant)
+    }
+  }
+
+  /** Call this after the connection's session, if it had one, was removed. */
+  closed(nodeId: string, connection: Connection): void {
+    this.#endWait(connection)
+    if (this.#holders.get(nodeId)?.connection === connection) this.#holders.delete(nodeId)
+    for (const { applicant, call } of [...this.#waiting.values()])
+      if (call?.holder.connection === connection) this.#judgeAgain(applicant)
+  }
+
+  /** A clone of the node runs at this address. */
+  reported(nodeId: string, address: string): void {
+    const { view, write, clock, log } = this.#options
+    if (!hasFeature(view.cluster(), 'clones')) return
+    if (!this.#reportedMs.has(nodeId)) log.warn({ nodeId, address }, 'refused a clone of a node')
+    const known = view.get('node', nodeId)
+    // Of several clones, one is named until it is gone.
+    if (known?.clone && known.clone.address !== address && known.clone.address !== known.status.address) return
+    this.#reportedMs.set(nodeId, clock.nowMs())
+    const since = formatTime(clock.wallMs())
+    write(nodeId, (node) => (node.clone?.address === address ? undefined : { ...node, clone: { address, since } }))
+  }
+
+  /** Call this regularly: forgets the clones that no longer report. */
+  sweep(nowMs: number): void {
+    const { view, write } = this.#options
+    for (const [nodeId, reportedMs] of this.#reportedMs) {
+      if (nowMs - reportedMs < GONE_AFTER_MS) continue
+      if (view.get('node', nodeId)?.clone) write(nodeId, ({ clone: _gone, ...node }) => node)
+      else this.#reportedMs.delete(nodeId)
+    }
+  }
+
+  #call(applicant: Applicant, holder: Applicant): void {
+    const { liveness, clock } = this.#options
+    const call = { holder, number: ++this.#calls, startedMs: new Map<Connection, number>() }
+    const timer = clock.setTimer(ANSWER_MS, () => {
+      this.#endWait(applicant.connection)
+      if (call.startedMs.has(holder.connection)) applicant.connection.close(SESSION_CLOSE.expired, 'no answer came')
+      else if (this.#holders.get(holder.nodeId) === holder) this.#admit(applicant)
+      else this.judge(applicant, false)
+    })
+    this.#waiting.set(applicant.connection, { applicant, timer, call })
+    // The wait must not bring down a node that has a new address.
+    liveness.heard(applicant.nodeId, clock.nowMs())
+    for (const { connection } of [holder, applicant]) {
+      try {
+        connection.send(encode([DISPATCHER_PROTOCOL_VERSION, { kind: 'roll-call', call: call.number }]))
+      } catch (error) {
+        // A connection that is closing or full gives no answer.
+        if (!(error instanceof CodedError)) throw error
+      }
+    }
+  }
+
+  #judgeAgain(applicant: Applicant): void {
+    this.#endWait(applicant.connection)
+    this.judge(applicant, false)
+  }
+
+  #endWait(connection: Connection): void {
+    this.#waiting.get(connection)?.timer.cancel()
+    this.#waiting.delete(connection)
+  }
+
+  #admit(applicant: Applicant): void {
+    this.#holders.set(applicant.nodeId, applicant)
+    applicant.admit()
+  }
+
+  #refuse({ nodeId, connection, address }: Applicant): void {
+    connection.close(SESSION_CLOSE.clone, 'another machine is this node')
+    this.reported(nodeId, address)
+  }
+}

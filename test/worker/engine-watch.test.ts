@@ -1,0 +1,94 @@
+// What a worker reports while its engine is away. The simulator's scenarios show what clients get from it.
+
+import t from 'tap'
+import { OUTAGE_MS } from '../../src/api/engine-outage.ts'
+import type { Task } from '../../src/api/objects.ts'
+import { isServing } from '../../src/manager/dispatcher/data-plane-records.ts'
+import type { Behaviour } from '../sim/simulated-engine.ts'
+import { world } from './agent-world.ts'
+import { makeTask } from './task-factory.ts'
+
+const LONG_MS = 3 * OUTAGE_MS
+const SERVER = makeTask({ id: 'a' })
+const JOB: Task = { ...SERVER, jobIteration: 0 }
+const NFS = { DriverConfig: { Options: { type: 'nfs' } } }
+const WRITER = makeTask({
+  id: 'a',
+  spec: { ContainerSpec: { Image: 'db', Mounts: [{ Source: 'data', Target: '/data', VolumeOptions: NFS }] } },
+})
+
+async function worker(task: Task, behaviour: Behaviour = {}) {
+  const made = world({ behaviour: () => behaviour })
+  const m1 = made.manager('m1')
+  m1.assigned = [{ kind: 'task', task }]
+  const started = made.startAgent([m1])
+  await made.clock.advance(1_000)
+  const outage = () => m1.heardOf('describe').at(-1)?.description.EngineOutage
+  return { ...made, ...started, m1, outage, status: () => m1.statuses.get(task.id)! }
+}
+
+t.test('a restart of the engine ends no task early, and raises no problem', async (t) => {
+  const { clock, engine, m1, outage, status, stop } = await worker(SERVER)
+  engine.goDown()
+  await clock.advance(1_100)
+  t.same([status().state, isServing({ ...SERVER, status: status() }), outage()], ['running', false, 'containers-stop'])
+  await clock.advance(OUTAGE_MS - 3_000)
+  engine.goUp()
+  await clock.advance(LONG_MS)
+  t.match(status(), { state: 'failed', error: 'task: non-zero exit (255)' })
+  t.equal(outage(), undefined)
+  t.notOk(m1.heardOf('describe').some(({ description }) => description.EngineProblem))
+  await stop()
+})
+
+t.test('a job waits for its exit code, unless the engine would call it failed anyway', async (t) => {
+  const kept = await worker(JOB, { exit: { afterMs: 3_000, code: 0 } })
+  kept.engine.goDown({ liveRestore: true })
+  await kept.clock.advance(LONG_MS)
+  t.same([kept.status().state, kept.outage()], ['running', 'containers-stay'])
+  kept.engine.goUp()
+  await kept.clock.advance(1_000)
+  t.match(kept.status(), { state: 'complete', error: /^$/ })
+  await kept.stop()
+
+  const ended = await worker(JOB)
+  ended.engine.goDown()
+  await ended.clock.advance(LONG_MS)
+  t.match([ended.status(), ended.outage()], [{ state: 'failed', cause: { EndedByNode: true } }, 'no-containers'])
+  await ended.stop()
+})
+
+t.test('a task that a frozen engine may still start is given up only if it writes to no mount', async (t) => {
+  for (const [task, whileFrozen, afterwards] of [
+    [SERVER, ['failed', 'no-containers'], 'exited'],
+    [WRITER, ['starting', 'containers-stay'], 'running'],
+  ] as const) {
+    const { clock, engine, outage, status, stop } = await worker(task, { startMs: 2_000 })
+    engine.freeze()
+    await clock.advance(LONG_MS)
+    t.same([status().state, outage()], whileFrozen)
+    engine.thaw()
+    await clock.advance(2_000)
+    t.same([engine.containers()[0]?.state, outage()], [afterwards, undefined])
+    await stop()
+  }
+})
+
+t.test('a task whose process cannot be seen is left alone', async (t) => {
+  const { clock, engine, executor, outage, status, stop } = await worker(SERVER)
+  executor.runs = () => undefined
+  engine.goDown()
+  await clock.advance(LONG_MS)
+  t.same([status().state, status().error, outage()], ['running', '', 'containers-stop'])
+  await stop()
+})
+
+t.test('a task from a leader that knows nothing of the outage is rejected', async (t) => {
+  const { clock, engine, m1, stop } = await worker(SERVER)
+  engine.goDown({ liveRestore: true })
+  await clock.advance(LONG_MS)
+  m1.assign([{ kind: 'task', task: makeTask({ id: 'b' }) }])
+  await clock.advance(1_100)
+  t.same([m1.state('a'), m1.state('b')], ['running', 'rejected'])
+  await stop()
+})
