@@ -69,6 +69,7 @@ export interface ClusterNodeOptions extends Machine {
   readonly onAddresses: (next: MemberAddresses) => void
 }
 
+const CLONE_CHECK_MS = 2000
 const REJOIN_CONNECT_MS = 5000
 const REJOIN_TIMEOUT_MS = 20_000
 const REJOIN_POLL_MS = 50
@@ -103,6 +104,7 @@ export class ClusterNode {
   #hasLiveRestore = true
   /** the last write of the managers to the membership file */
   #noted: Promise<void> | undefined
+  readonly #checked = new AbortController()
   #onRegistered: () => void = () => {}
   /** Resolves when a leader has accepted this node's first session. */
   readonly registered: Promise<void>
@@ -360,14 +362,19 @@ export class ClusterNode {
 
   /**
    * Runs until `signal` aborts.
-   * @throws {CodedError} NODE_REMOVED; LISTEN_FAILED; other errors that a manager or worker can not recover from
+   * @throws {CodedError} NODE_REMOVED, NODE_CLONED; LISTEN_FAILED; other errors that a manager or worker can not recover from
    */
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const { directory, disk } = this.#options
     await mkdir(directory, { recursive: true, mode: 0o700 })
     const scope = new Scope(signal)
     setMaxListeners(0, scope.signal) // more loops listen to the signal than Node.js allows without a warning
-    scope.spawn('agent', (running) => this.#agent.run({ signal: running }))
+    const startManager = (): void => {
+      scope.spawn('manager', (running) => this.#managerRole.run(running))
+      this.#checked.abort()
+    }
+    const mayBeClone = this.#managerRole.role === 'manager' && !this.#managerRole.hasManager
+    scope.spawn('agent', (running) => this.#agent.run({ signal: running, ...(mayBeClone && { startManager }) }))
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('volumes', (running) => this.volumes.run(running))
     scope.spawn('clean-up', (running) => this.#cleanUp.run(running))
@@ -380,7 +387,7 @@ export class ClusterNode {
       new AddressWatch(this.#options).run((news) => this.#onAddressNews(news), running),
     )
     scope.spawn('certificate', (running) => this.#renewer.run({ signal: running }))
-    scope.spawn('manager', (running) => this.#managerRole.run(running))
+    if (!mayBeClone) startManager()
     const unsubscribeDisk = disk.subscribe(() => {
       this.#agent.refreshDescription()
       this.#cleanUp.pressureChanged()
@@ -397,6 +404,16 @@ export class ClusterNode {
       await disk.leaveReserve()
       this.client.close()
     }
+  }
+
+  /** A manager looks like a worker until it knows that it is no clone. Resolves then, or after a short time. */
+  untilChecked(): Promise<void> {
+    return sleep(this.#options.clock, CLONE_CHECK_MS, this.#checked.signal)
+  }
+
+  /** See `Agent.reportClone`. */
+  reportClone(signal: AbortSignal): Promise<void> {
+    return this.#agent.reportClone(signal)
   }
 
   records(): DesiredState | undefined {

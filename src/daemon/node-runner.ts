@@ -1,5 +1,5 @@
-// Runs this machine's cluster node, at most one at a time. If the node stops because it was removed from the cluster, its containers are
-// removed; all other errors are reported.
+// Runs this machine's cluster node, at most one at a time. If the node stops because it was removed from the cluster or is a clone, its
+// containers are removed; all other errors are reported.
 
 import { once } from 'node:events'
 import { type Clock, sleep } from '../lib/clock.ts'
@@ -13,7 +13,7 @@ const POLL_MS = 5
 export interface NodeRunnerOptions {
   /** Removes the data plane of a machine that is in no cluster any more. Never throws. */
   readonly retireDataPlane: () => Promise<void>
-  /** called when the node has stopped with an error, except if it was removed from the cluster */
+  /** called when the node has stopped with an error, except if it was removed from the cluster or is a clone */
   readonly onFailure: (error: unknown) => void
   /** called when a node has started or stopped */
   readonly onChange: () => void
@@ -32,6 +32,8 @@ export class NodeRunner {
   readonly #options: NodeRunnerOptions
   #running: Running | undefined
   #failure: string | undefined
+  /** ends the reports of a clone */
+  #reports = new AbortController()
 
   constructor(options: NodeRunnerOptions) {
     this.#options = options
@@ -47,6 +49,7 @@ export class NodeRunner {
   }
 
   clearFailure(): void {
+    this.#reports.abort()
     this.#failure = undefined
   }
 
@@ -65,6 +68,7 @@ export class NodeRunner {
 
   async stop(): Promise<void> {
     const running = this.#running
+    this.#reports.abort()
     running?.stop.abort()
     await running?.ended
     this.#running = undefined
@@ -108,11 +112,16 @@ export class NodeRunner {
 
   async #onFailure(node: ClusterNode, error: unknown): Promise<void> {
     const isRemoved = errorCode(error) === 'NODE_REMOVED'
+    const isClone = errorCode(error) === 'NODE_CLONED'
     this.#options.log.error({ code: errorCode(error), reason: errorMessage(error) }, 'this cluster node has stopped')
     this.#failure = isRemoved
       ? 'this node was removed from the swarm: check with "node ls" on a manager that this is meant, and run "swarm leave --force" here, which deletes what this machine has left of the swarm, then join again with a token'
       : errorMessage(error)
-    if (isRemoved) {
+    if (isClone) {
+      this.#reports = new AbortController()
+      void node.reportClone(this.#reports.signal)
+    }
+    if (isRemoved || isClone) {
       this.#running = undefined
       await this.removeContainers(node)
     } else this.#options.onFailure(error)

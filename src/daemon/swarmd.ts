@@ -146,6 +146,7 @@ export class Swarmd {
     const stored = await openNodeFiles(this.#files, clock, log)
     if (stored.kind === 'ready') {
       this.#runner.start(this.#newNode(stored.identity, await this.#withPresentAddresses(stored.membership)))
+      await this.node?.untilChecked()
     } else if (stored.kind === 'locked') {
       this.#locked = true
       log.warn({ nodeId: stored.nodeId }, 'this manager is locked: run "swarm unlock"')
