@@ -2,6 +2,7 @@
 // tasks were last placed on it or left it.
 
 import { pressureText } from '../../api/disk-pressure.ts'
+import { runsNothing } from '../../api/engine-outage.ts'
 import { isSpared } from '../../api/missing-node.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
@@ -58,7 +59,8 @@ function availability(node: Node, tasks: readonly Task[]): readonly string[] {
   const lines: string[] = []
   if (state === 'down') {
     const since = node.downSince ? ` since ${node.downSince}` : ''
-    lines.push(`it sends no heartbeats${since}: its tasks are replaced elsewhere, and it gets no new ones`)
+    const what = runsNothing(node.description) ? 'runs no containers' : 'sends no heartbeats'
+    lines.push(`it ${what}${since}: its tasks are replaced elsewhere, and it gets no new ones`)
   } else if (isSpared(node)) {
     lines.push(
       'it is silent like many others: it keeps its tasks for some minutes or until a drain, and gets no new ones',

@@ -12,7 +12,7 @@ import { clockProblems } from './clocks.ts'
 import { jobProblem } from './jobs.ts'
 import { memoryProblems } from './memory.ts'
 import { nodeFaults } from './node-faults.ts'
-import { absentNodes, noLeader, silentNodes } from './nodes.ts'
+import { absentNodes, clonedNodes, noLeader, silentNodes } from './nodes.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { releaseProblems } from './releases.ts'
@@ -96,6 +96,7 @@ function problemsOf(
   return [
     ...silentNodes(view),
     ...absentNodes(view, facts),
+    ...clonedNodes(view),
     ...nodeFaults(view, nowMs),
     ...clockProblems(view),
     ...pathProblems(view, nowMs),

@@ -40,12 +40,12 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
   )
 }
 
-function engine({ description: { EngineProblem } }: Node): Fault | undefined {
-  if (!EngineProblem) return undefined
+function engine({ spec, description: { EngineProblem } }: Node): Fault | undefined {
+  if (!EngineProblem || spec.Availability === 'drain') return undefined
   return {
     Kind: 'node-fault',
     Severity: 'critical',
-    Summary: 'has a Docker Engine that does not answer, so its tasks may be gone',
+    Summary: 'has a Docker Engine that does not answer, so it can neither start nor stop tasks',
     Cause: EngineProblem,
     Advice: 'Restart Docker on that node, or drain the node.',
   }
