@@ -3,6 +3,7 @@
 
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
+import { writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
@@ -215,6 +216,8 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
     return true
   }
   const stopping = slot.tasks.filter((one) => !isLive(one) && isStopping(plan, one))
+  // Without its engine, a node cannot stop the container, but it reports the container's end.
+  if (stopping.some((one) => writesToMount(one) && plan.node(one.nodeId)?.description.EngineOutage)) return false
   const latestMs = endOfWatch(dueMs(task), startsAtLatestMs(task, stopping) - dueMs(task), plan)
   if (stopping.length > 0 && latestMs > plan.nowMs) {
     plan.lookAgainAt(latestMs)
