@@ -81,6 +81,11 @@ export class Client {
     return this.running().filter(serves).length
   }
 
+  /** The containers that have ended, and to which a kernel still sends connections. */
+  endedWithTraffic(): readonly Run[] {
+    return [...this.#runs.values()].filter(({ task, end }) => end && this.#senderTo(task))
+  }
+
   /** The programs of the service with this name that work and listen. */
   answering(name: string): readonly Run[] {
     return this.running().filter(

@@ -136,14 +136,16 @@ export class Daemon {
 
   /**
    * Runs until `signal` aborts.
-   * @throws {CodedError} NODE_REMOVED
+   * @throws {CodedError} NODE_REMOVED, NODE_CLONED
    */
   async run({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const scope = new Scope(signal)
-    scope.spawn('agent', (running) => this.#agent.run({ signal: running }))
+    const startManager = (): void => scope.spawn('manager', (running) => this.#manage(running))
+    const mayBeClone = this.#options.files.role === 'manager' && !this.#part
+    scope.spawn('agent', (running) => this.#agent.run({ signal: running, ...(mayBeClone && { startManager }) }))
     scope.spawn('attachments', (running) => this.attachments.run(running))
     scope.spawn('certificate', (running) => this.#renewals(running))
-    scope.spawn('manager', (running) => this.#manage(running))
+    if (!mayBeClone) startManager()
     try {
       await scope.wait()
     } finally {
@@ -160,6 +162,10 @@ export class Daemon {
   /** Like `swarm rejoin`, for one attempt. */
   tryManager(address: string): void {
     if (!this.#agent.connectedTo) this.#agent.tryManager(address)
+  }
+
+  reportClone(signal: AbortSignal): Promise<void> {
+    return this.#agent.reportClone(signal)
   }
 
   announceLeave(): void {

@@ -9,6 +9,7 @@ import { CALM, type SimulatedNetwork } from './network.ts'
 
 const DISK_FULL_MS = 12_000
 const STALL_MS = 15_000
+const LONG_OUTAGE_MS = 60_000
 const LINK_FAULT_RATE = 0.1
 
 interface FaultsOptions {
@@ -66,7 +67,8 @@ export class ClusterFaults {
       machine.volumes.tooLarge.clear()
       if (machine.isLost) continue
       if (!machine.on) machine.powerOn()
-      if (!machine.engine.up) machine.engine.goUp()
+      machine.engine.thaw()
+      machine.engine.goUp()
       machine.dataPlane.goUp()
       machine.isShortOfDisk = false
       machine.start()
@@ -201,13 +203,21 @@ export class ClusterFaults {
 
   #stopEngine(): void {
     const { machines, profile, trace } = this.#options
-    const { host, engine } = machines[this.#random.below(machines.length)]!
+    const machine = machines[this.#random.below(machines.length)]!
+    const { host, engine } = machine
     if (!engine.up) return
-    const liveRestore = this.#random.float() < 0.5
+    const kind = this.#random.float()
+    const downMs = this.#random.float() < 0.4 ? LONG_OUTAGE_MS : profile.engineDownMs
+    if (kind < 0.2) {
+      trace(host, 'the engine hangs')
+      engine.freeze()
+      this.#later(downMs, () => engine.thaw())
+      return
+    }
+    const liveRestore = kind < 0.6
     trace(host, `the engine ends${liveRestore ? ', its containers go on' : ' with its containers'}`)
     engine.goDown({ liveRestore })
-    const machine = machines.find((one) => one.host === host)!
-    this.#later(profile.engineDownMs, () => {
+    this.#later(downMs, () => {
       if (machine.on) engine.goUp()
     })
   }

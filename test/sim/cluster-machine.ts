@@ -30,6 +30,8 @@ const OLD_FEATURE_LEVEL = 5
 
 export interface MachineOptions extends Pick<SocketsOptions, 'mark' | 'fail'> {
   readonly host: string
+  /** Any other machine that is taken for a clone fails the run. */
+  readonly isClone: boolean
   readonly clock: Clock
   readonly random: SeededRandom
   readonly network: SimulatedNetwork
@@ -75,6 +77,8 @@ export class SimMachine {
   busy = false
   /** stays off after the faults */
   isLost = false
+  /** its swarmd has learnt that it is a clone */
+  isRefusedClone = false
   /** called before the machine loses its volumes */
   onErase: () => void = () => {}
 
@@ -220,6 +224,14 @@ export class SimMachine {
     this.start()
   }
 
+  /** Becomes a clone of the other machine, without its containers and volumes. */
+  copyFrom(other: SimMachine): void {
+    this.files = other.files && { ...other.files }
+    this.#managers = other.#running?.daemon.managers ?? []
+    this.raftDisk.copyFrom(other.raftDisk)
+    this.workerDisk.copyFrom(other.workerDisk)
+  }
+
   start(): void {
     if (this.#running || this.#isPreparing || !this.files || !this.on) return
     this.#run(this.#make())
@@ -343,6 +355,7 @@ export class SimMachine {
 
   #run(daemon: Daemon): void {
     const abort = new AbortController()
+    this.isRefusedClone = false
     const run = async (): Promise<void> => {
       try {
         await daemon.run({ signal: abort.signal })
@@ -356,6 +369,11 @@ export class SimMachine {
 
   /** As in production: a removed node deletes its containers and leaves the cluster. */
   async #ended(daemon: Daemon, running: Running, error: unknown): Promise<void> {
+    if (errorCode(error) === 'NODE_CLONED' && this.#options.isClone) {
+      this.isRefusedClone = true
+      await Promise.all([daemon.removeContainers(running.abort.signal), daemon.reportClone(running.abort.signal)])
+      return
+    }
     if (errorCode(error) !== 'NODE_REMOVED') {
       this.#options.log(() => true).error({ code: errorCode(error), error: errorMessage(error) }, 'swarmd failed')
       this.#options.onFailure(this, error)

@@ -3,11 +3,13 @@
 
 import type { SeededRandom } from '../../src/lib/random.ts'
 import type { Program } from './cluster-programs.ts'
+import { MACHINE_SCENARIOS } from './scenario-machines.ts'
 import { RELEASE_SCENARIOS } from './scenario-releases.ts'
 import { SERVICE_SCENARIOS } from './scenario-services.ts'
 import { Stage, type StageOptions } from './scenario-stage.ts'
 
-const SCENARIOS = { ...SERVICE_SCENARIOS, ...RELEASE_SCENARIOS }
+const WITHOUT_RELEASES = { ...SERVICE_SCENARIOS, ...MACHINE_SCENARIOS }
+const SCENARIOS = { ...WITHOUT_RELEASES, ...RELEASE_SCENARIOS }
 
 export interface Settings {
   /** a sound one */
@@ -18,6 +20,8 @@ export interface Settings {
   readonly failureAction: 'pause' | 'rollback'
   readonly hasHealthCheck: boolean
   readonly migration: 'job' | 'one-shot' | 'pre_start'
+  /** the machine that breaks; the leader if there is no such machine */
+  readonly victim: 'leader' | 'follower' | 'worker'
 }
 
 export interface Scenario extends Settings {
@@ -39,7 +43,7 @@ export async function playScenario(options: StageOptions & { readonly random: Se
 
 function drawScenario(random: SeededRandom, hasReleases: boolean): Scenario {
   const pick = <const T>(items: readonly T[]): T => items[random.below(items.length)]!
-  const names = Object.keys(hasReleases ? RELEASE_SCENARIOS : SERVICE_SCENARIOS) as (keyof typeof SCENARIOS)[]
+  const names = Object.keys(hasReleases ? RELEASE_SCENARIOS : WITHOUT_RELEASES) as (keyof typeof SCENARIOS)[]
   return {
     name: random.float() < (hasReleases ? 0.25 : 0.5) ? pick(names) : undefined,
     program: pick(['good', 'late', 'late', 'big', 'stubborn']),
@@ -49,5 +53,6 @@ function drawScenario(random: SeededRandom, hasReleases: boolean): Scenario {
     failureAction: pick(['pause', 'rollback']),
     hasHealthCheck: random.float() < 0.4,
     migration: pick(['job', 'one-shot', 'pre_start']),
+    victim: pick(['leader', 'follower', 'worker']),
   }
 }

@@ -162,7 +162,7 @@ class ClusterSimulation {
     } finally {
       // Machines that continue to run would disturb the next simulation.
       this.#phase = 'healed'
-      for (const machine of cluster.machines) machine.powerOff()
+      for (const machine of [...cluster.machines, ...cluster.clones]) machine.powerOff()
       await cluster.clock.advance(100)
       process.off('unhandledRejection', unhandled)
       process.off('uncaughtException', unhandled)

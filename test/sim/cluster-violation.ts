@@ -111,6 +111,12 @@ export type ClusterProperty =
   | 'advice begins without a loss'
   | 'the store knows its size'
   | 'a problem lasts while nothing serves'
+  | 'no traffic to a container that has ended'
+  | 'no new task without an engine'
+  | 'tasks that end with their engine are replaced'
+  | 'containers that outlive their engine keep serving'
+  | 'the first machine stays, and its clone is refused'
+  | 'a clone is no member of the consensus'
   | 'an overview is current'
   | 'convergence'
 

@@ -110,6 +110,11 @@ export class SimulatedDisk {
     }
   }
 
+  /** Becomes what the other disk would be after a loss of power. */
+  copyFrom(other: SimulatedDisk): void {
+    this.#durable = new Map(other.#durable)
+  }
+
   open(handle: Handle): Map<string, Uint8Array> {
     if (this.#isBehindMark) throw stateLost('the simulated disk has lost synced writes')
     if (this.#handle) throw new CodedError('RAFT_STORAGE_LOCKED', 'the simulated disk is in use')

@@ -38,6 +38,17 @@ export const RELEASE_SCENARIOS = {
     })
   },
 
+  /** Only the engine knows the exit code. */
+  async 'stopped engine during a migration'(stage: Stage): Promise<void> {
+    const { machine } = await beginMigration(stage)
+    await stage.withFault(machine, 'the engine stops, its containers go on', async () => {
+      machine.engine.goDown({ liveRestore: true })
+      await stage.cluster.advance(50_000)
+      machine.engine.goUp()
+    })
+    await expectLive(stage)
+  },
+
   async 'rollback after a migration'(stage: Stage): Promise<void> {
     for (let version = 1; version <= 2; version++) {
       await deploy(stage, migrated(stage, 'once'))

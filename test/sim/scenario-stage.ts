@@ -168,14 +168,21 @@ export class Stage {
   }
 
   /** Cuts the machine's cable for a while, and waits until the cluster has it back. */
-  async cutOff(machine: SimMachine, meanwhile: () => Promise<void>): Promise<void> {
+  cutOff(machine: SimMachine, meanwhile: () => Promise<void>): Promise<void> {
     const { cluster } = this
+    return this.withFault(machine, 'is cut off', async () => {
+      for (const { host } of cluster.machines) if (host !== machine.host) cluster.network.cut(machine.host, host)
+      await meanwhile()
+      cluster.network.healAll()
+    })
+  }
+
+  /** Runs `fault`, which must mend what it breaks, and gives the cluster time to recover. */
+  async withFault({ host }: SimMachine, what: string, fault: () => Promise<void>): Promise<void> {
     this.#options.setCalm(false)
-    cluster.trace(machine.host, 'is cut off')
-    for (const { host } of cluster.machines) if (host !== machine.host) cluster.network.cut(machine.host, host)
-    await meanwhile()
-    cluster.network.healAll()
-    await cluster.advance(20_000)
+    this.cluster.trace(host, what)
+    await fault()
+    await this.cluster.advance(20_000)
     this.#options.setCalm(true)
   }
 

@@ -29,6 +29,7 @@ const DEFAULTS: Omit<Scenario, 'name'> = {
   failureAction: 'pause',
   hasHealthCheck: false,
   migration: 'job',
+  victim: 'worker',
 }
 
 type Cases = Readonly<Record<string, Partial<Scenario>>>
@@ -52,6 +53,20 @@ const OF_SERVICES: Cases = {
   'a restart ends no problem while nothing serves': { name: 'restart in a crash loop', hasHealthCheck: true },
 }
 
+const OF_MACHINES: Cases = {
+  'the tasks of a stopped engine lose their traffic, and are replaced': { name: 'stopped engine' },
+  'also those of the only manager': { name: 'stopped engine', victim: 'leader' },
+  'containers with live-restore keep serving': { name: 'stopped engine with live-restore' },
+  'so do those of a frozen engine': { name: 'frozen engine' },
+  'a writer that cannot be stopped gets no second one': { name: 'drain without an engine' },
+  'the clone of the only manager does not start': { name: 'clone', victim: 'leader' },
+}
+
+const WITH_ELECTIONS: Cases = {
+  'the clone of a worker is refused and named, through elections and restarts': { name: 'clone' },
+  'the clone of a manager stays out of the consensus': { name: 'clone', victim: 'follower' },
+}
+
 const OF_STACKS: Cases = {
   'an automatic rollback lets a job finish': { name: 'automatic rollback during a migration', order: 'start-first' },
   'a drain lets a job finish': { name: 'drain during a migration' },
@@ -62,13 +77,19 @@ const OF_STACKS: Cases = {
     migration: 'one-shot',
     order: 'start-first',
   },
+  'a job that completes while its engine is away runs once': { name: 'stopped engine during a migration' },
   'an automatic rollback keeps a hotfix': { name: 'automatic rollback after a hotfix', order: 'start-first' },
 }
 
-for (const [fact, given] of Object.entries({ ...OF_SERVICES, ...OF_STACKS })) {
+for (const [fact, given] of Object.entries({ ...OF_SERVICES, ...OF_MACHINES, ...WITH_ELECTIONS, ...OF_STACKS })) {
   t.test(fact, async (t) => {
     const scenario = { ...DEFAULTS, ...given }
-    const profile = { ...ONLY_THE_SCENARIO, scenario, ...(fact in OF_STACKS && { releaseEveryMs: 60_000 }) }
+    const profile = {
+      ...ONLY_THE_SCENARIO,
+      scenario,
+      ...(fact in OF_STACKS && { releaseEveryMs: 60_000 }),
+      ...(fact in WITH_ELECTIONS && { managers: 3, workers: 1 }),
+    }
     const { failure, lastEvents, marks } = await simulateCluster({ seed: 1, profile })
     t.equal(failure ? [failure.message, ...lastEvents].join('\n') : 'passed', 'passed')
     if (!failure) t.ok(marks[`scenario: ${scenario.name}`], 'the scenario was played')

@@ -34,16 +34,19 @@ export class SimulatedCluster {
   readonly network: SimulatedNetwork
   readonly transcript: Transcript
   readonly machines: readonly SimMachine[]
+  readonly clones: SimMachine[] = []
   /** how often the cluster has continued from an earlier state: a backup, or one manager's */
   rewinds = 0
   failure: Error | undefined
   onStopSignal: (taskId: string) => void = () => {}
   /** members of clusters that were given up; their state does not count */
   readonly #oldRaftIds = new Set<string>()
+  readonly #random: SeededRandom
   readonly #sessions = new SessionWatch(this)
 
   constructor(profile: ClusterProfile, random: SeededRandom, onTrace?: (line: string) => void) {
     this.profile = profile
+    this.#random = random
     this.network = new SimulatedNetwork({ clock: this.clock, random: random.fork() })
     this.transcript = new Transcript(() => this.clock.nowMs(), onTrace)
     const { managers, workers } = profile
@@ -58,6 +61,14 @@ export class SimulatedCluster {
 
   machineOf(nodeId: string): SimMachine | undefined {
     return this.machines.find(({ files }) => files?.nodeId === nodeId)
+  }
+
+  /** A further machine with the other one's files, whose swarmd does not run yet. Its manager must never start. */
+  cloneOf(original: SimMachine): SimMachine {
+    const clone = this.#machine(`${original.host}-clone`, this.#random, true)
+    clone.copyFrom(original)
+    this.clones.push(clone)
+    return clone
   }
 
   trace(who: string, what: string): void {
@@ -117,12 +128,13 @@ export class SimulatedCluster {
     return work
   }
 
-  #machine(host: string, random: SeededRandom): SimMachine {
+  #machine(host: string, random: SeededRandom, isClone = false): SimMachine {
     const { clockOffsetMs, clockDrift, snapshotInterval, keepEntries, startsOld } = this.profile
     const rate = clockDrift ** (2 * random.float() - 1)
     const unseen = (detail: string): void => this.fail(new ClusterViolation('nothing fails unseen', detail))
     const machine = new SimMachine({
       host,
+      isClone,
       clock: new DriftingClock(this.clock, { rate, offsetMs: random.float() * clockOffsetMs }),
       random: random.fork(),
       network: this.network,
@@ -130,7 +142,10 @@ export class SimulatedCluster {
       registry: this.registry,
       raftConfig: { snapshotInterval, keepEntries },
       log: (isAlive) => transcriptLog(this.transcript, host, isAlive, unseen),
-      onManager: ({ files }, manager) => this.#follow(host, files?.raftId ?? '', manager),
+      onManager: ({ files }, manager) => {
+        if (isClone) this.fail(new ClusterViolation('a clone is no member of the consensus', host))
+        else this.#follow(host, files?.raftId ?? '', manager)
+      },
       onStopSignal: (_machine, taskId) => this.guard(() => this.onStopSignal(taskId)),
       mark: (branch) => this.mark(branch),
       fail: (violation) => this.fail(violation),
