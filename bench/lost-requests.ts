@@ -1,5 +1,5 @@
 /**
- * Counts the requests that are lost while a service is updated or moved. The service has several replicas behind a
+ * Counts the requests that are lost while a service is updated or moved, or a machine breaks. The service has several replicas behind a
  * published port, an image from a real registry, and no setting for updates or restarts. Each cluster gets the same stack
  * file from its own client.
  *
@@ -12,6 +12,7 @@ import type { LabHost } from '../lab/lab-host.ts'
 import { must } from '../lab/run.ts'
 import { mustDocker, Registry } from '../test/e2e/support/registry.ts'
 import { type BenchCluster, pause, until } from './bench-cluster.ts'
+import { brokenWorker, MACHINE_FAULTS, type MachineFault } from './broken-machines.ts'
 import { engineEvents } from './engine-events.ts'
 import { type Bench, type Figure, type Measure, rounds, type Sample, sampleOf, sides, Values } from './measure.ts'
 import { type Client, type Requests, requestsDuring } from './request-stream.ts'
@@ -31,7 +32,7 @@ const CRASH_CODE = 42
 /** A request that was sent this close to a crash is lost to the crash itself: no cluster can know of it yet. */
 const CRASH_MS = 1000
 /** How long requests go on after a change that has an end, and in all if it has none. */
-const WATCH_MS = { afterwards: 2000, failure: 20_000, crashes: 45_000 } as const
+const WATCH_MS = { afterwards: 2000, failure: 20_000, crashes: 45_000, fault: 40_000 } as const
 
 const SERVE = 'exec httpd -f -h /'
 
@@ -55,12 +56,14 @@ interface Scenario {
   readonly program?: Partial<Version>
   /** true: the replicas start on one worker */
   readonly isOnOneNode?: boolean
+  readonly fault?: MachineFault
   /** Requests are counted until this ends. @returns how long the change took, if that is a figure */
   readonly change: (stage: Stage) => Promise<number | undefined>
 }
 
 interface Outcome extends Requests {
-  readonly atCrashes: number
+  /** lost to a crash, or before a fault had to be noticed */
+  readonly unavoidable: number
   readonly tookMs: number | undefined
 }
 
@@ -93,6 +96,7 @@ const OTHERS: readonly Scenario[] = [
     },
   },
   { name: 'a drain', isOnOneNode: true, change: drain },
+  ...MACHINE_FAULTS.map((fault) => ({ name: fault.name, fault, change: (stage: Stage) => suffer(stage, fault) })),
 ]
 
 function isAskedByName({ to }: BenchCluster): boolean {
@@ -150,6 +154,11 @@ async function drain(stage: Stage): Promise<undefined> {
   return undefined
 }
 
+async function suffer({ cluster }: Stage, { begin }: MachineFault): Promise<undefined> {
+  await Promise.all([begin(cluster), pause(WATCH_MS.fault)])
+  return undefined
+}
+
 async function setAvailability({ cluster, leader }: Stage, nodes: readonly string[], to: string): Promise<void> {
   for (const node of nodes) {
     await until(`${node} is set to ${to}`, async () => {
@@ -165,24 +174,26 @@ async function setAvailability({ cluster, leader }: Stage, nodes: readonly strin
   }
 }
 
-async function startClient({ cluster, leader }: Stage): Promise<Client> {
+async function startClient({ cluster, leader }: Stage, { fault }: Scenario): Promise<Client> {
   const { lab } = cluster
+  const asked = lab.hosts.filter((host) => !fault?.losesWorker || host !== brokenWorker(cluster))
   if (!isAskedByName(cluster))
-    return { place: lab.clientArgv([]), urls: lab.hosts.map(({ address }) => `http://${address}:${PORT}/text`) }
+    return { place: lab.clientArgv([]), urls: asked.map(({ address }) => `http://${address}:${PORT}/text`) }
   // The engine would pass a name without tasks on to the machine's name server.
   await mustDocker(leader, ['run', '-d', '--name', CLIENT, '--network', NETWORK, '--dns', '127.0.0.1', 'busybox'])
   return { place: await inContainer(leader, CLIENT), urls: [`http://${SERVICE}/text`] }
 }
 
 /** Deploys the first version, and waits until it answers every request. */
-async function prepare(stage: Stage, { isOnOneNode }: Scenario): Promise<Client> {
+async function prepare(stage: Stage, scenario: Scenario): Promise<Client> {
+  const { isOnOneNode } = scenario
   const { cluster, leader, first } = stage
   const paused = isOnOneNode ? cluster.lab.hosts.slice(0, -1).map(({ name }) => name) : []
   await setAvailability(stage, paused, 'pause')
   await deploy(stage, first)
   await allRun(cluster, leader, SERVICE, REPLICAS)
   await setAvailability(stage, paused, 'active')
-  const client = await startClient(stage)
+  const client = await startClient(stage, scenario)
   await until('the first version answers', async () => {
     const { lostAtMs } = await requestsDuring(client, () => pause(WATCH_MS.afterwards))
     return lostAtMs.length === 0
@@ -190,7 +201,7 @@ async function prepare(stage: Stage, { isOnOneNode }: Scenario): Promise<Client>
   return client
 }
 
-async function observe(stage: Stage, { change }: Scenario, client: Client): Promise<Outcome> {
+async function observe(stage: Stage, { change, fault }: Scenario, client: Client): Promise<Outcome> {
   const { lab } = stage.cluster
   const watching = new AbortController()
   try {
@@ -201,11 +212,15 @@ async function observe(stage: Stage, { change }: Scenario, client: Client): Prom
     }
     for (const lines of await engineEvents(lab, 'die', watching.signal)) lines.on('line', onEnd).on('error', () => {})
     let tookMs: number | undefined
+    let noticedAtMs = 0
+    await fault?.before?.(stage.cluster, stage.leader)
     const requests = await requestsDuring(client, async () => {
+      if (fault) noticedAtMs = Date.now() + fault.noticeMs
       tookMs = await change(stage)
     })
-    const isAtCrash = (atMs: number): boolean => crashesAtMs.some((crashMs) => Math.abs(atMs - crashMs) <= CRASH_MS)
-    return { ...requests, atCrashes: requests.lostAtMs.filter(isAtCrash).length, tookMs }
+    const isAtCrash = (atMs: number): boolean =>
+      atMs < noticedAtMs || crashesAtMs.some((crashMs) => Math.abs(atMs - crashMs) <= CRASH_MS)
+    return { ...requests, unavoidable: requests.lostAtMs.filter(isAtCrash).length, tookMs }
   } finally {
     watching.abort()
   }
@@ -221,9 +236,13 @@ async function play(bench: Bench, cluster: BenchCluster, scenario: Scenario): Pr
     }
     const stage = { cluster, leader, registry, first: await version(), next: await version() }
     const outcome = await observe(stage, scenario, await prepare(stage, scenario))
-    const { sent, lostAtMs, atCrashes, tookMs } = outcome
+    if (scenario.fault) {
+      await scenario.fault.end(cluster)
+      await cluster.whole()
+    }
+    const { sent, lostAtMs, unavoidable, tookMs } = outcome
     const facts = [
-      `${lostAtMs.length} of ${sent} requests lost${atCrashes > 0 ? `, ${atCrashes} of them at a crash` : ''}`,
+      `${lostAtMs.length} of ${sent} requests lost${unavoidable > 0 ? `, ${unavoidable} of them ${unavoidableText(scenario)}` : ''}`,
       `${await runningTasks(cluster, leader, SERVICE)} of ${REPLICAS} replicas run`,
       ...(tookMs === undefined ? [] : [`${(tookMs / 1000).toFixed(1)} s`]),
     ]
@@ -240,10 +259,15 @@ async function play(bench: Bench, cluster: BenchCluster, scenario: Scenario): Pr
   }
 }
 
+function unavoidableText({ fault }: Scenario): string {
+  return fault ? `in its first ${fault.noticeMs / 1000} s` : `within ${CRASH_MS / 1000} s of a crash`
+}
+
 type Outcomes = readonly (readonly [BenchCluster, Outcome])[]
 
-/** Adds up the rounds. Requests that are lost at a crash have a figure of their own, without a limit. */
-function figuresOf({ ours, theirs }: Bench, { name }: Scenario, outcomes: Outcomes): readonly Figure[] {
+/** Adds up the rounds. Requests that no cluster can save have a figure of their own, without a limit. */
+function figuresOf({ ours, theirs }: Bench, scenario: Scenario, outcomes: Outcomes): readonly Figure[] {
+  const { name } = scenario
   const figure = (title: string, count: (outcome: Outcome) => number): Figure => {
     const sample = (of: BenchCluster): Sample => {
       const own = outcomes.filter(([cluster]) => cluster === of).map(([, outcome]) => outcome)
@@ -254,9 +278,9 @@ function figuresOf({ ours, theirs }: Bench, { name }: Scenario, outcomes: Outcom
     const reference = theirs && { reference: { what: what(theirs), sample: sample(theirs) } }
     return { name: `requests lost: ${title}`, unit: 'requests', better: 'lower', ours: sample(ours), ...reference }
   }
-  const lost = { ...figure(name, ({ lostAtMs, atCrashes }) => lostAtMs.length - atCrashes), limit: { median: 0 } }
-  if (outcomes.every(([, { atCrashes }]) => atCrashes === 0)) return [lost]
-  return [lost, figure(`${name}, and within ${CRASH_MS / 1000} s of a crash`, ({ atCrashes }) => atCrashes)]
+  const lost = { ...figure(name, ({ lostAtMs, unavoidable }) => lostAtMs.length - unavoidable), limit: { median: 0 } }
+  if (outcomes.every(([, { unavoidable }]) => unavoidable === 0)) return [lost]
+  return [lost, figure(`${name}, and ${unavoidableText(scenario)}`, ({ unavoidable }) => unavoidable)]
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
@@ -282,4 +306,4 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   return figures
 }
 
-export const lostRequests: Measure = { name: 'requests', minutes: 8, run }
+export const lostRequests: Measure = { name: 'requests', minutes: 12, run }
