@@ -8,7 +8,6 @@ start_units() {
     return 0
   }
   systemctl daemon-reload
-  # before swarmd, which would start a swarmd-net of its own
   systemctl start $sockets || :
   # a running swarmd makes place for the new one; containers and connections stay
   systemctl restart swarmd.service || echo "swarmd did not start: see \"journalctl -u swarmd\"." >&2

@@ -113,7 +113,6 @@ if [ -n "$systemd" ] && [ "$(id -u)" = 0 ] || [ -n "$dest" ]; then
 fi
 if [ -n "$systemd" ] && [ "$(id -u)" = 0 ]; then
   systemctl daemon-reload
-  # The sockets start first: without them, swarmd would start its own swarmd-net.
   systemctl enable --quiet --now swarmd-net.socket swarmd-net-plugin.socket
   systemctl enable --quiet swarmd.service
   systemctl restart swarmd.service

@@ -1,14 +1,16 @@
-// Starts swarmd-net if neither systemd nor an earlier swarmd has started it. swarmd-net is a separate process that continues while swarmd
+// Starts swarmd-net: through systemd where its unit is installed, otherwise directly. It is a separate process that continues while swarmd
 // is stopped. Before the start, checks that this machine has everything that overlay networks need.
 
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { access, constants, mkdir, open, readFile, stat, truncate } from 'node:fs/promises'
-import { delimiter, join } from 'node:path'
+import { delimiter, join, resolve as resolvePath } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { CodedError } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { nodeProgram } from '../lib/node-program.ts'
+import { problemOf } from '../overlay/kernel/commands.ts'
+import { hostCommand } from '../overlay/kernel/host-command.ts'
 
 export interface NetProcessOptions {
   readonly stateDirectory: string
@@ -28,6 +30,13 @@ const PACKAGES: Readonly<Record<(typeof TOOLS)[number], string>> = {
 const SYSTEM_FOLDERS = ['/usr/local/sbin', '/usr/sbin', '/sbin']
 const LOG_BYTES_MAX = 16 * 1024 * 1024
 
+const UNIT = 'swarmd-net.service'
+const UNIT_FOLDERS = ['/etc', '/run', '/usr/local/lib', '/usr/lib', '/lib'].map((root) => `${root}/systemd/system`)
+/** Where the unit listens. A swarmd with another `--exec-root` is a second node on the machine, with a swarmd-net of its own. */
+const UNIT_RUN_DIRECTORY = '/run/swarmd/net'
+/** The exit status of systemctl if the start would cancel another job: a stop of the unit, or the machine's shutdown. */
+const JOB_CONFLICT = 4
+
 /** Path of the program swarmd-net from the same build as this swarmd. */
 export function netProgram(): string {
   const bundled = fileURLToPath(new URL('./swarmd-net.mjs', import.meta.url))
@@ -39,6 +48,7 @@ export async function startNetProcess(options: NetProcessOptions): Promise<void>
   const path = searchPath()
   const lacking = await whatIsLacking(path)
   if (lacking) throw new CodedError('DATA_PLANE_UNAVAILABLE', `overlay networks do not work on this node: ${lacking}`)
+  if (hasUnit(options.runDirectory)) return startUnit()
   await mkdir(options.runDirectory, { recursive: true, mode: 0o711 })
   const logPath = join(options.runDirectory, 'swarmd-net.log')
   if (((await stat(logPath).catch(() => undefined))?.size ?? 0) > LOG_BYTES_MAX) await truncate(logPath)
@@ -56,6 +66,21 @@ export async function startNetProcess(options: NetProcessOptions): Promise<void>
   } finally {
     await logFile.close()
   }
+}
+
+/** See sd_booted(3). A masked unit counts too. */
+function hasUnit(runDirectory: string): boolean {
+  return (
+    resolvePath(runDirectory) === UNIT_RUN_DIRECTORY &&
+    existsSync('/run/systemd/system') &&
+    UNIT_FOLDERS.some((folder) => existsSync(join(folder, UNIT)))
+  )
+}
+
+async function startUnit(): Promise<void> {
+  const result = await hostCommand('')(['systemctl', 'start', '--no-block', '--job-mode=fail', UNIT])
+  if (result.status === 0 || result.status === JOB_CONFLICT) return
+  throw new CodedError('DATA_PLANE_UNAVAILABLE', `overlay networks do not work on this node: ${problemOf(result)}`)
 }
 
 /** Removes what swarmd-net has left on this machine after its end: namespace, links, rules, state and log. Errors are logged. */

@@ -15,6 +15,8 @@ wait_for() {
 }
 answers() { curl -fsm 5 http://localhost:8080/ | grep -q 'Hello from systemd'; }
 tasks() { docker ps -q --no-trunc | sort; }
+is_alone() { [ "$(pgrep -x swarmd-net | xargs -I{} sed -n 's|^0::.*/||p' /proc/{}/cgroup | sort -u)" = swarmd-net.service ]; }
+tells() { [[ $(swarmctl status || :) = *"$1"* ]]; }
 
 first_boot() {
   local before server='["/busybox", "sh", "-c", "trap exit TERM; /busybox httpd -f -p 80 -h /www & wait"]'
@@ -41,6 +43,29 @@ first_boot() {
   wait_for swarmctl node ls
   [ "$(tasks)" = "$before" ]
   fact 'an upgrade, a restart and SIGKILL of the units restart no container'
+
+  systemctl stop swarmd-net.service
+  wait_for pgrep -x swarmd-net
+  systemctl start swarmd-net.service
+  wait_for is_alone
+  [[ $(journalctl -u swarmd-net) != *'another swarmd-net runs'* ]]
+  fact 'after a stop, only systemd starts swarmd-net'
+
+  systemctl stop swarmd.service swarmd-net.service swarmd-net-plugin.socket
+  swarmd-net start &
+  wait_for pgrep -f 'swarmd-net.mjs serve'
+  systemctl start swarmd.service swarmd-net.service
+  wait_for is_alone
+  [ "$(tasks)" = "$before" ]
+  fact 'the unit replaces a swarmd-net that was started by hand'
+
+  systemctl mask --now swarmd-net.service
+  wait_for tells 'swarmd-net.service is masked'
+  if pgrep -x swarmd-net; then false; fi
+  systemctl unmask swarmd-net.service
+  wait_for is_alone
+  wait_for swarmctl status
+  fact 'a masked unit stays off, and status says so'
 
   swarmctl service update --quiet --force hello_web
   wait_for answers

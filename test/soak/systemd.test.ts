@@ -59,6 +59,9 @@ const BOOTS: Readonly<Record<string, readonly string[]>> = {
   'the package runs a stack under systemd': [
     'the commands of the README work one right after the other',
     'an upgrade, a restart and SIGKILL of the units restart no container',
+    'after a stop, only systemd starts swarmd-net',
+    'the unit replaces a swarmd-net that was started by hand',
+    'a masked unit stays off, and status says so',
     'new tasks start afterwards',
   ],
   'the stack survives a reboot, and the package can be removed': [

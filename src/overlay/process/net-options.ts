@@ -30,8 +30,8 @@ export type NetCommand =
 export const NET_HELP = `Usage: swarmd-net [COMMAND] [OPTIONS]
 
 Runs this node's data plane: the Docker Engine's network driver "swarmctl", the name server of the containers, and the kernel's
-links and rules for overlay networks, virtual addresses and published ports. swarmd controls it, and starts it unless systemd
-does. It can be restarted at any time: the kernel forwards traffic without it.
+links and rules for overlay networks, virtual addresses and published ports. swarmd controls it, and starts it, through
+systemd if its unit is installed. It can be restarted at any time: the kernel forwards traffic without it.
 
 Commands:
   start     Run (default)

@@ -1,0 +1,41 @@
+// Ends a swarmd-net that was started beside systemd's, by hand or by an older swarmd. systemd has replaced its sockets, so nobody can
+// reach it, and its lock would keep the unit from starting until the next boot.
+
+import { type Clock, sleep } from '../../lib/clock.ts'
+import type { Log } from '../../lib/log.ts'
+import { hostCommand } from '../kernel/host-command.ts'
+import { stateLockPath } from './instance.ts'
+
+const END_TIMEOUT_MS = 20_000
+const POLL_MS = 100
+
+/** Resolves when no other swarmd-net has this state directory, or after a timeout. Traffic continues meanwhile. */
+export async function endRival(stateDirectory: string, clock: Clock, log: Log): Promise<void> {
+  const deadlineMs = clock.nowMs() + END_TIMEOUT_MS
+  const told = new Set<number>()
+  while (clock.nowMs() < deadlineMs) {
+    const pids = await lockHolders(stateDirectory)
+    if (pids.length === 0) return
+    for (const pid of pids.filter((one) => !told.has(one))) {
+      log.info({ pid }, 'stopping a process of an earlier swarmd-net')
+      told.add(pid)
+      terminate(pid)
+    }
+    await sleep(clock, POLL_MS)
+  }
+}
+
+async function lockHolders(stateDirectory: string): Promise<readonly number[]> {
+  const name = `@${stateLockPath(stateDirectory).slice(1)}`
+  const { stdout } = await hostCommand('')(['ss', '-Hlpx'])
+  const line = stdout.split('\n').find((one) => one.includes(name)) ?? ''
+  return [...line.matchAll(/,pid=(\d+),/g)].map(([, pid]) => Number(pid))
+}
+
+function terminate(pid: number): void {
+  try {
+    process.kill(pid, 'SIGTERM')
+  } catch {
+    // it has just ended
+  }
+}
