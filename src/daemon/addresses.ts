@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { formatAddress, type IpFamily, parseAddress } from '../lib/cidr.ts'
 import { CodedError } from '../lib/errors.ts'
 
 export const DEFAULT_LISTEN_ADDRESS = '0.0.0.0:2377'
@@ -77,10 +78,23 @@ export function remoteAddress(text: string): string {
   throw invalid(`invalid remoteAddr "${text}": expected host[:port]`)
 }
 
-/** Returns an interface's address. Prefers IPv4, and uses a loopback or link-local address only if there is no other. */
-function addressOfInterface(name: string, addresses: readonly InterfaceAddress[]): string | undefined {
-  const own = addresses.filter((entry) => entry.interface === name)
-  const ofFamily = own.some((entry) => entry.family === 4) ? own.filter((entry) => entry.family === 4) : own
+/** The addresses of `family` if other machines can reach one of them; otherwise those of IPv4, or else all. */
+function preferring(family: IpFamily, addresses: readonly InterfaceAddress[]): readonly InterfaceAddress[] {
+  const wanted = addresses.some((entry) => entry.family === family && !entry.isLocal) ? family : 4
+  const found = addresses.filter((entry) => entry.family === wanted)
+  return found.length > 0 ? found : addresses
+}
+
+/** Returns an interface's address. Uses a loopback or link-local address only if there is no other. */
+function addressOfInterface(
+  name: string,
+  addresses: readonly InterfaceAddress[],
+  family: IpFamily,
+): string | undefined {
+  const ofFamily = preferring(
+    family,
+    addresses.filter((entry) => entry.interface === name),
+  )
   const reachable = ofFamily.filter((entry) => !entry.isLocal)
   const [first, second] = reachable.length > 0 ? reachable : ofFamily
   if (first && second) {
@@ -94,20 +108,21 @@ function addressOfInterface(name: string, addresses: readonly InterfaceAddress[]
 const isUnspecified = (address: string): boolean => address === '0.0.0.0' || /^[0:]+$/.test(address)
 
 /**
- * Resolves the name of an interface to its address, and returns an IP address unchanged. Throws for everything else.
+ * Resolves the name of an interface to its address, and returns an IP address in its usual notation. Throws for everything else.
  * @param expected text of the error: which kind of address is expected, in Docker's words
  */
-function resolveHost(host: string, addresses: readonly InterfaceAddress[], expected: string): string {
-  const address = addressOfInterface(host, addresses) ?? host
+function resolveHost(host: string, addresses: readonly InterfaceAddress[], expected: string, family: IpFamily): string {
+  const address = addressOfInterface(host, addresses, family) ?? host
+  const six = isIP(address) === 6 ? parseAddress(address) : undefined
+  if (six) return formatAddress(six)
   if (isIP(address)) return address
   throw invalid(expected)
 }
 
 /** Returns the machine's only address. Throws if the machine has no address, or several to choose from. */
-function onlyAddress(addresses: readonly InterfaceAddress[]): string {
+function onlyAddress(addresses: readonly InterfaceAddress[], family: IpFamily): string {
   const usable = addresses.filter((entry) => !entry.isLocal && !CONTAINER_INTERFACE.test(entry.interface))
-  const candidates = usable.some((entry) => entry.family === 4) ? usable.filter((entry) => entry.family === 4) : usable
-  const [first, second] = candidates
+  const [first, second] = preferring(family, usable)
   if (!first) throw invalid("could not find the system's IP address")
   if (!second) return first.address
   const places =
@@ -120,31 +135,40 @@ function onlyAddress(addresses: readonly InterfaceAddress[]): string {
 /**
  * Chooses a node's addresses from the flags of `docker swarm init` or `join`.
  * @param asked the flags; '' means that a flag is not given
+ * @param managers `host:port` of the managers to join. Tunnels need one family on all nodes, so theirs is preferred.
  * @throws {CodedError} INVALID_ADDRESS with Docker's text
  */
 export function chooseAddresses(
   asked: { readonly listen: string; readonly advertise: string; readonly dataPath: string },
   defaultAdvertise: string,
   addresses: readonly InterfaceAddress[],
+  managers: readonly string[] = [],
 ): NodeAddresses {
+  const family = managers.length > 0 && managers.every((address) => isIP(hostOf(address)) === 6) ? 6 : 4
   const listen = splitHostPort(asked.listen || DEFAULT_LISTEN_ADDRESS, DEFAULT_PORT)
-  const listenHost = resolveHost(listen.host || '0.0.0.0', addresses, EXPECTED.listen)
+  const listenHost = resolveHost(listen.host || '0.0.0.0', addresses, EXPECTED.listen, family)
   const wildcard = isUnspecified(listenHost)
   const wanted = asked.advertise || (wildcard ? defaultAdvertise : '')
   const advertise = splitHostPort(wanted, listen.port)
   const advertiseHost = advertise.host
-    ? resolveHost(advertise.host, addresses, EXPECTED.advertise)
+    ? resolveHost(advertise.host, addresses, EXPECTED.advertise, family)
     : wildcard
-      ? onlyAddress(addresses)
+      ? onlyAddress(addresses, family)
       : listenHost
   if (isUnspecified(advertiseHost)) throw invalid(EXPECTED.advertise)
-  const dataPath = asked.dataPath ? resolveHost(asked.dataPath, addresses, EXPECTED.dataPath) : ''
+  const dataPath = asked.dataPath ? resolveHost(asked.dataPath, addresses, EXPECTED.dataPath, 4) : ''
   if (dataPath && isUnspecified(dataPath)) throw invalid(EXPECTED.dataPath)
   return {
     listen: joinHostPort(listenHost, listen.port),
     advertise: joinHostPort(advertiseHost, advertise.port),
     dataPath,
   }
+}
+
+/** The address that a node's ports are bound to. As in Docker, 0.0.0.0 stands for all addresses, so it includes an advertised IPv6 address. */
+export function boundHost(own: { readonly listenAddress: string; readonly advertiseAddress: string }): string {
+  const host = hostOf(own.listenAddress)
+  return host === '0.0.0.0' && isIP(hostOf(own.advertiseAddress)) === 6 ? '::' : host
 }
 
 /** The address by which this machine itself reaches a listener on `listenAddress`. */

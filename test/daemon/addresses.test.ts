@@ -1,7 +1,7 @@
 // How a node chooses its listen and advertise addresses, with Docker's rules and texts.
 
 import t from 'tap'
-import { chooseAddresses, type InterfaceAddress, localAddress } from '../../src/daemon/addresses.ts'
+import { boundHost, chooseAddresses, type InterfaceAddress, localAddress } from '../../src/daemon/addresses.ts'
 import { mtuOfAddress } from '../../src/overlay/report/host-facts.ts'
 
 const eth0: InterfaceAddress = { interface: 'eth0', address: '10.0.0.5', family: 4 }
@@ -34,6 +34,27 @@ t.test('a listen address with an IP is also advertised, with its port', async (t
     advertise: '192.168.1.5:2400',
     dataPath: '10.0.0.5',
   })
+})
+
+t.test('the default listen address includes an advertised IPv6 address', async (t) => {
+  const bound = (listenAddress: string, advertiseAddress: string) => boundHost({ listenAddress, advertiseAddress })
+  t.equal(bound('0.0.0.0:2377', '[fd00::5]:2377'), '::')
+  t.equal(bound('0.0.0.0:2377', '10.0.0.5:2377'), '0.0.0.0')
+  t.equal(bound('10.0.0.5:2377', '[fd00::5]:2377'), '10.0.0.5')
+  t.equal(chooseAddresses(asked('', 'FD00:0::05'), '', []).advertise, '[fd00::5]:2377', 'in the notation of the kernel')
+})
+
+t.test('a node that joins advertises an address of the managers’ family, if it has one', async (t) => {
+  const six: InterfaceAddress = { interface: 'eth0', address: 'fd00::5', family: 6 }
+  const linkLocal: InterfaceAddress = { ...six, address: 'fe80::5', isLocal: true }
+  for (const flags of [asked(), asked('', 'eth0')]) {
+    const advertised = (manager: string, other: InterfaceAddress) =>
+      chooseAddresses(flags, '', [eth0, other], [manager]).advertise
+    t.equal(advertised('[fd00::1]:2377', six), '[fd00::5]:2377')
+    t.equal(advertised('[fd00::1]:2377', linkLocal), '10.0.0.5:2377')
+    t.equal(advertised('10.0.0.1:2377', six), '10.0.0.5:2377')
+    t.equal(advertised('manager.test:2377', six), '10.0.0.5:2377')
+  }
 })
 
 t.test('an interface with only local addresses is used only if it is named', async (t) => {
