@@ -39,7 +39,7 @@ import { MemoryWatch } from '../worker/usage/memory-watch.ts'
 import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
 import { type AddressNews, AddressWatch, type MemberAddresses } from './address-watch.ts'
-import { hostOf, localAddress } from './addresses.ts'
+import { boundHost, hostOf, localAddress } from './addresses.ts'
 import { Engine } from './api/engine/engine.ts'
 import { ContainerAttachments } from './container-attachments.ts'
 import { disksOf } from './disk/disk-level.ts'
@@ -204,7 +204,7 @@ export class ClusterNode {
       },
       volumes: this.volumes,
       images: imageOrders(new Engine(engineAddress, clock)),
-      peerSockets: tlsPeerSockets(hostOf(membership.listenAddress), credentials, clock),
+      peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,
       logs: this.#logs,
       storage: new LevelWorkerStorage(join(directory, 'worker'), options),

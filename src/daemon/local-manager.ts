@@ -29,7 +29,7 @@ import { RaftStorage } from '../raft/raft-storage.ts'
 import { RecordCodec } from '../raft/record-codec.ts'
 import { resealRecords } from '../raft/reseal-records.ts'
 import { renewalInfo } from './acme/renewal-info.ts'
-import { hostOf, portOf } from './addresses.ts'
+import { boundHost, portOf } from './addresses.ts'
 import { FORWARD_PREFIX } from './api/access/state-access.ts'
 import { ScheduledBackups } from './backup/scheduled-backups.ts'
 import { ControlPort, type RequestHandler } from './control-port.ts'
@@ -191,9 +191,9 @@ export class LocalManager {
 
   /** Opens the control port. @throws {CodedError} LISTEN_FAILED */
   async listen(): Promise<void> {
-    const { listenAddress } = this.#options.membership
+    const { membership } = this.#options
     this.#serve()
-    await this.#port.listen({ host: hostOf(listenAddress), port: portOf(listenAddress) })
+    await this.#port.listen({ host: boundHost(membership), port: portOf(membership.listenAddress) })
     this.#listening = true
   }
 

@@ -308,7 +308,9 @@ export class Swarmd {
 
   #chooseAddresses(request: InitRequest | JoinRequest | RestoreRequest): NodeAddresses {
     const { listenAddress: listen, advertiseAddress: advertise, dataPathAddress: dataPath } = request
-    return chooseAddresses({ listen, advertise, dataPath }, this.#options.defaultAdvertiseAddress, machineAddresses())
+    const managers = 'remoteAddresses' in request ? request.remoteAddresses : []
+    const { defaultAdvertiseAddress } = this.#options
+    return chooseAddresses({ listen, advertise, dataPath }, defaultAdvertiseAddress, machineAddresses(), managers)
   }
 
   #newNode(identity: Identity, membership: Membership): ClusterNode {
