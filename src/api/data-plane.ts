@@ -32,7 +32,12 @@ export interface Peer {
   readonly sparse?: boolean
   /** true: the node's kernel sends probes back, so their loss means something; undefined for older versions, and for a node that is down */
   readonly answersProbes?: boolean
+  /** as in the node's report */
+  readonly ipv6?: Ipv6Support
 }
+
+/** `address`: clients can reach the machine by IPv6. `disabled`: its kernel has no IPv6, so its tasks cannot have it either. */
+export type Ipv6Support = 'address' | 'disabled'
 
 /** A cluster-wide network. */
 export interface OverlayNetwork {
@@ -194,6 +199,8 @@ export interface DataPlaneReport {
   readonly answersProbes?: boolean
   /** undefined: there are none, or the version sends no probes */
   readonly brokenPaths?: readonly BrokenPath[]
+  /** undefined: the machine has no IPv6 address, or runs an older version */
+  readonly ipv6?: Ipv6Support
   /**
    * What does not work on this node, for example because another program uses a published port or the kernel lacks a
    * feature.
@@ -239,6 +246,8 @@ export const FORWARD_DROPPED = 'FORWARD_DROPPED'
 
 /** Problem code: the node's name servers do not answer. */
 export const UPSTREAM_DNS_DEAD = 'UPSTREAM_DNS_DEAD'
+/** Problem code: another program has removed the Docker Engine's own firewall rules. */
+export const ENGINE_RULES_LOST = 'ENGINE_RULES_LOST'
 
 /** Codes of data plane problems that affect all networks. All other problems affect only one port or one network. */
 export const FATAL_PROBLEMS: ReadonlySet<string> = new Set([

@@ -50,7 +50,7 @@ import {
 import { StateFile } from './records/state-file.ts'
 import { DataPlaneReporter } from './report/data-plane-reporter.ts'
 import { forwardProblems } from './report/forward-policy.ts'
-import { hasIpv6Address, hostAddresses, ownerOfPort } from './report/host-facts.ts'
+import { hostAddresses, ownerOfPort } from './report/host-facts.ts'
 import type { ReportBoard } from './report/report-board.ts'
 import { type KernelCounters, kernelCounters } from './report/statistics.ts'
 import { StepQueue } from './report/step-queue.ts'
@@ -167,14 +167,6 @@ export class NodeDataPlane {
 
   get reports(): ReportBoard {
     return this.#report.board
-  }
-
-  /**
-   * Whether containers get IPv6 addresses on the gateway network. On a machine without an IPv6 address, they would be
-   * useless, and engines before version 25 start two processes for each, which delays the container's start.
-   */
-  get ipv6(): boolean {
-    return hasIpv6Address()
   }
 
   get state(): DesiredState {

@@ -455,6 +455,16 @@ t.test('a node that knows only some peers keeps its containers from tunnel ports
   t.same(guarded(new Node([...base, peer(3, { port: 4800, sparse: true })])), ['4789', '4800', '5789', '5800'])
 })
 
+t.test('IPv6 clients avoid the tasks of a node whose kernel has no IPv6', async (t) => {
+  const node = new Node(base)
+  const rule = (family: number) => chainOf(node, `p${family}_tcp_8080`)?.[0]
+  node.change([peer(1, { ipv6: 'disabled' })])
+  t.equal(rule(6), 'meta l4proto tcp dnat ip6 to fd73:7761:726d:1::6440:20c : 80')
+  t.match(rule(4), '100.64.2.11')
+  node.change([peer(1)])
+  t.match(rule(6), '::6440:20b')
+})
+
 t.test('the rules contain tunnel address, port and MAC of each node', async (t) => {
   const node = new Node([...base, peer(3, { port: 4800, address: '2001:db8::3', controlPort: 3377 })])
   t.same([...node.kernel.set('host inet swarmctl nodes4').keys()], ['192.0.2.1', '192.0.2.2'])

@@ -96,6 +96,7 @@ export function peerOf(view: RecordView, node: Node): Peer | undefined {
     encryptionKeys,
     encryptionProblem,
     ...(node.dataPath?.answersProbes && node.status.state !== 'down' && { answersProbes: true }),
+    ...(node.dataPath?.ipv6 && { ipv6: node.dataPath.ipv6 }),
   }
   const controlPort = Number(/:(\d+)$/.exec(node.manager?.address ?? '')?.[1] ?? 0)
   return controlPort === 0 ? peer : { ...peer, controlPort }

@@ -163,6 +163,7 @@ function parseDataPath(value: unknown): DataPlaneReport {
         }
       }),
     }),
+    ...((report.ipv6 === 'address' || report.ipv6 === 'disabled') && { ipv6: report.ipv6 }),
     problems: list(report.problems, 'problems', MAX_REPORTED, (each) => {
       const problem = fields(each, 'problem')
       return {

@@ -4,7 +4,7 @@
 import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
 import type { Command } from '../kernel/host-command.ts'
 import type { Self } from '../records/desired-state.ts'
-import { hostRoutes, mtuOfAddress } from './host-facts.ts'
+import { hostIpv6, hostRoutes, mtuOfAddress } from './host-facts.ts'
 import { ReportBoard } from './report-board.ts'
 
 export interface DataPlaneReporterOptions {
@@ -38,7 +38,7 @@ export class DataPlaneReporter {
   #refreshing: Promise<void> | undefined
   #refreshAgain = false
   /** The host's routes and MTU at the last refresh; `undefined` before the first one. */
-  #machine: Pick<DataPlaneReport, 'routes' | 'mtu'> | undefined
+  #machine: Pick<DataPlaneReport, 'routes' | 'mtu' | 'ipv6'> | undefined
 
   constructor(options: DataPlaneReporterOptions) {
     this.#options = options
@@ -96,8 +96,7 @@ export class DataPlaneReporter {
       ...parts,
       takesSparsePeers: true,
       answersProbes: true,
-      mtu: this.#machine.mtu,
-      routes: this.#machine.routes,
+      ...this.#machine,
       problems: all.slice(0, MAX_REPORTED),
     })
   }
@@ -109,7 +108,8 @@ export class DataPlaneReporter {
         const self = this.#options.self()
         const command = this.#options.command?.()
         const [routes, mtu] = await Promise.all([hostRoutes(command), self ? mtuOfAddress(self.address, command) : 0])
-        this.#machine = { routes, mtu }
+        const ipv6 = hostIpv6()
+        this.#machine = { routes, mtu, ...(ipv6 && { ipv6 }) }
       }
     } finally {
       this.#refreshing = undefined

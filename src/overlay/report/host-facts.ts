@@ -3,9 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { MAX_REPORTED } from '../../api/data-plane.ts'
+import { type Ipv6Support, MAX_REPORTED } from '../../api/data-plane.ts'
 import type { NodeAddress } from '../../api/publish-addresses.ts'
 import { parseCidr } from '../../lib/cidr.ts'
+import { errorCode } from '../../lib/errors.ts'
 import { programName } from '../../lib/process-name.ts'
 import { type Command, hostCommand } from '../kernel/host-command.ts'
 import type { HostPort } from '../ports/reserved-ports.ts'
@@ -41,15 +42,17 @@ const TAILNET = '100.64.0.0/10'
 const IPV6_ADDRESSES = '/proc/net/if_inet6'
 const GLOBAL_SCOPE = '00'
 
-export function hasIpv6Address(): boolean {
+/** `undefined`: the kernel has IPv6, but the machine has no address. */
+export function hostIpv6(): Ipv6Support | undefined {
   try {
     const lines = readFileSync(IPV6_ADDRESSES, 'utf8').trim().split('\n')
-    return lines.some((line) => {
+    const hasAddress = lines.some((line) => {
       const [, , , scope, , device = ''] = line.trim().split(/\s+/)
       return scope === GLOBAL_SCOPE && !OWN_LINK.test(device)
     })
-  } catch {
-    return false // the kernel has no IPv6
+    return hasAddress ? 'address' : undefined
+  } catch (error) {
+    return errorCode(error) === 'ENOENT' ? 'disabled' : undefined
   }
 }
 

@@ -73,6 +73,8 @@ ${memberMaps()}
   # gateway addresses of containers that are on internal networks only
   set confined4 { type ipv4_addr; }
   set confined6 { type ipv6_addr; }
+  # the link to the host, if the host has no IPv6 address
+  set without_ipv6 { type ifname; }
   # gateway addresses of tasks on encrypted networks, reached over WireGuard only
   set sealed4 { type ipv4_addr; }
   set sealed6 { type ipv6_addr; }
@@ -157,6 +159,8 @@ ${memberMaps()}
     iifname ${TUNNELS} oifname "${GATEWAY_BRIDGE}" accept
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" ip saddr @confined4 counter name "${ISOLATED_COUNTER}" drop
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" ip6 saddr @confined6 counter name "${ISOLATED_COUNTER}" drop
+    # Such a task has IPv6 only for the clients of other nodes. A refusal lets it try IPv4 at once.
+    meta nfproto ipv6 oifname @without_ipv6 ip6 daddr != ${hostLinkAddressV6} goto ${REFUSE_CHAIN}
     iifname "${GATEWAY_BRIDGE}" oifname "${up}" accept
     counter name "${ISOLATED_COUNTER}" drop
   }

@@ -9,16 +9,23 @@ export interface HostLinks {
   /** IPv4 address of `docker_gwbridge`; empty: the host has none. */
   readonly gatewayBridgeAddress: string
   readonly hasTailscale: boolean
+  readonly lacksIpv6: boolean
 }
 
-export const NO_HOST_LINKS: HostLinks = { engineBridges: [], gatewayBridgeAddress: '', hasTailscale: false }
+export const NO_HOST_LINKS: HostLinks = {
+  engineBridges: [],
+  gatewayBridgeAddress: '',
+  hasTailscale: false,
+  lacksIpv6: false,
+}
 
 export function hostLinksFragment(config: DataPlaneConfig, links: HostLinks): Fragment {
-  const { engineBridges, gatewayBridgeAddress, hasTailscale } = links
+  const { engineBridges, gatewayBridgeAddress, hasTailscale, lacksIpv6 } = links
   const element = (set: string, key: string, value = ''): SetElement => ({ table: 'host', set, key, value })
   return elementFragment([
     ...engineBridges.map((name) => element('engine_bridges', `"${name}"`)),
     ...(gatewayBridgeAddress === '' ? [] : [element('gateway_bridge', config.hostLinkAddress, gatewayBridgeAddress)]),
     ...(hasTailscale ? [element('renamed_sources', config.wireguardSubnet)] : []),
+    ...(lacksIpv6 ? [{ ...element('without_ipv6', `"${config.dataPlaneLink}"`), table: 'dataPlane' as const }] : []),
   ])
 }

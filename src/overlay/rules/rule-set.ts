@@ -2,6 +2,7 @@
 // some records. RuleKeeper runs the scripts. The fragments of the last state are kept, so that a change derives only the affected fragments
 // again.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/data-plane.ts'
 import { SetMap } from '../../lib/set-map.ts'
 import { atOnce, type Steps } from '../../lib/slices.ts'
@@ -57,6 +58,7 @@ export class RuleSet {
   #served: ServedPorts
   #hostLinks = NO_HOST_LINKS
   #gateway: OverlayNetwork | undefined
+  #ipv4Only: ReadonlySet<number> = new Set()
   /** The records as of the last call. When a record was removed, its old version shows which fragments depended on it. */
   readonly #endpoints = new Map<string, OverlayEndpoint>()
   readonly #services = new Map<string, OverlayService>()
@@ -85,6 +87,7 @@ export class RuleSet {
     for (const [key, endpoint] of state.endpoints) this.#indexEndpoint(state, key, endpoint)
     for (const [key, service] of state.services) this.#indexService(key, service)
     this.#gateway = gatewayNetwork(state.networks.values())
+    this.#followIpv4Only(state)
     const ids = new Set(['peers', 'networks', 'links', ...[...state.peers.keys()].map(peerId)])
     for (const key of state.services.keys()) ids.add(serviceId(key))
     for (const key of state.endpoints.keys()) for (const id of this.#idsOfEndpoint(state, key)) ids.add(id)
@@ -120,6 +123,7 @@ export class RuleSet {
     const ids = new Set<FragmentId>()
     const known = keys.flatMap(({ kind, id }) => (kind === 'end-point' ? (this.#endpoints.get(id) ?? []) : []))
     for (const key of keys) for (const id of this.#concerned(state, key)) ids.add(id)
+    if (ids.has('peers')) for (const id of this.#followIpv4Only(state)) ids.add(id)
     const gone = this.#goneAddresses(
       state,
       known.filter(({ lost }) => !lost),
@@ -266,6 +270,13 @@ export class RuleSet {
     return before === this.#gateway ? [] : ['peers', ...[...peers.keys()].map(peerId)]
   }
 
+  /** Returns the ids of all services if the set of nodes without IPv6 has changed. */
+  #followIpv4Only({ peers }: DesiredState): readonly FragmentId[] {
+    const before = this.#ipv4Only
+    this.#ipv4Only = new Set([...peers.values()].flatMap(({ ipv6, number }) => (ipv6 === 'disabled' ? [number] : [])))
+    return isDeepStrictEqual(before, this.#ipv4Only) ? [] : [...this.#services.keys()].map(serviceId)
+  }
+
   #idsOfEndpoint({ self }: DesiredState, key: string): readonly FragmentId[] {
     const endpoint = this.#endpoints.get(key)
     if (!endpoint) return []
@@ -358,6 +369,7 @@ export class RuleSet {
       network,
       endpoints,
       selfNumber: state.self?.number ?? 0,
+      ipv4Only: this.#ipv4Only,
       served: this.#served,
       numbers: this.#numbers,
       before: this.#fragments.get(serviceId(key)),

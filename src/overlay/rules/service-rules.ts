@@ -32,6 +32,8 @@ export interface ServiceView {
   /** All end points of the service on this network, including those that do not serve. */
   readonly endpoints: readonly OverlayEndpoint[]
   readonly selfNumber: number
+  /** Numbers of the nodes whose tasks cannot have IPv6. */
+  readonly ipv4Only: ReadonlySet<number>
   readonly served: ServedPorts
   readonly numbers: MemberNumbers
   /** The service's previous fragment. A chain whose end points are unchanged keeps their numbers from it. */
@@ -47,7 +49,8 @@ export function serviceFragment(view: ServiceView): Fragment {
   const local = serving.filter((endpoint) => endpoint.nodeNumber === view.selfNumber)
 
   const target = (chain: string, family: IpFamily, from: readonly OverlayEndpoint[], port?: PublishedPort): string => {
-    const addresses = from.flatMap((endpoint) => endpointAddresses(view.ranges, endpoint, network, family))
+    const able = family === 4 ? from : from.filter(({ nodeNumber }) => !view.ipv4Only.has(nodeNumber))
+    const addresses = able.flatMap((endpoint) => endpointAddresses(view.ranges, endpoint, network, family))
     if (addresses.length === 0) return `goto ${REFUSE_CHAIN}`
     const turned = service.affinity ? addresses : rotated(addresses, view.selfNumber)
     const own = membersOf(view, chain, family, turned)
