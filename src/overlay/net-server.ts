@@ -16,7 +16,8 @@ import { ContainerInteriors } from './driver/container-interiors.ts'
 import { EngineContainers } from './driver/engine-containers.ts'
 import { createMethodServer } from './driver/http-methods.ts'
 import { ipamDriverMethods } from './driver/ipam-driver.ts'
-import { type Answer, type Method, networkDriverMethods } from './driver/network-driver.ts'
+import { runLateIpv6 } from './driver/late-ipv6.ts'
+import { type Answer, type DriverHost, type Method, networkDriverMethods } from './driver/network-driver.ts'
 import { Commands } from './kernel/commands.ts'
 import { NodeDataPlane } from './node-data-plane.ts'
 import { runProbes } from './probe/probe-runner.ts'
@@ -27,6 +28,7 @@ import { driverName } from './process/instance.ts'
 import { type NetOptions, optionArguments } from './process/net-options.ts'
 import { serveFrom } from './process/raw-socket.ts'
 import { DNS_ADDRESS, dataPlaneConfig } from './records/data-plane-config.ts'
+import { hostIpv6 } from './report/host-facts.ts'
 import { WitnessPost } from './witness/witness-post.ts'
 
 export interface NetServerOptions {
@@ -68,11 +70,12 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   })
   const { stateDirectory } = options
   const dataPlane = new NodeDataPlane({ stateDirectory, instance, holder, containers, clock, random, log })
+  const commands = new Commands({ dataPlane: '', host: '' }, clock)
   const interiors = new ContainerInteriors({
     state: () => dataPlane.state,
     locals: () => dataPlane.engine.locals(),
     containers,
-    commands: new Commands({ dataPlane: '', host: '' }, clock),
+    commands,
     clock,
     log,
   })
@@ -87,7 +90,10 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
     const former = dataPlane.isEgressFormer && { isEgressFormer: true }
     return { driver: driverName(instance), dnsAddress: DNS_ADDRESS, egressSubnet, egressGateway, ...former }
   }
-  const driver = driverMethods(dataPlane, containers, interiors)
+  const host = driverHost(dataPlane, interiors)
+  const driver = driverMethods(host, containers)
+  const ending = new AbortController()
+  const lateIpv6 = runLateIpv6({ host, containers, commands, clock, log }, ending.signal)
   const witness = new WitnessPost({ stateDirectory: options.stateDirectory, clock, log })
   const control = controlMethods({
     dataPlane,
@@ -106,6 +112,8 @@ export async function runNetServer(own: NetServerOptions): Promise<void> {
   log.info({ pid: process.pid, holder: holder.pid, instance, version: VERSION }, 'swarmd-net is ready')
   await stopped
   await witness.close()
+  ending.abort()
+  await lateIpv6
   containers.close()
   interiors.close()
   holder.close()
@@ -125,29 +133,27 @@ async function serve(holder: HolderLink, name: string, server: Server): Promise<
   return server
 }
 
-function driverMethods(
-  dataPlane: NodeDataPlane,
-  containers: EngineContainers,
-  interiors: ContainerInteriors,
-): Readonly<Record<string, Method>> {
+function driverHost(dataPlane: NodeDataPlane, interiors: ContainerInteriors): DriverHost {
+  return {
+    engine: dataPlane.engine,
+    recall: () => dataPlane.recall.networks(),
+    state: () => dataPlane.state,
+    network: (networkId) => dataPlane.network(networkId),
+    attach: (local) => dataPlane.attach(local),
+    detach: (endpointId) => dataPlane.detach(endpointId),
+    interiors,
+    ipv6: hostIpv6,
+  }
+}
+
+function driverMethods(host: DriverHost, containers: EngineContainers): Readonly<Record<string, Method>> {
   return {
     'Plugin.Activate': () => {
       containers.wake()
       return { Implements: ['NetworkDriver', 'IpamDriver'] }
     },
-    ...networkDriverMethods({
-      engine: dataPlane.engine,
-      recall: () => dataPlane.recall.networks(),
-      state: () => dataPlane.state,
-      network: (networkId) => dataPlane.network(networkId),
-      attach: (local) => dataPlane.attach(local),
-      detach: (endpointId) => dataPlane.detach(endpointId),
-      interiors,
-      get ipv6() {
-        return dataPlane.ipv6
-      },
-    }),
-    ...ipamDriverMethods(dataPlane.engine),
+    ...networkDriverMethods(host),
+    ...ipamDriverMethods(host.engine),
   }
 }
 

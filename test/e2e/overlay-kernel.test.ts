@@ -282,7 +282,6 @@ t.test(
     t.teardown(() => lab.down())
     const [closed, open, taken] = lab.hosts
     if (!closed || !open || !taken) throw new Error('no hosts')
-    const policy = (host: KernelHost, tool: string) => inNamespace(host.namespace, tool, '-S', 'FORWARD').split('\n')[0]
     const forwards = (host: KernelHost) =>
       inNamespace(host.namespace, 'sysctl', '-n', ...FORWARDING)
         .split('\n')
@@ -292,14 +291,19 @@ t.test(
       [open, 1],
     ] as const) {
       inNamespace(host.namespace, 'sysctl', '-qw', ...FORWARDING.map((name) => `${name}=${value}`))
-      await host.dataPlane().open(new DesiredStore().state, [])
-      for (const tool of ['iptables', 'ip6tables']) {
-        t.equal(
-          policy(host, tool),
-          value === 0 ? '-P FORWARD DROP' : '-P FORWARD ACCEPT',
-          `${tool} where it was ${value}`,
-        )
-      }
+      const [near, beside, far] = [
+        lab.neighbour(host, 'lan', 1, 2),
+        lab.neighbour(host, 'lan', 1, 3),
+        lab.neighbour(host, 'wan', 2, 2),
+      ]
+      const reaches = (other: typeof near) => Promise.all(other.addresses.map((one) => pings(near.namespace, one)))
+      const dataPlane = host.dataPlane()
+      await dataPlane.open(new DesiredStore().state, [])
+      t.same(await reaches(beside), [true, true], `within a bridge, where it was ${value}`)
+      t.same(await reaches(far), [value === 1, value === 1], `between two links, where it was ${value}`)
+      for (const tool of ['iptables', 'ip6tables']) inNamespace(host.namespace, tool, '-A', 'FORWARD', '-j', 'ACCEPT')
+      await dataPlane.audit()
+      t.same(await reaches(far), [true, true], 'with a later rule of the owner')
       t.equal(forwards(host).trim(), '1 1')
     }
     ip('-n', taken.namespace, 'link', 'add', 'fab0', 'type', 'bridge')

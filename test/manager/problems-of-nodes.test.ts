@@ -143,6 +143,7 @@ t.test('what a node reports about itself is listed while it is up', async (t) =>
     [described(certificate(89.5)), 'critical certificate certificate'],
     [network('DATA_PLANE_DOWN'), 'critical node-fault network: DATA_PLANE_DOWN'],
     [network('FIREWALL_REFUSES'), 'warning node-fault network: FIREWALL_REFUSES'],
+    [network('ENGINE_RULES_LOST'), 'warning node-fault firewall: ENGINE_RULES_LOST'],
     [network('PORT_IN_USE', 'ADDRESS_NOT_HERE', 'NOT_IN_CLUSTER'), ''],
   ]
   for (const [change, expected] of cases) {

@@ -1,9 +1,9 @@
 // The network driver and the IPAM driver without an engine: their answers, and the state that they save and remove.
 import t, { type Test } from 'tap'
-import type { OverlayNetwork } from '../../src/api/data-plane.ts'
+import type { Ipv6Support, OverlayNetwork } from '../../src/api/data-plane.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { engineSettings } from '../../src/overlay/driver/engine-name-servers.ts'
+import { engineSettings } from '../../src/overlay/driver/engine-settings.ts'
 import { EngineState } from '../../src/overlay/driver/engine-state.ts'
 import { ipamDriverMethods } from '../../src/overlay/driver/ipam-driver.ts'
 import { Leftovers } from '../../src/overlay/driver/leftovers.ts'
@@ -12,6 +12,7 @@ import { type Answer, networkDriverMethods } from '../../src/overlay/driver/netw
 import { correctedHosts } from '../../src/overlay/driver/own-name.ts'
 import { DesiredStore, EGRESS_NETWORK_ID } from '../../src/overlay/records/desired-state.ts'
 import { ENDPOINT_SIBLINGS_KEY, NETWORK_ID_KEY } from '../../src/overlay/records/driver-options.ts'
+import { peer } from './support/records.ts'
 
 const id = (digit: string) => digit.repeat(64)
 const NET = id('a')
@@ -30,7 +31,9 @@ const overlay: OverlayNetwork = {
 }
 
 interface DriverOptions {
-  readonly ipv6?: boolean
+  readonly ipv6?: Ipv6Support
+  /** What another node has. */
+  readonly peersIpv6?: Ipv6Support
   /** Creating a link waits for this; a rejection is an error of the kernel. */
   readonly link?: (endpointId: string) => Promise<void>
 }
@@ -58,6 +61,10 @@ async function driver(t: Test, options: DriverOptions = {}) {
     ],
     removed: [],
   })
+  if (options.peersIpv6) {
+    const set = [{ kind: 'peer', peer: { ...peer(9, '192.0.2.9'), ipv6: options.peersIpv6 } }] as const
+    store.apply({ self: store.state.self, revision: 2, complete: false, set, removed: [] })
+  }
   const kernel: string[] = []
   const methods = {
     ...networkDriverMethods({
@@ -78,7 +85,7 @@ async function driver(t: Test, options: DriverOptions = {}) {
         placed: async () => {},
         left: async () => {},
       },
-      ipv6: options.ipv6 ?? false,
+      ipv6: () => options.ipv6,
     }),
     ...ipamDriverMethods(engine),
   }
@@ -177,10 +184,19 @@ t.test('the gateway networks provide the default route, with IPv6 if the host ha
   const four = await driver(t)
   t.match((await four.join(EGRESS, id('2'), '100.96.0.2/16')).joined, { Gateway: '100.96.0.1' })
   t.notOk('GatewayIPv6' in (await four.join(GATEWAY, id('3'), '100.64.6.9/23')).joined)
-  const both = await driver(t, { ipv6: true })
+  const both = await driver(t, { ipv6: 'address' })
   const { created, joined } = await both.join(GATEWAY, id('3'), '100.64.6.9/23')
   t.match(created, { Interface: { AddressIPv6: 'fd73:7761:726d:1::6440:609/119' } })
   t.match(joined, { Gateway: '100.64.6.1', GatewayIPv6: 'fd73:7761:726d:1::6440:601' })
+})
+
+t.test('a task with published ports gets IPv6 for the clients of another node, if its kernel can', async (t) => {
+  const hasIpv6 = async (options: DriverOptions, network: string, address: string) =>
+    'GatewayIPv6' in (await (await driver(t, options)).join(network, id('3'), address)).joined
+  t.ok(await hasIpv6({ peersIpv6: 'address' }, GATEWAY, '100.64.6.9/23'))
+  t.notOk(await hasIpv6({ peersIpv6: 'address' }, EGRESS, '100.96.0.2/16'))
+  t.notOk(await hasIpv6({ peersIpv6: 'address', ipv6: 'disabled' }, GATEWAY, '100.64.6.9/23'))
+  t.notOk(await hasIpv6({ peersIpv6: 'disabled' }, GATEWAY, '100.64.6.9/23'))
 })
 
 t.test('repeated calls, and calls that are missing after a crash, do no harm', async (t) => {
@@ -290,16 +306,25 @@ t.test('a link gets its wanted name from the prefix if it can, and else by a lat
   t.notOk(engine.endpoints.has(id('2')))
 })
 
+const FIREWALL = { hasFirewall: true, masquerades: true }
+
 t.test("the engine's name servers come from its flags or its daemon.json", async (t) => {
   t.same(engineSettings(['dockerd'], '{"dns": ["10.0.0.2", "fd00::2", "nonsense", 7], "data-root": "/srv/docker"}'), {
     dataRoot: '/srv/docker',
     nameServers: ['10.0.0.2', 'fd00::2'],
+    ...FIREWALL,
   })
   const flags = ['dockerd', '--dns', '10.0.0.3', '--dns-search=lan', '--dns=10.0.0.4,10.0.0.5', '--data-root=/d']
-  t.same(engineSettings(flags, ''), { dataRoot: '/d', nameServers: ['10.0.0.3', '10.0.0.4', '10.0.0.5'] })
+  t.same(engineSettings(flags, ''), { dataRoot: '/d', nameServers: ['10.0.0.3', '10.0.0.4', '10.0.0.5'], ...FIREWALL })
   for (const config of ['', 'null', '[', '{"dns": "10.0.0.2"}']) {
-    t.same(engineSettings([], config), { dataRoot: '/var/lib/docker', nameServers: [] }, config)
+    t.same(engineSettings([], config), { dataRoot: '/var/lib/docker', nameServers: [], ...FIREWALL }, config)
   }
+})
+
+t.test("the engine's firewall can be switched off by a flag or in its daemon.json", async (t) => {
+  t.has(engineSettings(['dockerd', '--iptables=false', '--ip-masq'], ''), { hasFirewall: false, masquerades: true })
+  t.has(engineSettings(['dockerd', '--iptables=true'], '{"ip-masq": false}'), { hasFirewall: true, masquerades: false })
+  t.has(engineSettings(['dockerd'], '{"iptables": false}'), { hasFirewall: false })
 })
 
 t.test('the addresses of the way out leave a hosts file, and an extra host at its gateway stays', async (t) => {

@@ -1,7 +1,9 @@
 // The data plane beside other firewalls, and with old releases of nft. The texts are from real iptables and nft.
 import t from 'tap'
 import { MAX_REPORTED } from '../../src/api/data-plane.ts'
+import { hasEngineRules } from '../../src/overlay/kernel/engine-rules.ts'
 import { engineBridges, forwardChanges } from '../../src/overlay/kernel/forward-chain.ts'
+import { GUARD_CHAIN, GUARD_JUMP, type GuardView, guardChanges } from '../../src/overlay/kernel/forward-guard.ts'
 import { inDialect, NFT_TRIAL, nftDialect } from '../../src/overlay/kernel/nft-dialect.ts'
 import { restartDelayMs } from '../../src/overlay/kernel/watcher.ts'
 import { largestSubnets, routedSubnets } from '../../src/overlay/report/host-facts.ts'
@@ -150,4 +152,50 @@ t.test('a host with thousands of routes reports as many as a manager accepts', a
   const reported = largestSubnets([...small, '10.30.0.0/16', 'fd00::/48'])
   t.equal(reported.length, MAX_REPORTED)
   t.ok(['10.30.0.0/16', 'fd00::/48'].every((subnet) => reported.includes(subnet)))
+})
+
+const listed = (chain: string, rules: readonly string[]): string =>
+  rules.map((rule) => `-A ${chain} ${rule}\n`).join('')
+const guarding = (view: Partial<GuardView>): readonly string[] =>
+  guardChanges({ forward: '', guard: undefined, bridges: [], isUnfiltered: true, ...view }).map((args) =>
+    args.join(' '),
+  )
+
+t.test('the guard lets pass what stays within a bridge, and what the engine would route without rules', async (t) => {
+  const passing = (view: Partial<GuardView>) =>
+    guarding(view).flatMap((line) => /^-I \S+ 1 (?!-. fab)(.*) -j RETURN$/.exec(line)?.[1] ?? [])
+  const six = { name: 'six', isEngines: true, hasAddress: true }
+  const lan = { name: 'br-lan', isEngines: false, hasAddress: true }
+  t.same(passing({ bridges: [six] }), ['-i six', '-o six', '-i six -o six', '-i br-+ -o br-+'])
+  t.same(passing({ bridges: [six], isUnfiltered: false }), ['-i six -o six'])
+  t.same(passing({ bridges: [{ ...six, hasAddress: false }, lan] }), ['-i six -o six', '-i br-lan -o br-lan'])
+})
+
+t.test('the guard stays the last rule, and forgets removed bridges', async (t) => {
+  const rules = ['-i fab+ -j RETURN', '-o fab+ -j RETURN', '-j DROP']
+  const whole = { isUnfiltered: false, guard: listed(GUARD_CHAIN, rules), forward: listed('FORWARD', [GUARD_JUMP]) }
+  t.same(guarding(whole), [])
+  t.same(guarding({ ...whole, forward: listed('FORWARD', [GUARD_JUMP, '-i wg0 -j ACCEPT']) }), [
+    `-A FORWARD ${GUARD_JUMP}`,
+    `-D FORWARD ${GUARD_JUMP}`,
+  ])
+  const former = '-i old -o old -j RETURN'
+  t.same(guarding({ ...whole, guard: listed(GUARD_CHAIN, [former, ...rules]) }), [`-D ${GUARD_CHAIN} ${former}`])
+  t.same(forward([GUARD_JUMP], false), [...OWN, GUARD_JUMP])
+})
+
+t.test("the engine's rules count as lost if one of its chains is out of use", async (t) => {
+  const whole = {
+    forward: listed('FORWARD', ['-j DOCKER-USER', '-o docker0 -j DOCKER']),
+    prerouting: listed('PREROUTING', ['-m addrtype --dst-type LOCAL -j DOCKER']),
+    postrouting: listed('POSTROUTING', ['-s 172.17.0.0/16 ! -o docker0 -j MASQUERADE']),
+  }
+  const has = (change: Partial<typeof whole>, masquerades = true) =>
+    hasEngineRules({ ...whole, ...change }, 'docker0', masquerades)
+  t.ok(has({}))
+  t.ok(has({ forward: listed('FORWARD', ['-j DOCKER-USER', '-j DOCKER-FORWARD']) }), 'Engine 28')
+  t.notOk(has({ forward: listed('FORWARD', ['-j DOCKER-USER', '-o br-0123456789ab -j DOCKER']) }), 'a later network')
+  t.notOk(has({ prerouting: '' }))
+  t.notOk(has({ postrouting: '' }))
+  t.ok(has({ postrouting: '' }, false))
 })

@@ -1,5 +1,5 @@
-// The data plane on machines as people have them: behind a NAT, beside and over Tailscale, with addresses that change, and with
-// routes into our ranges.
+// The data plane on machines as people have them: behind a NAT, beside and over Tailscale, with addresses that change, with
+// routes into our ranges, with and without IPv6, and with a firewall that is reloaded.
 // TAP_GREP=/Tailscale/ selects tests.
 
 import t, { type Test } from 'tap'
@@ -7,8 +7,13 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { clientNetns } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { bareLab, leaveAll } from '../e2e/support/fresh-cluster.ts'
+import { addressesOf, fetchFrom, pings } from '../e2e/support/inside.ts'
 import { NetworkLab, shell } from '../e2e/support/network-lab.ts'
+import { parseAnswer } from '../e2e/support/outside.ts'
+import { waitFor } from '../e2e/support/wait-for.ts'
 import { Web } from '../e2e/support/web.ts'
+
+const WAIT_MS = 180_000
 
 const lab = await bareLab(t)
 t.setTimeout(3_600_000)
@@ -330,4 +335,90 @@ scenario('a new cluster chooses reserved ranges that its first host has no route
   for (const _ of lab.hosts) t.match(await onClient(curlV6(n2)), /^hello/)
   const [sealed] = await net.tasks('sealed')
   for (const peer of [LINK_PEER, PREFIX_PEER]) t.equal((await sealed.exec('ping', '-c1', '-W5', peer)).code, 0, peer)
+})
+
+const giveIpv6 = (host: LabHost): Promise<string> =>
+  shell(host, `sysctl -qw net.ipv6.conf.eth0.disable_ipv6=0; ip addr add ${addressV6(host)}/64 dev eth0 nodad`)
+
+async function giveClientIpv6(t: Test): Promise<void> {
+  await onClient('sysctl -qw net.ipv6.conf.eth0.disable_ipv6=0; ip addr add fd99::99/64 dev eth0 nodad')
+  t.teardown(() => onClient('ip addr del fd99::99/64 dev eth0'))
+}
+
+/** Waits until as many requests as there are nodes reach as many tasks. */
+function allAnswer(net: NetworkLab, command: string): Promise<boolean> {
+  return net.until(`every task answers ${command}`, async () => {
+    const tasks = new Set<string>()
+    for (const _ of lab.hosts) tasks.add(parseAnswer(await onClient(command)).hostname)
+    return tasks.size === lab.hosts.length
+  })
+}
+
+scenario('nodes that advertise IPv6 addresses form a cluster', async (t) => {
+  await giveClientIpv6(t)
+  for (const host of lab.hosts) await giveIpv6(host)
+  // the last one has addresses of both families on this link
+  const net = await NetworkLab.form(lab, 'manager', (host) => (host === n3 ? 'eth0' : addressV6(host)))
+  t.match(await net.swarmctl('node inspect -f {{.ManagerStatus.Addr}} n3'), '[fd99::3]:2377')
+  t.ok(await net.whole())
+  for (const command of [curlV6(n2), curl(n2.address)]) t.ok(await allAnswer(net, command))
+})
+
+scenario('IPv6 clients reach tasks that have started before the address came, also on nodes without one', async (t) => {
+  await giveClientIpv6(t)
+  for (const host of [n1, n3]) await shell(host, 'sysctl -qw net.ipv6.conf.all.disable_ipv6=1')
+  const net = await NetworkLab.form(lab, 'worker')
+  const off = '--sysctl net.ipv6.conf.all.disable_ipv6=1 --constraint node.hostname==n1 -p 8081:8080'
+  await net.swarmctl(`service create -d --name four ${off} hello:1`)
+  const [four] = await net.tasks('four', 1)
+  const containers = await net.containerIds()
+  await giveIpv6(n1)
+  t.ok(await allAnswer(net, curlV6(n1)))
+  t.same(await net.containerIds(), containers, 'in the same containers')
+  const [sealed] = await net.tasks('sealed')
+  t.ok(await net.until('a task reaches the outside by IPv6', () => pings(sealed, 'fd99::99')))
+
+  await net.swarmctl('service update -q --force --update-parallelism 0 --update-monitor 1s plain')
+  t.ok(await allAnswer(net, curlV6(n1)), 'new tasks too')
+  const [, ...others] = await net.tasks('plain')
+  for (const task of others) await t.rejects(fetchFrom(task, 'fd99::99'), /ECONNREFUSED/, 'no wait for a way out')
+  t.notMatch((await addressesOf(four)).join(), ':', 'a task that has switched IPv6 off keeps it off')
+})
+
+/** A server on a new IPv6 network of the engine on n1. @returns a request to it from another container there */
+async function onEngineBridge(): Promise<() => Promise<string>> {
+  await shell(n1, 'docker network create --ipv6 --subnet fd00:66::/64 six')
+  await shell(n1, 'docker run -d --name six --restart always --network six --ip6 fd00:66::10 -p 8066:8080 hello:1')
+  return () => shell(n1, 'docker run --rm --network six busybox timeout 10 wget -qO- http://[fd00:66::10]:8080/')
+}
+
+async function singleNode(t: Test): Promise<void> {
+  t.teardown(() => shell(n1, 'docker rm -f six; docker network rm six'))
+  t.match(await n1.swarmctl(['swarm', 'init']), { code: 0 })
+  const isReady = () => shell(n1, 'ip link show docker_gwbridge; sysctl -n net.ipv6.conf.all.forwarding | grep 1')
+  await waitFor('the data plane is ready', isReady, WAIT_MS)
+}
+
+scenario("the engine's IPv6 bridges work as without a swarm", async (t) => {
+  await giveClientIpv6(t)
+  await giveIpv6(n1)
+  await singleNode(t)
+  t.match(await waitFor('containers on one bridge talk', await onEngineBridge(), WAIT_MS), /^hello/)
+  await onClient(`ip route add fd00:66::/64 via ${addressV6(n1)}`)
+  t.teardown(() => onClient('ip route del fd00:66::/64'))
+  t.match(await waitFor('the subnet is routed', () => onClient(curl('[fd00:66::10]')), WAIT_MS), /^hello/)
+})
+
+scenario("status tells of the engine's lost firewall rules until the engine restarts", async (t) => {
+  await singleNode(t)
+  await onEngineBridge()
+  const published = () => onClient(`curl -sS -m 3 http://${n1.address}:8066/`)
+  for (const reload of ['nft flush ruleset', 'iptables -t nat -F', 'iptables -F']) {
+    await shell(n1, reload)
+    const told = async () => /node n1 has lost the firewall rules.*/s.exec((await n1.swarmctl(['status'])).stdout)
+    t.match((await waitFor('status tells it', told, WAIT_MS))[0], /systemctl\s+restart\s+docker/, reload)
+    await n1.restartEngine()
+    await waitFor('status has no problem', async () => (await n1.swarmctl(['status'])).code === 0, WAIT_MS)
+    t.match(await waitFor('the port answers', published, WAIT_MS), /^hello/)
+  }
 })

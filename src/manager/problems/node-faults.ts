@@ -1,6 +1,6 @@
 // What nodes report about themselves: engine, network, proxy, disks, certificate and backups.
 
-import { ADDRESS_NOT_HERE, FATAL_PROBLEMS } from '../../api/data-plane.ts'
+import { ADDRESS_NOT_HERE, ENGINE_RULES_LOST, FATAL_PROBLEMS } from '../../api/data-plane.ts'
 import { spaceLeftText } from '../../api/disk-pressure.ts'
 import { PROXY_SERVICE } from '../../api/http/route.ts'
 import type { Node } from '../../api/objects.ts'
@@ -18,6 +18,7 @@ type Fault = Omit<Finding, 'Since' | 'Command'> & { readonly Command?: string }
 const FAULTS: Readonly<Record<string, (node: Node, nowMs: number) => Fault | undefined>> = {
   engine,
   network,
+  firewall,
   proxy,
   disk,
   certificate,
@@ -54,7 +55,7 @@ function engine({ spec, description: { EngineProblem } }: Node): Fault | undefin
 function network({ dataPath }: Node): Fault | undefined {
   // Every data plane says NOT_IN_CLUSTER until it has its first records.
   const problems = (dataPath?.problems ?? []).filter(
-    ({ code }) => !OF_PORTS.has(code) && !isOfPaths(code) && code !== 'NOT_IN_CLUSTER',
+    ({ code }) => !OF_PORTS.has(code) && !isOfPaths(code) && code !== 'NOT_IN_CLUSTER' && code !== ENGINE_RULES_LOST,
   )
   if (problems.length === 0) return undefined
   return {
@@ -63,6 +64,19 @@ function network({ dataPath }: Node): Fault | undefined {
     Summary: 'has a fault in its network',
     Cause: problems.map(({ message }) => message).join('; '),
     Advice: 'Remove the cause on that node; swarmd-net then repairs the network.',
+  }
+}
+
+function firewall({ dataPath }: Node): Fault | undefined {
+  const lost = dataPath?.problems.find(({ code }) => code === ENGINE_RULES_LOST)
+  if (!lost) return undefined
+  return {
+    Kind: 'node-fault',
+    Severity: 'warning',
+    Summary: 'has lost the firewall rules of its Docker Engine',
+    Cause: lost.message,
+    Advice:
+      'Restart Docker on that node with `systemctl restart docker`; it then writes its rules again. Without live-restore, this stops the containers there: tasks are replaced, other containers follow their restart policy.',
   }
 }
 

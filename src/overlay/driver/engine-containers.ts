@@ -6,7 +6,7 @@ import type { Log } from '../../lib/log.ts'
 import { type EngineAttachment, type EngineContainer, EngineNames } from '../dns/engine-names.ts'
 import { NETWORK_ID_KEY, OUR_DRIVER, PORTS_NETWORK_ID, usersServers } from '../records/driver-options.ts'
 import { askEngine, type EngineLocation, engineEvents, filtered } from './engine-api.ts'
-import { engineNameServers } from './engine-name-servers.ts'
+import { engineNameServers } from './engine-settings.ts'
 
 /** The fields that are read from GET /networks. */
 interface ListedNetwork {
@@ -40,7 +40,10 @@ interface ListedContainer {
 interface InspectedContainer extends Pick<ListedContainer, 'Id' | 'NetworkSettings'> {
   readonly Name: string
   readonly Config: Pick<ListedContainer, 'Labels'>
-  readonly HostConfig: { readonly Dns: readonly string[] | null }
+  readonly HostConfig: {
+    readonly Dns: readonly string[] | null
+    readonly Sysctls?: Readonly<Record<string, string>> | null
+  }
 }
 
 interface EngineEvent {
@@ -141,6 +144,18 @@ export class EngineContainers {
       const given = NetworkSettings?.Networks?.[network?.Name ?? '']?.IPAMConfig
       return !Labels?.[TASK_LABEL] && [given?.IPv4Address, given?.IPv6Address].includes(address)
     })?.Id
+  }
+
+  /** The kernel settings of the running container with this end point; `undefined`: there is none, or the engine is away. */
+  async sysctlsOf(endpointId: string, signal: AbortSignal): Promise<Readonly<Record<string, string>> | undefined> {
+    if (!this.#run?.dataRoot) return undefined
+    const { engine } = this.#run
+    const listed = (await askEngine<readonly ListedContainer[]>(engine, '/containers/json', signal)) ?? []
+    const own = listed.find(({ NetworkSettings }) =>
+      Object.values(NetworkSettings?.Networks ?? {}).some(({ EndpointID }) => EndpointID === endpointId),
+    )
+    const found = own && (await askEngine<InspectedContainer>(engine, `/containers/${own.Id}/json`, signal))
+    return found && (found.HostConfig.Sysctls ?? {})
   }
 
   /** The subnets of the engine's networks that have one of these ids in the cluster. */

@@ -29,6 +29,8 @@ export interface EngineEndpoint {
   readonly linkName?: string
   /** The prefix of the container's IPv6 address, if it is on the gateway network; absent: the default. */
   readonly ipv6Prefix?: string
+  /** True: the container has got that address, or has switched IPv6 off. */
+  readonly isIpv6Settled?: boolean
 }
 
 interface Saved {

@@ -2,7 +2,7 @@
 // when it creates and removes networks and containers. It may repeat a call. After a crash, the second call of
 // a pair may never come, such as Leave after Join.
 
-import { endpointMac } from '../../api/data-plane.ts'
+import { endpointMac, type Ipv6Support } from '../../api/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
 import { parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -25,8 +25,8 @@ export interface DriverHost {
   readonly attach: (local: LocalAttachment) => Promise<unknown>
   readonly detach: (endpointId: string) => Promise<void>
   readonly interiors: Pick<ContainerInteriors, 'joined' | 'placed' | 'left'>
-  /** Whether containers get IPv6 addresses on the gateway network. */
-  readonly ipv6: boolean
+  /** What this machine has now. */
+  readonly ipv6: () => Ipv6Support | undefined
 }
 
 export type Answer = Readonly<Record<string, unknown>>
@@ -118,20 +118,32 @@ async function createEndpoint(host: DriverHost, request: Answer): Promise<Answer
   }
   const siblings = siblingsOf(record(request.Options)[ENDPOINT_SIBLINGS_KEY])
   const { ipv6Prefix } = completeRanges(host.state().self?.ranges)
+  const hasIpv6 = gateway !== undefined && needsIpv6(host.ipv6(), host.state(), network.networkId)
   host.engine.endpoints.set(endpointId, {
     local,
     joined: false,
     ...(siblings > 1 && { siblings }),
     ...(linkName !== '' && { linkName }),
     ...(gateway && { ipv6Prefix }),
+    ...(hasIpv6 && { isIpv6Settled: true }),
   })
   await host.engine.save()
   const ipv6 =
-    gateway && host.ipv6 && !given.AddressIPv6
+    hasIpv6 && !given.AddressIPv6
       ? { AddressIPv6: `${gatewayIpv6({ ipv6Prefix }, addresses[0] ?? '')}/${gateway.prefixV6}` }
       : {}
   // the engine refuses answers that repeat values from its request
   return { Interface: { ...(!wishedMac && { MacAddress: mac }), ...ipv6 } }
+}
+
+/**
+ * Whether containers on this network get an IPv6 address of the gateway network: if this machine has IPv6, or if another node can pass
+ * IPv6 clients on to them. Otherwise it would be useless, and engines before 25 start two processes for each, which delays the start.
+ */
+export function needsIpv6(own: Ipv6Support | undefined, { networks, peers }: DesiredState, networkId: string): boolean {
+  const isIngress = networks.get(networkId)?.ingress === true
+  if (own === 'disabled' || (!isIngress && networkId !== EGRESS_NETWORK_ID)) return false
+  return own === 'address' || (isIngress && [...peers.values()].some(({ ipv6 }) => ipv6 === 'address'))
 }
 
 /** The engine asks this after each Join, when it has placed the link. */
@@ -203,7 +215,7 @@ async function join(host: DriverHost, siblings: Siblings, request: Answer): Prom
     const StaticRoutes = [{ Destination: `${DNS_ADDRESS}/32`, RouteType: NEXT_HOP, NextHop: gateway.address }]
     return { InterfaceName, DisableGatewayService: true, StaticRoutes }
   }
-  const ipv6 = host.ipv6 && { GatewayIPv6: gatewayIpv6({ ipv6Prefix }, gateway.address) }
+  const ipv6 = known.isIpv6Settled && { GatewayIPv6: gatewayIpv6({ ipv6Prefix }, gateway.address) }
   return { InterfaceName, Gateway: gateway.address, ...ipv6 }
 }
 
@@ -226,7 +238,7 @@ async function forget(host: DriverHost, endpointId: string): Promise<void> {
   if (known?.joined) await Promise.all([host.detach(endpointId), host.interiors.left(known.local)])
 }
 
-interface GatewayOf {
+export interface GatewayOf {
   readonly address: string
   /** Prefix length of the containers' IPv6 addresses. */
   readonly prefixV6: number
@@ -240,7 +252,10 @@ function networkOf(host: DriverHost, request: Answer) {
 }
 
 /** `undefined`: containers have no default route through this network. */
-function gatewayOf(state: DesiredState, { networkId, subnets: [subnet = ''] }: EngineNetwork): GatewayOf | undefined {
+export function gatewayOf(
+  state: DesiredState,
+  { networkId, subnets: [subnet = ''] }: EngineNetwork,
+): GatewayOf | undefined {
   if (networkId === EGRESS_NETWORK_ID) {
     const prefixV6 = 96 + (parseCidr(subnet)?.prefix ?? 0)
     return { address: egressGatewayOf(subnet), prefixV6 }

@@ -109,6 +109,40 @@ export async function renumberContainerLink(
   }
 }
 
+/**
+ * Gives a container's link an IPv6 address and a route. If another network has the default route, ours is only for replies.
+ * @param address in CIDR notation
+ * @returns false if the engine has not set up the link yet
+ * @throws {CodedError} KERNEL_REFUSED
+ */
+export async function addContainerIpv6(
+  commands: Commands,
+  local: LocalAttachment,
+  address: string,
+  gateway: string,
+): Promise<boolean> {
+  const { sandbox = '' } = local
+  if (!(await exists(sandbox))) return false
+  const link = (await linksOf(commands, sandbox)).find((one) => one.address === macOf(local))
+  if (!link?.flags.includes('UP')) return false
+  const { ifname } = link
+  await enableIpv6(commands, sandbox, ifname)
+  const { stdout: routes } = await commands.host('nsenter', [
+    `--net=${sandbox}`,
+    'ip',
+    '-6',
+    'route',
+    'show',
+    'default',
+  ])
+  const from = routes === '' ? '' : ` from ${address.split('/')[0]}`
+  await inside(commands, sandbox, [
+    `addr replace ${address} dev ${ifname} nodad`,
+    ...(routes.includes(` via ${gateway} `) ? [] : [`route replace ::/0${from} via ${gateway} dev ${ifname}`]),
+  ])
+  return true
+}
+
 export function hasSandbox({ sandbox = '' }: LocalAttachment): Promise<boolean> {
   return exists(sandbox)
 }
@@ -136,14 +170,7 @@ export async function moveIntoContainer(
     ...stale.map((link) => `link del ${link}`),
     `link set ${device} name ${name} address ${macOf(local)}`,
   ])
-  if (placement.addresses.some((address) => address.includes(':'))) {
-    // IPv6 is disabled on new links in a container. Like the engine, we enable it only on links with an IPv6 address.
-    const setting = `net.ipv6.conf.${name}.disable_ipv6=0`
-    succeed(
-      await commands.host('nsenter', [`--net=${sandbox}`, 'sysctl', '-qw', setting]),
-      "cannot enable IPv6 on a container's link",
-    )
-  }
+  if (placement.addresses.some((address) => address.includes(':'))) await enableIpv6(commands, sandbox, name)
   await inside(commands, sandbox, [
     ...placement.addresses.map((address) => `addr add ${address} dev ${name}${address.includes(':') ? ' nodad' : ''}`),
     `link set ${name} up`,
@@ -151,6 +178,15 @@ export async function moveIntoContainer(
       (via) => `route replace ${via.includes(':') ? '::/0' : 'default'} via ${via} dev ${name}`,
     ),
   ])
+}
+
+/** IPv6 is disabled on new links in a container. Like the engine, we enable it only on links with an IPv6 address. */
+async function enableIpv6(commands: Commands, sandbox: string, name: string): Promise<void> {
+  const setting = `net/ipv6/conf/${name}/disable_ipv6=0`
+  succeed(
+    await commands.host('nsenter', [`--net=${sandbox}`, 'sysctl', '-qw', setting]),
+    "cannot enable IPv6 on a container's link",
+  )
 }
 
 async function linksOf(commands: Commands, sandbox: string): Promise<readonly RawLink[]> {

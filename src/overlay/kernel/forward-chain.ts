@@ -3,6 +3,8 @@
 // position is after all rules that refuse certain packets, such as those of DOCKER-USER, but before a last rule
 // that refuses everything else.
 
+import { GUARD_JUMP } from './forward-guard.ts'
+
 /** The engine's chain for rules of the administrator. */
 export const USER_CHAIN = 'DOCKER-USER'
 
@@ -31,7 +33,7 @@ export function forwardChanges(
     rules.unshift(`-j ${USER_CHAIN}`)
     changes.push(['-I', 'FORWARD', '1', '-j', USER_CHAIN])
   }
-  const end = rules.findIndex((rule) => REFUSES_THE_REST.test(rule))
+  const end = rules.findIndex((rule) => REFUSES_THE_REST.test(rule) || rule === GUARD_JUMP)
   const reached = end < 0 ? rules : rules.slice(0, end)
   const first = reached.findLastIndex((rule) => !ACCEPTS.test(rule) && !UFW_ENDING.test(rule)) + 1
   const own = ['-o', '-i'].map((way) => `${way} ${hostLink} -j ACCEPT`)

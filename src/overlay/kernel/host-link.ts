@@ -1,14 +1,21 @@
 // The data plane's part of the host's network namespace: the link (veth) to the data plane's namespace, and
 // rules that let the packets of this link pass the host's firewalls.
 
-import { formatAddress, parseAddress } from '../../lib/cidr.ts'
+import { isIP } from 'node:net'
+import { formatAddress, type IpFamily, parseAddress } from '../../lib/cidr.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { type DataPlaneConfig, LINK_PREFIX, LINK_PREFIX_V6 } from '../records/data-plane-config.ts'
 import { type Commands, problemOf, succeed } from './commands.ts'
 import { engineBridges, forwardChanges, USER_CHAIN } from './forward-chain.ts'
+import { GUARD_CHAIN, guardChanges } from './forward-guard.ts'
+import type { HostSurvey } from './host-survey.ts'
 
 /** Runs a command that changes a firewall. Returns the command as text; empty: it failed. */
 type Change = (tool: string, args: readonly string[]) => Promise<readonly string[]>
+
+const TOOLS = { 4: 'iptables', 6: 'ip6tables' } as const
+/** Matches the engine's default names for bridges, but not similar names of other bridges, such as `br-lan`. */
+const ENGINE_BRIDGE = /^(br-[0-9a-f]{12}|docker0)$/
 
 const failedResult = (stderr: string) => ({ status: 1, stdout: '', stderr })
 
@@ -37,7 +44,9 @@ function isAlike(other: string, address: string): boolean {
 export class HostLink {
   readonly #commands: Commands
   readonly #config: DataPlaneConfig
-  #engineBridges: ReadonlySet<string> = new Set()
+  #engineBridges: readonly string[] = []
+  /** The families that the host forwards only because of the data plane. */
+  readonly #guarded = new Set<IpFamily>()
   #firewallProblem = ''
 
   constructor(commands: Commands, config: DataPlaneConfig) {
@@ -105,7 +114,7 @@ export class HostLink {
       // a link without its other end belongs to a deleted namespace
       ...(link && !whole ? [`link del ${hostLink}`] : []),
       ...(whole ? [] : [`link add ${hostLink} type veth peer name ${dataPlaneLink} netns ${namespace}`]),
-      ...missing.map((address) => `addr replace ${address} dev ${hostLink}${address.includes(':') ? ' nodad' : ''}`),
+      ...missing.flatMap((address) => (address.includes(':') ? [] : [`addr replace ${address} dev ${hostLink}`])),
       `link set ${hostLink} up`,
       // `onlink`, since the other end of the link has no address yet
       `route replace ${entryAddress}/32 via ${dataPlaneLinkAddress} dev ${hostLink} onlink`,
@@ -115,7 +124,17 @@ export class HostLink {
       await this.#commands.host('ip', ['-batch', '-'], `${lines.join('\n')}\n`),
       "cannot create the link to the data plane's namespace",
     )
+    const six = missing.find((address) => address.includes(':'))
+    if (six !== undefined) await this.#addIpv6(six)
     return [`link ${hostLink}`, ...missing, ...(isRouted ? [] : [`route ${entryAddress}`])]
+  }
+
+  async #addIpv6(address: string): Promise<void> {
+    const { hostLink } = this.#config
+    // the host may switch IPv6 off on new links
+    await this.#commands.host('sysctl', ['-qw', `net.ipv6.conf.${hostLink}.disable_ipv6=0`])
+    const added = await this.#commands.host('ip', ['addr', 'replace', address, 'dev', hostLink, 'nodad'])
+    succeed(added, "cannot give IPv6 to the link to the data plane's namespace")
   }
 
   /** After the cluster has chosen another entry address. A busy UDP flow would keep the old address forever. */
@@ -139,8 +158,10 @@ export class HostLink {
    * Lets the data plane's packets pass the host's firewalls, unless the administrator's own rules refuse them. Must be
    * repeated at each audit, since firewalls may reload their rules. Returns the commands that were run. Never throws:
    * `firewallProblem` returns the errors.
+   * @param unforwarded the families for which the data plane is about to enable forwarding; see forward-guard.ts
    */
-  async openFirewalls(): Promise<readonly string[]> {
+  async openFirewalls(survey: HostSurvey, unforwarded: readonly IpFamily[] = []): Promise<readonly string[]> {
+    for (const family of unforwarded) this.#guarded.add(family)
     const refusals: string[] = []
     const change = async (tool: string, args: readonly string[]): Promise<readonly string[]> => {
       const text = [tool, ...args].join(' ')
@@ -149,13 +170,14 @@ export class HostLink {
       refusals.push(`"${text}" failed: ${problemOf(result)}`)
       return []
     }
-    const bridges = new Set<string>()
+    const [four, six] = await Promise.all([this.#list(4, 'FORWARD'), this.#list(6, 'FORWARD')])
+    const named = engineBridges(`${four ?? ''}${six ?? ''}`)
+    this.#engineBridges = survey.bridges.filter((name) => ENGINE_BRIDGE.test(name) || named.includes(name))
     const opened = await Promise.all([
-      this.#openIptables('iptables', change, bridges),
-      this.#openIptables('ip6tables', change, bridges),
+      this.#openIptables(4, four, survey, change),
+      this.#openIptables(6, six, survey, change),
       this.#openFirewalld(change),
     ])
-    this.#engineBridges = bridges
     this.#firewallProblem =
       refusals.length === 0
         ? ''
@@ -168,18 +190,43 @@ export class HostLink {
     return this.#firewallProblem
   }
 
-  async #openIptables(tool: string, change: Change, bridges: Set<string>): Promise<readonly string[]> {
-    const list = (chain: string) => this.#commands.host(tool, ['-w', '5', '-S', chain]).catch(() => undefined)
-    const listing = await list('FORWARD')
-    if (listing?.status !== 0) return []
-    for (const name of engineBridges(listing.stdout)) bridges.add(name)
-    const isJumpedTo = listing.stdout.includes(` -j ${USER_CHAIN}\n`)
-    const hasUserChain = isJumpedTo || (await list(USER_CHAIN))?.status === 0
+  /** Output of `iptables -S`; `undefined`: the chain or the program does not exist. */
+  async #list(family: IpFamily, chain: string): Promise<string | undefined> {
+    const listing = await this.#commands.host(TOOLS[family], ['-w', '5', '-S', chain]).catch(() => undefined)
+    return listing?.status === 0 ? listing.stdout : undefined
+  }
+
+  /** @param listing of the chain FORWARD */
+  async #openIptables(
+    family: IpFamily,
+    listing: string | undefined,
+    survey: HostSurvey,
+    change: Change,
+  ): Promise<readonly string[]> {
+    if (listing === undefined) return []
     const done: string[] = []
-    for (const args of forwardChanges(listing.stdout, this.#config.hostLink, hasUserChain)) {
-      done.push(...(await change(tool, ['-w', '5', ...args])))
+    const run = async (changes: readonly (readonly string[])[]): Promise<void> => {
+      for (const args of changes) done.push(...(await change(TOOLS[family], ['-w', '5', ...args])))
     }
-    return done
+    let forward = listing
+    const guard = await this.#list(family, GUARD_CHAIN)
+    if (guard !== undefined) this.#guarded.add(family)
+    if (this.#guarded.has(family)) {
+      const bridges = survey.bridges.map((name) => ({
+        name,
+        isEngines: this.#engineBridges.includes(name),
+        hasAddress: survey.addresses.some(
+          (one) => one.device === name && one.isLasting && isIP(one.address) === family,
+        ),
+      }))
+      const isUnfiltered = family === 6 && !/ -j DOCKER(-FORWARD)?$/m.test(forward)
+      await run(guardChanges({ forward, guard, bridges, isUnfiltered }))
+      if (done.length > 0) forward = (await this.#list(family, 'FORWARD')) ?? forward
+    }
+    const hasUserChain = forward.includes(` -j ${USER_CHAIN}\n`) || (await this.#list(family, USER_CHAIN)) !== undefined
+    await run(forwardChanges(forward, this.#config.hostLink, hasUserChain))
+    // the guard's exceptions follow the host's bridges, which is no repair
+    return done.filter((command) => !command.endsWith(' -j RETURN'))
   }
 
   /**
@@ -195,16 +242,16 @@ export class HostLink {
     return change('firewall-cmd', [`--zone=${zone}`, `--change-interface=${hostLink}`])
   }
 
-  /** Names of the engine's bridges, which `openFirewalls` found in the iptables rules. */
-  get engineBridges(): ReadonlySet<string> {
+  /** Names of the engine's bridges, as of the last `openFirewalls`. */
+  get engineBridges(): readonly string[] {
     return this.#engineBridges
   }
 
-  /** Undoes `ensure` and `openFirewalls`. */
+  /** Undoes `ensure` and `openFirewalls`. The guard stays, because forwarding does. */
   async remove(): Promise<void> {
     const { hostLink } = this.#config
     await this.#commands.host('ip', ['link', 'del', hostLink])
-    for (const tool of ['iptables', 'ip6tables']) {
+    for (const tool of Object.values(TOOLS)) {
       for (const way of ['-i', '-o']) {
         await this.#commands
           .host(tool, ['-w', '5', '-D', 'FORWARD', way, hostLink, '-j', 'ACCEPT'])

@@ -3,6 +3,7 @@
 
 import { formatAddress, parseAddress } from '../../lib/cidr.ts'
 import { ENGINE_GATEWAY_BRIDGE, TAILSCALE_LINK } from '../records/data-plane-config.ts'
+import { OWN_LINK } from '../report/host-facts.ts'
 
 export interface HostSurvey {
   /** The addresses of all links, also of those without a carrier. */
@@ -10,6 +11,9 @@ export interface HostSurvey {
   /** IPv4 address of `docker_gwbridge`; empty: the host has none. */
   readonly gatewayBridgeAddress: string
   readonly hasTailscale: boolean
+  /** Whether a link other than the data plane's has a global IPv6 address. */
+  readonly hasIpv6: boolean
+  readonly bridges: readonly string[]
 }
 
 export interface HostAddress {
@@ -21,6 +25,7 @@ export interface HostAddress {
 
 interface RawLink {
   readonly ifname?: string
+  readonly linkinfo?: { readonly info_kind?: string }
   readonly addr_info?: readonly {
     readonly local?: string
     readonly scope?: string
@@ -29,7 +34,7 @@ interface RawLink {
   }[]
 }
 
-export const SURVEY_ARGS: readonly string[] = ['-json', 'addr', 'show']
+export const SURVEY_ARGS: readonly string[] = ['-json', '-details', 'addr', 'show']
 
 /** @param listing output of `ip` with SURVEY_ARGS */
 export function hostSurvey(listing: string): HostSurvey {
@@ -44,6 +49,11 @@ export function hostSurvey(listing: string): HostSurvey {
     addresses,
     gatewayBridgeAddress: bridge?.address ?? '',
     hasTailscale: links.some(({ ifname = '' }) => TAILSCALE_LINK.test(ifname)),
+    hasIpv6: links.some(
+      ({ ifname = '', addr_info = [] }) =>
+        !OWN_LINK.test(ifname) && addr_info.some(({ local = '', scope }) => scope === 'global' && local.includes(':')),
+    ),
+    bridges: links.flatMap(({ ifname = '', linkinfo }) => (linkinfo?.info_kind === 'bridge' ? [ifname] : [])),
   }
 }
 

@@ -23,6 +23,7 @@ import { renumberContainerLink } from './container-link.ts'
 import { bridgeOfLocal, localMtu, placementOf } from './derive.ts'
 import { DesiredKernel } from './desired-kernel.ts'
 import type { Drift } from './drift.ts'
+import { EngineRules } from './engine-rules.ts'
 import { EntryKeeper } from './entry-keeper.ts'
 import { type Command, onHost } from './host-command.ts'
 import { HostLink } from './host-link.ts'
@@ -72,6 +73,7 @@ export class KernelDataPlane {
   readonly #commands: Commands
   readonly #namespace: DataPlaneNamespace
   readonly #hostLink: HostLink
+  readonly #engineRules: EngineRules
   readonly #settings: KernelSettings
   readonly #desired: DesiredKernel
   readonly #rules: RuleKeeper
@@ -105,6 +107,7 @@ export class KernelDataPlane {
     this.#commands = new Commands({ dataPlane: config.namespace, host: hostNamespace }, clock)
     this.#namespace = new DataPlaneNamespace(this.#commands, config.namespace)
     this.#hostLink = new HostLink(this.#commands, config)
+    this.#engineRules = new EngineRules(onHost(this.#commands), clock)
     this.#settings = new KernelSettings(this.#commands, config, log)
     this.#desired = new DesiredKernel(config, existsSync('/proc/sys/net/ipv6'))
     this.#rules = new RuleKeeper({
@@ -136,7 +139,10 @@ export class KernelDataPlane {
       firewallChanged: () =>
         void this.#checkAgain(
           () => true,
-          (repair) => repair.host(),
+          async (repair) => {
+            await this.#lookAtHost()
+            await repair.host()
+          },
         ),
       clock,
       log,
@@ -271,14 +277,15 @@ export class KernelDataPlane {
     })
   }
 
-  /** Networks that the kernel refuses, and firewalls that refuse the data plane's rules. */
+  /** Networks that the kernel refuses, firewalls that refuse the data plane's rules, and lost rules of the engine. */
   get problems(): readonly DataPlaneProblem[] {
     const networks = [...this.#state.networks.keys()].flatMap((subject): DataPlaneProblem[] => {
       const message = this.#problemOf(subject)
       return message === '' ? [] : [{ code: 'NETWORK_UNUSABLE', message, subject }]
     })
     const message = this.#hostLink.firewallProblem
-    return message === '' ? networks : [...networks, { code: 'FIREWALL_REFUSES', message, subject: '' }]
+    const refusals = message === '' ? [] : [{ code: 'FIREWALL_REFUSES', message, subject: '' }]
+    return [...networks, ...refusals, ...this.#engineRules.problems]
   }
 
   /** Returns the reason why a network does not work on this node; empty: it works. */
@@ -314,7 +321,7 @@ export class KernelDataPlane {
     return isAuditDue({
       elapsedMs: this.#clock.nowMs() - this.#auditedAtMs,
       calmAudits: this.#calmAudits,
-      isInDoubt: isBlind || hasFailed,
+      isInDoubt: isBlind || hasFailed || this.#engineRules.isInDoubt,
       hasHostChanged: signs !== this.#hostSigns,
     })
   }
@@ -414,13 +421,14 @@ export class KernelDataPlane {
     const base = async () => {
       renamed = await this.#namespace.ensure()
       if (renamed) notes.push(`namespace ${this.#config.namespace}`)
-      const [damage] = await Promise.all([load ? [] : this.#damage(), this.#settings.look(), this.#lookAtHost()])
+      const looked = this.#lookAtHost().then(() => this.#settings.look(this.#survey))
+      const [damage] = await Promise.all([load ? [] : this.#damage(), looked])
       notes.push(...(await this.#settings.dataPlane()), ...damage)
       if (load) await this.#hostLink.renew()
       // the rules are loaded before the links exist, so that no packet passes unfiltered
       if (load || damage.length > 0) await this.#rules.load(this.#state, this.#locals())
       const link = await this.#hostLink.ensure(this.#settings.hostIpv6)
-      if (link.length > 0) await this.#settings.look()
+      if (link.length > 0) await this.#settings.look(this.#survey)
       notes.push(...link)
     }
     const entries = async () => {
@@ -432,8 +440,11 @@ export class KernelDataPlane {
       drift.push(...(await this.#entries.repair()))
     }
     const host = async () => {
-      const [settings, opened] = await Promise.all([this.#settings.host(), this.#hostLink.openFirewalls()])
-      notes.push(...settings, ...opened)
+      const [opened] = await Promise.all([
+        this.#hostLink.openFirewalls(this.#survey, this.#settings.hostUnforwarded),
+        this.#engineRules.look(this.#survey),
+      ])
+      notes.push(...(await this.#settings.host()), ...opened)
       await this.#rules.followHostLinks(this.#state, this.#locals, this.#hostLink.engineBridges, this.#survey)
       notes.push(...(await this.#settings.forwarding()))
       // restarts the watcher, whose monitors are still in the old namespace

@@ -39,9 +39,6 @@ export interface Traffic {
   readonly unserved: number
 }
 
-/** Matches the engine's default names for bridges, but not similar names of other bridges, such as `br-lan`. */
-const ENGINE_BRIDGE = /^br-[0-9a-f]{12}$/
-
 export interface RuleKeeperOptions {
   readonly commands: Commands
   readonly config: DataPlaneConfig
@@ -140,22 +137,14 @@ export class RuleKeeper {
     return this.#runOrLoad(this.#rules.setServedPorts(state, served), state, locals)
   }
 
-  /**
-   * Adapts the rules to the host's other links.
-   * @param named bridges in the engine's iptables rules. They count as the engine's, whatever their names look like.
-   */
+  /** Adapts the rules to the host's other links. */
   async followHostLinks(
     state: DesiredState,
     locals: () => Iterable<LocalAttachment>,
-    named: ReadonlySet<string>,
-    { gatewayBridgeAddress, hasTailscale }: HostSurvey,
+    engineBridges: readonly string[],
+    { gatewayBridgeAddress, hasTailscale, hasIpv6 }: HostSurvey,
   ): Promise<void> {
-    const { stdout } = await this.#commands.host('ip', ['-j', 'link', 'show', 'type', 'bridge'])
-    const bridges = JSON.parse(stdout.trim() || '[]') as readonly { readonly ifname?: string }[]
-    const engineBridges = bridges.flatMap(({ ifname = '' }) =>
-      ENGINE_BRIDGE.test(ifname) || named.has(ifname) ? [ifname] : [],
-    )
-    const links = { engineBridges, gatewayBridgeAddress, hasTailscale }
+    const links = { engineBridges, gatewayBridgeAddress, hasTailscale, lacksIpv6: !hasIpv6 }
     if (isDeepStrictEqual(links, this.#hostLinks)) return
     await this.#runOrLoad(this.#rules.setHostLinks(state, links), state, locals)
     this.#hostLinks = links

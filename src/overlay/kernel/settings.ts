@@ -1,8 +1,10 @@
 // Kernel settings (sysctl) of the data plane's namespace and of the host's. Forwarding is enabled last, after the rules are loaded.
 
+import type { IpFamily } from '../../lib/cidr.ts'
 import type { Log } from '../../lib/log.ts'
 import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import { type Commands, succeed } from './commands.ts'
+import type { HostSurvey } from './host-survey.ts'
 
 type Settings = Readonly<Record<string, string>>
 
@@ -84,6 +86,7 @@ export class KernelSettings {
   readonly #log: Log
   #seen: Record<Namespace, Map<string, string>> = { host: new Map(), dataPlane: new Map() }
   #warned = ''
+  #hasIpv6Address = false
 
   constructor(commands: Commands, config: DataPlaneConfig, log: Log) {
     this.#commands = commands
@@ -97,7 +100,8 @@ export class KernelSettings {
   }
 
   /** Reads the current values. The other methods change only settings whose value is wrong. */
-  async look(): Promise<void> {
+  async look({ hasIpv6 }: HostSurvey): Promise<void> {
+    this.#hasIpv6Address = hasIpv6
     const [host, dataPlane] = await Promise.all([
       this.#read('host', this.hostNames),
       this.#read(
@@ -108,8 +112,9 @@ export class KernelSettings {
     this.#seen = { host, dataPlane }
   }
 
+  /** A host may have IPv6 switched off for all links, and on again for one. */
   get hostIpv6(): boolean {
-    return this.#seen.host.get(IPV6_OFF) === '0'
+    return this.#hasIpv6Address || this.#seen.host.get(IPV6_OFF) === '0'
   }
 
   /**
@@ -126,8 +131,17 @@ export class KernelSettings {
     return this.#set('dataPlane', { ...Object.fromEntries(bridge), ...INNER_FORWARDING })
   }
 
+  /** The families for which `host` will enable forwarding. */
+  get hostUnforwarded(): readonly IpFamily[] {
+    const isOff = (name: string): boolean => this.#seen.host.get(name) === '0'
+    return [
+      ...(isOff(HOST_FORWARDING_V4) ? [4 as const] : []),
+      ...(isOff(HOST_FORWARDING_V6) && this.hostIpv6 ? [6 as const] : []),
+    ]
+  }
+
+  /** Must be called only after the firewalls guard the families of `hostUnforwarded`. */
   async host(): Promise<readonly string[]> {
-    if (this.#seen.host.get(HOST_FORWARDING_V4) === '0') await this.#forwardNothingElse('iptables')
     // a time that the administrator has chosen stays
     const isUntouched = this.#seen.host.get(HALF_CLOSED) === HALF_CLOSED_KERNEL_SECONDS
     const changed = await this.#set('host', {
@@ -138,26 +152,15 @@ export class KernelSettings {
   }
 
   /**
-   * Sets the policy of the FORWARD chain to DROP. Without this, a host that did not forward packets before
-   * would become a router for other machines. The engine does the same when it enables forwarding.
-   */
-  async #forwardNothingElse(tool: 'iptables' | 'ip6tables'): Promise<void> {
-    const result = await this.#commands.host(tool, ['-w', '5', '-P', 'FORWARD', 'DROP']).catch(() => undefined)
-    if (result?.status === 0)
-      this.#log.info({ tool }, 'set the policy of FORWARD to DROP before enabling forwarding on this host')
-  }
-
-  /**
    * Enables IPv6 forwarding on the host. Also changes `accept_ra` from 1 to 2, since a host that forwards IPv6
    * would otherwise ignore router advertisements.
    */
   async #hostIpv6Forwarding(): Promise<readonly string[]> {
-    if (this.#seen.host.get(HOST_FORWARDING_V6) !== '0' || !this.hostIpv6) return []
+    if (!this.hostUnforwarded.includes(6)) return []
     const all = await this.#commands.host('sysctl', ['-a', '-r', '^net\\.ipv6\\.conf\\..*\\.accept_ra$'])
     const listening = parseSettings(all.stdout)
     const kept = [...listening].filter(([name, value]) => value === '1' && !name.includes(`.${this.#config.hostLink}.`))
     for (const [name, value] of kept) this.#seen.host.set(name, value)
-    await this.#forwardNothingElse('ip6tables')
     return this.#set('host', { ...Object.fromEntries(kept.map(([name]) => [name, '2'])), [HOST_FORWARDING_V6]: '1' })
   }
 

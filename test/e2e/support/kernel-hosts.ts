@@ -140,6 +140,34 @@ export class KernelLab {
     return namespace
   }
 
+  /** Another machine on a bridge of the host, which is its router. It has the address `last` in the subnets with the number `subnet`. */
+  neighbour(
+    host: KernelHost,
+    bridge: string,
+    subnet: number,
+    last: number,
+  ): { readonly namespace: string; readonly addresses: readonly string[] } {
+    const namespace = `${host.namespace}${bridge}${last}`
+    const [four, six] = [`192.168.${subnet}.`, `fd00:${subnet}::`]
+    const addressing = (device: string, own: number): string =>
+      `ip addr replace ${four}${own}/24 dev ${device}; ip addr replace ${six}${own}/64 dev ${device} nodad`
+    const script = (where: string, lines: string): string =>
+      inNamespace(where, 'sh', '-ec', `sysctl -qw net.ipv6.conf.default.accept_dad=0; ${lines}`)
+    ip('netns', 'add', namespace)
+    this.#containers.push(namespace)
+    script(namespace, ':')
+    script(
+      host.namespace,
+      `ip link show ${bridge} || ip link add ${bridge} up type bridge; ${addressing(bridge, 1)}
+      ip link add ${bridge}${last} up master ${bridge} type veth peer name eth0 netns ${namespace}`,
+    )
+    script(
+      namespace,
+      `ip link set eth0 up; ${addressing('eth0', last)}; ip route add default via ${four}1; ip route add default via ${six}1`,
+    )
+    return { namespace, addresses: [`${four}${last}`, `${six}${last}`] }
+  }
+
   /** Creates a network with a container on each host, and applies it. */
   async overlay(
     on: OverlayNetwork,

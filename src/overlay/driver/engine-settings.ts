@@ -1,5 +1,4 @@
-// Finds the name servers that the Docker Engine is configured with: `dns` in daemon.json, or `dockerd --dns`. The engine's API does not
-// show them.
+// Reads settings of the Docker Engine that its API does not show, from its command line and its daemon.json.
 
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import { isIP } from 'node:net'
@@ -7,29 +6,44 @@ import { resolve } from 'node:path'
 
 const DEFAULT_CONFIG = '/etc/docker/daemon.json'
 const DEFAULT_DATA_ROOT = '/var/lib/docker'
+/** As Go's strconv.ParseBool reads it. */
+const FALSE = /^(0|f|false)$/i
 
 /**
  * Never throws: the list is empty if the engine has no name servers of its own.
  * @param dataRoot the engine's DockerRootDir, which tells it from other engines on this machine
  */
 export async function engineNameServers(dataRoot: string): Promise<readonly string[]> {
-  const engines = await Promise.all((await enginePids()).map(settingsOfProcess))
+  const engines = await runningEngines()
   const own = engines.find((engine) => `${dataRoot}/`.startsWith(`${engine.dataRoot}/`)) ?? engines[0]
   return (own ?? engineSettings([], await text(DEFAULT_CONFIG))).nameServers
+}
+
+/** The engines in this process's network namespace. Never throws. */
+export async function runningEngines(): Promise<readonly EngineSettings[]> {
+  return Promise.all((await enginePids()).map(settingsOfProcess))
 }
 
 export interface EngineSettings {
   readonly dataRoot: string
   readonly nameServers: readonly string[]
+  /** `iptables`: whether it writes firewall rules. */
+  readonly hasFirewall: boolean
+  /** `ip-masq` */
+  readonly masquerades: boolean
 }
 
 /** @param config content of the engine's daemon.json */
 export function engineSettings(argv: readonly string[], config: string): EngineSettings {
-  const { dns, 'data-root': root } = parsed(config)
+  const file = parsed(config)
+  const { dns, 'data-root': root } = file
+  const isOn = (name: string): boolean => file[name] !== false && !FALSE.test(flagValues(argv, name).at(-1) ?? '')
   const servers = [...flagValues(argv, 'dns').flatMap((list) => list.split(',')), ...(Array.isArray(dns) ? dns : [])]
   return {
     dataRoot: flagValues(argv, 'data-root').at(-1) ?? (typeof root === 'string' ? root : DEFAULT_DATA_ROOT),
     nameServers: servers.filter((server): server is string => typeof server === 'string' && isIP(server) !== 0),
+    hasFirewall: isOn('iptables'),
+    masquerades: isOn('ip-masq'),
   }
 }
 
