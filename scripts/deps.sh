@@ -124,6 +124,8 @@ lab_programs() {
   fi
   if [ -n "$soak" ]; then
     need mmdebstrap mmdebstrap # a machine made anew: test/soak/fresh-machine.test.ts
+    need qemu-system-x86_64 qemu-system-x86 # a machine with its own kernel: test/soak/booted.test.ts
+    need mke2fs e2fsprogs
     need restic restic
     need rpmlint rpmlint
     from_conda docker-buildx 0.34.1 "the test of BuildKit's features is skipped"

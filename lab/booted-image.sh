@@ -1,0 +1,38 @@
+#!/bin/bash
+# Builds the disk of the machine of booted-machine.ts in FOLDER: Debian 13 with its kernel, systemd, Docker Engine and what the .deb needs.
+# It knows no other machine: no mirror, no name server, no time server. Its address comes from the kernel's command line.
+#   booted-image.sh FOLDER    writes disk.img, vmlinuz, initrd.img and root's ssh key
+set -euo pipefail
+folder=$1
+work=$folder.partial
+root=$work/root
+packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,apparmor,systemd-resolved,openssh-server
+packages+=,docker.io,docker-cli,busybox-static,iproute2,nftables,iptables,conntrack,procps,wireguard-tools,rsync
+
+rm -rf "$work"
+mkdir -p "$work"
+ssh-keygen -q -t ed25519 -N '' -f "$work/key"
+# shellcheck disable=SC2016 # mmdebstrap gives its hooks the root
+mmdebstrap --quiet --variant=minbase --include=$packages --dpkgopt=force-unsafe-io \
+  --essential-hook='mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/usr/share/initramfs-tools/modules.d"' \
+  --essential-hook='echo MODULES=list >"$1/etc/initramfs-tools/conf.d/small"' \
+  --essential-hook='printf "%s\n" virtio_pci virtio_blk ext4 crc32c_generic >"$1/usr/share/initramfs-tools/modules.d/disk"' \
+  trixie "$root" "$(bash "$(dirname "$0")/debian-mirror.sh")"
+
+write() { install -D -m 644 /dev/stdin "$root/$1"; }
+write root/.ssh/authorized_keys <"$work/key.pub"
+write etc/hostname <<<booted
+write etc/hosts <<<'127.0.0.1 localhost booted'
+write etc/fstab <<<'/dev/vda / ext4 defaults 0 0'
+write etc/apt/sources.list </dev/null
+write etc/systemd/resolved.conf.d/closed.conf <<<$'[Resolve]\nFallbackDNS='
+write etc/systemd/system.conf.d/slow.conf <<<$'[Manager]\nDefaultTimeoutStartSec=900\nDefaultDeviceTimeoutSec=900'
+ln -sf ../run/systemd/resolve/stub-resolv.conf "$root/etc/resolv.conf"
+chroot "$root" systemctl --quiet enable systemd-networkd systemd-network-generator
+chroot "$root" systemctl --quiet mask systemd-timesyncd apt-daily.timer apt-daily-upgrade.timer
+
+mv "$root"/boot/vmlinuz-* "$work/vmlinuz"
+mv "$root"/boot/initrd.img-* "$work/initrd.img"
+mke2fs -q -t ext4 -d "$root" "$work/disk.img" 6G
+rm -rf "$root" "$folder"
+mv "$work" "$folder"
