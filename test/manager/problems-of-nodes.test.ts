@@ -117,6 +117,17 @@ t.test('an unreachable manager is critical when the quorum is at its edge', asyn
   t.match(problemsOf(c, { hasLeader: false }), { length: 1, 0: { Kind: 'no-leader', Cause: /needs 3 of .* n1, n2/ } })
 })
 
+t.test('a node whose address has another family than most is named', async (t) => {
+  const c = await started(t)
+  const move = (id: string, dataPathAddress: string) => c.changeNode(id, () => ({ dataPathAddress }))
+  for (const id of ['n1', 'n2', 'n3']) await move(id, `fd00::${id.slice(1)}`)
+  t.same(listed(c), [])
+  await move('n1', '10.0.0.1')
+  t.same(listed(c), ['critical node-fault: node n1 has no tunnels to the nodes that use IPv6'])
+  await move('n3', '10.0.0.3')
+  t.same(listed(c), ['critical node-fault: node n2 has no tunnels to the nodes that use IPv4'])
+})
+
 t.test('what a node reports about itself is listed while it is up', async (t) => {
   const c = await started(t, 1)
   const { description } = c.store.get('node', 'n1')!

@@ -8,6 +8,7 @@ import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { toSecond } from '../volumes/volume-texts.ts'
+import { otherFamilies } from './address-families.ts'
 import { whyNode } from './nodes.ts'
 import { isOfPaths } from './paths.ts'
 import { command, type Finding, isAway, ofNode } from './problem.ts'
@@ -31,7 +32,7 @@ const OF_PORTS: ReadonlySet<string> = new Set(['PORT_IN_USE', ADDRESS_NOT_HERE])
 export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson[] {
   // What an absent node has last said is outdated.
   const present = view.list('node').filter((node) => node.status.state !== 'down' && !isAway(node, nowMs))
-  return present.flatMap((node) =>
+  const faults = present.flatMap((node) =>
     Object.entries(FAULTS).flatMap(([part, faultOf]) => {
       const fault = faultOf(node, nowMs)
       if (!fault) return []
@@ -39,6 +40,7 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
       return ofNode(node, part, { ...fault, Summary, Command: fault.Command ?? whyNode(view, node), Since: '' })
     }),
   )
+  return [...faults, ...otherFamilies(view, present)]
 }
 
 function engine({ spec, description: { EngineProblem } }: Node): Fault | undefined {
