@@ -22,7 +22,7 @@ export interface PortWatchOptions {
 /** The pause between two looks is this share of the time so far, within the limits. */
 const PACE = {
   waiting: { share: 1 / 20, leastMs: 20, mostMs: 250 },
-  running: { share: 1 / 3, leastMs: 500, mostMs: 60_000 },
+  running: { share: 1 / 2, leastMs: 500, mostMs: 300_000 },
 }
 
 export class PortWatch {
