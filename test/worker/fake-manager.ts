@@ -182,6 +182,9 @@ export class FakeManager {
       case 'leaving':
       case 'witness':
       case 'image-request':
+      case 'present':
+      case 'clone':
+      case 'managers':
       case 'applied':
         return
     }
