@@ -17,7 +17,7 @@ import type { FoundCopies, FoundVolume } from '../../src/api/volumes/orders.ts'
 import { clusterEvent } from '../../src/manager/control/events.ts'
 import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
-import { updated } from '../../src/manager/volumes/binding.ts'
+import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'
 import { volumeProblems } from '../../src/manager/volumes/problems.ts'
 import { volumeHolds } from '../../src/manager/volumes/retirement.ts'
@@ -297,6 +297,18 @@ t.test('advice names a node by its id while its machine has two nodes', async (t
   for (const id of ['n1', 'n2'])
     await c.changeNode(id, ({ description }) => ({ description: { ...description, Hostname: 'twice' } }))
   t.equal(volumeReference(c.store, record(c)), 'n1/data')
+})
+
+t.test('a task waits for a node with kept data of its volume, until that node is down', async (t) => {
+  const c = await restored()
+  const spec = { Name: 'data.moved-20260101-000000', Labels: { [KEPT_LABEL]: 'data' } }
+  await c.write([{ kind: 'create', object: newVolume('kept', { spec, nodeId: 'n3', storage: 'plain' }) }])
+  await hear(c, 'n1', [{ lineage: OLD }])
+  await hear(c, 'n2', [], copies(record(c).id, first.copy))
+  t.equal(await places(c), '')
+  t.match(waitText(c), /^waiting for node n3, which has not reported/)
+  await c.takeDown('n3')
+  t.equal(await places(c), 'n1')
 })
 
 t.test('data that has moved since the backup waits for the nodes with copies of its parent', async (t) => {

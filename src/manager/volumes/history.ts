@@ -54,10 +54,13 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
     holders.some((id) => id !== volume.nodeId && !listed.includes(id) && !isUnheard(view, id))
   const hasJoinedLater = (id: string): boolean =>
     id !== volume.nodeId && !view.get('node', id) && !history.nodeIds.includes(id)
+  // `volume use` may have made kept data the volume. That is rare, so only a node that may be about to report is waited for.
+  const keepers = view.volumesKeptFrom(volume.spec.Name).map(({ nodeId }) => nodeId)
   return [
     ...new Set([
       ...holders.filter((id) => isUnheard(view, id) || hasJoinedLater(id)),
       ...(volume.formerHolders ?? []).filter((id) => isUnheard(view, id)),
+      ...keepers.filter((id) => isUnheard(view, id) && !isDown(view.get('node', id))),
       ...(isAnywhere ? unheardNodes(view).map(({ id }) => id) : []),
     ]),
   ]
