@@ -147,8 +147,9 @@ export class ConsensusMember {
         // The only manager has nobody to ask, and a leader with a new address cannot reach itself at the stored one.
         if (what === 'refresh' && manager.isLeader)
           return await manager.refreshMember({ ...request, nodeId: manager.nodeId })
-        // A leader is a member already: only its note of the join is lost.
-        if (what === 'add' && manager.isLeader) return await manager.addMember({ ...request, nodeId: manager.nodeId })
+        // An only manager that leads is a member already: just its note of the join is lost.
+        if (what === 'add' && !target && manager.isLeader)
+          return await manager.addMember({ ...request, nodeId: manager.nodeId })
         if (target) {
           await this.#options.ask(target, what, request, signal)
           return
