@@ -30,7 +30,7 @@ const KINDS: ReadonlySet<string> = new Set<ManagerMessage['kind']>(['redirect'])
 export function cloneError(nodeId: string): CodedError {
   return new CodedError(
     'NODE_CLONED',
-    `this machine is a clone: another one is already node ${nodeId}, so this one runs no tasks. To make it a node of its own, run "swarm leave --force" here, then join with a token`,
+    `this machine is a clone: another one is already node ${nodeId}, so this one runs no tasks. Check with "node ls" on a manager that the other machine is the one to keep. To make this one a node of its own, run "swarm leave --force" here, then join with a token`,
   )
 }
 

@@ -25,6 +25,7 @@ const EXCUSED: Readonly<Record<string, number>> = {
   // the last parts of advice that is put together, as the next test does
   'api/retirement.ts': 1,
   'manager/control/volume-upkeep.ts': 1,
+  'manager/membership/damage-advice.ts': 2,
   'manager/volumes/choice-texts.ts': 2,
   'manager/volumes/retirement.ts': 2,
   'manager/volumes/stack-data.ts': 1,

@@ -16,16 +16,16 @@ export class WorkerDamage {
   readonly #random: SeededRandom
   /** by node id: sets the disk back to a moment at which a task had just been assigned */
   readonly #snapshots = new Map<string, () => void>()
-  /** tasks that the managers have deleted */
-  readonly #deleted = new Set<string>()
-  /** node and task, for those that were deleted and had no container when the node's storage was damaged */
+  /** tasks that the managers have deleted, and after how many restores */
+  readonly #deleted = new Map<string, number>()
+  /** Tasks that were deleted and had no container when their node's storage was damaged. A restore may bring them back. */
   readonly #barred = new Set<string>()
 
   constructor(cluster: SimulatedCluster, random: SeededRandom) {
     this.#cluster = cluster
     this.#random = random
     cluster.observers.add(({ old, new: task }) => {
-      if (old?.kind === 'task' && !task) this.#deleted.add(old.id)
+      if (old?.kind === 'task' && !task) this.#deleted.set(old.id, cluster.rewinds)
       if (task?.kind !== 'task' || task.status.state !== 'preparing' || this.#snapshots.has(task.nodeId)) return
       const machine = cluster.machines.find(({ files }) => files?.nodeId === task.nodeId)
       if (machine) this.#snapshots.set(task.nodeId, machine.workerDisk.freeze())
@@ -34,7 +34,7 @@ export class WorkerDamage {
       const { onProgram } = engine
       engine.onProgram = (task, event) => {
         onProgram(task, event)
-        if (event.kind !== 'start' || !this.#barred.has(`${task.nodeId} ${task.id}`)) return
+        if (event.kind !== 'start' || !this.#barred.has(`${cluster.rewinds} ${task.nodeId} ${task.id}`)) return
         cluster.guard(() => {
           throw new ClusterViolation('a damaged worker starts no forgotten task', task.id)
         })
@@ -64,7 +64,7 @@ export class WorkerDamage {
     if (damage === 'older') setBack?.()
     else machine.workerDisk.erase()
     const present = new Set(machine.engine.containers().map(({ taskId }) => taskId))
-    for (const id of this.#deleted) if (!present.has(id)) this.#barred.add(`${nodeId} ${id}`)
+    for (const [id, rewinds] of this.#deleted) if (!present.has(id)) this.#barred.add(`${rewinds} ${nodeId} ${id}`)
     machine.start()
   }
 }

@@ -52,7 +52,7 @@ export class DockerRecorder {
   }
 
   #reply(method: string, path: string): { readonly status: number; readonly json?: unknown } {
-    if (path === '/_ping') return { status: 200 }
+    if (path === '/_ping' || path.endsWith('/logs')) return { status: 200 }
     if (method === 'POST' && path.endsWith('/create')) return { status: 201, json: { ID: 'created', Id: 'created' } }
     if (method === 'POST' && path === '/swarm/init') return { status: 200, json: 'node1' }
     if (method !== 'GET') return { status: 200, json: {} }
