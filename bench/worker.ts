@@ -54,6 +54,7 @@ async function managed(engine: WorkerEngine, image: string, concurrency: number)
       if (status.state === 'running' && running.add(task.id).size === containers) done()
     },
   })
+  manager.confirm()
   const abort = new AbortController()
   const listed = new Promise<void>((resolve) => {
     const watcher = Object.assign(Object.create(manager) as TaskManager, {

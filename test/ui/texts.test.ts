@@ -25,7 +25,7 @@ t.test('a real shell reads a shown command as the same words', async (t) => {
 t.test('every name has an address, and a damaged address leads to the overview', async (t) => {
   for (const name of ['shop', 'a/b', '100%', '#?', 'ü x'])
     t.same(placeOf(linkTo('stack', name)), { view: 'stack', name })
-  for (const fragment of ['', '#/', '#/stack/', '#/stack/%', '#/node/n1'])
+  for (const fragment of ['', '#/', '#/stack/', '#/stack/%', '#/task/t1'])
     t.same(placeOf(fragment), { view: 'overview' })
 })
 

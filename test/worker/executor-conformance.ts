@@ -283,6 +283,7 @@ export async function executorConformance(t: Test, bench: Workbench): Promise<vo
       order: (task) => makeOrder(task),
       onStatus: (task, status) => reports.set(task.id, [...(reports.get(task.id) ?? []), status]),
     })
+    manager.confirm()
     const abort = new AbortController()
     const watch = executor.watch(manager, abort.signal)
     const assign = (fixture: Fixture) => {
