@@ -6,7 +6,9 @@ import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/clock.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
 import { allocateNetwork } from '../../src/manager/allocator/subnets.ts'
+import { ServicePlan } from '../../src/manager/orchestrator/service-plan.ts'
 import { isLive } from '../../src/manager/orchestrator/slots.ts'
 import { aNetwork } from '../support/objects.ts'
 import { ReleasedStack } from './support/released-stack.ts'
@@ -396,5 +398,24 @@ t.test('in a full network, the old task runs until its node has the new image', 
   t.equal(cluster.service('web').updateStatus?.Message, 'update holds: No such image: ok:v=2')
   await pulled('')
   t.same([old(cluster).length, fresh(cluster).length], [0, 1])
+  await cluster.stop()
+})
+
+t.test('of two successors that were created in the same moment, only one starts', async (t) => {
+  const cluster = await started(spec(1))
+  await cluster.stop()
+  const context = { nowMs: cluster.clock.wallMs(), random: new SeededRandom(1) }
+  const plan = new ServicePlan(cluster.store, cluster.service('web'), context)
+  const [first] = serving(cluster)
+  const origin = { kind: 'volume', predecessorId: first!.id } as const
+  const successor = (followsPredecessor: boolean) =>
+    plan.create({ slot: 1, nodeId: '', desiredState: 'ready', followsPredecessor, origin })
+  await cluster.write([successor(true), successor(false), ...plan.stop(first!, 'shutdown')])
+  cluster.elect()
+  await cluster.clock.advance(10_000)
+  const begun = cluster.events.flatMap(({ new: task }) =>
+    task?.kind === 'task' && task.status.state === 'starting' ? task.id : [],
+  )
+  t.same([new Set(begun).size, serving(cluster).length], [2, 1], 'the first task and one successor')
   await cluster.stop()
 })

@@ -16,7 +16,18 @@ import { failuresWith, isDelayed, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs
 import { shouldRestart } from './restart-policy.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { isGlobal, isJob, stopGraceMs } from './service-settings.ts'
-import { dueMs, hasEnded, isDown, isInvalidNode, isLive, isRunning, mayRun, type Slot } from './slots.ts'
+import {
+  dueMs,
+  hasEnded,
+  isDown,
+  isInvalidNode,
+  isLive,
+  isOlder,
+  isRunning,
+  isStarting,
+  mayRun,
+  type Slot,
+} from './slots.ts'
 import { isPaused, runOf } from './update-run.ts'
 
 /** Time for the engine to end a container that was killed after its grace period. After that, the successor starts anyway. */
@@ -204,8 +215,9 @@ export function startsAtLatestMs(successor: Task, predecessors: readonly Task[])
 /** Raises the task's desired state from READY to RUNNING when its delay is over and the previous tasks have stopped. */
 export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean {
   if (isDelayed(plan, task)) return false
-  if (awaitsTurn(slot, task) && plan.startsFirst && !isMovingIn(plan.service, task)) {
-    // The order has changed since the task was placed, perhaps in the room of the old one.
+  // The order may have changed since the task was placed, perhaps in the room of the old one.
+  const isOutOfOrder = awaitsTurn(slot, task) && plan.startsFirst && !isMovingIn(plan.service, task)
+  if (isOutOfOrder || isSecondSuccessor(plan, slot, task)) {
     plan.add(...dismiss(plan, task))
     return true
   }
@@ -225,6 +237,13 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
   }
   plan.add(plan.update(task, { desiredState: plan.runningState }))
   return true
+}
+
+/** An update, a rebalancing and a volume's move may each have given the old task a successor in the same moment. Only one may start. */
+function isSecondSuccessor(plan: ServicePlan, slot: Slot, task: Task): boolean {
+  const isAhead = (other: Task): boolean =>
+    isStarting(other) && standsInFor(plan, other) && (other.desiredState !== 'ready' || isOlder(task, other))
+  return !isJob(plan.service.spec) && !plan.isDirty(task) && slot.live.some((other) => other !== task && isAhead(other))
 }
 
 /** The rebalancer limits the moves when it begins them, so a move needs no further turn. */
