@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { DAMAGES, damageFile } from '../support/file-damage.ts'
-import { variants } from '../support/soak.ts'
+import { DAMAGES, type Damage, damageFile } from '../support/file-damage.ts'
+import { quickOrFull, variants } from '../support/soak.ts'
 import { DamagedNode } from './support/damaged-node.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { electionsSince, markLogs, newestRaftFile } from './support/raft-log.ts'
@@ -128,7 +128,7 @@ t.test('a follower whose files are all damaged at once goes on with the same con
   const [follower = n1] = others(leader)
   const node = new DamagedNode(cluster, follower, leader)
   await node.prepare()
-  for (const damage of DAMAGES) {
+  for (const damage of quickOrFull<readonly Damage[]>(['a wrong byte'], DAMAGES)) {
     await node.damage(damage, (name) => !name.endsWith('.copy'))
     await node.check()
     const isManager = async () => (await cluster.swarmState(follower)).ControlAvailable
