@@ -3,7 +3,7 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { checked, withChecksum } from '../../lib/checksum.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { type Clock, SystemClock } from '../../lib/clock.ts'
 import { writeFileDurably } from '../../lib/durable-file.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -28,8 +28,9 @@ export function withCopy(path: string): readonly [string, string] {
 }
 
 export async function writeMirrored(path: string, text: string): Promise<void> {
-  const serials = (await versionsOf(path)).map(({ serial = 0 }) => serial)
-  const stored = withChecksum(text, Math.max(...serials) + 1)
+  const last = Math.max(...(await versionsOf(path)).map(({ serial = 0 }) => serial))
+  // A new file must win over one of an earlier membership.
+  const stored = withChecksum(text, last > 0 ? last + 1 : Math.floor(new SystemClock().wallMs()))
   for (const each of withCopy(path)) await writeFileDurably(each, stored, 0o600)
 }
 
@@ -48,10 +49,14 @@ export async function mendMirrored(file: MirroredFile, clock: Clock, log: Log): 
   const [newer, other] = (copy.serial ?? -1) > (own.serial ?? -1) ? [copy, own] : [own, copy]
   if (!isForeign && newer.serial === undefined) return false
   try {
-    if (isForeign) await writeMirrored(file.path, text)
-    else if (newer.text !== undefined && newer.text !== other.text) {
-      // An older version is not kept: with autolock, it may show a key that has been encrypted since.
-      const folder = other.serial === undefined ? await setAside([other.path], clock.wallMs()) : undefined
+    if (isForeign) {
+      // An old file that somebody has put back looks the same as one that an older version has just written.
+      if (copy.serial !== undefined) await setAside([copy.path], clock.wallMs())
+      await writeMirrored(file.path, text)
+    } else if (newer.text !== undefined && newer.text !== other.text) {
+      // Only the copy of an interrupted write is not kept: with autolock, it may show a key that this write has encrypted.
+      const isInterrupted = other === copy && copy.serial !== undefined && own.serial === copy.serial + 1
+      const folder = isInterrupted ? undefined : await setAside([other.path], clock.wallMs())
       await writeFileDurably(other.path, newer.text, 0o600)
       log.warn({ path: other.path, from: newer.path, folder }, 'replaced a missing, damaged or outdated file')
     }
