@@ -315,6 +315,8 @@ export interface NodeDescription {
   readonly ApiAddress?: string
   /** Why this manager could not write its last scheduled backup; undefined if there is no problem. */
   readonly BackupProblem?: string
+  /** With autolock: the folders that were set aside and still have unsealed keys, as a text for users. */
+  readonly ClearKeys?: string
   /** Why the Docker Engine does not answer; undefined if it does. */
   readonly EngineProblem?: string
   /** Set earlier than `EngineProblem`, also during a restart; see api/engine-outage.ts. undefined from older workers. */

@@ -9,12 +9,13 @@ import { keptLogSettings, type TaskSocketKind } from '../api/cluster-settings.ts
 import type { ManagerAddress } from '../api/dispatcher.ts'
 import { withVariantNames } from '../api/images/built-image.ts'
 import type { Task } from '../api/objects.ts'
-import type { SwarmSpec } from '../api/spec.ts'
+import type { NodeDescription, SwarmSpec } from '../api/spec.ts'
 import { sleep } from '../lib/clock.ts'
 import type { Dialer } from '../lib/connection.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import { tlsPeerSockets } from '../lib/peer-sockets.ts'
 import { Scope } from '../lib/scope.ts'
+import { someOf } from '../lib/some-of.ts'
 import { PeerClient } from '../lib/tls-request.ts'
 import { VERSION } from '../lib/version.ts'
 import { WsDialer } from '../lib/ws-connection.ts'
@@ -45,6 +46,7 @@ import { ContainerAttachments } from './container-attachments.ts'
 import { disksOf } from './disk/disk-level.ts'
 import { unusedImagesFile } from './disk/unused-images-file.ts'
 import { usageFile } from './disk/usage-file.ts'
+import { foldersWithClearKeys } from './identity/clear-keys.ts'
 import { reportingClock } from './identity/clock-report.ts'
 import { CurrentIdentity, certificateOf, type Identity } from './identity/identity.ts'
 import type { IdentityFile } from './identity/identity-file.ts'
@@ -220,6 +222,7 @@ export class ClusterNode {
         TLSInfo: this.#tlsInfo(),
         ...(disk.state.pressure.length > 0 && { DiskPressure: disk.state.pressure }),
         ...(this.#managerRole.backups?.problem && { BackupProblem: this.#managerRole.backups.problem }),
+        ...(options.identityFile.unlockKey && clearKeys(directory)),
         ...overdueCertificate(this.#identity.parsed.certificate, clock.wallMs()),
         ...this.#memory.description(),
         ...this.#agent.requests.description(),
@@ -500,4 +503,9 @@ export class ClusterNode {
     this.#options.log.info({ role }, 'the role of this node or the root CA has changed: renewing the certificate')
     this.#renewer.requestRenewal()
   }
+}
+
+function clearKeys(directory: string): Pick<NodeDescription, 'ClearKeys'> {
+  const folders = foldersWithClearKeys(directory)
+  return folders.length > 0 ? { ClearKeys: someOf(folders, 3) } : {}
 }

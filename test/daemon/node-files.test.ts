@@ -2,7 +2,9 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
+import { foldersWithClearKeys } from '../../src/daemon/identity/clear-keys.ts'
 import { IdentityFile } from '../../src/daemon/identity/identity-file.ts'
 import { MembershipFile, newMembership } from '../../src/daemon/identity/membership-file.ts'
 import { RecordKeyFile } from '../../src/daemon/identity/record-key-file.ts'
@@ -60,6 +62,33 @@ for (const [name, unlockKey] of Object.entries({ clear: undefined, locked: rando
     }
   })
 }
+
+t.test('the key of an earlier membership does not replace the present one', async (t) => {
+  const { directory, files, older, open } = await promoted(t)
+  const { recordKeyFile } = files
+  await recordKeyFile.remove()
+  await delay(5)
+  const keys = await recordKeyFile.load(undefined)
+  await damageFile(recordKeyFile.path, 'older', older.get('raft.key'))
+  await open()
+  t.strictSame((await recordKeyFile.load(undefined)).ring.current, keys.ring.current)
+
+  const good = readFileSync(recordKeyFile.path)
+  writeFileSync(recordKeyFile.path, `old:${Buffer.alloc(32).toString('base64')}\n`)
+  await open()
+  t.ok(
+    [...(await filesBelow(directory)).values()].some((bytes) => good.equals(bytes)),
+    'it is kept, if the other one has no serial number',
+  )
+})
+
+t.test('folders that were set aside with unsealed keys are found', async (t) => {
+  const { directory, files, open } = await promoted(t)
+  t.same(foldersWithClearKeys(directory), [])
+  await damageFile(files.recordKeyFile.path, 'a wrong byte', undefined, 0.9)
+  await open()
+  t.match(foldersWithClearKeys(directory), [/damaged-\d+$/])
+})
 
 t.test('if a file and its copy are damaged, both stay, and the advice deletes nothing', async (t) => {
   for (const name of ['identity.json', 'membership.json']) {

@@ -40,7 +40,7 @@ function withText(value: Fields, name: string): Fields {
 }
 
 function description(value: unknown): Fields {
-  const problems = ['VolumeProblem', 'BackupProblem', 'EngineProblem', 'CertificateExpires']
+  const problems = ['VolumeProblem', 'BackupProblem', 'ClearKeys', 'EngineProblem', 'CertificateExpires']
   return ['Hostname', 'SwarmdVersion', 'ApiAddress', ...problems].reduce(
     withText,
     withTroubles(fields(value, 'description')),

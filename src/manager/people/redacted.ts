@@ -112,6 +112,7 @@ function cluster(stored: Cluster): Cluster {
 function node(stored: Node): Node {
   const {
     BackupProblem: _target,
+    ClearKeys: _places,
     Proxy: _everyonesRoutes,
     FailingRoutes: _everyones,
     ...description

@@ -6,6 +6,8 @@ import { PROXY_SERVICE } from '../../api/http/route.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { mayRun } from '../orchestrator/slots.ts'
+import { wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { toSecond } from '../volumes/volume-texts.ts'
 import { otherFamilies } from './address-families.ts'
@@ -16,7 +18,7 @@ import { command, type Finding, isAway, ofNode } from './problem.ts'
 /** `Summary` follows the node's name. */
 type Fault = Omit<Finding, 'Since' | 'Command'> & { readonly Command?: string }
 
-const FAULTS: Readonly<Record<string, (node: Node, nowMs: number) => Fault | undefined>> = {
+const FAULTS: Readonly<Record<string, (node: Node, nowMs: number, view: StoreView) => Fault | undefined>> = {
   engine,
   network,
   firewall,
@@ -24,6 +26,7 @@ const FAULTS: Readonly<Record<string, (node: Node, nowMs: number) => Fault | und
   disk,
   certificate,
   backup,
+  keys,
 }
 
 /** The service that publishes the port has these problems. */
@@ -34,7 +37,7 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
   const present = view.list('node').filter((node) => node.status.state !== 'down' && !isAway(node, nowMs))
   const faults = present.flatMap((node) =>
     Object.entries(FAULTS).flatMap(([part, faultOf]) => {
-      const fault = faultOf(node, nowMs)
+      const fault = faultOf(node, nowMs, view)
       if (!fault) return []
       const Summary = `node ${node.description.Hostname || node.id} ${fault.Summary}`
       return ofNode(node, part, { ...fault, Summary, Command: fault.Command ?? whyNode(view, node), Since: '' })
@@ -43,14 +46,17 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
   return [...faults, ...otherFamilies(view, present)]
 }
 
-function engine({ spec, description: { EngineProblem } }: Node): Fault | undefined {
-  if (!EngineProblem || spec.Availability === 'drain') return undefined
+function engine({ id, spec, description }: Node, _nowMs: number, view: StoreView): Fault | undefined {
+  const isDrained = spec.Availability === 'drain'
+  // An older worker does not look which containers are left.
+  const holdsDrain = isDrained && description.EngineOutage !== undefined && wholeView(view).tasksOfNode(id).some(mayRun)
+  if (!description.EngineProblem || (isDrained && !holdsDrain)) return undefined
   return {
     Kind: 'node-fault',
-    Severity: 'critical',
+    Severity: isDrained ? 'warning' : 'critical',
     Summary: 'has a Docker Engine that does not answer, so it can neither start nor stop tasks',
-    Cause: EngineProblem,
-    Advice: 'Restart Docker on that node, or drain the node.',
+    Cause: description.EngineProblem,
+    Advice: `Restart Docker on that node${isDrained ? ', so that its drain can end' : ', or drain the node'}.`,
   }
 }
 
@@ -116,6 +122,17 @@ function certificate({ description: { CertificateExpires } }: Node, nowMs: numbe
     Cause: `it is valid until ${toSecond(CertificateExpires)}`,
     Advice: 'Look for "could not renew the certificate" in the log of its swarmd, and check its clock.',
     Command: '',
+  }
+}
+
+function keys({ description: { ClearKeys } }: Node): Fault | undefined {
+  if (!ClearKeys) return undefined
+  return {
+    Kind: 'node-fault',
+    Severity: 'warning',
+    Summary: 'has earlier keys on its disk that autolock does not protect',
+    Cause: `they were set aside in ${ClearKeys}`,
+    Advice: 'Move these folders to a safe place, or delete them if the cluster has all that it needs.',
   }
 }
 
