@@ -168,6 +168,18 @@ t.test('a drain ends the wait for its node, and the removal of other nodes ends 
   t.same(states(cluster), { down: 1, unknown: 59, ready: 40 })
 })
 
+t.test('a node that has returned after a restore is not awaited by the next leader', async (t) => {
+  const awaitedUntil = '2999-01-01T00:00:00.000000000Z'
+  const cluster = await Dispatched.start(node('w1', { awaitedUntil }))
+  await sessions(cluster, ['w1'])
+  await cluster.clock.advance(1_000)
+  await cluster.stopLeading()
+  cluster.lead()
+  await cluster.clock.advance(60_000)
+  t.equal(cluster.store.get('node', 'w1')?.status.state, 'down')
+  await cluster.stopLeading()
+})
+
 t.test('nodes that a restore has awaited in vain stay bypassed when they are spared', async (t) => {
   const cluster = await Dispatched.start(...IDS.map((id) => node(id)))
   await cluster.stopLeading()
