@@ -31,6 +31,7 @@ import { FailureCounts, type Failures } from './failure-counts.ts'
 import type { AcmeClient } from './http/acme-client.ts'
 import { Leadership } from './leadership.ts'
 import type { Problem } from './loop/controller.ts'
+import { endedReleases } from './membership/ended-releases.ts'
 import { admitLevel } from './membership/feature-level.ts'
 import { forcedChanges } from './membership/forced-cluster.ts'
 import { newHistory } from './membership/new-history.ts'
@@ -402,6 +403,7 @@ export class Manager {
       }
       apply([changes])
       apply(newHistory(this.store, raftId))
+      apply(endedReleases(this.store, this.#options.clock.wallMs(), 'the cluster was forced to go on with one manager'))
     }
     await this.raft.beginAnew({ id: raftId, address }, change, from)
   }

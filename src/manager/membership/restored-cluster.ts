@@ -16,6 +16,7 @@ import { isMigration, withoutRun } from '../orchestrator/migrations.ts'
 import { isStarting, mayRun } from '../orchestrator/slots.ts'
 import { Store } from '../store/store.ts'
 import type { Change, Transaction } from '../store/types.ts'
+import { endedReleases } from './ended-releases.ts'
 import { OWN_FEATURE_LEVEL } from './feature-level.ts'
 import { forcedChanges } from './forced-cluster.ts'
 import { newHistory } from './new-history.ts'
@@ -82,7 +83,10 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
   apply(store, index, wallMs, [...(former ? [] : [{ kind: 'create' as const, object: node }])])
   apply(store, index, wallMs, forcedChanges(store, node.id, manager, {}, random))
   apply(store, index, wallMs, awaiting(store, options, node.id))
-  for (const transaction of [...newHistory(store, raftId), ...endedReleases(store, wallMs)])
+  for (const transaction of [
+    ...newHistory(store, raftId),
+    ...endedReleases(store, wallMs, 'the cluster was restored from a backup'),
+  ])
     apply(store, index, wallMs, transaction)
   for (const transaction of idleMigrations(store)) apply(store, index, wallMs, transaction)
   const identity = { nodeId: node.id, clusterId: cluster.id, role: 'manager' as const }
@@ -117,30 +121,6 @@ function awaiting(store: Store, { host, wallMs, awaitNodesMs }: RestoreOptions, 
   return others.map(
     (node): Change => ({ kind: 'update', object: { ...node, awaitedUntil }, expectedVersion: node.meta.version }),
   )
-}
-
-/**
- * Nobody expects a deployment to go on days later, and its migrations may have run since the backup. A failed release would go on when
- * its service recovers, so it ends too if it has steps left.
- */
-function endedReleases(store: Store, wallMs: number): readonly Transaction[] {
-  const open = store.list('release').filter(({ stack, id, state, steps }) => {
-    const hasStepsLeft = steps.some((step) => step.state === 'waiting')
-    return state === 'running' || (state === 'failed' && hasStepsLeft && store.releasesOf(stack).at(-1)?.id === id)
-  })
-  const ids = new Set(open.map(({ id }) => id))
-  const hooks = store.list('service').filter(({ preStartOf }) => preStartOf && ids.has(preStartOf.releaseId))
-  const end = {
-    state: 'overtaken',
-    reason: 'the cluster was restored from a backup: deploy again, or roll back',
-    endedAt: formatTime(wallMs),
-  } as const
-  return packChanges([
-    ...open.map(
-      (one): Transaction => [{ kind: 'update', object: { ...one, ...end }, expectedVersion: one.meta.version }],
-    ),
-    ...hooks.map(({ id }): Transaction => [{ kind: 'remove', objectKind: 'service', id }]),
-  ])
 }
 
 /** A migration that the backup shows as unfinished may have run since, and newer ones after it. */
