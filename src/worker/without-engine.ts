@@ -40,14 +40,12 @@ export function fateWithoutEngine(known: LastKnown, runs: boolean | undefined, l
   const mayRun = hasBegun && (isCreated || !container) && !loss?.isShuttingDown
   if (mayRun && (status.state === 'running' || writesToMount(task))) return 'unsettled'
   // An engine without live-restore would call the task failed too.
-  if (hasBegun && mayComplete(task, status) && loss?.hasLiveRestore !== false) return 'unsettled'
+  if (hasBegun && mayComplete(task) && loss?.hasLiveRestore !== false) return 'unsettled'
   if (!isToRun(task.desiredState)) return 'shutdown'
   return hasBegun ? 'failed' : 'rejected'
 }
 
-/** Whether the exit code decides if the work is done again, as for a migration. A program that has listened is a server. */
-function mayComplete({ jobIteration, spec }: Task, { listeningPorts = [] }: TaskStatus): boolean {
-  return (
-    jobIteration !== undefined || ((spec.RestartPolicy?.Condition || 'any') !== 'any' && listeningPorts.length === 0)
-  )
+/** Whether the exit code decides if the work is done again, as for a migration. */
+function mayComplete({ jobIteration, spec }: Task): boolean {
+  return jobIteration !== undefined || (spec.RestartPolicy?.Condition || 'any') !== 'any'
 }
