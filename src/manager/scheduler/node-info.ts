@@ -80,6 +80,13 @@ export class NodeInfo implements Room {
     return this.#active
   }
 
+  /** To how many nodes its tunnels are broken. One alone counts as none, because the fault may be at the other end. */
+  get cutPeers(): number {
+    const paths = this.node.dataPath?.brokenPaths
+    const count = paths ? new Set(paths.map(({ nodeId }) => nodeId)).size : 0
+    return count > 1 ? count : 0
+  }
+
   activeOf(serviceId: string): number {
     return this.#activeByService.get(serviceId) ?? 0
   }

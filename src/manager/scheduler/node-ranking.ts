@@ -17,6 +17,7 @@ interface Entry {
   readonly info: NodeInfo
   readonly id: string
   readonly active: number
+  readonly cutPeers: number
   readonly refusing: Filter | undefined
   /** the node's values for the placement preferences */
   readonly group: string
@@ -84,7 +85,7 @@ export class NodeRanking {
   #judge(info: NodeInfo): Entry {
     const refusing = firstRefusing(this.#filters, info)
     const group = this.#spread.length === 0 ? '' : JSON.stringify(this.#spread.map((valueFor) => valueFor(info)))
-    return { info, id: info.node.id, active: info.active, refusing, group }
+    return { info, id: info.node.id, active: info.active, cutPeers: info.cutPeers, refusing, group }
   }
 
   #note(entry: Entry): void {
@@ -109,12 +110,12 @@ export class NodeRanking {
 }
 
 function isSame(a: Entry, b: Entry): boolean {
-  return a.info === b.info && a.active === b.active && a.refusing === b.refusing && a.group === b.group
+  return a.info === b.info && byRank(a, b) === 0 && a.refusing === b.refusing && a.group === b.group
 }
 
 /** The order of placement.ts, for nodes without tasks and failures of the service. */
 function byRank(a: Entry, b: Entry): number {
-  return a.active - b.active || (a.id < b.id ? -1 : Number(a.id > b.id))
+  return a.cutPeers - b.cutPeers || a.active - b.active || (a.id < b.id ? -1 : Number(a.id > b.id))
 }
 
 /** Where the entry is, or belongs. */

@@ -1,7 +1,7 @@
 // Chooses nodes for a group of equal tasks. The tasks are spread evenly over the values of each placement preference.
 // Among nodes with the same values, the node with the fewest tasks of the service comes first, then the node with the
-// fewest tasks in all, then the lower node id. Nodes where this version of the service keeps failing come last. Pure,
-// so the same state gives the same placement.
+// fewest tasks in all, then the lower node id. Nodes where this version of the service keeps failing come last, and before
+// them those with broken tunnels. Pure, so the same state gives the same placement.
 
 import { compareText } from '../../lib/compare-text.ts'
 import { labelOf } from './constraint.ts'
@@ -124,6 +124,7 @@ interface Ranked {
   readonly info: NodeInfo
   readonly id: string
   readonly failures: number
+  readonly cutPeers: number
   readonly ofService: number
   readonly active: number
 }
@@ -133,11 +134,18 @@ function ranked(info: NodeInfo, { serviceId, specVersion, nowMs, replaced }: Pla
   const failures = recent >= MAX_FAILURES ? recent : 0
   const { id } = info.node
   const leaving = replaced?.get(id) ?? 0
-  return { info, id, failures, ofService: info.activeOf(serviceId) - leaving, active: info.active - leaving }
+  return {
+    info,
+    id,
+    failures,
+    cutPeers: info.cutPeers,
+    ofService: info.activeOf(serviceId) - leaving,
+    active: info.active - leaving,
+  }
 }
 
 function before(a: Ranked, b: Ranked): boolean {
-  const order = a.failures - b.failures || a.ofService - b.ofService || a.active - b.active
+  const order = a.failures - b.failures || a.cutPeers - b.cutPeers || a.ofService - b.ofService || a.active - b.active
   return order < 0 || (order === 0 && a.id < b.id)
 }
 
