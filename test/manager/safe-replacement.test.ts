@@ -11,6 +11,7 @@ import { allocateNetwork } from '../../src/manager/allocator/subnets.ts'
 import { ServicePlan } from '../../src/manager/orchestrator/service-plan.ts'
 import { isLive } from '../../src/manager/orchestrator/slots.ts'
 import { aNetwork } from '../support/objects.ts'
+import { listed } from './support/problem-watch.ts'
 import { ReleasedStack } from './support/released-stack.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
@@ -417,5 +418,35 @@ t.test('of two successors that were created in the same moment, only one starts'
     task?.kind === 'task' && task.status.state === 'starting' ? task.id : [],
   )
   t.same([new Set(begun).size, serving(cluster).length], [2, 1], 'the first task and one successor')
+  await cluster.stop()
+})
+
+t.test('a drain does not wait for the end of a task whose engine cannot stop it, unless it writes', async (t) => {
+  for (const Mounts of [[], [{ Type: 'bind', Source: '/srv', Target: '/data' }]] as const) {
+    const cluster = await onOneNode(spec(1, {}, { TaskTemplate: { ContainerSpec: { Image: OLD, Mounts } } }))
+    const outage = { EngineOutage: 'containers-stay', EngineProblem: 'refused' } as const
+    await cluster.changeNode('n1', ({ description }) => ({ description: { ...description, ...outage } }))
+    cluster.stallOn('n1')
+    await cluster.setAvailability('n1', 'drain')
+    await cluster.clock.advance(2_000)
+    t.equal(cluster.running('web').length, 1 - Mounts.length)
+    t.match(listed(cluster), [/^warning node-fault: node n1 has a Docker Engine that does not answer/])
+    await cluster.stop()
+  }
+})
+
+t.test('an update does not move a task to a node whose tunnels are broken', async (t) => {
+  const cluster = await onOneNode(spec(1))
+  await cluster.addNode('n3')
+  await cluster.create('busy', replicatedSpec(4, { TaskTemplate: { Placement: { Constraints: ['node.id!=n3'] } } }))
+  const report = { port: 4789, mtu: 1500, routes: [], encryptionKeys: [], encryptionProblem: '', problems: [] }
+  for (const [id, peers] of Object.entries({ n1: ['n3'], n2: ['n3'], n3: ['n1', 'n2'] })) {
+    const brokenPaths = peers.map((nodeId) => ({ nodeId, encrypted: false, mtu: 0 }))
+    await cluster.changeNode(id, () => ({ dataPath: { ...report, brokenPaths } }))
+  }
+  await cluster.untilRunning('busy', 4)
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.untilUpdate('web', 'completed')
+  t.match(fresh(cluster), [{ nodeId: /^n[12]$/ }])
   await cluster.stop()
 })

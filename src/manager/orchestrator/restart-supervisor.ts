@@ -227,9 +227,10 @@ export function startWhenDue(plan: ServicePlan, slot: Slot, task: Task): boolean
     plan.add(...handOver(plan, [], task))
     return true
   }
-  const stopping = slot.tasks.filter((one) => !isLive(one) && isStopping(plan, one))
-  // Without its engine, a node cannot stop the container, but it reports the container's end.
-  if (stopping.some((one) => writesToMount(one) && plan.node(one.nodeId)?.description.EngineOutage)) return false
+  const unended = slot.tasks.filter((one) => !isLive(one) && isStopping(plan, one))
+  // Without its engine, a node cannot stop the container. It gets no traffic any more, so only a writer is worth the wait for its end.
+  if (unended.some((one) => writesToMount(one) && plan.node(one.nodeId)?.description.EngineOutage)) return false
+  const stopping = unended.filter((one) => writesToMount(one) || !plan.node(one.nodeId)?.description.EngineProblem)
   const latestMs = endOfWatch(dueMs(task), startsAtLatestMs(task, stopping) - dueMs(task), plan)
   if (stopping.length > 0 && latestMs > plan.nowMs) {
     plan.lookAgainAt(latestMs)
