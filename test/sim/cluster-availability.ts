@@ -139,7 +139,7 @@ function allowanceFor(task: Task, service: Service, view: StoreView): Allowance 
     const mayLackRoom = hasHostPort || Placement?.MaxReplicas || Placement?.Constraints
     if (spec.Mode?.Global || mayLackRoom || RestartPolicy?.Condition === 'none' || !isSound(spec.TaskTemplate))
       return undefined
-    const { order, parallelism } = updateSettings(spec.UpdateConfig)
+    const { order, parallelism } = currentUpdateSettings(service)
     return { command: 'drain', order, atOnce: parallelism, tolerated: 0 }
   }
   if (versionOf(task.spec) === versionOf(spec.TaskTemplate)) {
