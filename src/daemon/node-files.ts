@@ -31,6 +31,7 @@ const ADVICE = [
   'If you have a backup of the file, put it back and restart swarmd.',
   'Otherwise join again with the command that "docker swarm join-token worker" or "manager" shows on a manager,',
   'or run "swarmctl swarm init --from-backup FILE" if this was the only manager. Both keep the volumes, but may replace the containers.',
+  'After a join, check with "node ls" which entry is the former one, then demote it if it is a manager, and remove it with "node rm --force".',
 ].join(' ')
 
 export function hasNodeFiles({ identityFile, membershipFile }: NodeFiles): boolean {

@@ -56,7 +56,7 @@ export function requireManager(state: ClusterState): ManagerState {
     case 'inactive':
       throw notManager()
     case 'error':
-      throw state.isDamaged ? new CodedError('NOT_MANAGER', state.message) : notManager()
+      throw state.isDamaged ? new CodedError('NOT_MANAGER', state.message) : notManager(state.message)
   }
 }
 

@@ -11,11 +11,19 @@ import { ago, nodeName, recoveryText, toSecond, withoutNodeText } from './volume
 import { groupOf, isLost, settingsOf, wholeCopies } from './volume-users.ts'
 import { waysOut } from './wait-texts.ts'
 
+const REPLACED =
+  'its node has data under its name, but that is other or older data, or its file swarmd-lineage is damaged'
+
 export function volumeProblems(view: StoreView, volume: Volume, nowMs: number): readonly string[] {
   const { presence, awaits, problem } = volume
   if (rivalsOf(view, volume).length > 0) return [divergenceText(view, volume)]
   if (presence === 'missing') {
-    const cause = awaits === 'copies' ? `it ${withoutNodeText(volume)}` : 'it was removed from its node'
+    const cause =
+      awaits === 'copies'
+        ? `it ${withoutNodeText(volume)}`
+        : volume.isReplaced
+          ? REPLACED
+          : 'it was removed from its node'
     return [[cause, ...waysOut(view, volume, nowMs)].join('; ')]
   }
   const tooOld = `its newest copy is older than ${COPY_MAX_AGE_LABEL} allows, and would not take over by itself`

@@ -101,7 +101,8 @@ export function waysOut(view: StoreView, volume: Volume, nowMs: number): readonl
     volume.presence === 'missing' && node
       ? `${RESTORE_ADVICE}${copy ? ' that is newer than the copy' : ''}`
       : `${node ? 'start that node' : 'let its machine join again'} to keep all data`
-  if (!copy) return [keep, ...others, giveUp]
+  // Data that is still there may be whole, and a restore would replace it.
+  if (!copy) return volume.isReplaced ? [...others, keep, giveUp] : [keep, ...others, giveUp]
   const obstacle = targetObstacle(view, group, copy.nodeId, true)
   const isAlone = group.length < groupOf(view, volume).length
   const takeover = node && node.status.state !== 'down' ? undefined : takeoverOf(view, groupOf(view, volume), { nowMs })
