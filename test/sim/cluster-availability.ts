@@ -65,6 +65,8 @@ export class AvailabilityWatch {
   observe({ old, new: task }: StoreEvent, view: StoreView): void {
     if (task?.kind !== 'task' || old?.kind !== 'task') return
     if (!isWanted(old) || task.desiredState !== 'shutdown' || task.status.state !== 'running') return
+    // A drain has emptied this place of a global service, so no update is to blame if it is down when its node returns.
+    if (isDrained(view, placeOf(task))) for (const places of this.#replaced.values()) places.delete(placeOf(task))
     const service = view.get('service', task.serviceId)
     const allowance = service && this.#client.works(task.id) && allowanceFor(task, service, view)
     if (allowance) this.#checkStop(task, service, allowance, view)
