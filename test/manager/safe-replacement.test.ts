@@ -450,3 +450,18 @@ t.test('an update does not move a task to a node whose tunnels are broken', asyn
   t.match(fresh(cluster), [{ nodeId: /^n[12]$/ }])
   await cluster.stop()
 })
+
+t.test(
+  'a change to stop-first stops no task for a successor that has waited for its port and has no image',
+  async (t) => {
+    const Ports = [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] as const
+    const cluster = await started(spec(1, { Order: 'start-first' }, { EndpointSpec: { Ports } }), 1)
+    const fewest = fewestServing(cluster)
+    await cluster.setImage('web', 'missing')
+    await cluster.clock.advance(5_000)
+    await cluster.update('web', (last) => ({ ...last, UpdateConfig: { Parallelism: 1, Order: 'stop-first' } }))
+    await cluster.clock.advance(60_000)
+    t.equal(fewest(), 1)
+    await cluster.stop()
+  },
+)

@@ -219,6 +219,8 @@ export class UpdateStep {
     }
     if (!next.followsPredecessor && this.#settings.order !== 'stop-first') return []
     if (plan.preparesFirst && dirty.some(isRunning)) {
+      // A task of a start-first update cannot use the room of the old one, so it would be prepared only after that has stopped.
+      if (!next.followsPredecessor && hasNoNode(next)) return dismissed([next])
       this.#prepare(dirty, next)
       return []
     }
