@@ -248,7 +248,8 @@ async function play(bench: Bench, cluster: BenchCluster, scenario: Scenario): Pr
     ]
     bench.say(`${cluster.title}, ${scenario.name}: ${facts.join('; ')}`)
     if (isAskedByName(cluster)) await mustDocker(leader, ['rm', '-f', CLIENT])
-    await stackCommand(stage, 'rm')
+    // Docker may still count a removed task as a user of the network.
+    await until('the stack is removed', () => stackCommand(stage, 'rm').then(() => true))
     await until('the stack is gone', async () => {
       const networks = await cluster.api<readonly { Name: string }[]>(leader, 'GET', '/networks')
       return !networks.some(({ Name }) => Name === NETWORK) && (await containers(cluster, 'all')) === 0
