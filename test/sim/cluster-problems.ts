@@ -49,7 +49,8 @@ export class ProblemWatch {
       // A user who changes the service may have mended the cause, so the count begins again.
       const loop = this.#client.crashLoop(service, (task) => task.specVersion === service.specVersion, LOOP_LASTS_MS)
       if (loop) throw new ClusterViolation('a crash loop is listed', loop)
-      if (this.#looping.get(id) === wish && this.#client.placesAtWork(service).size === 0)
+      const isDown = this.#client.placesAtWork(service).size + this.#client.servingCount(id) === 0
+      if (this.#looping.get(id) === wish && isDown)
         throw new ClusterViolation('a problem lasts while nothing serves', `${spec.Name} is no longer listed`)
       this.#looping.delete(id)
     }
