@@ -392,7 +392,12 @@ class ClusterSimulation {
   async #ask(leader: SimMachine, operation: Operation, context = this.#requests.contextOf(leader)): Promise<void> {
     const { scope, image, text, perform } = operation
     if (scope.kind === 'node') this.#availability.forget()
-    if (scope.kind !== 'service') return this.#requests.track(leader, text, () => perform(context))
+    if (scope.kind !== 'service') {
+      await this.#requests.track(leader, text, () => perform(context))
+      // A look between the request and its entry has seen the nodes as they were.
+      if (scope.kind === 'node') this.#availability.forget()
+      return
+    }
     const before = context.view.byName('service', scope.name)
     if (before && image) this.#availability.updating(scope.name, before, image)
     else this.#availability.changing(scope.name)
