@@ -8,6 +8,8 @@ import { ClusterViolation } from './cluster-violation.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
 const EVERY_MS = 2_000
+/** By then a worker has usually stored an assignment, and not yet started its container. */
+const ARRIVAL_MS = 100
 /** An older storage is the harder case, so it comes more often. */
 const CHOICES = [...DAMAGES, 'older', 'older', 'older'] as const
 
@@ -26,9 +28,11 @@ export class WorkerDamage {
     this.#random = random
     cluster.observers.add(({ old, new: task }) => {
       if (old?.kind === 'task' && !task) this.#deleted.set(old.id, cluster.rewinds)
-      if (task?.kind !== 'task' || task.status.state !== 'preparing' || this.#snapshots.has(task.nodeId)) return
-      const machine = cluster.machines.find(({ files }) => files?.nodeId === task.nodeId)
-      if (machine) this.#snapshots.set(task.nodeId, machine.workerDisk.freeze())
+      if (task?.kind !== 'task' || task.status.state !== 'assigned') return
+      cluster.clock.setTimer(ARRIVAL_MS, () => {
+        const machine = cluster.machineOf(task.nodeId)
+        if (machine && !this.#snapshots.has(task.nodeId)) this.#snapshots.set(task.nodeId, machine.workerDisk.freeze())
+      })
     })
     for (const { engine } of cluster.machines) {
       const { onProgram } = engine
