@@ -4,7 +4,7 @@
 #   swarmctl route ca > ca.pem
 #   curl --cacert ca.pem --resolve shop.example.com:443:127.0.0.1 https://shop.example.com
 #
-# DOMAIN selects the host, HELLO_IMAGE the image. docs/https.md says how to get certificates that browsers trust.
+# DOMAIN selects the host, HELLO_IMAGE the image. docs/guides/https.md says how to get certificates that browsers trust.
 services:
   web:
     image: ${HELLO_IMAGE:-nginx:alpine}

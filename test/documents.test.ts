@@ -12,13 +12,13 @@ import { commandReference } from './support/command-reference.ts'
 import { tutorialSteps } from './support/tutorial.ts'
 
 const ROOT = process.cwd()
+const filesBelow = (folder: string, pattern: RegExp): readonly string[] =>
+  readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
+    .filter((name) => pattern.test(name))
+    .map((name) => join(folder, name))
 const documents = [
   ...readdirSync(ROOT).filter((name) => name.endsWith('.md')),
-  ...['docs', 'compose-examples'].flatMap((folder) =>
-    readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
-      .filter((name) => name.endsWith('.md'))
-      .map((name) => join(folder, name)),
-  ),
+  ...['docs', 'compose-examples'].flatMap((folder) => filesBelow(folder, /\.md$/)),
 ]
 
 const withoutCode = (text: string) => text.replace(/^```[\s\S]*?^```/gm, '').replace(/`[^`\n]*`/g, '')
@@ -54,6 +54,17 @@ function brokenLinks(document: string): readonly string[] {
 t.test('every link leads to an existing file and heading', async (t) => {
   t.ok(documents.includes('README.md') && documents.length > 10, `${documents.length} documents`)
   for (const document of documents) t.same(brokenLinks(document), [], document)
+})
+
+t.test('every page that the source, the examples and the alert rules name exists', async (t) => {
+  const named = ['src', 'scripts', 'compose-examples', 'docs/observability']
+    .flatMap((folder) => filesBelow(folder, /\.(?:ts|mjs|sh|yml)$/))
+    .flatMap((file) => readFileSync(join(ROOT, file), 'utf8').match(/(?<!libnetwork's )docs\/[\w/-]+\.md/g) ?? [])
+  t.ok(named.length > 10, `${named.length} pages are named`)
+  t.same(
+    named.filter((page) => !documents.includes(page)),
+    [],
+  )
 })
 
 t.test('every source file that ARCHITECTURE.md names exists', async (t) => {
@@ -126,5 +137,9 @@ t.test('every command of swarmctl in the documents exists, with its flags', asyn
 })
 
 t.test('the reference of commands is current', async (t) => {
-  t.equal(readFileSync(join(ROOT, 'docs/commands.md'), 'utf8'), await commandReference(), '"make docs" writes it')
+  t.equal(
+    readFileSync(join(ROOT, 'docs/reference/commands.md'), 'utf8'),
+    await commandReference(),
+    '"make docs" writes it',
+  )
 })

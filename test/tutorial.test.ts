@@ -5,7 +5,7 @@ import t from 'tap'
 import { isShownOutput, tutorialSteps } from './support/tutorial.ts'
 
 t.test('every prompt, stack file and power switch of the page becomes a step', async (t) => {
-  const page = readFileSync('docs/tutorial.md', 'utf8')
+  const page = readFileSync('docs/guides/tutorial.md', 'utf8')
   const steps = tutorialSteps(page)
   t.equal(steps.length, page.match(/^(?:n\d\$ |```yaml|<!-- )/gm)?.length)
   t.match(steps[0], { host: 'n1', line: 'swarmctl swarm init', output: /^Swarm initialized.*\n…\n$/ })

@@ -151,7 +151,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Manager {{ $labels.instance }} refuses writes because its disk is nearly full
-          description: The other managers continue. If all managers are short of disk, nothing can be created. See "Full disks" in docs/operations.md.
+          description: The other managers continue. If all managers are short of disk, nothing can be created. See "Full disks" in docs/reference/nodes.md.
       - alert: SwarmDiskPressure
         expr: swarmctl_disk_pressure == 1
         for: 5m
@@ -165,21 +165,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Manager {{ $labels.instance }} writes no backups
-          description: "`swarmctl why NODE` says why. See docs/backup.md."
+          description: "`swarmctl why NODE` says why. See docs/guides/backup.md."
       - alert: SwarmVolumeProblem
         expr: max by (volume, node) (swarmctl_volume_problem) == 1
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: Volume {{ $labels.volume }} on {{ $labels.node }} is missing, has diverged, or cannot be copied or moved
-          description: "`swarmctl volume check` says why. See docs/volumes.md."
+          description: "`swarmctl volume check` says why. See docs/reference/volumes.md."
       - alert: SwarmReleaseFailed
         expr: max by (stack) (swarmctl_release_state{state="failed"}) == 1
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: The newest release of stack {{ $labels.stack }} has failed
-          description: "`swarmctl stack inspect STACK` says why. See docs/releases.md."
+          description: "`swarmctl stack inspect STACK` says why. See docs/reference/releases.md."
       - alert: SwarmJobFailed
         expr: max by (service) (swarmctl_job_failed) == 1
         for: 1m

@@ -7,7 +7,7 @@ import type { HttpRole } from './http/backend-address.ts'
 
 /**
  * What other nodes have to know about a node to send packets to it. In a small cluster, every node gets these records of
- * all nodes. In a large one, it gets those that it needs (docs/overlay.md).
+ * all nodes. In a large one, it gets those that it needs (docs/design/overlay.md).
  */
 export interface Peer {
   readonly nodeId: string

@@ -1,5 +1,5 @@
 // Limits for the inputs of swarmd and swarmctl. Each lies far above real use, and is checked before the work that it bounds.
-// docs/limits.md states them.
+// docs/reference/limits.md states them.
 
 const KIB = 1024
 const MIB = 1024 * KIB

@@ -1,7 +1,7 @@
 // The deterministic Raft core, without clock, disk and network. The driver passes in ticks, messages and requests,
 // carries out the Ready batches that the core returns, and reports what is written and applied. All log entries since
 // the last compaction are in memory, so the driver must compact the log before it grows too large
-// (`status().logBytes`). See docs/raft.md.
+// (`status().logBytes`). See docs/design/raft.md.
 
 import { assert } from '../lib/errors.ts'
 import { Ballot } from './ballot.ts'

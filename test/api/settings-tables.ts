@@ -1,4 +1,4 @@
-// The generated tables of docs/settings.md.
+// The generated tables of docs/reference/settings.md.
 
 import type { Setting } from '../../src/api/settings/setting.ts'
 import { TOPICS } from '../../src/api/settings/table.ts'

@@ -46,8 +46,8 @@ t.test('the table has every label in the source, the documents and the examples'
   t.same(missing, [])
 })
 
-t.test('docs/settings.md matches the table', async (t) => {
-  const text = readFileSync('docs/settings.md', 'utf8')
+t.test('docs/reference/settings.md matches the table', async (t) => {
+  const text = readFileSync('docs/reference/settings.md', 'utf8')
   t.equal(withTables(text, settingsTables()), text, 'run test/support/write-docs.ts')
 })
 

@@ -1,5 +1,5 @@
 // Compares the table of keys with docker's schema 3.13 and with that of the Compose Specification. Each key needs a row that accepts the
-// same values. docs/compose.md must match the table.
+// same values. docs/reference/compose.md must match the table.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -162,7 +162,7 @@ t.test('every refused or ignored key has a reason', async (t) => {
   )
 })
 
-t.test('docs/compose.md matches the table', async (t) => {
-  const text = readFileSync(join(process.cwd(), 'docs/compose.md'), 'utf8')
+t.test('docs/reference/compose.md matches the table', async (t) => {
+  const text = readFileSync(join(process.cwd(), 'docs/reference/compose.md'), 'utf8')
   t.equal(withTables(text, composeTables()), text, 'run test/support/write-docs.ts')
 })

@@ -1,4 +1,4 @@
-// Generates the tables of docs/compose.md from the table of keys.
+// Generates the tables of docs/reference/compose.md from the table of keys.
 
 import { fileShape } from '../../src/cli/compose/compose-keys.ts'
 import type { MapShape, Row, Shape, Use } from '../../src/cli/compose/shape.ts'

@@ -127,7 +127,7 @@ t.test('a crash prints its error, and no line of the program', async (t) => {
 })
 
 t.test('the manual states each limit', async (t) => {
-  const manual = readFileSync('docs/limits.md', 'utf8')
+  const manual = readFileSync('docs/reference/limits.md', 'utf8')
   const forms = (limit: number) => [
     limit.toLocaleString('en-US'),
     `${limit / 1024} KiB`,

@@ -1,4 +1,4 @@
-// What swarmd and swarmctl have, against what Docker has and what docs/compatibility.md says. coverage.json has an entry for every
+// What swarmd and swarmctl have, against what Docker has and what docs/reference/compatibility.md says. coverage.json has an entry for every
 // request, field, flag, filter, label and event: the tests that show it. The page lists what differs from Docker and what is ours.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -45,10 +45,10 @@ function namesOf(section: string): readonly string[] {
 
 /** The rows of the table below a heading. A cell is the text in its backquotes, or its whole text if it has none. */
 function rowsOf(heading: string): readonly (readonly (readonly string[])[])[] {
-  const [, body = ''] = read('docs/compatibility.md').split(new RegExp(`^#+ ${heading}$`, 'm'))
+  const [, body = ''] = read('docs/reference/compatibility.md').split(new RegExp(`^#+ ${heading}$`, 'm'))
   const lines = body.split(/^#+ /m)[0]!.split('\n')
   const rows = lines.filter((line) => line.startsWith('| ')).slice(1)
-  if (rows.length === 0) throw new Error(`docs/compatibility.md has no table under "${heading}"`)
+  if (rows.length === 0) throw new Error(`docs/reference/compatibility.md has no table under "${heading}"`)
   return rows.map((line) =>
     line
       .split(/(?<!\\)\|/)

@@ -318,7 +318,7 @@ soakTest('no connection fails while tasks come and go, even if its first packet 
 })
 
 soakTest('no connection fails while all rules are loaded again', async (t) => {
-  // On one core, no packet is inside the old tables at the instant at which they go. Such a packet can fail, see docs/overlay.md.
+  // On one core, no packet is inside the old tables at the instant at which they go. Such a packet can fail, see docs/design/overlay.md.
   t.teardown(world.keepToOneCore())
   await noConnectionFails(t, async () => {
     for (let round = 0; round < STORM_ROUNDS; round++) {

@@ -33,10 +33,10 @@ soakTest('the proxy differs from Traefik only in the known ways', { timeout: 300
   if (!isOld) t.same(unused, [], 'every known difference exists')
 })
 
-t.test('docs/traefik.md has the same differences, each with a reason', async (t) => {
+t.test('docs/reference/traefik.md has the same differences, each with a reason', async (t) => {
   const [, table = ''] =
     /## Differences in requests and answers\n.*?\n\|---[^\n]*\n(.*?)\n(?:\n|$)/s.exec(
-      readFileSync('docs/traefik.md', 'utf8'),
+      readFileSync('docs/reference/traefik.md', 'utf8'),
     ) ?? []
   const rows = table.split('\n').map((line) => line.split('|').map((cell) => cell.trim()))
   t.same(

@@ -1,4 +1,4 @@
-// What a client gets from a service with default update settings while an update or a drain goes wrong: docs/updates.md.
+// What a client gets from a service with default update settings while an update or a drain goes wrong: docs/guides/updates.md.
 
 import t from 'tap'
 import type { ServiceJson } from '../../src/api/docker-json.ts'

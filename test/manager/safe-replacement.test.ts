@@ -1,4 +1,4 @@
-// Updates, rollbacks, drains and rebalancing never make a healthy service worse than its settings allow: docs/updates.md.
+// Updates, rollbacks, drains and rebalancing never make a healthy service worse than its settings allow: docs/guides/updates.md.
 
 import t from 'tap'
 import { serves } from '../../src/api/convergence/slot-task.ts'

@@ -1,4 +1,4 @@
-// The known differences between Traefik and our proxy. Each has a row in docs/traefik.md, which gives its reason.
+// The known differences between Traefik and our proxy. Each has a row in docs/reference/traefik.md, which gives its reason.
 
 import type { Observed } from './observe.ts'
 

@@ -1,4 +1,4 @@
-// Checks the five rules of docs/volumes.md at each start of a container and after each change, also after a restore or a forced cluster.
+// Checks the five rules of docs/reference/volumes.md at each start of a container and after each change, also after a restore or a forced cluster.
 // It judges from the contents of the disks, the operator's commands and what users are told; it asks the product for no decision.
 
 import type { Task, Volume } from '../../src/api/objects.ts'

@@ -1,4 +1,4 @@
-// Raft with all faults of the simulator. Repeat a failing seed with `make sim SEED=n`; see docs/raft.md.
+// Raft with all faults of the simulator. Repeat a failing seed with `make sim SEED=n`; see docs/design/raft.md.
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'

@@ -1,4 +1,4 @@
-// The example of docs/observability.md with a real Prometheus: it reaches every node, and the alerts for missing replicas, a crash loop and
+// The example of docs/guides/monitoring.md with a real Prometheus: it reaches every node, and the alerts for missing replicas, a crash loop and
 // a dead node fire and end.
 
 import { spawn } from 'node:child_process'
@@ -28,7 +28,7 @@ t.test('the alerts for missing replicas, a crash loop and a dead node fire and e
   const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 
   // The page's first two nodes become those of the lab, and its third is left out.
-  const page = readFileSync(join(projectRoot, 'docs/observability.md'), 'utf8')
+  const page = readFileSync(join(projectRoot, 'docs/guides/monitoring.md'), 'utf8')
   const listens = /^swarmd --metrics-addr (\S+)/m.exec(page)?.[1] ?? ''
   const example = /```yaml\n(# prometheus\.yml.*?)```/s.exec(page)?.[1] ?? ''
   const settings = example

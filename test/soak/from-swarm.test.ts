@@ -1,4 +1,4 @@
-// The checklists of docs/from-swarm.md, followed step by step on three engines with the voting app, while people vote: from Docker's Swarm mode
+// The checklists of docs/guides/from-swarm.md, followed step by step on three engines with the voting app, while people vote: from Docker's Swarm mode
 // node by node, back to it, and over again all at once. Every vote that was acknowledged is counted at the end.
 // No constraint names the node of any data, and a second stack has the other kinds of volumes; each task must find its own files.
 

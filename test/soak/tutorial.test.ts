@@ -1,4 +1,4 @@
-// Types the commands of docs/tutorial.md on three hosts, and compares what they print with the page. The hosts have swarmd already;
+// Types the commands of docs/guides/tutorial.md on three hosts, and compares what they print with the page. The hosts have swarmd already;
 // soak/fresh-machine and soak/systemd show the installation.
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -42,7 +42,7 @@ async function type({ host: name, line, output }: Extract<TutorialStep, { kind: 
 }
 
 t.test('the commands of the tutorial print what it shows', async (t) => {
-  for (const step of tutorialSteps(readFileSync(join(projectRoot, 'docs/tutorial.md'), 'utf8'))) {
+  for (const step of tutorialSteps(readFileSync(join(projectRoot, 'docs/guides/tutorial.md'), 'utf8'))) {
     if (step.kind === 'file') writeFileSync(join(lab.host('n1').paths.dir, step.name), step.text)
     else if (step.kind === 'power') await (step.isOn ? lab.host(step.host).boot() : lab.host(step.host).powerOff())
     else t.ok(await (READS.test(step.line) ? waitFor(step.line, () => type(step), WAIT_MS) : type(step)), step.line)

@@ -1,4 +1,4 @@
-// Writes docs/commands.md from the definitions of the commands, which `--help` and completion read too.
+// Writes docs/reference/commands.md from the definitions of the commands, which `--help` and completion read too.
 
 import { execFileSync } from 'node:child_process'
 import type { Command } from '../../src/cli/line/command.ts'

@@ -6,8 +6,8 @@ import { composeTables } from '../cli/compose-table.ts'
 import { commandReference } from './command-reference.ts'
 import { withTables } from './doc-tables.ts'
 
-const documents = { 'docs/compose.md': composeTables(), 'docs/settings.md': settingsTables() }
+const documents = { 'docs/reference/compose.md': composeTables(), 'docs/reference/settings.md': settingsTables() }
 for (const [file, tables] of Object.entries(documents)) {
   writeFileSync(file, withTables(readFileSync(file, 'utf8'), tables))
 }
-writeFileSync('docs/commands.md', await commandReference())
+writeFileSync('docs/reference/commands.md', await commandReference())

@@ -1,4 +1,4 @@
-// The known differences between what containers see on Docker's Swarm and on ours. Each has a row in docs/compatibility.md, which gives
+// The known differences between what containers see on Docker's Swarm and on ours. Each has a row in docs/reference/compatibility.md, which gives
 // its reason.
 
 import type { Facts } from './observe.ts'

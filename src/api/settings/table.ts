@@ -1,4 +1,4 @@
-// The table of all settings. Validation, feature levels, roles, warnings, shell completion and docs/settings.md come from it.
+// The table of all settings. Validation, feature levels, roles, warnings, shell completion and docs/reference/settings.md come from it.
 
 import { groupBy } from '../../lib/group-by.ts'
 import { ADDRESS_RANGES, CLUSTER } from './cluster.ts'

@@ -1,5 +1,5 @@
 // The table of a service's keys: all keys of the v3 schemas and the Compose Specification, and how swarmctl treats each
-// key. A test compares the table with the schemas, and docs/compose.md is generated from the table.
+// key. A test compares the table with the schemas, and docs/reference/compose.md is generated from the table.
 
 import { commandHookKey, preStartKey } from './hooks.ts'
 import {

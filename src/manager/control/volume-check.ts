@@ -9,7 +9,7 @@ import { nodeName, volumeReference } from '../volumes/volume-texts.ts'
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../volumes/volume-users.ts'
 import { isRedundant, surveyAll, type UpkeepContext } from './volume-upkeep.ts'
 
-/** rsync reads a changed file on both nodes and writes it again; for blocks, the sender only reads it. See docs/performance.md. */
+/** rsync reads a changed file on both nodes and writes it again; for blocks, the sender only reads it. See docs/reference/performance.md. */
 const PAUSE_BYTES_PER_MS = { rsync: 125_000, blocks: 1_000_000 }
 
 export async function checkVolumes(context: UpkeepContext): Promise<VolumeCheckJson> {

@@ -1,4 +1,4 @@
-// Maps names to addresses on each network; docs/networks.md lists all forms of names. Only changed records are
+// Maps names to addresses on each network; docs/reference/networks.md lists all forms of names. Only changed records are
 // updated, so that the cost of a change does not depend on the number of records.
 
 import {

@@ -1,4 +1,4 @@
-// The rules that keep a deployer in his stack, and the refusal that names one. docs/roles.md lists them.
+// The rules that keep a deployer in his stack, and the refusal that names one. docs/reference/roles.md lists them.
 
 import { NO_EXCEPTIONS } from '../../../api/people/exceptions.ts'
 import type { Exceptions } from '../../../api/people/records.ts'
