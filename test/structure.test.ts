@@ -107,6 +107,42 @@ t.test('no file imports itself through others', async (t) => {
   t.same(cycles, [])
 })
 
+/**
+ * The circles among the entries of a folder, at every depth, as the imports that close them. A subfolder counts as one entry with all that
+ * it holds, and each file beside it as another. Imports of types count too.
+ */
+function folderCircles(files: readonly SourceFile[]): readonly string[] {
+  const edges = new Map<string, Map<string, string>>()
+  for (const { path, imports } of files) {
+    for (const target of imports.filter((other) => other !== path)) {
+      const depth = path.split('/').findIndex((name, at) => name !== target.split('/')[at])
+      const [from = '', to = ''] = [path, target].map((one) => one.split('/', depth + 1).join('/'))
+      edges.set(from, (edges.get(from) ?? new Map<string, string>()).set(to, `${path} imports ${target}`))
+    }
+  }
+  const folders = [...edges.keys()].filter((entry) => !/\.tsx?$/.test(entry))
+  return folders.flatMap((folder) => {
+    const trails = new Map<string, readonly string[]>([[folder, []]])
+    for (const [entry, trail] of trails) {
+      for (const [next, step] of edges.get(entry) ?? []) {
+        if (next === folder) return [`${folder}: ${[...trail, step].join('; ')}`]
+        if (!trails.has(next)) trails.set(next, [...trail, step])
+      }
+    }
+    return []
+  })
+}
+
+/** The folders whose entries still import each other in a circle. */
+const UNORDERED = /^src\/(api|cli|daemon|manager|overlay|ui|worker)\//
+
+t.test('no folder imports itself through others', async (t) => {
+  t.same(
+    folderCircles(source).filter((circle) => !UNORDERED.test(circle)),
+    [],
+  )
+})
+
 t.test('time, chance and locale come from src/lib only', async (t) => {
   // The command line runs on a person's machine, but also gets its clock from src/lib.
   const found = source
@@ -201,4 +237,8 @@ t.test('the checks above detect violations', async (t) => {
     file('test/a.ts', 'tested, Fake', 'src/a.ts'),
   ]
   t.same(deadExports(files), ['src/a.ts: Unused', 'src/a.ts: inner', 'src/a.ts: Fake'])
+  const downward = [file('src/x/top.ts', '', 'src/x/a/one.ts'), file('src/x/a/one.ts', '', 'src/x/b/deep/two.ts')]
+  t.same(folderCircles(downward), [])
+  t.match(folderCircles([...downward, file('src/x/b/three.ts', '', 'src/x/a/four.ts')]), [/^src\/x\/a:/, /^src\/x\/b:/])
+  t.match(folderCircles([...downward, file('src/x/a/four.ts', '', 'src/x/top.ts')]), [/^src\/x\/a:/])
 })
