@@ -12,7 +12,6 @@ import { leaveRefusal, updateCluster } from '../../src/manager/control/cluster.t
 import type { ControlContext } from '../../src/manager/control/context.ts'
 import { type ClusterEvent, clusterEvent, encodeEvent, matchesEvent } from '../../src/manager/control/events.ts'
 import { parseFilters } from '../../src/manager/control/filters.ts'
-import { find } from '../../src/manager/control/lookup.ts'
 import { createNetwork, listNetworks, removeNetwork } from '../../src/manager/control/networks.ts'
 import { listNodes, removeNode, updateNode } from '../../src/manager/control/nodes.ts'
 import { encodeService, encodeTask, type ManagerSight } from '../../src/manager/control/render.ts'
@@ -25,6 +24,7 @@ import {
   updateService,
 } from '../../src/manager/control/services.ts'
 import { listTasks } from '../../src/manager/control/tasks.ts'
+import { find } from '../../src/manager/store/lookup.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'

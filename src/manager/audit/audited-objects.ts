@@ -3,7 +3,7 @@
 import type { Release, Revision, Service, StoreObject, Task } from '../../api/objects.ts'
 import type { AuditedObject } from '../../api/people/audit.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { findOptional, nameOf } from '../control/lookup.ts'
+import { findOptional, nameOf } from '../store/lookup.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
 import { changedFields } from './changed-fields.ts'
 import { newValues } from './new-values.ts'

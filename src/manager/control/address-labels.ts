@@ -8,8 +8,8 @@ import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { addressHolder, rival, unsuitableAddress } from '../allocator/static-addresses.ts'
+import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
-import { findOptional } from './lookup.ts'
 
 /**
  * @param current the service before the update

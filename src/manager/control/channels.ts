@@ -12,9 +12,10 @@ import { channelRequest } from '../notify/channel-request.ts'
 import { testMessages } from '../notify/message.ts'
 import { nextOutcome } from '../notify/outcome.ts'
 import type { Sender, SendResult } from '../notify/sender.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { requireCluster } from './cluster.ts'
-import { type ControlContext, proposeCurrent, proposeRemoval } from './context.ts'
+import { type ControlContext, proposeRemoval } from './context.ts'
 
 export async function createChannel(context: ControlContext, spec: ChannelSpecJson): Promise<void> {
   const { objectId: id, clock } = context

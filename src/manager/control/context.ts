@@ -1,12 +1,12 @@
 // The context of all control API handlers, and the functions through which they write.
 
 import type { Rights } from '../../api/people/rights.ts'
-import { managerRefusal } from '../../api/validation/refusal.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
+import { type Findable, type Found, find } from '../store/lookup.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
-import { type Findable, type Found, find } from './lookup.ts'
 
 export interface ControlContext {
   readonly view: StoreView
@@ -29,42 +29,6 @@ export interface Removal {
    * object.
    */
   id: string | undefined
-}
-
-const MAX_ATTEMPTS = 20
-
-/** Refusals that only mean that the store has changed since the transaction was built. */
-const STALE = new Set([
-  'OUT_OF_SEQUENCE',
-  'NOT_FOUND',
-  'EXISTS',
-  'IN_USE',
-  'NAME_CONFLICT',
-  'PORT_CONFLICT',
-  'ADDRESS_CONFLICT',
-  'VNI_CONFLICT',
-])
-
-/**
- * Proposes the transaction that `build` makes from the current state. If the store refuses it because the state has
- * changed in the meantime, calls `build` again, which then throws Docker's error or makes a new transaction. `build`
- * returns undefined if nothing is left to do, because an earlier attempt with unknown outcome was applied.
- * @returns the log index from which on the store contains the change
- */
-export async function proposeCurrent(
-  context: Pick<ControlContext, 'view' | 'proposer'>,
-  build: (view: StoreView) => Transaction | undefined,
-): Promise<number> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      const transaction = build(context.view)
-      return transaction === undefined ? context.view.index : await context.proposer.propose(transaction)
-    } catch (error) {
-      const stale = STALE.has(errorCode(error) ?? '') && !isHandlers(error)
-      if (!stale) throw error
-      if (attempt >= MAX_ATTEMPTS) throw outOfSequence()
-    }
-  }
 }
 
 /**
@@ -92,13 +56,4 @@ export async function proposeRemoval<K extends Findable>(
     if (removal && errorCode(error) === 'PROPOSAL_UNKNOWN') removal.id = meant
     throw error
   }
-}
-
-/** Whether a handler threw the error, not the store: only errors of handlers begin with Docker's prefix. */
-function isHandlers(error: unknown): boolean {
-  return error instanceof Error && error.message.startsWith('rpc error:')
-}
-
-export function outOfSequence(): Error {
-  return managerRefusal('UNKNOWN', 'update out of sequence')
 }

@@ -8,9 +8,10 @@ import { deployedRun, hasWorkingTask } from '../cron/run-result.ts'
 import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
 import { openRun } from '../orchestrator/job-runs.ts'
 import { isJob } from '../orchestrator/service-settings.ts'
+import { find } from '../store/lookup.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
-import { type ControlContext, proposeCurrent } from './context.ts'
-import { find } from './lookup.ts'
+import type { ControlContext } from './context.ts'
 
 export function listJobs(view: StoreView): readonly Service[] {
   return view.list('service').filter((service) => hasRuns(service) && !service.preStartOf)

@@ -13,8 +13,8 @@ import type {
 import type { Network, Node, Task } from '../../api/objects.ts'
 import { ENCRYPTED_OPTION, MTU_OPTION } from '../../api/validation/payload.ts'
 import { compareText } from '../../lib/compare-text.ts'
+import { find, nameOf } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
-import { find, nameOf } from './lookup.ts'
 
 export interface CheckPlan {
   readonly request: ProbeRequest

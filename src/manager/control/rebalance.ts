@@ -18,9 +18,10 @@ import { accountOf, isRebalancing } from '../orchestrator/rebalance-run.ts'
 import { movingVolume } from '../orchestrator/rebalance-volumes.ts'
 import { storedObject, veiled, wholeView } from '../people/scoped-view.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
+import { find } from '../store/lookup.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
-import { type ControlContext, proposeCurrent } from './context.ts'
-import { find } from './lookup.ts'
+import type { ControlContext } from './context.ts'
 
 export interface RebalanceOrder {
   readonly services: readonly Service[]

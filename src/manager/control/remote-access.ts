@@ -22,9 +22,10 @@ import { rootDigest } from '../ca/join-token.ts'
 import { trustOf } from '../ca/root-rotation.ts'
 import { endOfAccess, forbidden } from '../people/rights-of.ts'
 import { allUsers, certificateState, storeUser, userNamed } from '../people/users.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { requireCluster } from './cluster.ts'
-import { type ControlContext, proposeCurrent } from './context.ts'
+import type { ControlContext } from './context.ts'
 import { requireRoomForUser } from './users.ts'
 
 const MIN_LIFE_MS = 60_000

@@ -7,7 +7,8 @@ import { orderPlan } from '../http/order-plan.ts'
 import { proxyObstacle } from '../http/proxy-service.ts'
 import { routeTable } from '../http/route-table.ts'
 import { HOST_PREFIX } from '../http/web-certificates.ts'
-import { type ControlContext, proposeCurrent } from './context.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
+import type { ControlContext } from './context.ts'
 
 /**
  * Also ends the delay after a failure. Returns the host as routes spell it.

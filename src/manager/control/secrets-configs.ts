@@ -7,10 +7,11 @@ import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { acmeLabelUsing } from '../http/acme-client.ts'
+import { find } from '../store/lookup.ts'
+import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
-import { type ControlContext, outOfSequence, proposeCurrent, proposeRemoval } from './context.ts'
+import { type ControlContext, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
-import { find } from './lookup.ts'
 import { releaseAwaiting } from './release-needs.ts'
 import { servicesRoutingWith } from './route-checks.ts'
 

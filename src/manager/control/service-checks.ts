@@ -3,8 +3,8 @@
 import type { Service } from '../../api/objects.ts'
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
+import { find, findOptional } from '../store/lookup.ts'
 import type { Change, StoreView } from '../store/types.ts'
-import { find, findOptional } from './lookup.ts'
 
 /** Networks that every engine has. Tasks can use them, but the store has no objects for them. */
 const PREDEFINED = new Set(['host', 'none', 'bridge'])

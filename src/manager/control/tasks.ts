@@ -10,9 +10,9 @@ import { compareText } from '../../lib/compare-text.ts'
 import { isLive } from '../orchestrator/slots.ts'
 import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
+import { find } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
-import { find } from './lookup.ts'
 
 export const TASK_FILTERS = ['name', 'id', 'label', 'service', 'node', 'desired-state', '_up-to-date', 'runtime']
 

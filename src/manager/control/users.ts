@@ -17,9 +17,10 @@ import { parseTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { endOfAccess, forbidden } from '../people/rights-of.ts'
 import { certificateState, dropUser, type KnownUser, storeUser, userNamed } from '../people/users.ts'
+import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { requireCluster } from './cluster.ts'
-import { type ControlContext, outOfSequence, proposeCurrent } from './context.ts'
+import type { ControlContext } from './context.ts'
 
 export async function createUser(context: ControlContext, spec: UserSpecJson): Promise<void> {
   const { Name: name = '' } = spec

@@ -7,8 +7,9 @@ import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import { isVolumeName } from '../../api/volumes/mounts.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import { newVolume, updated } from '../volumes/binding.ts'
-import { type ControlContext, proposeCurrent } from './context.ts'
+import type { ControlContext } from './context.ts'
 
 const MAX_SLOTS = 1_000
 const MAX_PATH_LENGTH = 1_024

@@ -10,6 +10,7 @@ import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } 
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Links } from '../links/links.ts'
 import { isDown, isLive } from '../orchestrator/slots.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { removed, updated } from '../volumes/binding.ts'
 import { contestedVolumes, isContested, relativesOf } from '../volumes/lines.ts'
@@ -29,7 +30,7 @@ import {
   tasksMounting,
   wholeCopies,
 } from '../volumes/volume-users.ts'
-import { type ControlContext, proposeCurrent } from './context.ts'
+import type { ControlContext } from './context.ts'
 import { findVolume, stateOf } from './volumes.ts'
 
 /** What a leader runs for volumes. */

@@ -9,6 +9,8 @@ import { dataMounts } from '../../api/volumes/mounts.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isDown, isStarting, mayRun } from '../orchestrator/slots.ts'
 import { wholeView } from '../people/scoped-view.ts'
+import { find, findOptional } from '../store/lookup.ts'
+import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { updated } from '../volumes/binding.ts'
 import { abandonMove, isFromCopy, withMove } from '../volumes/moves.ts'
@@ -28,8 +30,7 @@ import {
   type VolumeGroup,
   wholeCopies,
 } from '../volumes/volume-users.ts'
-import { type ControlContext, proposeCurrent } from './context.ts'
-import { find, findOptional } from './lookup.ts'
+import type { ControlContext } from './context.ts'
 
 /** @throws {CodedError} FEATURE_LEVEL */
 export function requireVolumeRecords(view: StoreView): void {

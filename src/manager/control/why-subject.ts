@@ -6,8 +6,8 @@ import type { Node, Service, Task } from '../../api/objects.ts'
 import type { WhyKind } from '../../api/why.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isLive, newest } from '../orchestrator/slots.ts'
+import { nameOf } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
-import { nameOf } from './lookup.ts'
 
 export type WhySubject = Task | Service | Node
 

@@ -11,8 +11,8 @@ import { containsAddress, parseAddress, parseCidr } from '../../lib/cidr.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
-import { find } from '../control/lookup.ts'
 import { statusAfter } from '../loop/task-status.ts'
+import { find } from '../store/lookup.ts'
 import type { Change, Proposer, StoreEvent, StoreView } from '../store/types.ts'
 
 export interface AttachmentsOptions {

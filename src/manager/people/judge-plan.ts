@@ -12,8 +12,8 @@ import {
   withReferences,
 } from '../../api/stack-plan.ts'
 import { networkCreateDecoder } from '../../api/validation/object-decoders.ts'
-import { findOptional } from '../control/lookup.ts'
 import { networkSpecOf } from '../control/networks.ts'
+import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { withHiddenValues } from './hidden-values.ts'
 import { type Asker, judgeRemoval, judgeWanted, type Wanted } from './judge-change.ts'

@@ -8,7 +8,7 @@ import type { Rights } from '../../api/people/rights.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { find } from '../control/lookup.ts'
+import { find } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 
 export interface UsageRequest {

@@ -6,7 +6,6 @@ import type { Network } from '../../../api/objects.ts'
 import { managerRefusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { equalsOne, type Filters, parseFilters } from '../../../manager/control/filters.ts'
-import { findOptional } from '../../../manager/control/lookup.ts'
 import { type NetworkDetails, networkDetails } from '../../../manager/control/network-details.ts'
 import { networkStatus } from '../../../manager/control/network-status.ts'
 import {
@@ -17,6 +16,7 @@ import {
   removeNetwork,
 } from '../../../manager/control/networks.ts'
 import { encodeNetwork, encodeNetworkSummary } from '../../../manager/control/render.ts'
+import { findOptional } from '../../../manager/store/lookup.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../overlay/records/driver-options.ts'
 import type { NetworkAccess } from '../access/network-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'

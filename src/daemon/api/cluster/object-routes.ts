@@ -5,7 +5,6 @@ import type { Decoder } from '../../../api/validation/decode.ts'
 import { configSpecDecoder, nodeSpecDecoder, secretSpecDecoder } from '../../../api/validation/object-decoders.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
-import { find } from '../../../manager/control/lookup.ts'
 import { listNodes, NODE_FILTERS, updateNode } from '../../../manager/control/nodes.ts'
 import { encodeConfig, encodeNode, encodeSecret } from '../../../manager/control/render.ts'
 import {
@@ -17,6 +16,7 @@ import {
   SECRET_FILTERS,
   updateLabels,
 } from '../../../manager/control/secrets-configs.ts'
+import { find } from '../../../manager/store/lookup.ts'
 import { versionText } from '../http/api-version.ts'
 import {
   type Call,

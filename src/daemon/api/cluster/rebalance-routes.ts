@@ -3,7 +3,6 @@
 import { rebalanceRequestDecoder } from '../../../api/rebalance.ts'
 import { type Clock, sleep } from '../../../lib/clock.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { find } from '../../../manager/control/lookup.ts'
 import {
   beginRebalance,
   planRebalance,
@@ -15,6 +14,7 @@ import {
 import type { ServiceMoves } from '../../../manager/orchestrator/rebalance-plan.ts'
 import { veiled, wholeView } from '../../../manager/people/scoped-view.ts'
 import { ClusterMap } from '../../../manager/scheduler/cluster-map.ts'
+import { find } from '../../../manager/store/lookup.ts'
 import { type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import type { ManagerState } from '../node-state.ts'

@@ -7,7 +7,6 @@ import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { withField } from '../../../manager/control/encoding.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
-import { find, findOptional } from '../../../manager/control/lookup.ts'
 import {
   encodeLegacyService,
   encodeService,
@@ -23,6 +22,7 @@ import {
   updateService,
 } from '../../../manager/control/services.ts'
 import { listTasks, TASK_FILTERS } from '../../../manager/control/tasks.ts'
+import { find, findOptional } from '../../../manager/store/lookup.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'
 import { failedLookUp } from '../engine/failed-look-ups.ts'

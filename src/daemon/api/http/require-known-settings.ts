@@ -1,9 +1,9 @@
 // An older leader stores a label that it does not know, and ignores it. So a follower refuses such a setting before it forwards the request.
 
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
-import { findOptional } from '../../../manager/control/lookup.ts'
 import { requireServiceLabelLevels } from '../../../manager/control/required-level.ts'
 import { OWN_FEATURE_LEVEL } from '../../../manager/membership/feature-level.ts'
+import { findOptional } from '../../../manager/store/lookup.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import type { Call } from './call.ts'
 import { decodeJson } from './call.ts'

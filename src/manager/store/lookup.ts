@@ -3,7 +3,7 @@
 import type { ObjectsByKind } from '../../api/objects.ts'
 import { taskName } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
-import type { StoreView } from '../store/types.ts'
+import type { StoreView } from './types.ts'
 
 export type Findable = Exclude<keyof ObjectsByKind, 'cluster'>
 export type Found<K extends Findable> = ObjectsByKind[K]
