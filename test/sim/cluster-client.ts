@@ -2,8 +2,8 @@
 // the store it takes only what was asked for.
 
 import type { Service, Task } from '../../src/api/objects.ts'
-import { updateSettings } from '../../src/manager/orchestrator/service-settings.ts'
 import type { StoreEvent } from '../../src/manager/store/types.ts'
+import { updateSettings } from '../../src/manager/tasks/service-settings.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { neededBy, versionOf } from './cluster-programs.ts'
 import { ClusterViolation } from './cluster-violation.ts'

@@ -1,8 +1,8 @@
 // Sets the wall clocks of a simulated cluster wrong, and right again. Certificates have no dates here, so connections are not affected.
 
 import type { SeededRandom } from '../../src/lib/random.ts'
-import { isOlder } from '../../src/manager/orchestrator/slots.ts'
 import { clockProblems } from '../../src/manager/problems/clocks.ts'
+import { isOlder } from '../../src/manager/tasks/slots.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 import type { Observer, SimulatedCluster } from './simulated-cluster.ts'

@@ -6,16 +6,11 @@ import { isDeepStrictEqual } from 'node:util'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/data-plane.ts'
 import type { Node } from '../../src/api/objects.ts'
 import { isTerminal } from '../../src/api/spec.ts'
-import {
-  deriveRecord,
-  hasEndpoints,
-  isDraining,
-  networksOfService,
-  peerOf,
-} from '../../src/manager/dispatcher/data-plane-records.ts'
+import { deriveRecord, networksOfService, peerOf } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { WITHDRAWAL_MAX_MS } from '../../src/manager/dispatcher/withdrawals.ts'
 import type { Store } from '../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../src/manager/store/types.ts'
+import { hasEndpoints, isDraining } from '../../src/manager/tasks/serving.ts'
 import type { DesiredState } from '../../src/overlay/records/desired-state.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { ClusterViolation } from './cluster-violation.ts'

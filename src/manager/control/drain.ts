@@ -4,8 +4,8 @@ import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import type { DrainJson, HoldJson } from '../../api/retirement.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { isDown, isLive, mayRun, newest } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { isDown, isLive, mayRun, newest } from '../tasks/slots.ts'
 import { volumeHolds } from '../volumes/retirement.ts'
 
 /** The scheduler may lack a node for a moment, as after an election. */

@@ -3,8 +3,8 @@
 import type { Node } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 
 const START_INTERVAL_SINCE = 25
 const MAX_NAMES = 3

@@ -6,11 +6,11 @@ import { CodedError } from '../../lib/errors.ts'
 import { withEndedRun, withRun, withStartedRun } from '../cron/run-history.ts'
 import { deployedRun, hasWorkingTask } from '../cron/run-result.ts'
 import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
-import { openRun } from '../orchestrator/job-runs.ts'
-import { isJob } from '../orchestrator/service-settings.ts'
 import { find } from '../store/lookup.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
+import { openRun } from '../tasks/job-runs.ts'
+import { isJob } from '../tasks/service-settings.ts'
 import type { ControlContext } from './context.ts'
 
 export function listJobs(view: StoreView): readonly Service[] {

@@ -4,11 +4,11 @@ import type { Node, Service, Task } from '../../api/objects.ts'
 import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
 import { isTerminal, type PortConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { isJob } from '../orchestrator/service-settings.ts'
-import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
 import { servingCount } from '../problems/slot-conditions.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { isJob } from '../tasks/service-settings.ts'
+import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { serviceStatus } from './services.ts'
 
 /** With more changed services than this, all are compared. So a reader who has stopped costs no further memory. */

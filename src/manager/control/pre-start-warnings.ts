@@ -5,8 +5,8 @@ import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
-import { replicas } from '../orchestrator/service-settings.ts'
 import { updateOf } from '../people/update-of.ts'
+import { replicas } from '../tasks/service-settings.ts'
 
 /**
  * Whether a deployment of the spec runs steps first.

@@ -18,9 +18,9 @@ import { compareText } from '../../lib/compare-text.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { tlsInfo } from '../../lib/x509-node.ts'
 import { trustOf } from '../ca/root-rotation.ts'
-import { backoffText } from '../orchestrator/restart-backoff.ts'
-import { isUnderWay } from '../orchestrator/update-run.ts'
 import type { StoreView } from '../store/types.ts'
+import { backoffText } from '../tasks/restart-backoff.ts'
+import { isUnderWay } from '../tasks/update-run.ts'
 import { encodedOnce, withField } from './encoding.ts'
 
 function version(index: number): { readonly Index?: number } {

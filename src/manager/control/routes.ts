@@ -9,7 +9,6 @@ import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
 import type { Service } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { someOf } from '../../lib/some-of.ts'
-import { isServing } from '../dispatcher/data-plane-records.ts'
 import { acmeObjectProblems } from '../http/acme-client.ts'
 import { orderPlan } from '../http/order-plan.ts'
 import { overruledCertificates } from '../http/overruled-certificates.ts'
@@ -22,6 +21,7 @@ import { HOST_PREFIX } from '../http/web-certificates.ts'
 import { isScoped, storedObject, veiledAnswer, wholeView } from '../people/scoped-view.ts'
 import { shownOrderText } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
+import { isServing } from '../tasks/serving.ts'
 
 const EXPIRY_WARNING_MS = 21 * 24 * 3_600_000
 const MAX_LINES = 8

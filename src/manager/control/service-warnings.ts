@@ -8,7 +8,7 @@ import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
-import { replicas, updateSettings } from '../orchestrator/service-settings.ts'
+import { replicas, updateSettings } from '../tasks/service-settings.ts'
 import { stepVolumeWarnings } from './pre-start-warnings.ts'
 
 /** Docker's default, if neither the spec nor the image sets an interval. */

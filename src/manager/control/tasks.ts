@@ -1,15 +1,12 @@
 // Lists tasks. The API has no request that changes a task.
 
 import { isAttachment } from '../../api/object-facts.ts'
-import type { Task } from '../../api/objects.ts'
-import { taskName } from '../../api/objects.ts'
+import { type Task, taskName } from '../../api/objects.ts'
 import { TASK_STATES } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { isLive } from '../orchestrator/slots.ts'
-import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
+import { isUpToDate } from '../specs/up-to-date.ts'
 import { find } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from './filters.ts'
@@ -51,13 +48,4 @@ function candidates(
 ): readonly Task[] {
   const groups = services?.map((id) => view.tasksOfService(id)) ?? nodes?.map((id) => view.tasksOfNode(id))
   return groups ? [...new Set(groups.flat())].sort((a, b) => compareText(a.id, b.id)) : view.list('task')
-}
-
-/** Whether the task was created from the service's current spec, or from an equivalent one, or stays although its placement has changed. */
-export function isUpToDate(view: StoreView, task: Task): boolean {
-  const service = view.get('service', task.serviceId)
-  if (service === undefined) return false
-  if (service.specVersion === task.specVersion) return true
-  if (isLive(task) && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
-  return specsEqual(service.spec.TaskTemplate, task.spec) && specsEqual(service.spec.EndpointSpec, task.endpoint?.spec)
 }

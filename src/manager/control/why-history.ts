@@ -7,9 +7,9 @@ import { compareTaskStates } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import type { WhyEventJson } from '../../api/why.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { hasEnded, isOlder } from '../orchestrator/slots.ts'
 import { storedObject } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
+import { hasEnded, isOlder } from '../tasks/slots.ts'
 import { errorOf } from './why-failure.ts'
 
 export interface WhyOptions {

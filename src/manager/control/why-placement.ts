@@ -4,7 +4,6 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyCandidateJson, WhyPlacementJson } from '../../api/why.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { newest } from '../orchestrator/slots.ts'
 import { isScoped, storedObject, wholeView } from '../people/scoped-view.ts'
 import { type ClusterMap, nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { waitsFor } from '../scheduler/dependencies.ts'
@@ -12,6 +11,7 @@ import { refusalOf } from '../scheduler/filters.ts'
 import type { NodeInfo } from '../scheduler/node-info.ts'
 import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
+import { newest } from '../tasks/slots.ts'
 
 const MAX_CANDIDATES = 50
 

@@ -5,9 +5,9 @@ import { isAttachment } from '../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import type { WhyKind } from '../../api/why.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { isLive, newest } from '../orchestrator/slots.ts'
 import { nameOf } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
+import { isLive, newest } from '../tasks/slots.ts'
 
 export type WhySubject = Task | Service | Node
 

@@ -5,8 +5,8 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import { CLUSTER_SCHEDULES, SCHEDULE } from '../../api/settings/schedules.ts'
 import { settingValue, type ValueOf, validValue } from '../../api/settings/setting.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
+import { isJob } from '../tasks/service-settings.ts'
 import type { Timing } from './due-times.ts'
 
 export interface Schedule extends Timing {

@@ -2,7 +2,7 @@
 
 import type { ScheduleState } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'
-import { openRun } from '../orchestrator/job-runs.ts'
+import { openRun } from '../tasks/job-runs.ts'
 import { countDue, lastDueMs } from './due-times.ts'
 import { withEndedRun, withoutRun, withStartedRun } from './run-history.ts'
 import type { Schedule } from './schedule-of.ts'

@@ -2,8 +2,8 @@
 
 import type { RunTemplate } from '../../api/cron/records.ts'
 import type { Service } from '../../api/objects.ts'
-import { isJob } from '../orchestrator/service-settings.ts'
 import type { StoreView } from '../store/types.ts'
+import { isJob } from '../tasks/service-settings.ts'
 import { isScheduled } from './schedule-of.ts'
 import { withState } from './settle-due-times.ts'
 

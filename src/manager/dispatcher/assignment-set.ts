@@ -10,8 +10,8 @@ import { paddedLogin } from '../../api/registry-login.ts'
 import { digestOf, statusDigest, withMember } from '../../api/resumption.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState } from '../../api/spec.ts'
 import { workerNeed } from '../../api/worker-needs.ts'
-import { loginOfTasks } from '../orchestrator/job-runs.ts'
 import type { StoreView } from '../store/types.ts'
+import { loginOfTasks } from '../tasks/job-runs.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {

@@ -16,42 +16,18 @@ import { isAttachment, isEncrypted, isStoppedAttachment } from '../../api/object
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { addressesOfOpenPort } from '../../api/publish-addresses.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
-import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
+import { compareTaskStates } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { expandText, templateContext } from '../../api/task-template.ts'
 import { MTU_OPTION } from '../../api/validation/payload.ts'
 import type { StoreView } from '../store/types.ts'
+import { hasEndpoints, isServing, isToStop } from '../tasks/serving.ts'
 
 type RecordView = Pick<StoreView, 'get' | 'cluster'>
-
-/**
- * Whether other nodes may have connections to the task: from its assignment to a node until the worker reports that the
- * task has ended.
- */
-export function hasEndpoints(task: Task): boolean {
-  return task.nodeId !== '' && compareTaskStates(task.status.state, 'assigned') >= 0 && !isTerminal(task.status.state)
-}
-
-/**
- * Whether the task gets new connections. A running task with an error is unhealthy, and its worker is about to stop it.
- */
-export function isServing(task: Task): boolean {
-  const { state, error, isNotReady } = task.status
-  return state === 'running' && error === '' && !isNotReady && !isToStop(task)
-}
-
-/** Whether the task runs but has to stop: the state DRAINING. */
-export function isDraining(task: Task): boolean {
-  return task.status.state === 'running' && isToStop(task)
-}
 
 /** The peers of a task that is not ready must still find it, because it may need them to become ready. */
 function isStarting(task: Task): boolean {
   return (compareTaskStates(task.status.state, 'running') < 0 || task.status.isNotReady === true) && !isToStop(task)
-}
-
-function isToStop(task: Task): boolean {
-  return !isToRun(task.desiredState)
 }
 
 /** networks on which the service has a record */

@@ -6,8 +6,8 @@ import { hasCredentials, paddedLogin } from '../../api/registry-login.ts'
 import { pullPolicy } from '../../api/service-labels.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { loginOfTasks } from '../orchestrator/job-runs.ts'
 import type { StoreView } from '../store/types.ts'
+import { loginOfTasks } from '../tasks/job-runs.ts'
 
 /** The tasks with a container of the image: the service's own, and those of its stack with the same login. The newest comes first. */
 export function imageHolders(view: StoreView, service: Service, image: string): readonly Task[] {

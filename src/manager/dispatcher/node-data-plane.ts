@@ -4,6 +4,7 @@
 import type { DataPlaneKey } from '../../api/data-plane.ts'
 import { PEERS, withMember } from '../../api/resumption.ts'
 import type { StoreView } from '../store/types.ts'
+import { hasEndpoints } from '../tasks/serving.ts'
 import {
   ALL_PEERS,
   type ChangedRecord,
@@ -13,7 +14,6 @@ import {
   ownScope,
   type RecordFollower,
 } from './data-plane-index.ts'
-import { hasEndpoints } from './data-plane-records.ts'
 import type { RecordEntry } from './record-entry.ts'
 
 export interface RecordDifference {

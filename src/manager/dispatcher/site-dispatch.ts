@@ -15,7 +15,7 @@ import { changesRoutes } from '../http/service-routes.ts'
 import { siteOf } from '../http/sites.ts'
 import { ACCOUNT_ID, thumbprintOf } from '../http/web-certificates.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { hasEndpoints, isServing } from './data-plane-records.ts'
+import { hasEndpoints, isServing } from '../tasks/serving.ts'
 import type { Session } from './session.ts'
 
 export interface SiteDispatchOptions {

@@ -11,8 +11,8 @@ import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { checkIngress, checkPorts } from '../control/service-checks.ts'
-import { hasEndpoints, isServing } from '../dispatcher/data-plane-records.ts'
 import type { StoreView } from '../store/types.ts'
+import { hasEndpoints, isServing } from '../tasks/serving.ts'
 
 const FORMER_DEFAULT_IMAGE = 'caddy:2.11'
 

@@ -3,8 +3,8 @@
 import { createHash } from 'node:crypto'
 import { type Route, routeUrl } from '../../api/http/route.ts'
 import type { Backend, Site, SiteRoute } from '../../api/http/site.ts'
-import { isServing } from '../dispatcher/data-plane-records.ts'
 import type { StoreView } from '../store/types.ts'
+import { isServing } from '../tasks/serving.ts'
 import type { HostRoutes, RouteEntry } from './route-table.ts'
 import { HOST_PREFIX } from './web-certificates.ts'
 

@@ -3,8 +3,8 @@
 
 import { formatTime } from '../../lib/clock.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { mayRun } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { mayRun } from '../tasks/slots.ts'
 
 export function endedReleases(store: StoreView, wallMs: number, why: string): readonly Transaction[] {
   const open = store.list('release').filter(({ stack, id, state, steps }) => {

@@ -4,8 +4,8 @@
 import { compareTaskStates } from '../../api/spec.ts'
 import { schedulesAfterRestore } from '../cron/after-restore.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
+import { isLive, mayRun } from '../tasks/slots.ts'
 import { updated } from '../volumes/binding.ts'
 import { hasLastingSlot, trackedMounts } from '../volumes/volume-users.ts'
 

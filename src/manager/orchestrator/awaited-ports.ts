@@ -8,8 +8,8 @@ import { specsEqual } from '../../api/spec-equality.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
-import { isJob } from './service-settings.ts'
-import { isRunning, newest, slotKey } from './slots.ts'
+import { isJob } from '../tasks/service-settings.ts'
+import { isRunning, newest, slotKey } from '../tasks/slots.ts'
 
 /** Tasks that are known to listen. `moved` and `bySlot` run the service's present program. */
 interface Listeners {

@@ -9,14 +9,14 @@ import type { Controller, Decision, ReconcileContext } from '../loop/controller.
 import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import { NodeInfo } from '../scheduler/node-info.ts'
 import { waitsInRoom } from '../scheduler/slot-room.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { asJob } from './job-runs.ts'
-import { isRunningMigration } from './migrations.ts'
-import { serviceKind } from './service-settings.ts'
-import { hasEnded, isLive, isOlder, isRunning } from './slots.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { asJob } from '../tasks/job-runs.ts'
+import { isRunningMigration } from '../tasks/migrations.ts'
+import { serviceKind } from '../tasks/service-settings.ts'
+import { hasEnded, isLive, isOlder, isRunning } from '../tasks/slots.ts'
 
 export class ConstraintEnforcer implements Controller {
   readonly name = 'constraint enforcer';

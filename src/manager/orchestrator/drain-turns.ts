@@ -6,11 +6,11 @@ import type { Node, Task } from '../../api/objects.ts'
 import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
+import { currentUpdateSettings } from '../tasks/service-settings.ts'
+import { isRunning, isStarting, newest, type StandingSlot } from '../tasks/slots.ts'
 import { handOver, hasNoNode, isPrepared, preparationOf } from './handover.ts'
 import { leavesInTurn } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { currentUpdateSettings } from './service-settings.ts'
-import { isRunning, isStarting, newest, type StandingSlot } from './slots.ts'
 
 /** A drain must end, also if the service never runs elsewhere. */
 const DEADLINE_MS = 5 * 60_000

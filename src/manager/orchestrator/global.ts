@@ -3,12 +3,12 @@
 
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
+import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { standingTasks } from '../tasks/restart-policy.ts'
+import { hasEnded, isInvalidNode, isRunning, newest, type Slot, type StandingSlot, slotsOf } from '../tasks/slots.ts'
 import { awaitsTurn, dismiss } from './handover.ts'
-import { standingTasks } from './restart-policy.ts'
 import { startWhenDue, superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { hasEnded, isInvalidNode, isRunning, newest, type Slot, type StandingSlot, slotsOf } from './slots.ts'
 import { stepUpdate } from './update.ts'
 import { judgeUpdate } from './update-failures.ts'
 

@@ -5,11 +5,12 @@
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { formatTime } from '../../lib/clock.ts'
+import { formatTime, parseTime } from '../../lib/clock.ts'
+import { isFromTheFuture } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
-import { isDelayed } from './restart-backoff.ts'
+import { startsAtMs } from '../tasks/restart-backoff.ts'
+import { hasEnded, isRunning, type Slot } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { hasEnded, isRunning, type Slot } from './slots.ts'
 
 /** `needs-end`: the successor can only get the address or the room of the old task, so it cannot be prepared any further. */
 export type Preparation = 'prepared' | 'needs-end' | 'preparing' | 'no-node' | 'no-image'
@@ -51,4 +52,15 @@ export function handOver(plan: ServicePlan, old: readonly Task[], successor: Tas
 /** Stops a task that its slot does not need. A successor that has only waited for its turn is not worth a line in the history. */
 export function dismiss(plan: ServicePlan, task: Task): readonly Change[] {
   return plan.stop(task, isBeforeTurn(task) && !hasEnded(task) ? 'remove' : 'shutdown')
+}
+
+/**
+ * Whether the task's start time is still ahead; the plan then looks again at that time. If the clock was set back after the task's
+ * creation, the start time is not valid, because it may be hours away.
+ */
+export function isDelayed(plan: ServicePlan, task: Task): boolean {
+  if (task.desiredState !== 'ready' || isFromTheFuture(parseTime(task.meta.createdAt), plan.nowMs)) return false
+  const atMs = startsAtMs(plan.service, task)
+  if (atMs > plan.nowMs) plan.lookAgainAt(atMs)
+  return atMs > plan.nowMs
 }

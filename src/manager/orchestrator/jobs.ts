@@ -4,12 +4,22 @@
 
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
-import { currentRun, keptIterations } from './job-runs.ts'
+import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { currentRun, keptIterations } from '../tasks/job-runs.ts'
+import { jobSize } from '../tasks/service-settings.ts'
+import {
+  hasEnded,
+  isDown,
+  isInvalidNode,
+  isLive,
+  isStarting,
+  mayRun,
+  newest,
+  type Slot,
+  slotsOf,
+} from '../tasks/slots.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { jobSize } from './service-settings.ts'
-import { hasEnded, isDown, isInvalidNode, isLive, isStarting, mayRun, newest, type Slot, slotsOf } from './slots.ts'
 
 /** Returns the tasks of the current iteration, and stops the others, except a migration. Those of the last runs stay for their logs. */
 function currentTasks(plan: ServicePlan, tasks: readonly Task[]): readonly Task[] {

@@ -8,7 +8,7 @@ import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { mayRun } from './slots.ts'
+import { mayRun } from '../tasks/slots.ts'
 
 const ORPHANED_AFTER_MS = 24 * 60 * 60_000
 

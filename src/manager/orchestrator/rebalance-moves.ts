@@ -7,12 +7,12 @@ import type { Task } from '../../api/objects.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import type { ClusterMap } from '../scheduler/cluster-map.ts'
-import { labelOf } from '../scheduler/constraint.ts'
 import { filtersFor, passes } from '../scheduler/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../scheduler/node-info.ts'
-import { spreadLabels } from '../scheduler/scheduler.ts'
+import { spreadLabels } from '../scheduler/placement.ts'
+import { labelOf } from '../tasks/constraint.ts'
+import { isLive, newest } from '../tasks/slots.ts'
 import type { MoveUnderWay } from './rebalance-run.ts'
-import { isLive, newest } from './slots.ts'
 
 export interface Move {
   readonly task: Task

@@ -5,11 +5,11 @@ import type { Service, Task } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/some-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { isMigration } from './migrations.ts'
+import { isMigration } from '../tasks/migrations.ts'
+import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
+import { isLive, isRunning } from '../tasks/slots.ts'
+import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isHeldByData } from './rebalance-volumes.ts'
-import { isGlobal, isJob, replicas } from './service-settings.ts'
-import { isLive, isRunning } from './slots.ts'
-import { DirtyTasks } from './task-dirty.ts'
 
 export type Obstacle =
   /** `never`: waiting does not help. `not-now`: the service can be rebalanced later. */

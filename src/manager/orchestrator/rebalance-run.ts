@@ -7,8 +7,8 @@ import { parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { updateSettings } from './service-settings.ts'
-import { isDown, isLive, isRunning, isStarting, mayRun } from './slots.ts'
+import { updateSettings } from '../tasks/service-settings.ts'
+import { isDown, isLive, isRunning, isStarting, mayRun } from '../tasks/slots.ts'
 
 export interface MoveUnderWay {
   readonly task: Task

@@ -2,12 +2,12 @@
 // slots with the oldest data. Of the others, it first removes slots without a running task, then slots on the nodes with the most tasks of the service.
 
 import type { Task } from '../../api/objects.ts'
+import { standingTasks } from '../tasks/restart-policy.ts'
+import { replicas } from '../tasks/service-settings.ts'
+import { hasEnded, isRunning, isStarting, type Slot, type StandingSlot, slotsOf } from '../tasks/slots.ts'
 import { stepDrain } from './drain-turns.ts'
-import { standingTasks } from './restart-policy.ts'
 import { superviseSlot } from './restart-supervisor.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { replicas } from './service-settings.ts'
-import { hasEnded, isRunning, isStarting, type Slot, type StandingSlot, slotsOf } from './slots.ts'
 import { stepUpdate } from './update.ts'
 import { judgeUpdate } from './update-failures.ts'
 

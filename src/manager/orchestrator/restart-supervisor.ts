@@ -9,13 +9,9 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import { drainTimeMs } from '../../api/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
-import { awaitsTurn, dismiss, handOver, isPrepared } from './handover.ts'
-import type { NewTask } from './new-task.ts'
-import { isMovingIn } from './rebalance-run.ts'
-import { failuresWith, isDelayed, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from './restart-backoff.ts'
-import { shouldRestart } from './restart-policy.ts'
-import type { ServicePlan } from './service-plan.ts'
-import { isGlobal, isJob, stopGraceMs } from './service-settings.ts'
+import { failuresWith, RECOVERED_AFTER_MS, restartDelayMs, startsAtMs } from '../tasks/restart-backoff.ts'
+import { shouldRestart } from '../tasks/restart-policy.ts'
+import { isGlobal, isJob, stopGraceMs } from '../tasks/service-settings.ts'
 import {
   dueMs,
   hasEnded,
@@ -27,8 +23,12 @@ import {
   isStarting,
   mayRun,
   type Slot,
-} from './slots.ts'
-import { isPaused, runOf } from './update-run.ts'
+} from '../tasks/slots.ts'
+import { isPaused, runOf } from '../tasks/update-run.ts'
+import { awaitsTurn, dismiss, handOver, isDelayed, isPrepared } from './handover.ts'
+import type { NewTask } from './new-task.ts'
+import { isMovingIn } from './rebalance-run.ts'
+import type { ServicePlan } from './service-plan.ts'
 
 /** Time for the engine to end a container that was killed after its grace period. After that, the successor starts anyway. */
 const KILL_TIMEOUT_MS = 60_000

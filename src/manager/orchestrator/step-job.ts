@@ -5,8 +5,8 @@ import type { StepJob } from '../../api/hooks/step-job.ts'
 import type { Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
+import { hasEnded, isLive } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { hasEnded, isLive } from './slots.ts'
 
 export function reconcileStepJob(plan: ServicePlan, job: StepJob, [task]: readonly Task[]): void {
   if (!job.hasTask) {

@@ -3,15 +3,15 @@
 
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { networksOfTask } from '../allocator/wanted-networks.ts'
-import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import { explain, passes, refusalOf } from '../scheduler/filters.ts'
 import { hostPortsOf, NodeInfo } from '../scheduler/node-info.ts'
 import { filtersWithVolumes, volumeFilter } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { isLive, isStarting, mayRun, slotKey } from '../tasks/slots.ts'
+import { isPaused } from '../tasks/update-run.ts'
 import { volumeReference } from '../volumes/volume-texts.ts'
 import { newTask } from './new-task.ts'
-import { isLive, isStarting, mayRun, slotKey } from './slots.ts'
-import { isPaused } from './update-run.ts'
 
 /** The room for one service during one pass. A successor that fits takes its room, so that two never count on the same. */
 export class SuccessorRoom {

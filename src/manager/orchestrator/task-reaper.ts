@@ -7,9 +7,9 @@ import { compareTaskStates } from '../../api/spec.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { keepsRoom, mayKeepRoom } from '../scheduler/kept-room.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { keptIterations } from './job-runs.ts'
-import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from './service-settings.ts'
-import { hasEnded, isOlder, newest } from './slots.ts'
+import { keptIterations } from '../tasks/job-runs.ts'
+import { DEFAULT_TASK_HISTORY, isJob, restartSettings, serviceKind } from '../tasks/service-settings.ts'
+import { hasEnded, isOlder, newest } from '../tasks/slots.ts'
 
 /** the maximum number of changes in a transaction */
 const MAX_REMOVALS_PER_LOOK = 200

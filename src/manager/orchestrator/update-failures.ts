@@ -9,13 +9,18 @@ import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { endOfWatch, isFromTheFuture } from '../loop/waits.ts'
+import { loginAfterRollback } from '../tasks/next-login.ts'
+import { shouldRestart } from '../tasks/restart-policy.ts'
+import {
+  currentUpdateSettings,
+  isRollingBack,
+  restartSettings,
+  type UpdateSettings,
+} from '../tasks/service-settings.ts'
+import { dueMs, isLive, slotKey } from '../tasks/slots.ts'
+import { isUnderWay, progressOf } from '../tasks/update-run.ts'
 import { isPrepared } from './handover.ts'
-import { loginAfterRollback } from './next-login.ts'
-import { shouldRestart } from './restart-policy.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { currentUpdateSettings, isRollingBack, restartSettings, type UpdateSettings } from './service-settings.ts'
-import { dueMs, isLive, slotKey } from './slots.ts'
-import { isUnderWay, progressOf } from './update-run.ts'
 
 /** Whether the task has ended by itself. Exit code 0 counts too, because a service's tasks should run until they are told to stop. */
 export function hasFailed(task: Task): boolean {

@@ -4,12 +4,12 @@
 import { slotCondition } from '../../api/convergence/slot-condition.ts'
 import { serves } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
+import { currentUpdateSettings } from '../tasks/service-settings.ts'
+import { isDown, isLive, isRunning, isStarting, type StandingSlot } from '../tasks/slots.ts'
+import { progressOf } from '../tasks/update-run.ts'
 import { hasNoNode } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
-import { currentUpdateSettings } from './service-settings.ts'
-import { isDown, isLive, isRunning, isStarting, type StandingSlot } from './slots.ts'
 import { exitsOnPurpose } from './update-failures.ts'
-import { progressOf } from './update-run.ts'
 
 /** The new task for which the update holds; undefined if it may go on. */
 export function holdingTask(plan: ServicePlan, slots: readonly StandingSlot[]): Task | undefined {

@@ -9,10 +9,7 @@ import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { Change } from '../store/types.ts'
-import { awaitsTurn, dismiss, handOver, hasNoNode, preparationOf } from './handover.ts'
-import { isMovingIn } from './rebalance-run.ts'
-import type { ServicePlan } from './service-plan.ts'
-import { currentUpdateSettings, isRollingBack, type UpdateSettings } from './service-settings.ts'
+import { currentUpdateSettings, isRollingBack, type UpdateSettings } from '../tasks/service-settings.ts'
 import {
   hasEnded,
   isDown,
@@ -23,10 +20,13 @@ import {
   mayRun,
   newest,
   type StandingSlot,
-} from './slots.ts'
+} from '../tasks/slots.ts'
+import { isPaused, progressOf } from '../tasks/update-run.ts'
+import { awaitsTurn, dismiss, handOver, hasNoNode, preparationOf } from './handover.ts'
+import { isMovingIn } from './rebalance-run.ts'
+import type { ServicePlan } from './service-plan.ts'
 import { hasFailed, isOverdue } from './update-failures.ts'
 import { holdingTask } from './update-hold.ts'
-import { isPaused, progressOf } from './update-run.ts'
 
 export interface Obstacle {
   readonly kind: NonNullable<UpdateProgress['waitsFor']>

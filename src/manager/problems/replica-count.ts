@@ -3,13 +3,13 @@
 import { cronjobOf } from '../../api/cron/swarm-cronjob.ts'
 import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { shouldRestart } from '../orchestrator/restart-policy.ts'
-import { isGlobal, replicas, restartSettings } from '../orchestrator/service-settings.ts'
-import { hasEnded, isInvalidNode, isLive } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
-import { constraintsOf, nodeMeets } from '../scheduler/constraint.ts'
 import { platform } from '../scheduler/filters.ts'
 import type { StoreView } from '../store/types.ts'
+import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { shouldRestart } from '../tasks/restart-policy.ts'
+import { isGlobal, replicas, restartSettings } from '../tasks/service-settings.ts'
+import { hasEnded, isInvalidNode, isLive } from '../tasks/slots.ts'
 import { type CrashLoop, isLoop, isShortLived, type JudgedSlot, slotConditions } from './slot-conditions.ts'
 
 export interface ReplicaCount {

@@ -6,9 +6,9 @@ import { serves, startMs } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { parseTime } from '../../lib/clock.ts'
 import { groupBy } from '../../lib/group-by.ts'
-import { isGlobal } from '../orchestrator/service-settings.ts'
-import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { isGlobal } from '../tasks/service-settings.ts'
+import { isDown } from '../tasks/slots.ts'
 
 export type JudgedSlot = SlotCondition<Task> & { readonly tasks: readonly Task[] }
 export type CrashLoop = Extract<JudgedSlot, { readonly kind: 'failing' }>

@@ -8,10 +8,10 @@ import { invalidArgument } from '../../api/validation/refusal.ts'
 import { triedContainerSpec } from '../../api/validation/tried-templates.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
-import { isGlobal } from '../orchestrator/service-settings.ts'
-import { isLive } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
-import { mountSettings } from '../volumes/volume-users.ts'
+import { mountSettings } from '../tasks/mount-settings.ts'
+import { isGlobal } from '../tasks/service-settings.ts'
+import { isLive } from '../tasks/slots.ts'
 
 const IN_EACH_TASK = 'With per_replica: true, the step runs in each new task instead'
 

@@ -3,8 +3,8 @@
 import type { Release, Service } from '../../api/objects.ts'
 import type { Decision } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { hasEnded, isLive, mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { hasEnded, isLive, mayRun } from '../tasks/slots.ts'
 import { hasCompletedLate } from './pre-start.ts'
 
 export function removeLeftovers(view: StoreView, stack: string): Decision {

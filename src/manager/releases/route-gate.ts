@@ -7,12 +7,12 @@ import { LISTEN_MAX_MS, MOVED_AFTER_MS, portsText, targetPorts } from '../../api
 import type { Service, Task } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { isServing } from '../dispatcher/data-plane-records.ts'
 import { portOfRoute, routeTable } from '../http/route-table.ts'
 import { routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'
-import { DirtyTasks } from '../orchestrator/task-dirty.ts'
 import type { StoreView } from '../store/types.ts'
+import { isServing } from '../tasks/serving.ts'
+import { DirtyTasks } from '../tasks/task-dirty.ts'
 
 export type RouteVerdict =
   | { readonly kind: 'passed' }

@@ -7,10 +7,10 @@ import type { Release, Service, Task } from '../../api/objects.ts'
 import { withoutOutput } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { serviceJson, taskJson } from '../control/render.ts'
-import { isUpToDate } from '../control/tasks.ts'
-import { isToBeRepeated } from '../orchestrator/migrations.ts'
-import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
+import { isUpToDate } from '../specs/up-to-date.ts'
 import type { StoreView } from '../store/types.ts'
+import { isToBeRepeated } from '../tasks/migrations.ts'
+import { isDown, isLive, mayRun } from '../tasks/slots.ts'
 import { differenceOf, revisionsIn } from './history.ts'
 
 /** Some limits of a watch pass without an event. */

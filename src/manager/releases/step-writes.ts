@@ -20,14 +20,14 @@ import {
   type Writer,
 } from '../control/services.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { isMigration, isMigrationIn, withoutRun } from '../orchestrator/migrations.ts'
-import { loginAfterRollback } from '../orchestrator/next-login.ts'
-import { hasEnded, isLive } from '../orchestrator/slots.ts'
 import { judgeChange } from '../people/judge-change.ts'
 import { rightsOf } from '../people/rights-of.ts'
 import { visibleView } from '../people/scoped-view.ts'
 import { isSameSpec } from '../people/update-of.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
+import { loginAfterRollback } from '../tasks/next-login.ts'
+import { hasEnded, isLive } from '../tasks/slots.ts'
 import { changeSince, differenceOf, revisionsIn } from './history.ts'
 import { unchanged } from './new-release.ts'
 

@@ -6,9 +6,9 @@ import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { jobSize } from '../orchestrator/service-settings.ts'
-import { isRunning } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { jobSize } from '../tasks/service-settings.ts'
+import { isRunning } from '../tasks/slots.ts'
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */

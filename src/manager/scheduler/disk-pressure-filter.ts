@@ -2,8 +2,8 @@
 
 import { spaceLeftText } from '../../api/disk-pressure.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { hasEnded, mayRun, newest } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { hasEnded, mayRun, newest } from '../tasks/slots.ts'
 
 const WHAT = 'disk pressure'
 

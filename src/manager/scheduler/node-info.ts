@@ -3,7 +3,7 @@
 
 import type { Node, Task } from '../../api/objects.ts'
 import type { PortConfig } from '../../api/spec.ts'
-import { hasEnded, isLive } from '../orchestrator/slots.ts'
+import { hasEnded, isLive } from '../tasks/slots.ts'
 import { FreeGenericResources, type GenericResources } from './generic-resources.ts'
 import { type SlotRoom, slotKey, slotRoom, waitsInRoom } from './slot-room.ts'
 

@@ -3,10 +3,10 @@
 // fewest tasks in all, then the lower node id. Nodes where this version of the service keeps failing come last, and before
 // them those with broken tunnels. Pure, so the same state gives the same placement.
 
+import type { Task } from '../../api/objects.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { labelOf } from './constraint.ts'
-import type { NodeInfo } from './node-info.ts'
-import { MAX_FAILURES } from './node-info.ts'
+import { labelOf } from '../tasks/constraint.ts'
+import { MAX_FAILURES, type NodeInfo } from './node-info.ts'
 
 /** One function for each placement preference, in the order of the preferences; it returns a node's value. */
 export type Spread = readonly ((info: NodeInfo) => string)[]
@@ -173,4 +173,10 @@ export function placeTasks(request: PlacementRequest): number {
   let placed = 0
   while (placed < request.count && root.placeOne(request)) placed++
   return placed
+}
+
+/** Returns the node labels over which the task is spread, in the order of its placement preferences. */
+export function spreadLabels(task: Task): readonly string[] {
+  const descriptors = (task.spec.Placement?.Preferences ?? []).map((one) => one.Spread?.SpreadDescriptor ?? '')
+  return descriptors.filter((descriptor) => /^(node|engine)\.labels\../i.test(descriptor))
 }

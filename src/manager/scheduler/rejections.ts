@@ -3,8 +3,8 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'
-import { isOlder, newest } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { isOlder, newest } from '../tasks/slots.ts'
 
 /** A task names at most this many nodes, the latest ones. */
 export const MAX_REJECTING_NODES = 32

@@ -4,7 +4,7 @@
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { groupBy } from '../../lib/group-by.ts'
-import { hasEnded, isLive, newest } from '../orchestrator/slots.ts'
+import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 
 /**
  * Counts by node id the tasks that were not told to stop yet, although their slot has a newer one.

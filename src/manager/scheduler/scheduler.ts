@@ -16,8 +16,8 @@ import { SetMap } from '../../lib/set-map.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { hasEnded } from '../orchestrator/slots.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { hasEnded } from '../tasks/slots.ts'
 import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
 import { trackedMounts } from '../volumes/volume-users.ts'
 import { waitText } from '../volumes/wait-texts.ts'
@@ -39,7 +39,7 @@ import {
 } from './filters.ts'
 import type { NodeInfo } from './node-info.ts'
 import type { Shortlist } from './node-ranking.ts'
-import { placeTasks, spreadOver } from './placement.ts'
+import { placeTasks, spreadLabels, spreadOver } from './placement.ts'
 import { nodesToRetry, rejectionsOf } from './rejections.ts'
 import { replacedTasks } from './replaced-tasks.ts'
 import { startsAfterOthers, tasksInSlotOf } from './slot-room.ts'
@@ -455,12 +455,6 @@ function left(task: Task, error: string, nowMs: number, wait: TaskWait): readonl
 
 function hasAddresses(task: Task): boolean {
   return task.attachments.some(({ addresses }) => addresses.length > 0)
-}
-
-/** Returns the node labels over which the task is spread, in the order of its placement preferences. */
-export function spreadLabels(task: Task): readonly string[] {
-  const descriptors = (task.spec.Placement?.Preferences ?? []).map((one) => one.Spread?.SpreadDescriptor ?? '')
-  return descriptors.filter((descriptor) => /^(node|engine)\.labels\../i.test(descriptor))
 }
 
 /** The next pass over a service notes again what it waits for. Until then, further events need not name it. */

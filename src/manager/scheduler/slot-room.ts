@@ -5,9 +5,9 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
-import { hasEnded, isLive, newest } from '../orchestrator/slots.ts'
-import { startsFirst } from '../orchestrator/starts-first.ts'
 import type { StoreView } from '../store/types.ts'
+import { hasEnded, isLive, newest } from '../tasks/slots.ts'
+import { startsFirst } from '../tasks/starts-first.ts'
 import { type GenericResources, largestOf } from './generic-resources.ts'
 
 export interface SlotRoom {

@@ -3,7 +3,7 @@
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
-import { isOfGlobalService } from '../volumes/volume-users.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { nodeInfoOf } from './cluster-map.ts'
 import { filtersOfSlot, passes } from './filters.ts'
 import { MAX_REJECTING_NODES, rejectionsOf } from './rejections.ts'

@@ -5,8 +5,9 @@ import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import { inItsSlot } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
-import { isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { mountSettings } from '../tasks/mount-settings.ts'
+import { isLive, mayRun } from '../tasks/slots.ts'
 import { nodesInDoubt, unheardNodes } from '../volumes/history.ts'
 import { contestedVolumes, isContested } from '../volumes/lines.ts'
 import { lendersTo, type SlotData, slotData } from '../volumes/slot-data.ts'
@@ -16,7 +17,6 @@ import {
   hasLastingSlot,
   isInTransit,
   isLost,
-  mountSettings,
   stays,
   trackedMounts,
   volumeOfSlot,

@@ -9,8 +9,10 @@ import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { RequiredVolume, VolumeRecord, VolumeSlot } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
-import { mayRun } from '../orchestrator/slots.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { mountSettings } from '../tasks/mount-settings.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
+import { mayRun } from '../tasks/slots.ts'
 import { stopAloneAfterMs } from './fence.ts'
 import { bySeniority, seniorityOfNew } from './seniority.ts'
 import { slotData } from './slot-data.ts'
@@ -19,10 +21,8 @@ import {
   claimOf,
   hasLastingSlot,
   isImported,
-  isOfGlobalService,
   isSlotOf,
   lineageOf,
-  mountSettings,
   trackedMounts,
   volumeOfSlot,
 } from './volume-users.ts'

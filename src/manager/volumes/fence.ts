@@ -2,7 +2,7 @@
 
 import type { Task } from '../../api/objects.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
-import { stopGraceMs } from '../orchestrator/service-settings.ts'
+import { stopGraceMs } from '../tasks/service-settings.ts'
 
 /** A fenced task has to outlast an election. */
 const LEAST_ALONE_MS = 10_000

@@ -2,8 +2,8 @@
 // it has a later branch of some volume.
 
 import type { Node, Volume } from '../../api/objects.ts'
-import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { isDown } from '../tasks/slots.ts'
 import { lineageOf, settingsOf } from './volume-users.ts'
 
 /** Empty if the cluster was never restored. */

@@ -13,9 +13,10 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Links } from '../links/links.ts'
-import { isRunning } from '../orchestrator/slots.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 import type { Proposer, StoreView, Transaction } from '../store/types.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
+import { isRunning } from '../tasks/slots.ts'
 import { unchanged, updated } from './binding.ts'
 import { historyOf } from './history.ts'
 import { rivalsOf } from './lines.ts'
@@ -25,15 +26,7 @@ import type { NodeOrders } from './node-orders.ts'
 import type { Surveyor } from './surveyor.ts'
 import { Transfer } from './transfer.ts'
 import { nodeName } from './volume-texts.ts'
-import {
-  isOfGlobalService,
-  lineageOf,
-  namesOf,
-  settingsOf,
-  storedAs,
-  tasksMounting,
-  type VolumeGroup,
-} from './volume-users.ts'
+import { lineageOf, namesOf, settingsOf, storedAs, tasksMounting, type VolumeGroup } from './volume-users.ts'
 
 export interface JobContext {
   readonly group: VolumeGroup

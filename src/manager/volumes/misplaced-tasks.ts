@@ -3,10 +3,10 @@
 
 import type { Task, Volume } from '../../api/objects.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
-import { isLive, isStarting, mayRun } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { filtersOfSlot, passes } from '../scheduler/filters.ts'
 import type { StoreView } from '../store/types.ts'
+import { isLive, isStarting, mayRun } from '../tasks/slots.ts'
 import { isContested } from './lines.ts'
 import { lendersTo, slotData } from './slot-data.ts'
 import { hasLastingSlot, usersOf } from './volume-users.ts'

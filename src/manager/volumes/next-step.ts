@@ -5,9 +5,10 @@ import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/re
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
-import { isRunningMigration } from '../orchestrator/migrations.ts'
-import { isDown, isLive } from '../orchestrator/slots.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { isRunningMigration } from '../tasks/migrations.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
+import { isDown, isLive } from '../tasks/slots.ts'
 import { removed, updated } from './binding.ts'
 import { uncovered } from './found-data.ts'
 import { isSilent, unheardNodes } from './history.ts'
@@ -20,7 +21,6 @@ import { moveObstacle, nodeObstacle, receiverObstacle, sourceObstacle, targetObs
 import { nodeName } from './volume-texts.ts'
 import {
   isImported,
-  isOfGlobalService,
   namesOf,
   settingsOf,
   tasksMounting,

@@ -6,7 +6,8 @@ import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mou
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { isInService, slotOf, usersOf } from './volume-users.ts'
+import { slotOf } from '../tasks/mount-settings.ts'
+import { isInService, usersOf } from './volume-users.ts'
 
 /** An older swarmd has left claims without a time. Those of running tasks get one, so the others belong to slots that were scaled away. */
 export function bySeniority(a: VolumeSlot, b: VolumeSlot): number {

@@ -5,20 +5,19 @@ import type { Lineage } from '../../api/volumes/lineage.ts'
 import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { replicas } from '../orchestrator/service-settings.ts'
-import { isLive } from '../orchestrator/slots.ts'
-import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
 import type { StoreView } from '../store/types.ts'
+import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { mountSettings } from '../tasks/mount-settings.ts'
+import { isOfGlobalService, replicas } from '../tasks/service-settings.ts'
+import { isLive } from '../tasks/slots.ts'
 import { isContested } from './lines.ts'
 import { bySeniority, leftTo } from './seniority.ts'
 import {
   hasLastingSlot,
   isFilled,
   isInService,
-  isOfGlobalService,
   isSlotOf,
   lineageOf,
-  mountSettings,
   stays,
   tasksMounting,
   volumeOfSlot,

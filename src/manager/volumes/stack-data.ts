@@ -5,8 +5,8 @@ import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
-import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { isDown } from '../tasks/slots.ts'
 import { nodeName, nodeReference, volumeReference } from './volume-texts.ts'
 
 /** Why the stack's volume stays, as text for users; empty if it can be deleted. */

@@ -4,10 +4,10 @@
 import type { Task } from '../../api/objects.ts'
 import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { StoreView } from '../store/types.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { unheardNodes } from './history.ts'
 import { hasWriter, type SlotData } from './slot-data.ts'
 import { nodeName, recoveryText, volumeReference } from './volume-texts.ts'
-import { isOfGlobalService } from './volume-users.ts'
 
 export function startNotice(
   view: StoreView,

@@ -7,8 +7,8 @@ import type { FoundCopies } from '../../api/volumes/orders.ts'
 import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
-import { isDown } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { isDown } from '../tasks/slots.ts'
 import { groupOf, lineageOf, storedAs } from './volume-users.ts'
 
 /** One whole copy on a node's disk. */

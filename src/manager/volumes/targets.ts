@@ -5,10 +5,11 @@ import type { Node, Task, Volume } from '../../api/objects.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { newTask } from '../orchestrator/new-task.ts'
-import { isDown, isLive, newest } from '../orchestrator/slots.ts'
 import { nodeInfoOf } from '../scheduler/cluster-map.ts'
 import { filtersFor, refusalOf, withHome } from '../scheduler/filters.ts'
 import type { StoreView } from '../store/types.ts'
+import { isOfGlobalService } from '../tasks/service-settings.ts'
+import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { isUnheard, nodesInDoubt } from './history.ts'
 import { isContested } from './lines.ts'
 import { bySeniority } from './seniority.ts'
@@ -17,7 +18,6 @@ import {
   closedNodes,
   groupOfTask,
   isInService,
-  isOfGlobalService,
   namesOf,
   tasksMounting,
   usersOf,

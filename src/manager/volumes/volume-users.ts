@@ -2,15 +2,15 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
-import type { Labels } from '../../api/spec.ts'
 import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/volumes/mounts.ts'
 import type { VolumeCopy, VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { isGlobal, serviceKind } from '../orchestrator/service-settings.ts'
-import { isDown, isLive, mayRun } from '../orchestrator/slots.ts'
 import type { StoreView } from '../store/types.ts'
+import { labelsOf, mountSettings, slotOf } from '../tasks/mount-settings.ts'
+import { serviceKind } from '../tasks/service-settings.ts'
+import { isDown, isLive, mayRun } from '../tasks/slots.ts'
 
 export interface VolumeUser {
   readonly service: Service
@@ -46,11 +46,6 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
   )
 }
 
-/** An engine never changes the labels of a volume, so the mount's labels replace them. Otherwise a stack file could not change them. */
-function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
-  return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})
-}
-
 /**
  * Only replicated services have slots that last. A global task has its node already, and a job's slots end with it. The task of a
  * `pre_start` step has a slot above 0 only while it is seen `inItsSlot`.
@@ -59,22 +54,6 @@ export function hasLastingSlot(view: StoreView, task: Task): boolean {
   if (task.standsFor) return task.slot > 0
   const service = view.get('service', task.serviceId)
   return service !== undefined && serviceKind(service.spec) === 'replicated' && !service.schedule
-}
-
-/** What the next task of the slot will have. */
-export function slotOf({ id, spec }: Service, slot: number): SlotSpec {
-  return {
-    spec: spec.TaskTemplate ?? {},
-    serviceId: id,
-    serviceName: spec.Name ?? '',
-    serviceLabels: spec.Labels ?? {},
-    slot,
-  }
-}
-
-export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean {
-  const service = view.get('service', serviceId)
-  return service !== undefined && isGlobal(service.spec)
 }
 
 export function isSlotOf(task: SlotSpec, { service, slot }: VolumeSlot): boolean {
@@ -180,16 +159,6 @@ export function settingsOf(view: StoreView, volumes: readonly Volume[]): CopySet
 /** Whether the volume's data is gone, or its node is down. */
 export function isLost(view: StoreView, { presence, nodeId }: Volume): boolean {
   return presence === 'missing' || isDown(view.get('node', nodeId))
-}
-
-export function mountSettings(
-  view: StoreView,
-  serviceId: string,
-  mount: DataMount,
-  volume: Volume | undefined,
-): CopySettings {
-  const service = view.get('service', serviceId)
-  return copySettings({ ...view.cluster()?.spec.Labels, ...service?.spec.Labels, ...labelsOf(mount, volume) })
 }
 
 /** A volume that an older swarmd has reported or moved has the lineage that its node will derive. undefined if it has no stamp. */

@@ -3,7 +3,7 @@
 import type { Service } from '../../api/objects.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
 import type { StoreView } from '../store/types.ts'
-import { mountSettings, slotOf } from '../volumes/volume-users.ts'
+import { mountSettings, slotOf } from './mount-settings.ts'
 import { currentUpdateSettings } from './service-settings.ts'
 import { mayRun } from './slots.ts'
 

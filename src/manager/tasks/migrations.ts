@@ -7,7 +7,6 @@ import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ServiceSpec, TaskSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { revisionsIn } from '../releases/history.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob, restartSettings } from './service-settings.ts'
 import { hasEnded, isLive, mayRun } from './slots.ts'
@@ -34,7 +33,9 @@ export function isMigration(
 
 /** Whether the spec is that of a migration among the release's services. */
 export function isMigrationIn(view: StoreView, release: Release, spec: ServiceSpec): boolean {
-  const awaited = awaitedBy(release.revisionIds, () => [...revisionsIn(view, release).values()])
+  const awaited = awaitedBy(release.revisionIds, () =>
+    release.revisionIds.flatMap((id) => view.get('revision', id) ?? []),
+  )
   return awaited.has(spec.Name ?? '') && endsForGood(spec, spec.TaskTemplate ?? {})
 }
 

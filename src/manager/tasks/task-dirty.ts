@@ -8,7 +8,7 @@ import { sameHostAddresses } from '../../api/publish-addresses.ts'
 import { checksReadiness } from '../../api/service-labels.ts'
 import type { TaskSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
-import { nodeMeetsExpressions } from '../scheduler/constraint.ts'
+import { nodeMeetsExpressions } from './constraint.ts'
 
 /**
  * How an earlier version of the spec differs from the current version: not at all, only in the placement, or in

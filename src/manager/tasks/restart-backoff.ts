@@ -8,8 +8,6 @@ import type { Service, Task } from '../../api/objects.ts'
 import { restartMaxDelayMs } from '../../api/service-labels.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
-import { isFromTheFuture } from '../loop/waits.ts'
-import type { ServicePlan } from './service-plan.ts'
 import { restartSettings } from './service-settings.ts'
 
 /** When a task has run for this long, earlier failures in its slot no longer count. */
@@ -65,17 +63,6 @@ export function startsAtMs(service: Service | undefined, task: Task): number {
   const maxDelayMs = restartMaxDelayMs(service ? service.spec.Labels : task.serviceLabels)
   const limitMs = isRetried(service, task) ? delayMs : Math.max(delayMs, maxDelayMs)
   return Math.min(afterMs, parseTime(task.meta.createdAt) + limitMs)
-}
-
-/**
- * Whether the task's start time is still ahead; the plan then looks again at that time. If the clock was set back after the task's
- * creation, the start time is not valid, because it may be hours away.
- */
-export function isDelayed(plan: ServicePlan, task: Task): boolean {
-  if (task.desiredState !== 'ready' || isFromTheFuture(parseTime(task.meta.createdAt), plan.nowMs)) return false
-  const atMs = startsAtMs(plan.service, task)
-  if (atMs > plan.nowMs) plan.lookAgainAt(atMs)
-  return atMs > plan.nowMs
 }
 
 /** Whether the task's delay may be longer than Docker's delay. */

@@ -1,8 +1,9 @@
 // Reads a service's settings from its spec and fills in Docker Swarm's defaults, because specs are stored as the user sent them.
 
 import { DEFAULT_STOP_GRACE_NS } from '../../api/defaults.ts'
-import type { Service } from '../../api/objects.ts'
+import type { Service, Task } from '../../api/objects.ts'
 import type { ServiceSpec, TaskSpec, UpdateConfig } from '../../api/spec.ts'
+import type { StoreView } from '../store/types.ts'
 
 const NANOS_PER_MS = 1_000_000
 
@@ -102,4 +103,9 @@ export function currentUpdateSettings(service: Service): UpdateSettings {
 
 function milliseconds(nanos: number | undefined | null, absentMs: number): number {
   return nanos === undefined || nanos === null ? absentMs : nanos / NANOS_PER_MS
+}
+
+export function isOfGlobalService(view: StoreView, { serviceId }: Task): boolean {
+  const service = view.get('service', serviceId)
+  return service !== undefined && isGlobal(service.spec)
 }

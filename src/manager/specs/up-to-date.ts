@@ -1,0 +1,16 @@
+// Whether a task runs its service's present spec.
+
+import type { Task } from '../../api/objects.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import type { StoreView } from '../store/types.ts'
+import { isLive } from '../tasks/slots.ts'
+import { DirtyTasks } from '../tasks/task-dirty.ts'
+
+/** Whether the task was created from the service's current spec, or from an equivalent one, or stays although its placement has changed. */
+export function isUpToDate(view: StoreView, task: Task): boolean {
+  const service = view.get('service', task.serviceId)
+  if (service === undefined) return false
+  if (service.specVersion === task.specVersion) return true
+  if (isLive(task) && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
+  return specsEqual(service.spec.TaskTemplate, task.spec) && specsEqual(service.spec.EndpointSpec, task.endpoint?.spec)
+}

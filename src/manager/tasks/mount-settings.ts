@@ -1,0 +1,33 @@
+// What the labels of the cluster, a service and its mounts say about the data of a slot.
+
+import type { Service, Volume } from '../../api/objects.ts'
+import type { Labels } from '../../api/spec.ts'
+import { type CopySettings, copySettings } from '../../api/volumes/labels.ts'
+import type { DataMount, SlotSpec } from '../../api/volumes/mounts.ts'
+import type { StoreView } from '../store/types.ts'
+
+/** An engine never changes the labels of a volume, so the mount's labels replace them. Otherwise a stack file could not change them. */
+export function labelsOf(mount: DataMount, volume: Volume | undefined): Labels {
+  return Object.keys(mount.labels).length > 0 ? mount.labels : (volume?.spec.Labels ?? {})
+}
+
+/** What the next task of the slot will have. */
+export function slotOf({ id, spec }: Service, slot: number): SlotSpec {
+  return {
+    spec: spec.TaskTemplate ?? {},
+    serviceId: id,
+    serviceName: spec.Name ?? '',
+    serviceLabels: spec.Labels ?? {},
+    slot,
+  }
+}
+
+export function mountSettings(
+  view: StoreView,
+  serviceId: string,
+  mount: DataMount,
+  volume: Volume | undefined,
+): CopySettings {
+  const service = view.get('service', serviceId)
+  return copySettings({ ...view.cluster()?.spec.Labels, ...service?.spec.Labels, ...labelsOf(mount, volume) })
+}

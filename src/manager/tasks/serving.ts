@@ -1,0 +1,29 @@
+// Which tasks other nodes may reach, and which get new connections.
+
+import type { Task } from '../../api/objects.ts'
+import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
+
+/**
+ * Whether other nodes may have connections to the task: from its assignment to a node until the worker reports that the
+ * task has ended.
+ */
+export function hasEndpoints(task: Task): boolean {
+  return task.nodeId !== '' && compareTaskStates(task.status.state, 'assigned') >= 0 && !isTerminal(task.status.state)
+}
+
+/**
+ * Whether the task gets new connections. A running task with an error is unhealthy, and its worker is about to stop it.
+ */
+export function isServing(task: Task): boolean {
+  const { state, error, isNotReady } = task.status
+  return state === 'running' && error === '' && !isNotReady && !isToStop(task)
+}
+
+/** Whether the task runs but has to stop: the state DRAINING. */
+export function isDraining(task: Task): boolean {
+  return task.status.state === 'running' && isToStop(task)
+}
+
+export function isToStop(task: Task): boolean {
+  return !isToRun(task.desiredState)
+}
