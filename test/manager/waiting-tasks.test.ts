@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { Cluster, Task } from '../../src/api/objects.ts'
 import type { NetworkSpec, ServiceSpec, TaskSpec } from '../../src/api/spec.ts'
-import { allocateNetwork } from '../../src/manager/allocator/subnets.ts'
+import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
 import { aNetwork } from '../support/objects.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 

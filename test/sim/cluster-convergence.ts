@@ -4,7 +4,7 @@
 import { isAttachment } from '../../src/api/object-facts.ts'
 import type { Node, Service, Task } from '../../src/api/objects.ts'
 import { compareTaskStates } from '../../src/api/spec.ts'
-import { addressHolder, hasWished, wishedAddresses } from '../../src/manager/allocator/static-addresses.ts'
+import { addressHolder, hasWished, wishedAddresses } from '../../src/manager/addresses/static-addresses.ts'
 import type { Manager } from '../../src/manager/manager.ts'
 import { nodeMeetsExpressions } from '../../src/manager/tasks/constraint.ts'
 import { staleAddresses } from './cluster-addresses.ts'

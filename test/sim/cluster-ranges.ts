@@ -13,7 +13,7 @@ import {
 } from '../../src/api/node-ranges.ts'
 import { subnetsOf } from '../../src/api/object-facts.ts'
 import { formatCidr, overlaps, parseCidr } from '../../src/lib/cidr.ts'
-import { uniqueLocalPool } from '../../src/manager/allocator/subnets.ts'
+import { uniqueLocalPool } from '../../src/manager/addresses/subnets.ts'
 import type { Store } from '../../src/manager/store/store.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'

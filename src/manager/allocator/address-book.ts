@@ -5,8 +5,8 @@
 
 import { holdsAddresses } from '../../api/object-facts.ts'
 import type { StoreObject } from '../../api/objects.ts'
+import { AddressPool, type AddressUse, type Region } from '../addresses/address-pool.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { AddressPool, type AddressUse, type Region } from './address-pool.ts'
 
 interface Holding {
   readonly networkId: string

@@ -12,6 +12,19 @@ import { awaitsAddresses, isAttachment } from '../../api/object-facts.ts'
 import type { Attachment, Network, Service, Task, VirtualIp } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
+import { ANYWHERE, type Region, SERVICE_BLOCK } from '../addresses/address-pool.ts'
+import { ALLOCATOR, PENDING_MESSAGE } from '../addresses/awaits-allocator.ts'
+import { allocatePorts, needsPorts, portKeyOf } from '../addresses/ports.ts'
+import { reportedRoutes } from '../addresses/reported-routes.ts'
+import {
+  addressesThatStay,
+  addressHolder,
+  hasWished,
+  unsuitableAddress,
+  wishedAddresses,
+} from '../addresses/static-addresses.ts'
+import { allocateNetwork } from '../addresses/subnets.ts'
+import { networkName, networksOfTask, networksWithVip, wantedNetwork } from '../addresses/wanted-networks.ts'
 import type { Controller, Decision, Problem, ReconcileContext } from '../loop/controller.ts'
 import { NOTHING } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
@@ -19,13 +32,6 @@ import { serviceProblem } from '../loop/service-problem.ts'
 import { statusAfter } from '../loop/task-status.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { AddressBook } from './address-book.ts'
-import { ANYWHERE, type Region, SERVICE_BLOCK } from './address-pool.ts'
-import { ALLOCATOR, PENDING_MESSAGE } from './awaits-allocator.ts'
-import { allocatePorts, needsPorts, portKeyOf } from './ports.ts'
-import { reportedRoutes } from './reported-routes.ts'
-import { addressesThatStay, addressHolder, hasWished, unsuitableAddress, wishedAddresses } from './static-addresses.ts'
-import { allocateNetwork } from './subnets.ts'
-import { networkName, networksOfTask, networksWithVip, wantedNetwork } from './wanted-networks.ts'
 
 const MAX_TASKS_PER_LOOK = 200
 /**

@@ -7,7 +7,7 @@ import { labelOfPort, namesPort, PUBLISH_LABEL_PREFIX } from '../../api/publish-
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { staticAddresses } from '../../api/static-addresses.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
-import { addressHolder, rival, unsuitableAddress } from '../allocator/static-addresses.ts'
+import { addressHolder, rival, unsuitableAddress } from '../addresses/static-addresses.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 

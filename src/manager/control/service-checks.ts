@@ -1,8 +1,7 @@
 // Checks a service's spec against the store: its networks, secrets and configs must exist, and its ports must be free.
 
-import type { Service } from '../../api/objects.ts'
-import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../api/spec.ts'
-import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
+import type { NetworkAttachmentConfig, ServiceSpec } from '../../api/spec.ts'
+import { invalidArgument } from '../../api/validation/refusal.ts'
 import { find, findOptional } from '../store/lookup.ts'
 import type { Change, StoreView } from '../store/types.ts'
 
@@ -72,44 +71,4 @@ function checksOf(
     throw invalidArgument(`${missing.length === 1 ? kind : `${kind}s`} not found: ${missing.join(', ')}`)
   }
   return [...checks.values()]
-}
-
-function portKey(port: PortConfig): string {
-  return `${port.Protocol ?? 'tcp'}/${port.PublishedPort}`
-}
-
-/** @throws {CodedError} FAILED_PRECONDITION if the spec publishes ports and there is no ingress network */
-export function checkIngress(view: StoreView, spec: ServiceSpec): void {
-  const publishes = (spec.EndpointSpec?.Ports ?? []).some((port) => port.PublishMode !== 'host')
-  if (!publishes || view.ingressNetwork() !== undefined) return
-  throw managerRefusal('FAILED_PRECONDITION', 'service needs ingress network, but no ingress network is present')
-}
-
-/**
- * @param serviceId the updated service, which may keep its ports
- * @throws {CodedError} INVALID_ARGUMENT (`port '80' is already in use by service …`)
- */
-export function checkPorts(view: StoreView, spec: ServiceSpec, serviceId?: string): void {
-  const wanted = (spec.EndpointSpec?.Ports ?? []).filter((port) => port.PublishedPort)
-  if (wanted.length === 0) return
-  const ingress = new Set(wanted.filter((port) => port.PublishMode !== 'host').map(portKey))
-  for (const port of wanted) {
-    const holder = view.servicePublishing(port.Protocol ?? 'tcp', port.PublishedPort ?? 0)
-    if (holder !== undefined && holder.id !== serviceId) throw portInUse(port, holder, 'an ingress port')
-  }
-  const rivals = wanted.flatMap((port) => view.servicesWithPort(port.Protocol ?? 'tcp', port.PublishedPort ?? 0))
-  for (const service of new Set(rivals)) {
-    if (service.id === serviceId) continue
-    for (const port of service.spec.EndpointSpec?.Ports ?? []) {
-      if (port.PublishMode === 'host' && port.PublishedPort && ingress.has(portKey(port))) {
-        throw portInUse(port, service, 'a host-published port')
-      }
-    }
-  }
-}
-
-function portInUse(port: PortConfig, service: Service, as: string): Error {
-  return invalidArgument(
-    `port '${port.PublishedPort}' is already in use by service '${service.spec.Name}' (${service.id}) as ${as}`,
-  )
 }

@@ -12,9 +12,9 @@ import { validateServiceRequest, validateServiceSpec } from '../../api/validatio
 import { checkCount, validateLabelSize, validateServiceSize } from '../../api/validation/sizes.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { TemplateBudget } from '../../lib/go-text/template/template-budget.ts'
+import { checkIngress } from '../addresses/port-checks.ts'
 import type { StoreView } from '../store/types.ts'
 import { networkSpecOf } from './networks.ts'
-import { checkIngress } from './service-checks.ts'
 import { checkStart } from './start-checks.ts'
 
 /** Comes before the plan, whose work grows with these sizes. @throws {CodedError} INVALID_ARGUMENT */

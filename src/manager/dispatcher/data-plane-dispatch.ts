@@ -7,7 +7,7 @@ import { DEFAULT_NODE_RANGES, IPV6_PREFIX_LABEL, NODE_SUBNET_LABEL, nodeRangesOf
 import type { Node, Task } from '../../api/objects.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Log } from '../../lib/log.ts'
-import { overlapProblems } from '../allocator/reported-routes.ts'
+import { overlapProblems } from '../addresses/reported-routes.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { hasEndpoints, isDraining } from '../tasks/serving.ts'
 import { DataPlaneIndex } from './data-plane-index.ts'

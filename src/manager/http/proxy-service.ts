@@ -10,7 +10,7 @@ import { SERVICE } from '../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
-import { checkIngress, checkPorts } from '../control/service-checks.ts'
+import { checkIngress, checkPorts } from '../addresses/port-checks.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints, isServing } from '../tasks/serving.ts'
 

@@ -5,7 +5,7 @@ import type { Node } from '../../api/objects.ts'
 import { withoutNewAccesses } from '../../api/remote-access.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { Random } from '../../lib/random.ts'
-import { requireMovableRanges } from '../allocator/node-range-choice.ts'
+import { requireMovableRanges } from '../addresses/node-range-choice.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
 

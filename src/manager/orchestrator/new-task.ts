@@ -5,7 +5,7 @@ import type { Cluster, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { hasSocketRole } from '../../api/people/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
 import { formatTime } from '../../lib/clock.ts'
-import { awaitsAllocator, PENDING_MESSAGE } from '../allocator/awaits-allocator.ts'
+import { awaitsAllocator, PENDING_MESSAGE } from '../addresses/awaits-allocator.ts'
 import { isJob } from '../tasks/service-settings.ts'
 
 const MAX_DETAIL = 200

@@ -2,7 +2,7 @@
 // decide. In doubt the answer is yes: room counts as free if a task is about to give it up.
 
 import type { Node, Service, Task } from '../../api/objects.ts'
-import { networksOfTask } from '../allocator/wanted-networks.ts'
+import { networksOfTask } from '../addresses/wanted-networks.ts'
 import { explain, passes, refusalOf } from '../scheduler/filters.ts'
 import { hostPortsOf, NodeInfo } from '../scheduler/node-info.ts'
 import { filtersWithVolumes, volumeFilter } from '../scheduler/volume-filter.ts'

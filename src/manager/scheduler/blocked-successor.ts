@@ -3,7 +3,7 @@
 
 import { awaitsAddresses, occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
-import { networksOfTask } from '../allocator/wanted-networks.ts'
+import { networksOfTask } from '../addresses/wanted-networks.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
 import { nodeInfoOf } from './cluster-map.ts'

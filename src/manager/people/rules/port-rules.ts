@@ -3,7 +3,7 @@
 import { allowsPorts } from '../../../api/people/exceptions.ts'
 import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
-import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../allocator/ports.ts'
+import { DYNAMIC_FIRST, DYNAMIC_LAST } from '../../addresses/ports.ts'
 import type { Breach, Scope } from './breach.ts'
 import { stackIn } from './stack-names.ts'
 
