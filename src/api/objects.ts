@@ -405,7 +405,7 @@ export interface Task extends Base {
    * feature level 12 on, because the store of an older manager would refuse the assignment.
    */
   readonly sharesRoom?: true
-  /** The nodes that had rejected the spec when the task was created (scheduler/rejections.ts). From feature level 12 on. */
+  /** The nodes that had rejected the spec when the task was created (placement/rejections.ts). From feature level 12 on. */
   readonly rejections?: {
     /** at most 32; the one that has rejected the slot last comes last */
     readonly nodeIds: readonly string[]

@@ -4,7 +4,7 @@ import t from 'tap'
 import type { WhyJson } from '../../src/api/why.ts'
 import { needsMap, why } from '../../src/manager/control/why.ts'
 import { whySubject } from '../../src/manager/control/why-subject.ts'
-import { ClusterMap } from '../../src/manager/scheduler/cluster-map.ts'
+import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 

@@ -18,7 +18,7 @@ import { beginRebalance, planRebalance, rebalanceOrder, stopRebalance } from '..
 import { createSecret, removeUnused } from '../../src/manager/control/secrets-configs.ts'
 import { createService, removeService, updateService } from '../../src/manager/control/services.ts'
 import type { UpkeepContext } from '../../src/manager/control/volume-upkeep.ts'
-import { ClusterMap } from '../../src/manager/scheduler/cluster-map.ts'
+import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import { drawHookLabels } from './cluster-hooks.ts'
 import { imageIn, loginAt, renewedLogin } from './cluster-logins.ts'

@@ -3,7 +3,7 @@
 
 import type { WhyJson } from '../../api/why.ts'
 import { veiledAnswer } from '../people/scoped-view.ts'
-import type { ClusterMap } from '../scheduler/cluster-map.ts'
+import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { changeEvents } from './why-changes.ts'
 import { newestEvents, type WhyOptions } from './why-history.ts'

@@ -3,8 +3,8 @@
 
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { networksOfTask } from '../addresses/wanted-networks.ts'
-import { explain, passes, refusalOf } from '../scheduler/filters.ts'
-import { hostPortsOf, NodeInfo } from '../scheduler/node-info.ts'
+import { explain, passes, refusalOf } from '../placement/filters.ts'
+import { hostPortsOf, NodeInfo } from '../placement/node-info.ts'
 import { filtersWithVolumes, volumeFilter } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'

@@ -4,11 +4,11 @@
 import { awaitsAddresses, occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { networksOfTask } from '../addresses/wanted-networks.ts'
+import { nodeInfoOf } from '../placement/cluster-map.ts'
+import { passes } from '../placement/filters.ts'
+import { tasksInSlotOf } from '../placement/slot-room.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
-import { nodeInfoOf } from './cluster-map.ts'
-import { passes } from './filters.ts'
-import { tasksInSlotOf } from './slot-room.ts'
 import { filtersWithVolumes } from './volume-filter.ts'
 
 /**

@@ -16,13 +16,8 @@ import { SetMap } from '../../lib/set-map.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
-import { hasEnded } from '../tasks/slots.ts'
-import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
-import { trackedMounts } from '../volumes/volume-users.ts'
-import { waitText } from '../volumes/wait-texts.ts'
-import { ClusterMap } from './cluster-map.ts'
-import { waitsFor } from './dependencies.ts'
+import { ClusterMap } from '../placement/cluster-map.ts'
+import { waitsFor } from '../placement/dependencies.ts'
 import {
   diskPressure,
   type Explanation,
@@ -36,13 +31,18 @@ import {
   refusalOf,
   type SharedFilter,
   Tally,
-} from './filters.ts'
-import type { NodeInfo } from './node-info.ts'
-import type { Shortlist } from './node-ranking.ts'
-import { placeTasks, spreadLabels, spreadOver } from './placement.ts'
-import { nodesToRetry, rejectionsOf } from './rejections.ts'
-import { replacedTasks } from './replaced-tasks.ts'
-import { startsAfterOthers, tasksInSlotOf } from './slot-room.ts'
+} from '../placement/filters.ts'
+import type { NodeInfo } from '../placement/node-info.ts'
+import type { Shortlist } from '../placement/node-ranking.ts'
+import { placeTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
+import { nodesToRetry, rejectionsOf } from '../placement/rejections.ts'
+import { replacedTasks } from '../placement/replaced-tasks.ts'
+import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
+import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
+import { hasEnded } from '../tasks/slots.ts'
+import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
+import { trackedMounts } from '../volumes/volume-users.ts'
+import { waitText } from '../volumes/wait-texts.ts'
 import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */

@@ -2,11 +2,11 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'
+import { nodeInfoOf } from '../placement/cluster-map.ts'
+import { filtersOfSlot, passes } from '../placement/filters.ts'
+import { MAX_REJECTING_NODES, rejectionsOf } from '../placement/rejections.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
-import { nodeInfoOf } from './cluster-map.ts'
-import { filtersOfSlot, passes } from './filters.ts'
-import { MAX_REJECTING_NODES, rejectionsOf } from './rejections.ts'
 import { volumeFilter } from './volume-filter.ts'
 
 /**

@@ -5,6 +5,8 @@ import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import { inItsSlot } from '../../api/hooks/step-job.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
+import { nodeInfoOf } from '../placement/cluster-map.ts'
+import { type Filter, filtersOfSlot, passes } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
@@ -22,8 +24,6 @@ import {
   volumeOfSlot,
 } from '../volumes/volume-users.ts'
 import { ambiguityText, unheardText } from '../volumes/wait-texts.ts'
-import { nodeInfoOf } from './cluster-map.ts'
-import { type Filter, filtersOfSlot, passes } from './filters.ts'
 
 export interface VolumeFilter extends Filter {
   /** the volumes that tie the task to nodes, those that no node can offer first */

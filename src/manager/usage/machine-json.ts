@@ -7,8 +7,8 @@ import type { UsageReport } from '../../api/observe/usage-report.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
 import { wholeView } from '../people/scoped-view.ts'
-import { keepsRoom } from '../scheduler/kept-room.ts'
-import { slotKey, slotRoom } from '../scheduler/slot-room.ts'
+import { keepsRoom } from '../placement/kept-room.ts'
+import { slotKey, slotRoom } from '../placement/slot-room.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** @param view the caller's. The sum has everybody's tasks, as in `why`. */

@@ -3,8 +3,8 @@
 
 import type { Task, Volume } from '../../api/objects.ts'
 import { dataMounts } from '../../api/volumes/mounts.ts'
-import { nodeInfoOf } from '../scheduler/cluster-map.ts'
-import { filtersOfSlot, passes } from '../scheduler/filters.ts'
+import { nodeInfoOf } from '../placement/cluster-map.ts'
+import { filtersOfSlot, passes } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive, isStarting, mayRun } from '../tasks/slots.ts'
 import { isContested } from './lines.ts'

@@ -13,7 +13,7 @@ import {
 } from '../../../manager/control/rebalance.ts'
 import type { ServiceMoves } from '../../../manager/orchestrator/rebalance-plan.ts'
 import { veiled, wholeView } from '../../../manager/people/scoped-view.ts'
-import { ClusterMap } from '../../../manager/scheduler/cluster-map.ts'
+import { ClusterMap } from '../../../manager/placement/cluster-map.ts'
 import { find } from '../../../manager/store/lookup.ts'
 import { type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
