@@ -7,7 +7,7 @@ import { type Clock, sleep } from '../lib/clock.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Manager, MemberRequest } from './manager.ts'
-import { OWN_FEATURE_LEVEL } from './membership/feature-level.ts'
+import { OWN_FEATURE_LEVEL } from './store/own-level.ts'
 
 /** `add` joins the consensus, `refresh` reports the address and feature level, `leave` leaves the cluster. */
 export type MemberCall = 'add' | 'refresh' | 'leave'

@@ -21,7 +21,6 @@ import { DEFAULT_RAFT_CONFIG, type RaftNodeOptions, type RaftNodeStatus } from '
 import type { AddressUse } from './addresses/address-pool.ts'
 import { AbsentNodes } from './ca/absent-nodes.ts'
 import { type Access, authorizeNode } from './ca/authorize.ts'
-import { changesTrust } from './ca/root-rotation.ts'
 import type { VolumeLoops } from './control/volume-upkeep.ts'
 import { DiskGuard, type ManagerDisk } from './disk-guard.ts'
 import { Dispatcher, redirect } from './dispatcher/dispatcher.ts'
@@ -45,6 +44,7 @@ import { Store } from './store/store.ts'
 import { StoreMachine } from './store/store-machine.ts'
 import { type ProposerMetrics, StoreProposer } from './store/store-proposer.ts'
 import type { Proposer, StoreView, Transaction, TransactionResult } from './store/types.ts'
+import { changesTrust } from './trust/trusted-roots.ts'
 
 /**
  * How long a new member may take to catch up with the log. After this time its request to join fails, and it asks

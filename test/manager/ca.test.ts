@@ -17,10 +17,10 @@ import { CertificateAuthority } from '../../src/manager/ca/certificate-authority
 import { createCluster, createFirstNode } from '../../src/manager/ca/create-cluster.ts'
 import type { ExternalSigner } from '../../src/manager/ca/external-ca.ts'
 import { type IssueRequest, parseIssueReply, parseIssueRequest } from '../../src/manager/ca/issue-request.ts'
-import { makeJoinToken, parseJoinToken, rootDigest, sameToken } from '../../src/manager/ca/join-token.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
+import { makeJoinToken, parseJoinToken, rootDigest, sameToken } from '../../src/manager/trust/join-token.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 

@@ -14,7 +14,6 @@ import { type ClusterEvent, clusterEvent, encodeEvent, matchesEvent } from '../.
 import { parseFilters } from '../../src/manager/control/filters.ts'
 import { createNetwork, listNetworks, removeNetwork } from '../../src/manager/control/networks.ts'
 import { listNodes, removeNode, updateNode } from '../../src/manager/control/nodes.ts'
-import { encodeService, encodeTask, type ManagerSight } from '../../src/manager/control/render.ts'
 import { createConfig, createSecret, removeUnused, updateLabels } from '../../src/manager/control/secrets-configs.ts'
 import {
   createService,
@@ -24,6 +23,7 @@ import {
   updateService,
 } from '../../src/manager/control/services.ts'
 import { listTasks } from '../../src/manager/control/tasks.ts'
+import { encodeService, encodeTask, type ManagerSight } from '../../src/manager/render/render.ts'
 import { find } from '../../src/manager/store/lookup.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'

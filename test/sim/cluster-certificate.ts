@@ -5,8 +5,8 @@ import type { Cluster } from '../../src/api/objects.ts'
 import type { NodeDescription } from '../../src/api/spec.ts'
 import type { PeerIdentity } from '../../src/lib/connection.ts'
 import { tlsInfo } from '../../src/lib/x509-node.ts'
-import { rootDigest } from '../../src/manager/ca/join-token.ts'
-import { trustOf } from '../../src/manager/ca/root-rotation.ts'
+import { rootDigest } from '../../src/manager/trust/join-token.ts'
+import { trustOf } from '../../src/manager/trust/trusted-roots.ts'
 import type { ClusterMessage } from '../../src/worker/agent.ts'
 
 export interface Certificate {

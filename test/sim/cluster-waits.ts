@@ -3,7 +3,7 @@
 import { ServiceWatch } from '../../src/api/convergence/service-watch.ts'
 import type { NodeJson } from '../../src/api/docker-json.ts'
 import type { Service } from '../../src/api/objects.ts'
-import { serviceJson, taskJson } from '../../src/manager/control/render.ts'
+import { serviceJson, taskJson } from '../../src/manager/render/render.ts'
 import { isUpToDate } from '../../src/manager/specs/up-to-date.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { Client } from './cluster-client.ts'

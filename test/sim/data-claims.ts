@@ -3,7 +3,7 @@
 
 import type { Task, Volume } from '../../src/api/objects.ts'
 import { type DataMount, dataMounts } from '../../src/api/volumes/mounts.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/membership/feature-level.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { SimMachine } from './cluster-machine.ts'
 import { ClusterViolation } from './cluster-violation.ts'

@@ -2,7 +2,7 @@
 
 import type { ManagerAddress } from '../../api/dispatcher.ts'
 import { CodedError } from '../../lib/errors.ts'
-import type { ManagerSight } from '../../manager/control/render.ts'
+import type { ManagerSight } from '../../manager/render/render.ts'
 import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.ts'
 
 /** This machine's membership of a cluster. It may change at any time, so read it again for each request and after each `await`. */

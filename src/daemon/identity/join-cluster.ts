@@ -10,7 +10,7 @@ import { requestOverTls } from '../../lib/tls-request.ts'
 import { createKey, createRequest } from '../../lib/x509.ts'
 import { askCa } from '../../manager/ca/ca-routes.ts'
 import { type IssueReply, parseIssueReply, parseRootReply } from '../../manager/ca/issue-request.ts'
-import { parseJoinToken, rootDigest } from '../../manager/ca/join-token.ts'
+import { parseJoinToken, rootDigest } from '../../manager/trust/join-token.ts'
 import { certificateOf, type Identity } from './identity.ts'
 
 export interface JoinOptions {

@@ -17,7 +17,7 @@ import {
   encodeSecret,
   encodeService,
   encodeTask,
-} from '../../manager/control/render.ts'
+} from '../../manager/render/render.ts'
 import type { Engine } from '../api/engine/engine.ts'
 import { type ManagerState, sightOf } from '../api/node-state.ts'
 import type { Sample } from '../metrics/node-facts.ts'

@@ -14,12 +14,12 @@ import { readRequest } from '../../lib/x509.ts'
 import { createNodeCertificate, issuerOf, nodeIdentity } from '../../lib/x509-node.ts'
 import { maxNodeNumber, nextNodeNumber } from '../addresses/node-number.ts'
 import type { Proposer, StoreView } from '../store/types.ts'
+import { parseJoinToken, sameToken } from '../trust/join-token.ts'
+import { trustOf } from '../trust/trusted-roots.ts'
 import { authorizeNode } from './authorize.ts'
 import { certLifeMs, newNode } from './create-cluster.ts'
 import { type ExternalSigner, externalUrls } from './external-ca.ts'
 import type { IssueReply, IssueRequest, RootReply } from './issue-request.ts'
-import { parseJoinToken, sameToken } from './join-token.ts'
-import { trustOf } from './root-rotation.ts'
 
 /** What the connection shows about the caller. */
 export interface IssueClient {

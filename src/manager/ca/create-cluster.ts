@@ -13,7 +13,7 @@ import { formatTime } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import { readRequest } from '../../lib/x509.ts'
 import { createNodeCertificate, createRootCa } from '../../lib/x509-node.ts'
-import { makeJoinToken, rootDigest } from './join-token.ts'
+import { makeJoinToken, rootDigest } from '../trust/join-token.ts'
 import { newUnlockKey } from './unlock-key.ts'
 
 export interface CreateClusterOptions {

@@ -7,31 +7,8 @@ import type { Random } from '../../lib/random.ts'
 import { tlsInfo } from '../../lib/x509-node.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { makeJoinToken, rootDigest } from './join-token.ts'
-
-/**
- * `issuerPem` is the root that signs new certificates, `rootsPem` are the roots that nodes trust, the current one
- * first. During a rotation, the new root signs, and nodes trust both.
- */
-export function trustOf({ rootCa }: Cluster): { readonly issuerPem: string; readonly rootsPem: readonly string[] } {
-  const { certPem, rotation } = rootCa
-  return rotation
-    ? { issuerPem: rotation.certPem, rootsPem: [certPem, rotation.certPem] }
-    : { issuerPem: certPem, rootsPem: [certPem] }
-}
-
-/** Digests of the certificates that `trustOf` returns. Nodes get them in their sessions. */
-export function trustDigests(cluster: Cluster): { readonly issuer: string; readonly roots: readonly string[] } {
-  const { issuerPem, rootsPem } = trustOf(cluster)
-  return { issuer: rootDigest(issuerPem), roots: rootsPem.map(rootDigest) }
-}
-
-/** Whether the event changes the signing root or the trusted roots. */
-export function changesTrust({ old, new: next }: StoreEvent): boolean {
-  const [before, after] = [old, next].map((one) => (one?.kind === 'cluster' ? one : undefined))
-  const roots = (cluster: Cluster | undefined): string => JSON.stringify(cluster && trustDigests(cluster))
-  return before?.rootCa !== after?.rootCa && roots(before) !== roots(after)
-}
+import { makeJoinToken, rootDigest } from '../trust/join-token.ts'
+import { trustOf } from '../trust/trusted-roots.ts'
 
 /** Nodes that have not reported a certificate from the current signing root. */
 export function unrotatedNodes(cluster: Cluster, nodes: readonly Node[]): readonly Node[] {

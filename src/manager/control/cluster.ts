@@ -12,11 +12,11 @@ import { requireMovableRanges } from '../addresses/node-range-choice.ts'
 import { changedRootCa } from '../ca/ca-config.ts'
 import type { ExternalSigner } from '../ca/external-ca.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
+import type { ManagerSight } from '../render/render.ts'
 import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import type { ControlContext } from './context.ts'
 import { quorumWithout } from './nodes.ts'
-import type { ManagerSight } from './render.ts'
 import { requireClusterLabelLevels } from './required-level.ts'
 
 export interface Rotations {

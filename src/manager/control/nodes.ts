@@ -7,6 +7,7 @@ import { managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { CodedError } from '../../lib/errors.ts'
+import type { ManagerSight } from '../render/render.ts'
 import { find } from '../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../store/types.ts'
@@ -14,7 +15,6 @@ import { volumeHolds } from '../volumes/retirement.ts'
 import { nodeName } from '../volumes/volume-texts.ts'
 import { type ControlContext, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
-import type { ManagerSight } from './render.ts'
 
 /**
  * Whether the managers keep a quorum without this node. `managers` counts all managers, including this node;

@@ -6,8 +6,8 @@ import type { ManagerAddress, ManagerMessage } from '../../api/dispatcher.ts'
 import { nodeRangesOf } from '../../api/node-ranges.ts'
 import type { Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
-import { changesTrust, trustDigests } from '../ca/root-rotation.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { changesTrust, trustDigests } from '../trust/trusted-roots.ts'
 
 /** Ids and addresses of all managers, sorted by id. */
 export function managerAddresses(view: StoreView): readonly ManagerAddress[] {

@@ -1,17 +1,11 @@
 // Raises the cluster's feature level, which is the highest level that all managers support. The level rises after an upgrade and never
 // falls.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
+import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
-
-/** Test builds define another level. */
-declare const SWARMCTL_FEATURE_LEVEL: number | undefined
-/** The highest feature level that this build supports. */
-export const OWN_FEATURE_LEVEL: number =
-  typeof SWARMCTL_FEATURE_LEVEL === 'number' ? SWARMCTL_FEATURE_LEVEL : Math.max(...Object.values(LEVELS))
 
 /** Returns the cluster's new feature level, or undefined if the level stays the same. */
 function raisedFeatureLevel(cluster: Cluster, nodes: readonly Node[]): number | undefined {

@@ -9,8 +9,8 @@ import { labelledUsers, withAccess, withoutAccess } from '../../api/remote-acces
 import type { Labels } from '../../api/spec.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { compareText } from '../../lib/compare-text.ts'
-import { trustDigests } from '../ca/root-rotation.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
+import { trustDigests } from '../trust/trusted-roots.ts'
 
 /** A user who is still a label has the `meta` of the cluster. */
 export type KnownUser = UserRecord & { readonly meta: Meta }

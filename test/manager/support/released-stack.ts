@@ -8,8 +8,8 @@ import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
 import { updateService } from '../../../src/manager/control/services.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/membership/feature-level.ts'
 import { deployRelease, rollBackRelease, type StoredRelease } from '../../../src/manager/releases/store-release.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { nanos, SmallCluster } from './small-cluster.ts'
 
 export const CALLER: Caller = { identity: { kind: 'machine', name: 'root' }, from: '/run/swarmd.sock', node: 'n1' }

@@ -15,7 +15,7 @@ import {
   pruneNetworks,
   removeNetwork,
 } from '../../../manager/control/networks.ts'
-import { encodeNetwork, encodeNetworkSummary } from '../../../manager/control/render.ts'
+import { encodeNetwork, encodeNetworkSummary } from '../../../manager/render/render.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../overlay/records/driver-options.ts'
 import type { NetworkAccess } from '../access/network-access.ts'

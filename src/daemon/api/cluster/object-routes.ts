@@ -6,7 +6,6 @@ import { configSpecDecoder, nodeSpecDecoder, secretSpecDecoder } from '../../../
 import { refusal } from '../../../api/validation/refusal.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
 import { listNodes, NODE_FILTERS, updateNode } from '../../../manager/control/nodes.ts'
-import { encodeConfig, encodeNode, encodeSecret } from '../../../manager/control/render.ts'
 import {
   CONFIG_FILTERS,
   createConfig,
@@ -16,6 +15,7 @@ import {
   SECRET_FILTERS,
   updateLabels,
 } from '../../../manager/control/secrets-configs.ts'
+import { encodeConfig, encodeNode, encodeSecret } from '../../../manager/render/render.ts'
 import { find } from '../../../manager/store/lookup.ts'
 import { versionText } from '../http/api-version.ts'
 import {

@@ -5,14 +5,7 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { withField } from '../../../manager/control/encoding.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
-import {
-  encodeLegacyService,
-  encodeService,
-  encodeServiceWithDefaults,
-  encodeTask,
-} from '../../../manager/control/render.ts'
 import {
   createService,
   listServices,
@@ -22,6 +15,13 @@ import {
   updateService,
 } from '../../../manager/control/services.ts'
 import { listTasks, TASK_FILTERS } from '../../../manager/control/tasks.ts'
+import { withField } from '../../../manager/render/encoding.ts'
+import {
+  encodeLegacyService,
+  encodeService,
+  encodeServiceWithDefaults,
+  encodeTask,
+} from '../../../manager/render/render.ts'
 import { find, findOptional } from '../../../manager/store/lookup.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'

@@ -2,8 +2,8 @@
 
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { requireServiceLabelLevels } from '../../../manager/control/required-level.ts'
-import { OWN_FEATURE_LEVEL } from '../../../manager/membership/feature-level.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
+import { OWN_FEATURE_LEVEL } from '../../../manager/store/own-level.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import type { Call } from './call.ts'
 import { decodeJson } from './call.ts'

@@ -17,10 +17,10 @@ import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { tlsInfo } from '../../lib/x509-node.ts'
-import { trustOf } from '../ca/root-rotation.ts'
 import type { StoreView } from '../store/types.ts'
 import { backoffText } from '../tasks/restart-backoff.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
+import { trustOf } from '../trust/trusted-roots.ts'
 import { encodedOnce, withField } from './encoding.ts'
 
 function version(index: number): { readonly Index?: number } {
