@@ -1,40 +1,30 @@
 // The loops that every leader runs. When a manager loses the leadership, their signal aborts, and the next leader
 // starts its own loops from the state in the store.
 
-import type { Clock } from '../lib/clock.ts'
-import type { Log } from '../lib/log.ts'
-import type { Random } from '../lib/random.ts'
 import { Allocator } from './allocator/allocator.ts'
 import { AuditTrimmer } from './audit/audit-trimmer.ts'
 import { RootRotation } from './ca/root-rotation.ts'
-import { ScheduleController } from './cron/schedule-controller.ts'
-import { CertificateController } from './http/certificate-controller.ts'
-import { ProxyController } from './http/proxy-controller.ts'
 import type { Controller } from './loop/controller.ts'
-import { KeyedLoop, type Subscribe } from './loop/keyed-loop.ts'
+import { KeyedLoop } from './loop/keyed-loop.ts'
+import type { LoopOptions } from './loop/loop-options.ts'
 import { TurnBudget } from './loop/turn-budget.ts'
+import { AccessConversion } from './membership/access-conversion.ts'
 import { FeatureLevel } from './membership/feature-level.ts'
 import { ConstraintEnforcer } from './orchestrator/constraint-enforcer.ts'
-import { JoinWatch } from './orchestrator/join-watch.ts'
 import { OrphanController } from './orchestrator/orphan-controller.ts'
 import { PublishedPortsWatch } from './orchestrator/published-ports-watch.ts'
-import { Rebalancer } from './orchestrator/rebalancer.ts'
 import { ServiceController } from './orchestrator/service-controller.ts'
 import { StartFirstWatch } from './orchestrator/start-first-watch.ts'
 import { TaskReaper } from './orchestrator/task-reaper.ts'
-import { AccessConversion } from './people/access-conversion.ts'
+import { CertificateController } from './proxy/certificate-controller.ts'
+import { ProxyController } from './proxy/proxy-controller.ts'
+import { JoinWatch } from './rebalance/join-watch.ts'
+import { Rebalancer } from './rebalance/rebalancer.ts'
 import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
-import type { Proposer, StoreView } from './store/types.ts'
+import { ScheduleController } from './schedules/schedule-controller.ts'
 
-export interface ControlLoopOptions {
-  readonly view: StoreView
-  /** the store's change feed; it calls the listeners synchronously after each change */
-  readonly subscribe: Subscribe
-  readonly proposer: Proposer
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Log
+export interface ControlLoopOptions extends LoopOptions {
   /** default: a new allocator */
   readonly allocator?: Allocator
   /** undefined where no nodes take orders about volumes */

@@ -10,23 +10,24 @@ import { Scope } from '../lib/scope.ts'
 import { inSlices } from '../lib/slices.ts'
 import { Allocator } from './allocator/allocator.ts'
 import type { VolumeLoops } from './control/volume-upkeep.ts'
-import { type ControlLoopOptions, createControlLoops } from './control-loops.ts'
+import { createControlLoops } from './control-loops.ts'
 import type { Dispatcher } from './dispatcher/dispatcher.ts'
 import type { AcmeClient } from './http/acme-client.ts'
-import { AcmeOrders } from './http/acme-orders.ts'
-import { RenewalWatch } from './http/renewal-watch.ts'
 import { Links } from './links/links.ts'
+import { NodeOrders } from './links/node-orders.ts'
 import type { KeyedLoop } from './loop/keyed-loop.ts'
+import type { LoopOptions } from './loop/loop-options.ts'
 import { type Consensus, RoleManager } from './membership/role-manager.ts'
 import { Notifier } from './notify/notifier.ts'
 import type { Sender } from './notify/sender.ts'
 import { findProblems } from './problems/find-problems.ts'
 import { Onsets } from './problems/onsets.ts'
 import type { ProblemFacts } from './problems/problem.ts'
+import { AcmeOrders } from './proxy/acme-orders.ts'
+import { RenewalWatch } from './proxy/renewal-watch.ts'
 import { AnswerWatch } from './releases/answer-watch.ts'
 import type { Store } from './store/store.ts'
 import type { Proposer } from './store/types.ts'
-import { NodeOrders } from './volumes/node-orders.ts'
 import { Surveyor } from './volumes/surveyor.ts'
 import { VolumeKeeper } from './volumes/volume-keeper.ts'
 
@@ -128,7 +129,7 @@ export class Leadership {
       scope.spawn(loop.constructor.name, (signal) => loop.run({ signal }))
   }
 
-  #notifiers(shared: ControlLoopOptions): readonly Notifier[] {
+  #notifiers(shared: LoopOptions): readonly Notifier[] {
     const { store, send, reachability, readIndex, clock } = this.#options
     const term = this.#term
     const problems = () =>

@@ -27,9 +27,9 @@ import { createService, removeService } from '../../src/manager/control/services
 import { planStackDeployment } from '../../src/manager/control/stack-plan.ts'
 import { createControlLoops } from '../../src/manager/control-loops.ts'
 import type { AcmeClient, OrderRequest } from '../../src/manager/http/acme-client.ts'
-import { AcmeOrders } from '../../src/manager/http/acme-orders.ts'
 import { proxyService } from '../../src/manager/http/proxy-service.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
+import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 

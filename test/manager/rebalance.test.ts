@@ -20,9 +20,9 @@ import {
 } from '../../src/manager/control/rebalance.ts'
 import { why } from '../../src/manager/control/why.ts'
 import { whySubject } from '../../src/manager/control/why-subject.ts'
-import { Balance } from '../../src/manager/orchestrator/rebalance-moves.ts'
-import type { ServiceMoves } from '../../src/manager/orchestrator/rebalance-plan.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
+import { Balance } from '../../src/manager/rebalance/rebalance-moves.ts'
+import type { ServiceMoves } from '../../src/manager/rebalance/rebalance-plan.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 

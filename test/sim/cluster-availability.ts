@@ -3,7 +3,7 @@
 
 import type { Service, Task } from '../../src/api/objects.ts'
 import { compareTaskStates, type ServiceSpec } from '../../src/api/spec.ts'
-import { moveOrder } from '../../src/manager/orchestrator/rebalance-rules.ts'
+import { moveOrder } from '../../src/manager/rebalance/rebalance-rules.ts'
 import type { Store } from '../../src/manager/store/store.ts'
 import type { StoreEvent, StoreView } from '../../src/manager/store/types.ts'
 import { currentUpdateSettings, updateSettings } from '../../src/manager/tasks/service-settings.ts'

@@ -5,19 +5,12 @@ import { httpSettings } from '../../api/http/http-settings.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../api/http/label-mistakes.ts'
 import { routeUrl } from '../../api/http/route.ts'
 import { orElse } from '../../api/http/route-values.ts'
-import type { Config, Secret, Service } from '../../api/objects.ts'
+import type { Service } from '../../api/objects.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { followsSettings, proxyObstacle } from '../http/proxy-service.ts'
-import {
-  externalAccount,
-  givenCertificate,
-  namesIn,
-  resolvedSteps,
-  taskTrust,
-  versionsOf,
-} from '../http/route-objects.ts'
+import { externalAccount, givenCertificate, resolvedSteps, taskTrust } from '../http/route-objects.ts'
 import { RoutePeers } from '../http/route-peers.ts'
 import { middlewareFinder, type RouteReader, routeClaim, routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
@@ -85,17 +78,6 @@ function gapWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const known = new Set(gaps.length > 0 ? gapsOf(stored).map(({ text }) => text) : [])
   const told = gaps.filter(({ routes, text }) => !known.has(text) || routes.some(({ service }) => service === name))
   return [...new Set(told.map(({ text }) => text))].slice(0, MAX_GAPS)
-}
-
-/** The services whose routes need this secret or config, because it has no other version. */
-export function servicesRoutingWith(view: StoreView, { kind, id }: Secret | Config): readonly Service[] {
-  const read = routeReader(view)
-  return view.list('service').filter(({ spec }) => {
-    const names = new Set(read(spec).routes.flatMap((route) => namesIn(route, kind)))
-    return [...names]
-      .map((name) => versionsOf(view, spec, kind, name))
-      .some((all) => all.length === 1 && all[0]!.id === id)
-  })
 }
 
 /** A service whose routes are taken. One that is only planned has no id. */

@@ -5,25 +5,21 @@ import { httpSettings } from '../../api/http/http-settings.ts'
 import { misplacedLabels, unreadLabels } from '../../api/http/label-mistakes.ts'
 import { olderFate } from '../../api/http/older-site.ts'
 import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl } from '../../api/http/route.ts'
-import type { CertificateJson, RouteJson } from '../../api/http/route-json.ts'
+import type { RouteJson } from '../../api/http/route-json.ts'
 import type { Service } from '../../api/objects.ts'
-import { formatTime } from '../../lib/clock.ts'
 import { someOf } from '../../lib/some-of.ts'
-import { acmeObjectProblems } from '../http/acme-client.ts'
-import { orderPlan } from '../http/order-plan.ts'
+import { type CertificateState, certificateState } from '../http/certificate-state.ts'
 import { overruledCertificates } from '../http/overruled-certificates.ts'
 import { lostProxyNodes, proxyNodes, proxyObstacle } from '../http/proxy-service.ts'
 import { routeErrors, routeErrorsText } from '../http/route-errors.ts'
-import { type HostRoutes, routeTable } from '../http/route-table.ts'
+import { routeTable } from '../http/route-table.ts'
 import { middlewareFinder, routeReader } from '../http/service-routes.ts'
 import { shortUrl } from '../http/sites.ts'
-import { HOST_PREFIX } from '../http/web-certificates.ts'
 import { isScoped, storedObject, veiledAnswer, wholeView } from '../people/scoped-view.ts'
 import { shownOrderText } from '../people/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import { isServing } from '../tasks/serving.ts'
 
-const EXPIRY_WARNING_MS = 21 * 24 * 3_600_000
 const MAX_LINES = 8
 
 /** The routes of the services in the view. Their state depends on all services, because those may share a host. */
@@ -141,47 +137,10 @@ function loadProblems(view: StoreView, telling: Telling): readonly string[] {
   )
 }
 
-export interface CertificateState {
-  readonly json: CertificateJson
-  readonly problems: readonly string[]
-}
-
 function told(state: CertificateState | undefined, telling: Telling): CertificateState | undefined {
   if (!state || telling === 'in full') return state
   return {
     json: { ...state.json, Issuer: shownOrderText(state.json.Issuer) },
     problems: state.problems.map(shownOrderText),
   }
-}
-
-export function certificateState(
-  view: StoreView,
-  host: string,
-  routes: HostRoutes,
-  nowMs: number,
-): CertificateState | undefined {
-  const source = routes.certificate
-  if (typeof source === 'object') {
-    const json = { Issuer: `secret ${source.name}`, Expires: timeText(source.expiresMs), Failures: 0 }
-    const isOld = source.expiresMs - nowMs < EXPIRY_WARNING_MS
-    return { json, problems: isOld ? [`the certificate in ${json.Issuer} is valid only until ${json.Expires}`] : [] }
-  }
-  const stored = view.get('certificate', `${HOST_PREFIX}${host}`)
-  if (!stored) return undefined
-  const { issuer, expiresMs, renewMs } = stored
-  const plan = orderPlan(view.cluster()?.spec, routes, stored)
-  const Due = (plan?.dueMs ?? renewMs) <= nowMs
-  const Renews = timeText(Math.max(nowMs, plan?.attemptMs ?? renewMs))
-  const json = { Issuer: issuer || 'cluster', Expires: timeText(expiresMs), Renews, ...(Due && { Due }), Failures: 0 }
-  const lacking = plan ? acmeObjectProblems(view, plan.settings) : []
-  if (!plan || !Due) return { json, problems: lacking }
-  const { failure, settings } = plan
-  const problem = failure
-    ? `could not obtain a certificate for ${host} (attempt ${failure.count}, next at ${Renews}): ${failure.message}`
-    : `${host} waits for a certificate from ${settings.directory}`
-  return { json: { ...json, Failures: failure?.count ?? 0 }, problems: [...lacking, problem] }
-}
-
-function timeText(wallMs: number): string {
-  return formatTime(wallMs).replace(/\.\d+/, '')
 }

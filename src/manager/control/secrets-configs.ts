@@ -7,13 +7,13 @@ import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { acmeLabelUsing } from '../http/acme-client.ts'
+import { servicesRoutingWith } from '../http/route-objects.ts'
 import { find } from '../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { type ControlContext, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
 import { releaseAwaiting } from './release-needs.ts'
-import { servicesRoutingWith } from './route-checks.ts'
 
 type Kind = 'secret' | 'config'
 

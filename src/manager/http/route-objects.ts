@@ -4,7 +4,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { PeerName, Route, Step, Trust } from '../../api/http/route.ts'
 import { orElse, usersOf } from '../../api/http/route-values.ts'
 import type { KeyPair } from '../../api/http/site.ts'
-import type { Config, Secret } from '../../api/objects.ts'
+import type { Config, Secret, Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL, VERSION_OF_LABEL } from '../../api/stack-plan.ts'
 import { compareText } from '../../lib/compare-text.ts'
@@ -177,4 +177,15 @@ function parsePem(text: string): { readonly key: KeyObject; readonly chain: read
   } catch {
     throw new ValueError('it must contain certificates and an unencrypted private key in PEM')
   }
+}
+
+/** The services whose routes need this secret or config, because it has no other version. */
+export function servicesRoutingWith(view: StoreView, { kind, id }: Secret | Config): readonly Service[] {
+  const read = routeReader(view)
+  return view.list('service').filter(({ spec }) => {
+    const names = new Set(read(spec).routes.flatMap((route) => namesIn(route, kind)))
+    return [...names]
+      .map((name) => versionsOf(view, spec, kind, name))
+      .some((all) => all.length === 1 && all[0]!.id === id)
+  })
 }

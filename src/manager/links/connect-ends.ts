@@ -3,7 +3,7 @@
 import { isIPv6 } from 'node:net'
 import type { Node } from '../../api/objects.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { MAX_MESSAGE_LENGTH, type OpenOrder } from '../volumes/node-orders.ts'
+import { MAX_MESSAGE_LENGTH, type OpenOrder } from './node-orders.ts'
 
 /** The code of the error if a node has waited for the other one in vain. */
 export const NO_CONNECTION = 'LINK_UNREACHABLE'

@@ -10,9 +10,9 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { Scope } from '../../lib/scope.ts'
 import type { StoreView } from '../store/types.ts'
-import type { NodeOrders, OpenOrder } from '../volumes/node-orders.ts'
 import { connectEnds, type End, NO_CONNECTION } from './connect-ends.ts'
 import { LinkWatch } from './link-watch.ts'
+import type { NodeOrders, OpenOrder } from './node-orders.ts'
 
 /** A failure that has cost time is not risked again for this long. */
 const AVOID_MS = 600_000

@@ -3,8 +3,8 @@
 import type { PlanJson } from '../../api/images/orders.ts'
 import { LINK_BROKEN } from '../../api/links/orders.ts'
 import { errorCode } from '../../lib/errors.ts'
-import type { NodeOrders } from '../volumes/node-orders.ts'
 import type { Links } from './links.ts'
+import type { NodeOrders } from './node-orders.ts'
 
 export interface ImageRoute {
   readonly nodeIds: readonly [from: string, to: string]

@@ -8,7 +8,7 @@ import { sleep } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { Scope, unlessAborted, untilAborted } from '../../lib/scope.ts'
 import { changeChannel } from '../control/channels.ts'
-import type { ControlLoopOptions } from '../control-loops.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import { channelRequest } from './channel-request.ts'
 import { afterDelivery, dueMessage, type Message, veiledMessage } from './message.ts'
 import { nextAlerts, withBeginnings } from './next-alerts.ts'
@@ -17,7 +17,7 @@ import { hasTurn, isUrgent } from './pace.ts'
 import { ProblemWatch } from './problem-watch.ts'
 import type { Sender } from './sender.ts'
 
-export interface NotifierOptions extends Omit<ControlLoopOptions, 'random'> {
+export interface NotifierOptions extends Omit<LoopOptions, 'random'> {
   readonly send: Sender
   /** what is wrong now */
   readonly problems: () => Promise<readonly ProblemJson[]>

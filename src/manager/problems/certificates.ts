@@ -3,7 +3,7 @@
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { certificateState } from '../control/routes.ts'
+import { certificateState } from '../http/certificate-state.ts'
 import { routeTable } from '../http/route-table.ts'
 import { veiled, wholeView } from '../people/scoped-view.ts'
 import { shownOrderText } from '../people/shown-texts.ts'

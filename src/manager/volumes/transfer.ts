@@ -9,7 +9,7 @@ import type { VolumeCopy } from '../../api/volumes/record.ts'
 import { type Clock, formatTime } from '../../lib/clock.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Links, Way } from '../links/links.ts'
-import type { NodeOrders, OpenOrder } from './node-orders.ts'
+import type { NodeOrders, OpenOrder } from '../links/node-orders.ts'
 import type { VolumeGroup } from './volume-users.ts'
 
 /** Much may have changed during a long pass, so another one follows before the tasks are paused or stopped. */

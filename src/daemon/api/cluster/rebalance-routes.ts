@@ -11,9 +11,9 @@ import {
   rebalanceStatus,
   stopRebalance,
 } from '../../../manager/control/rebalance.ts'
-import type { ServiceMoves } from '../../../manager/orchestrator/rebalance-plan.ts'
 import { veiled, wholeView } from '../../../manager/people/scoped-view.ts'
 import { ClusterMap } from '../../../manager/placement/cluster-map.ts'
+import type { ServiceMoves } from '../../../manager/rebalance/rebalance-plan.ts'
 import { find } from '../../../manager/store/lookup.ts'
 import { type Call, decodeJson, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'

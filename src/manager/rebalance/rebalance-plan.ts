@@ -4,11 +4,11 @@ import { isEncrypted } from '../../api/object-facts.ts'
 import type { Rebalance, Service } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
+import { accountOf, isRebalancing } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
 import { movableTasks, obstacleOf } from './rebalance-rules.ts'
-import { accountOf, isRebalancing } from './rebalance-run.ts'
 
 /** Maximum number of moves for one service: each move takes seconds, and nobody reads a longer plan. */
 const MAX_MOVES = 1_000

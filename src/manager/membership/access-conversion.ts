@@ -3,8 +3,8 @@
 import { hasFeature } from '../../api/feature-levels.ts'
 import { ACCESS_LABEL_PREFIX, labelledUsers } from '../../api/remote-access.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import { newUser, relabelled } from '../people/users.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { newUser, relabelled } from './users.ts'
 
 /** Well below the limit of a transaction's changes. */
 const USERS_AT_ONCE = 100

@@ -7,10 +7,10 @@ import type { Node, Service } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
+import { isRebalancing } from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { newRebalance, planMoves } from './rebalance-plan.ts'
-import { isRebalancing } from './rebalance-run.ts'
 
 const ABSENT = 'absent'
 /** Maximum number of services in one pass; the next pass follows at once. */

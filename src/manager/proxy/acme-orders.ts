@@ -10,17 +10,17 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { Scope } from '../../lib/scope.ts'
 import { createKey } from '../../lib/x509.ts'
 import { validityOf } from '../../lib/x509-node.ts'
-import type { ControlLoopOptions } from '../control-loops.ts'
+import { type AcmeClient, externalAccountOf, type OrderRequest, trustOf } from '../http/acme-client.ts'
+import { nextAttemptMs, nextFailure, type OrderPlan, orderPlan } from '../http/order-plan.ts'
+import { proxyNodes } from '../http/proxy-service.ts'
+import { covers } from '../http/route-objects.ts'
+import { routeTable } from '../http/route-table.ts'
+import { changesRoutes } from '../http/service-routes.ts'
+import { ACCOUNT_ID, HOST_PREFIX, renewalMs, thumbprintOf } from '../http/web-certificates.ts'
+import type { LoopOptions } from '../loop/loop-options.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { type AcmeClient, externalAccountOf, type OrderRequest, trustOf } from './acme-client.ts'
-import { nextAttemptMs, nextFailure, type OrderPlan, orderPlan } from './order-plan.ts'
-import { proxyNodes } from './proxy-service.ts'
-import { covers } from './route-objects.ts'
-import { routeTable } from './route-table.ts'
-import { changesRoutes } from './service-routes.ts'
-import { ACCOUNT_ID, HOST_PREFIX, renewalMs, thumbprintOf } from './web-certificates.ts'
 
-export type AcmeOrdersOptions = ControlLoopOptions & { readonly acme: AcmeClient }
+export type AcmeOrdersOptions = LoopOptions & { readonly acme: AcmeClient }
 
 const ORDERS_AT_ONCE = 4
 /** Timers do not follow the wall clock when it is set. */

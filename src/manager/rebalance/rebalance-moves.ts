@@ -6,13 +6,13 @@ import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { groupBy } from '../../lib/group-by.ts'
+import type { MoveUnderWay } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import { filtersFor, passes } from '../placement/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../placement/node-info.ts'
 import { spreadLabels } from '../placement/placement.ts'
 import { labelOf } from '../tasks/constraint.ts'
 import { isLive, newest } from '../tasks/slots.ts'
-import type { MoveUnderWay } from './rebalance-run.ts'
 
 export interface Move {
   readonly task: Task

@@ -4,6 +4,7 @@ import type { JobRun } from '../../api/cron/records.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import { parseTime } from '../../lib/clock.ts'
+import { nextRunNumber, type RunEnd } from '../cron/run-history.ts'
 import { isVacated } from '../orchestrator/jobs.ts'
 import type { StoreView } from '../store/types.ts'
 import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
@@ -11,7 +12,6 @@ import { asJob, currentRun } from '../tasks/job-runs.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, jobSize } from '../tasks/service-settings.ts'
 import { hasEnded, isDown, isInvalidNode, isLive, mayRun, newest, type Slot, slotsOf } from '../tasks/slots.ts'
-import { nextRunNumber, type RunEnd } from './run-history.ts'
 
 const MAX_REASON = 300
 

@@ -7,11 +7,11 @@ import type { Certificate } from '../../api/objects.ts'
 import { formatTime, sleep } from '../../lib/clock.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { validityOf } from '../../lib/x509-node.ts'
-import { trustOf } from './acme-client.ts'
+import { trustOf } from '../http/acme-client.ts'
+import { namedDirectory, renewalIn } from '../http/order-plan.ts'
+import { routeTable } from '../http/route-table.ts'
+import { HOST_PREFIX } from '../http/web-certificates.ts'
 import type { AcmeOrdersOptions } from './acme-orders.ts'
-import { namedDirectory, renewalIn } from './order-plan.ts'
-import { routeTable } from './route-table.ts'
-import { HOST_PREFIX } from './web-certificates.ts'
 
 const HOUR_MS = 3_600_000
 const ASK_AFTER_MS = { least: HOUR_MS, usual: 6 * HOUR_MS, most: 24 * HOUR_MS }

@@ -1,11 +1,9 @@
 // Gives each host with HTTPS a certificate that the cluster signs, and renews it. With ACME, this certificate serves
 // until AcmeOrders replaces it. A certificate from ACME outlives its route, because ACME servers limit new orders.
 
-import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
-import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { namedDirectory } from './order-plan.ts'
-import { routeTable } from './route-table.ts'
-import { changesRoutes } from './service-routes.ts'
+import { namedDirectory } from '../http/order-plan.ts'
+import { routeTable } from '../http/route-table.ts'
+import { changesRoutes } from '../http/service-routes.ts'
 import {
   ACCOUNT_ID,
   HOST_PREFIX,
@@ -14,7 +12,9 @@ import {
   newKey,
   newWebRoot,
   ROOT_ID,
-} from './web-certificates.ts'
+} from '../http/web-certificates.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 
 /** A certificate takes a few milliseconds, in which the leader does nothing else. */
 const CHANGES_AT_ONCE = 20

@@ -5,11 +5,11 @@
 import { httpSettings } from '../../api/http/http-settings.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
+import { followsSettings, proxyObstacle, proxyService, proxySpec } from '../http/proxy-service.ts'
+import { RoutePeers } from '../http/route-peers.ts'
+import { changesRoutes, routeReader } from '../http/service-routes.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
-import { followsSettings, proxyObstacle, proxyService, proxySpec } from './proxy-service.ts'
-import { RoutePeers } from './route-peers.ts'
-import { changesRoutes, routeReader } from './service-routes.ts'
 
 const SERVICES_AT_ONCE = 50
 

@@ -1,0 +1,17 @@
+// What every loop of the leader is given.
+
+import type { Clock } from '../../lib/clock.ts'
+import type { Log } from '../../lib/log.ts'
+import type { Random } from '../../lib/random.ts'
+import type { Proposer, StoreView } from '../store/types.ts'
+import type { Subscribe } from './keyed-loop.ts'
+
+export interface LoopOptions {
+  readonly view: StoreView
+  /** the store's change feed; it calls the listeners synchronously after each change */
+  readonly subscribe: Subscribe
+  readonly proposer: Proposer
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
