@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import type { Labels } from '../../src/api/spec.ts'
-import { routeWarnings } from '../../src/manager/control/route-checks.ts'
 import { listRoutes, whyRoutes } from '../../src/manager/control/routes.ts'
+import { routeWarnings } from '../../src/manager/specs/route-checks.ts'
 import { labelSites, type Services } from '../support/label-sites.ts'
 import { aNode, aService } from '../support/objects.ts'
 import { Dispatched } from './support/dispatched.ts'

@@ -4,8 +4,20 @@
 import { CodedError } from '../../lib/errors.ts'
 import { corruptBase64At } from '../../lib/go-text/base64.ts'
 import type { ConfigSpec, NetworkSpec, NodeSpec, SecretSpec, SwarmSpec } from '../spec.ts'
-import type { Decoder } from './decode.ts'
-import { always, count, flag, integer, labels, list, object, pointer, text, texts, uint32 } from './decode.ts'
+import {
+  always,
+  count,
+  type Decoder,
+  flag,
+  integer,
+  labels,
+  list,
+  object,
+  pointer,
+  text,
+  texts,
+  uint32,
+} from './decode.ts'
 import { refusal } from './refusal.ts'
 import { driver } from './service-decoder.ts'
 
@@ -188,3 +200,29 @@ export const networkCreateDecoder: Decoder<NetworkCreateBody> = object<NetworkCr
     Config: list(object({ Subnet: text, IPRange: text, Gateway: text, AuxiliaryAddresses: labels })),
   }),
 })
+
+export function networkSpecOf(body: NetworkCreateBody): NetworkSpec {
+  return {
+    Name: body.Name,
+    Labels: body.Labels,
+    DriverConfiguration: { Name: body.Driver || 'overlay', Options: body.Options },
+    EnableIPv4: body.EnableIPv4 ?? true,
+    ...(body.EnableIPv6 ? { EnableIPv6: true } : {}),
+    ...(body.Internal ? { Internal: true } : {}),
+    ...(body.Attachable ? { Attachable: true } : {}),
+    ...(body.Ingress ? { Ingress: true } : {}),
+    ...(body.IPAM === undefined
+      ? {}
+      : {
+          IPAMOptions: {
+            Driver: {
+              Name: body.IPAM.Driver ?? 'default',
+              ...(body.IPAM.Options === undefined ? {} : { Options: body.IPAM.Options }),
+            },
+            ...(body.IPAM.Config === undefined ? {} : { Configs: body.IPAM.Config }),
+          },
+        }),
+    ...(body.ConfigFrom?.Network ? { ConfigFrom: { Network: body.ConfigFrom.Network } } : {}),
+    Scope: 'swarm',
+  }
+}

@@ -13,11 +13,11 @@ import { changedRootCa } from '../ca/ca-config.ts'
 import type { ExternalSigner } from '../ca/external-ca.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
 import type { ManagerSight } from '../render/render.ts'
+import { requireClusterLabelLevels } from '../specs/required-level.ts'
 import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import type { ControlContext } from './context.ts'
 import { quorumWithout } from './nodes.ts'
-import { requireClusterLabelLevels } from './required-level.ts'
 
 export interface Rotations {
   readonly workerToken: boolean

@@ -2,11 +2,9 @@
 
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { isNodeLocal } from '../../api/node-local-network.ts'
-import { isAttachment } from '../../api/object-facts.ts'
 import type { Network } from '../../api/objects.ts'
 import { labelWarnings } from '../../api/settings/warnings.ts'
-import { compareTaskStates, isToRun, type NetworkSpec } from '../../api/spec.ts'
-import type { NetworkCreateBody } from '../../api/validation/object-decoders.ts'
+import type { NetworkSpec } from '../../api/spec.ts'
 import { validateNetworkSpec } from '../../api/validation/payload.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { formatCidr, parseCidr } from '../../lib/cidr.ts'
@@ -16,38 +14,13 @@ import { ProposedSubnets } from '../addresses/proposed-subnets.ts'
 import { reportedRoutes } from '../addresses/reported-routes.ts'
 import { allocateNetwork, type NetworkAllocation } from '../addresses/subnets.ts'
 import { veiled, wholeView } from '../people/scoped-view.ts'
+import { checkUnused } from '../specs/in-use.ts'
+import { objectsOf, specsOfReleases } from '../specs/release-needs.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction } from '../store/types.ts'
 import { requireCluster } from './cluster.ts'
 import { type ControlContext, proposeRemoval } from './context.ts'
 import { equalsOne, type Filters, hasLabels } from './filters.ts'
-import { objectsOf, releaseAwaiting, specsOfReleases } from './release-needs.ts'
-
-export function networkSpecOf(body: NetworkCreateBody): NetworkSpec {
-  return {
-    Name: body.Name,
-    Labels: body.Labels,
-    DriverConfiguration: { Name: body.Driver || 'overlay', Options: body.Options },
-    EnableIPv4: body.EnableIPv4 ?? true,
-    ...(body.EnableIPv6 ? { EnableIPv6: true } : {}),
-    ...(body.Internal ? { Internal: true } : {}),
-    ...(body.Attachable ? { Attachable: true } : {}),
-    ...(body.Ingress ? { Ingress: true } : {}),
-    ...(body.IPAM === undefined
-      ? {}
-      : {
-          IPAMOptions: {
-            Driver: {
-              Name: body.IPAM.Driver ?? 'default',
-              ...(body.IPAM.Options === undefined ? {} : { Options: body.IPAM.Options }),
-            },
-            ...(body.IPAM.Config === undefined ? {} : { Configs: body.IPAM.Config }),
-          },
-        }),
-    ...(body.ConfigFrom?.Network ? { ConfigFrom: { Network: body.ConfigFrom.Network } } : {}),
-    Scope: 'swarm',
-  }
-}
 
 /** @returns the new network's id */
 export async function createNetwork(context: ControlContext, spec: NetworkSpec): Promise<string> {
@@ -169,34 +142,6 @@ export async function removeNetwork(
       return changes.slice(0, MAX_CHANGES_PER_ENTRY)
     })
   }
-}
-
-/** @throws {CodedError} FAILED_PRECONDITION */
-export function checkUnused(view: StoreView, network: Network, stopped: ReadonlySet<string>): void {
-  const [user] = network.spec.Ingress
-    ? view
-        .list('service')
-        .filter((service) => service.spec.EndpointSpec?.Ports?.some((port) => port.PublishMode !== 'host'))
-    : view.servicesUsingNetwork(network.id)
-  if (user !== undefined) {
-    throw managerRefusal(
-      'FAILED_PRECONDITION',
-      network.spec.Ingress
-        ? `ingress network cannot be removed because service ${user.id} depends on it`
-        : `network ${network.id} is in use by service ${user.id}`,
-    )
-  }
-  const task = view
-    .tasksUsingNetwork(network.id)
-    .filter(({ id }) => !stopped.has(id))
-    // `docker stack rm` removes a network right after its services, before the orchestrator has told their tasks to stop.
-    .filter((each) => isAttachment(each) || view.get('service', each.serviceId) !== undefined)
-    .find((each) => isToRun(each.desiredState) && compareTaskStates(each.status.state, 'running') <= 0)
-  if (task !== undefined) {
-    throw managerRefusal('FAILED_PRECONDITION', `network ${network.id} is in use by task ${task.id}`)
-  }
-  const release = releaseAwaiting(view, network.id)
-  if (release) throw managerRefusal('FAILED_PRECONDITION', `network ${network.id} is in use by ${release}`)
 }
 
 export interface PruneOptions {

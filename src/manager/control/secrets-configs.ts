@@ -6,14 +6,12 @@ import { validateConfigSpec, validateSecretSpec } from '../../api/validation/pay
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/clock.ts'
-import { acmeLabelUsing } from '../http/acme-client.ts'
-import { servicesRoutingWith } from '../http/route-objects.ts'
+import { requireUnused } from '../specs/in-use.ts'
 import { find } from '../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../store/propose-current.ts'
 import type { StoreView } from '../store/types.ts'
 import { type ControlContext, proposeRemoval } from './context.ts'
 import { beginsWithOne, type Filters, hasLabels } from './filters.ts'
-import { releaseAwaiting } from './release-needs.ts'
 
 type Kind = 'secret' | 'config'
 
@@ -68,22 +66,6 @@ export async function removeUnused(context: ControlContext, kind: Kind, input: s
     requireUnused(view, object)
     return [{ kind: 'remove', objectKind: kind, id: object.id }]
   })
-}
-
-/** @throws {CodedError} INVALID_ARGUMENT */
-export function requireUnused(view: StoreView, object: Secret | Config): void {
-  const { kind } = object
-  const mounting = kind === 'secret' ? view.servicesUsingSecret(object.id) : view.servicesUsingConfig(object.id)
-  const users = [...new Set([...mounting, ...servicesRoutingWith(view, object)])]
-  if (users.length > 0) {
-    const names = users.map((service) => service.spec.Name).join(', ')
-    const services = users.length === 1 ? 'service' : 'services'
-    throw invalidArgument(`${kind} '${object.spec.Name}' is in use by the following ${services}: ${names}`)
-  }
-  const label = acmeLabelUsing(view, object)
-  if (label) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by the cluster label ${label}`)
-  const release = releaseAwaiting(view, object.id)
-  if (release) throw invalidArgument(`${kind} '${object.spec.Name}' is in use by ${release}`)
 }
 
 export const SECRET_FILTERS = ['names', 'name', 'id', 'label']

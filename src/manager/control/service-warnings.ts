@@ -8,8 +8,8 @@ import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
 import { copySettings, WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
+import { stepVolumeWarnings } from '../specs/pre-start-warnings.ts'
 import { replicas, updateSettings } from '../tasks/service-settings.ts'
-import { stepVolumeWarnings } from './pre-start-warnings.ts'
 
 /** Docker's default, if neither the spec nor the image sets an interval. */
 const DEFAULT_INTERVAL_NS = 30e9

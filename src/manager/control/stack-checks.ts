@@ -5,7 +5,7 @@ import { LIMITS } from '../../api/limits.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { type PlannedAction, type WantedStack, withReferences } from '../../api/stack-plan.ts'
 import { validateFileName } from '../../api/validation/names.ts'
-import { networkCreateDecoder } from '../../api/validation/object-decoders.ts'
+import { networkCreateDecoder, networkSpecOf } from '../../api/validation/object-decoders.ts'
 import { validateNetworkSpec } from '../../api/validation/payload.ts'
 import { invalidArgument, withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
@@ -13,9 +13,8 @@ import { checkCount, validateLabelSize, validateServiceSize } from '../../api/va
 import { CodedError } from '../../lib/errors.ts'
 import { TemplateBudget } from '../../lib/go-text/template/template-budget.ts'
 import { checkIngress } from '../addresses/port-checks.ts'
+import { checkStart } from '../specs/start-checks.ts'
 import type { StoreView } from '../store/types.ts'
-import { networkSpecOf } from './networks.ts'
-import { checkStart } from './start-checks.ts'
 
 /** Comes before the plan, whose work grows with these sizes. @throws {CodedError} INVALID_ARGUMENT */
 export function checkStackSize(view: StoreView, { Networks, Secrets, Configs, Services }: WantedStack): void {

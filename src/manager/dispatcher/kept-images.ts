@@ -3,7 +3,7 @@
 import { cleanUpOf } from '../../api/cluster-settings.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
 import type { StoreObject } from '../../api/objects.ts'
-import { imagesOfReleases } from '../control/release-needs.ts'
+import { imagesOfReleases } from '../specs/release-needs.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
 export class KeptImages {

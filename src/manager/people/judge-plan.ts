@@ -11,8 +11,7 @@ import {
   withKept,
   withReferences,
 } from '../../api/stack-plan.ts'
-import { networkCreateDecoder } from '../../api/validation/object-decoders.ts'
-import { networkSpecOf } from '../control/networks.ts'
+import { networkCreateDecoder, networkSpecOf } from '../../api/validation/object-decoders.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { withHiddenValues } from './hidden-values.ts'

@@ -10,6 +10,11 @@ import { formatTime } from '../../lib/clock.ts'
 import { assert } from '../../lib/errors.ts'
 import { integerOf } from '../../lib/exact-json.ts'
 import { withStepRecord } from '../audit/step-record.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import { judgeChange } from '../people/judge-change.ts'
+import { rightsOf } from '../people/rights-of.ts'
+import { visibleView } from '../people/scoped-view.ts'
+import { isSameSpec } from '../people/update-of.ts'
 import {
   acceptedSpec,
   creationOf,
@@ -18,12 +23,7 @@ import {
   requireSameMode,
   updatedService,
   type Writer,
-} from '../control/services.ts'
-import type { ReconcileContext } from '../loop/controller.ts'
-import { judgeChange } from '../people/judge-change.ts'
-import { rightsOf } from '../people/rights-of.ts'
-import { visibleView } from '../people/scoped-view.ts'
-import { isSameSpec } from '../people/update-of.ts'
+} from '../specs/service-changes.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { isMigration, isMigrationIn, withoutRun } from '../tasks/migrations.ts'
 import { loginAfterRollback } from '../tasks/next-login.ts'

@@ -1,10 +1,10 @@
 // POST /networks/create: decides whether the network belongs to the cluster or to this node's engine, and checks what only this node knows.
 
 import { NODE_LOCAL_DRIVERS } from '../../../api/node-local-network.ts'
-import { type NetworkCreateBody, networkCreateDecoder } from '../../../api/validation/object-decoders.ts'
+import { type NetworkCreateBody, networkCreateDecoder, networkSpecOf } from '../../../api/validation/object-decoders.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { createNetwork, nameTaken, networkSpecOf, networkWarnings } from '../../../manager/control/networks.ts'
+import { createNetwork, nameTaken, networkWarnings } from '../../../manager/control/networks.ts'
 import { networkPlugin } from '../../plugins/network-plugin.ts'
 import { networkPartOf } from '../engine/network-parts.ts'
 import { passThrough } from '../engine/pass-through.ts'

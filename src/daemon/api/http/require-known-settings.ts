@@ -1,7 +1,7 @@
 // An older leader stores a label that it does not know, and ignores it. So a follower refuses such a setting before it forwards the request.
 
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
-import { requireServiceLabelLevels } from '../../../manager/control/required-level.ts'
+import { requireServiceLabelLevels } from '../../../manager/specs/required-level.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
 import { OWN_FEATURE_LEVEL } from '../../../manager/store/own-level.ts'
 import type { StoreView } from '../../../manager/store/types.ts'

@@ -6,8 +6,8 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service } from '../../api/objects.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { isUpToDate } from '../specs/up-to-date.ts'
 import type { StoreView } from '../store/types.ts'
+import { isUpToDate } from './up-to-date.ts'
 
 /** @param next `current` after a user's update */
 export function keepingOpenUpdate(view: StoreView, current: Service, next: Service): Service {

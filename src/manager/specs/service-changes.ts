@@ -1,0 +1,184 @@
+// Checks a service's spec and builds the transaction that stores it. Requests and releases both write services this way.
+
+import { storedServiceSpec } from '../../api/defaults.ts'
+import { preStartSteps } from '../../api/hooks/pre-start.ts'
+import type { Service } from '../../api/objects.ts'
+import type { Rights } from '../../api/people/rights.ts'
+import { paddedLogin } from '../../api/registry-login.ts'
+import type { ServiceMode, ServiceSpec } from '../../api/spec.ts'
+import { specsEqual } from '../../api/spec-equality.ts'
+import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
+import { managerRefusal, refusal } from '../../api/validation/refusal.ts'
+import { validateServiceRequest, validateServiceSpec } from '../../api/validation/service-spec.ts'
+import { validateServiceSize } from '../../api/validation/sizes.ts'
+import { formatTime } from '../../lib/clock.ts'
+import { compareText } from '../../lib/compare-text.ts'
+import { checkIngress, checkPorts } from '../addresses/port-checks.ts'
+import { checkSchedule } from '../cron/schedule-checks.ts'
+import { withSchedule } from '../cron/with-schedule.ts'
+import { plainVolumes } from '../people/plain-volumes.ts'
+import { wholeView } from '../people/scoped-view.ts'
+import type { StoreView, Transaction } from '../store/types.ts'
+import { nextLogin } from '../tasks/next-login.ts'
+import { checkAddressLabels } from './address-labels.ts'
+import { checkContainerOptions } from './container-options.ts'
+import { requireServiceLabelLevels } from './required-level.ts'
+import { withRoutesChecked } from './route-checks.ts'
+import { referenceChecks, withNetworkIds } from './service-checks.ts'
+import { checkStart } from './start-checks.ts'
+
+function isJob(mode: ServiceMode | undefined): boolean {
+  return mode?.ReplicatedJob !== undefined || mode?.GlobalJob !== undefined
+}
+
+/** Checks the spec of a new or updated service, and returns it in the form in which it is stored. */
+export function acceptedSpec(view: StoreView, spec: ServiceSpec, name: string, current?: Service): ServiceSpec {
+  validateServiceRequest(spec)
+  const stored = withNetworkIds(view, storedServiceSpec(spec, name))
+  validateServiceSize(stored, current?.spec)
+  validateServiceSpec(stored, { before: current?.spec })
+  checkStart(view, stored, current?.spec)
+  checkContainerOptions(view, stored)
+  requireServiceLabelLevels(view, stored, current?.spec)
+  checkSchedule(view, stored, current?.spec)
+  checkAddressLabels(view, stored, current)
+  return stored
+}
+
+/** When a service is written, and by whose rights. */
+export interface Writer {
+  readonly wallMs: number
+  readonly rights: Rights
+}
+
+/** @param spec from `acceptedSpec` */
+export function newService({ wallMs, rights }: Writer, id: string, spec: ServiceSpec, registryAuth: string): Service {
+  const now = formatTime(wallMs)
+  return {
+    kind: 'service',
+    id,
+    meta: { version: 0, createdAt: now, updatedAt: now },
+    spec,
+    specVersion: 0,
+    previousSpec: undefined,
+    previousSpecVersion: undefined,
+    endpoint: undefined,
+    updateStatus: undefined,
+    jobStatus: isJob(spec.Mode) ? { iteration: 0, lastExecution: now } : undefined,
+    updateProgress: undefined,
+    registryAuth: paddedLogin(registryAuth),
+    previousRegistryAuth: '',
+    ...plainVolumes(rights, spec, undefined),
+  }
+}
+
+/** @throws {CodedError} if the service needs what is missing or taken */
+export function creationOf(view: StoreView, service: Service): Transaction {
+  const { spec } = service
+  const checks = referenceChecks(view, spec)
+  checkPorts(view, spec)
+  checkIngress(view, spec)
+  if (view.byName('service', spec.Name ?? ''))
+    throw managerRefusal(
+      'ALREADY_EXISTS',
+      `name conflicts with an existing object: service ${spec.Name} already exists`,
+    )
+  return [...checks, { kind: 'create', object: withRoutesChecked(view, withSchedule(view, undefined, service)) }]
+}
+
+/** @throws {CodedError} if `next` needs what is missing or taken */
+export function replacementOf(view: StoreView, current: Service, next: Service): Transaction {
+  checkPorts(view, next.spec, current.id)
+  checkIngress(view, next.spec)
+  // What an admin has given the service may be hidden from the caller, who can still keep it.
+  const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>
+    specsEqual(part(current.spec), part(next.spec)) ? wholeView(view) : view
+  return [
+    ...referenceChecks(viewOf(mountedFiles), next.spec),
+    {
+      kind: 'update',
+      object: withRoutesChecked(viewOf(routeLabels), withSchedule(view, current, next)),
+      expectedVersion: current.meta.version,
+    },
+  ]
+}
+
+/** @throws {CodedError} UNIMPLEMENTED */
+export function requireSameMode(current: Service, spec: ServiceSpec): void {
+  if (modeName(spec.Mode) !== modeName(current.spec.Mode))
+    throw managerRefusal('UNIMPLEMENTED', 'service mode change is not allowed')
+}
+
+export interface ServiceUpdate {
+  /** id, name or the beginning of the id */
+  readonly service: string
+  readonly version: number
+  readonly spec: ServiceSpec
+  readonly registryAuth: string
+  readonly registryAuthFrom: string
+  readonly rollback: string
+}
+
+function mountedFiles({ TaskTemplate }: ServiceSpec): unknown {
+  const { Secrets = [], Configs = [] } = TaskTemplate?.ContainerSpec ?? {}
+  return [...Secrets.map(({ SecretID = '' }) => SecretID), ...Configs.map(({ ConfigID = '' }) => ConfigID)].sort()
+}
+
+function routeLabels({ Labels = {} }: ServiceSpec): unknown {
+  return Object.entries(Labels)
+    .filter(([label]) => /^\s*(io\.swarmctl\.http|traefik)\b/i.test(label))
+    .sort(([a], [b]) => compareText(a, b))
+}
+
+/** A stored login may be somebody else's. With another image, a deployer could send it to his own registry, or pull what it opens. */
+export function mayKeepLogin(rights: Rights, before: ServiceSpec | undefined, next: ServiceSpec): boolean {
+  const [was, is] = [repositoriesOf(before ?? {}), repositoriesOf(next)]
+  return rights.role === 'admin' || (was[0] === is[0] && is.every((repository) => was.includes(repository)))
+}
+
+/** The service's own first, then those of the steps that get its login. */
+function repositoriesOf({ TaskTemplate, Labels }: ServiceSpec): readonly string[] {
+  const own = TaskTemplate?.ContainerSpec?.Image ?? ''
+  const ofSteps = preStartSteps(Labels).flatMap(({ image }) => image ?? [])
+  return [own, ...ofSteps.filter((image) => registryOfImage(image) === registryOfImage(own))].map(repositoryOfImage)
+}
+
+export function modeName(mode: ServiceMode | undefined): string {
+  return Object.keys(mode ?? {})[0] ?? 'Replicated'
+}
+
+export function nextJob({ wallMs }: Writer, current: Service): Service['jobStatus'] {
+  // A one-shot service has the status of a job only from a rollback to its next update.
+  if (current.jobStatus === undefined || !(isJob(current.spec.Mode) || current.schedule)) return undefined
+  return { iteration: current.jobStatus.iteration + 1, lastExecution: formatTime(wallMs) }
+}
+
+/** @param spec from `acceptedSpec` */
+export function updatedService(
+  writer: Writer,
+  current: Service,
+  spec: ServiceSpec,
+  request: Pick<ServiceUpdate, 'registryAuth' | 'registryAuthFrom'>,
+): Service {
+  if (request.registryAuthFrom === 'previous-spec' && current.previousSpec === undefined) {
+    throw refusal('service does not have a previous spec')
+  }
+  const [kept, keptFor] =
+    request.registryAuthFrom === 'previous-spec'
+      ? [current.previousRegistryAuth, current.previousSpec]
+      : [current.registryAuth, current.spec]
+  const mayKeep = [current.spec, keptFor].every((one) => mayKeepLogin(writer.rights, one, spec))
+  return {
+    ...current,
+    spec,
+    specVersion: 0,
+    previousSpec: current.spec,
+    previousSpecVersion: current.specVersion,
+    updateStatus: undefined,
+    updateProgress: undefined,
+    jobStatus: nextJob(writer, current),
+    registryAuth: mayKeep ? nextLogin(current, spec, request.registryAuth || kept) : paddedLogin(request.registryAuth),
+    previousRegistryAuth: current.registryAuth,
+    ...plainVolumes(writer.rights, spec, current),
+  }
+}
