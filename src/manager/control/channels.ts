@@ -3,11 +3,11 @@
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { LIMITS } from '../../api/limits.ts'
 import { type ChannelSpecJson, settingsFromJson } from '../../api/notify/channel-json.ts'
-import type { ChannelState } from '../../api/notify/records.ts'
 import type { Channel } from '../../api/objects.ts'
 import { refusal } from '../../api/validation/refusal.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { changeChannel } from '../notify/change-channel.ts'
 import { channelRequest } from '../notify/channel-request.ts'
 import { testMessages } from '../notify/message.ts'
 import { nextOutcome } from '../notify/outcome.ts'
@@ -69,22 +69,6 @@ export async function testChannel(
     outcome: nextOutcome(current, result, context.clock.wallMs()),
   }))
   return result
-}
-
-/** Writes nothing if the channel is gone, or has these values already. */
-export async function changeChannel(
-  context: Pick<ControlContext, 'view' | 'proposer'>,
-  id: string,
-  change: (channel: Channel) => Partial<ChannelState>,
-): Promise<void> {
-  await proposeCurrent(context, (view) => {
-    const channel = view.get('channel', id)
-    if (!channel) return undefined
-    const fields = change(channel)
-    if (Object.entries(fields).every(([field, value]) => channel[field as keyof ChannelState] === value))
-      return undefined
-    return [{ kind: 'update', object: { ...channel, ...fields }, expectedVersion: channel.meta.version }]
-  })
 }
 
 function requireChannel(view: StoreView, name: string): Channel {

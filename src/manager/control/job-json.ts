@@ -6,6 +6,7 @@ import type { Service } from '../../api/objects.ts'
 import { formatTime } from '../../lib/clock.ts'
 import { scheduleProblem } from '../cron/schedule-checks.ts'
 import { scheduleOf } from '../cron/schedule-of.ts'
+import { hostname } from '../diagnosis/why-history.ts'
 import { veiled } from '../people/scoped-view.ts'
 import { deployedRun, tasksOfIteration } from '../schedules/run-result.ts'
 import { nextRunMs } from '../schedules/schedule-controller.ts'
@@ -13,7 +14,6 @@ import type { StoreView } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
 import { isGlobal, jobSize } from '../tasks/service-settings.ts'
 import { hasEnded, isOlder } from '../tasks/slots.ts'
-import { hostname } from './why-history.ts'
 
 /** With the whole history. */
 export function jobJson(view: StoreView, job: Service, nowMs: number): JobJson {

@@ -8,6 +8,8 @@ import { isAttachment } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import type { WhyEventJson, WhyJson } from '../../api/why.ts'
 import { groupBy } from '../../lib/group-by.ts'
+import { newestEvents, newestTasks, taskEvents, type WhyOptions } from '../diagnosis/why-history.ts'
+import { awaitsNode } from '../diagnosis/why-placement.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { refusalOf } from '../placement/filters.ts'
@@ -16,8 +18,6 @@ import { memoryShortage } from '../problems/memory.ts'
 import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isRunning } from '../tasks/slots.ts'
-import { newestEvents, newestTasks, taskEvents, type WhyOptions } from './why-history.ts'
-import { awaitsNode } from './why-placement.ts'
 
 const MAX_SERVICES = 8
 

@@ -3,9 +3,9 @@
 import { listenWarning, portsText } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
 import { causeLine } from '../../api/observe/task-cause.ts'
+import { slotName } from '../diagnosis/why-history.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
-import { slotName } from './why-history.ts'
 
 export function whyTraffic(view: StoreView, tasks: readonly Task[]): readonly string[] {
   return tasks.filter(isLive).flatMap((task) => {

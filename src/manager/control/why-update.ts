@@ -6,13 +6,13 @@ import { progressDeadlineMs } from '../../api/service-labels.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { WhyEventJson, WhyWaitJson } from '../../api/why.ts'
 import { formatTime, parseTime } from '../../lib/clock.ts'
+import { errorOf } from '../diagnosis/why-failure.ts'
+import { hostname, slotName } from '../diagnosis/why-history.ts'
 import { storedObject, wholeView } from '../people/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { currentUpdateSettings } from '../tasks/service-settings.ts'
 import { dueMs, isLive } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { errorOf } from './why-failure.ts'
-import { hostname, slotName } from './why-history.ts'
 
 const MAX_LINES = 4
 const HOLDS = {

@@ -2,16 +2,16 @@
 // loops' own pure functions, so any manager can answer, also about the decisions of earlier leaders.
 
 import type { WhyJson } from '../../api/why.ts'
+import { newestEvents, type WhyOptions } from '../diagnosis/why-history.ts'
+import { awaitsNode } from '../diagnosis/why-placement.ts'
+import { whyTask } from '../diagnosis/why-task.ts'
 import { veiledAnswer } from '../people/scoped-view.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { changeEvents } from './why-changes.ts'
-import { newestEvents, type WhyOptions } from './why-history.ts'
 import { whyNode } from './why-node.ts'
-import { awaitsNode } from './why-placement.ts'
 import { whyService } from './why-service.ts'
 import type { WhySubject } from './why-subject.ts'
-import { whyTask } from './why-task.ts'
 
 /** Whether the answer needs a map of all nodes, which takes a while to build in a large cluster. */
 export function needsMap(view: StoreView, subject: WhySubject): boolean {
