@@ -23,11 +23,11 @@ import type { Flag } from '../../src/cli/line/flag.ts'
 import { globalFlags } from '../../src/cli/line/global-flags.ts'
 import { groups, topCommands } from '../../src/cli/line/registry.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
-import { NETWORK_FILTERS, PRUNE_FILTERS } from '../../src/manager/control/networks.ts'
-import { NODE_FILTERS } from '../../src/manager/control/nodes.ts'
+import { NODE_FILTERS } from '../../src/manager/control/cluster/nodes.ts'
+import { NETWORK_FILTERS, PRUNE_FILTERS } from '../../src/manager/control/networks/networks.ts'
 import { CONFIG_FILTERS, SECRET_FILTERS } from '../../src/manager/control/secrets-configs.ts'
-import { SERVICE_FILTERS } from '../../src/manager/control/services.ts'
-import { TASK_FILTERS } from '../../src/manager/control/tasks.ts'
+import { SERVICE_FILTERS } from '../../src/manager/control/services/services.ts'
+import { TASK_FILTERS } from '../../src/manager/control/services/tasks.ts'
 
 const root = process.cwd()
 const read = (path: string) => readFileSync(join(root, path), 'utf8')

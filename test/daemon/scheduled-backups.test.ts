@@ -12,7 +12,7 @@ import { newAgeKey, openAgeFile } from '../../src/lib/age-file.ts'
 import { SystemClock, sleep } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
-import { whyNode } from '../../src/manager/control/why-node.ts'
+import { whyNode } from '../../src/manager/control/why/why-node.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 

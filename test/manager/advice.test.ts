@@ -18,13 +18,13 @@ const TEXT = /'((?:[^'\\\n]|\\.)*)'|`((?:[^`\\]|\\.)*)`/g
 const EXCUSED: Readonly<Record<string, number>> = {
   // Docker's words
   'daemon/api/cluster/retirement-routes.ts': 1,
-  'manager/control/cluster.ts': 2,
+  'manager/control/cluster/cluster.ts': 2,
   // names of flags
   'cli/commands/swarm/commands.ts': 1,
   'daemon/api/cluster/swarm-routes.ts': 1,
   // the last parts of advice that is put together, as the next test does
   'api/retirement.ts': 1,
-  'manager/control/volume-upkeep.ts': 1,
+  'manager/control/volumes/volume-upkeep.ts': 1,
   'manager/membership/damage-advice.ts': 2,
   'manager/volumes/choice-texts.ts': 2,
   'manager/volumes/retirement.ts': 2,

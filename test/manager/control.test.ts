@@ -8,12 +8,12 @@ import { encodeLogin } from '../../src/api/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { leaveRefusal, updateCluster } from '../../src/manager/control/cluster.ts'
+import { leaveRefusal, updateCluster } from '../../src/manager/control/cluster/cluster.ts'
+import { listNodes, removeNode, updateNode } from '../../src/manager/control/cluster/nodes.ts'
 import type { ControlContext } from '../../src/manager/control/context.ts'
-import { type ClusterEvent, clusterEvent, encodeEvent, matchesEvent } from '../../src/manager/control/events.ts'
+import { type ClusterEvent, clusterEvent, encodeEvent, matchesEvent } from '../../src/manager/control/events/events.ts'
 import { parseFilters } from '../../src/manager/control/filters.ts'
-import { createNetwork, listNetworks, removeNetwork } from '../../src/manager/control/networks.ts'
-import { listNodes, removeNode, updateNode } from '../../src/manager/control/nodes.ts'
+import { createNetwork, listNetworks, removeNetwork } from '../../src/manager/control/networks/networks.ts'
 import { createConfig, createSecret, removeUnused, updateLabels } from '../../src/manager/control/secrets-configs.ts'
 import {
   createService,
@@ -21,8 +21,8 @@ import {
   removeService,
   serviceStatus,
   updateService,
-} from '../../src/manager/control/services.ts'
-import { listTasks } from '../../src/manager/control/tasks.ts'
+} from '../../src/manager/control/services/services.ts'
+import { listTasks } from '../../src/manager/control/services/tasks.ts'
 import { encodeService, encodeTask, type ManagerSight } from '../../src/manager/render/render.ts'
 import { find } from '../../src/manager/store/lookup.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { Labels } from '../../src/api/spec.ts'
-import { listRoutes, whyRoutes } from '../../src/manager/control/routes.ts'
+import { listRoutes, whyRoutes } from '../../src/manager/control/routes/routes.ts'
 import { routeWarnings } from '../../src/manager/specs/route-checks.ts'
 import { labelSites, type Services } from '../support/label-sites.ts'
 import { aNode, aService } from '../support/objects.ts'

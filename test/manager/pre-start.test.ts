@@ -3,7 +3,7 @@
 import t from 'tap'
 import { encodeLogin } from '../../src/api/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { createService, removeService, updateService } from '../../src/manager/control/services.ts'
+import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
 import { secretRequest } from '../../src/manager/dispatcher/secret-request.ts'
 import { isLocking, scopeOf } from '../../src/manager/people/rules/breach.ts'
 import { serviceBreaches } from '../../src/manager/people/rules/service-rules.ts'

@@ -17,9 +17,9 @@ import {
   rebalancePlanJson,
   rebalanceStatus,
   stopRebalance,
-} from '../../src/manager/control/rebalance.ts'
-import { why } from '../../src/manager/control/why.ts'
-import { whySubject } from '../../src/manager/control/why-subject.ts'
+} from '../../src/manager/control/services/rebalance.ts'
+import { why } from '../../src/manager/control/why/why.ts'
+import { whySubject } from '../../src/manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { Balance } from '../../src/manager/rebalance/rebalance-moves.ts'
 import type { ServiceMoves } from '../../src/manager/rebalance/rebalance-plan.ts'

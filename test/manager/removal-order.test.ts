@@ -4,7 +4,7 @@ import t from 'tap'
 import { PRE_START_LABEL } from '../../src/api/hooks/pre-start.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
-import { createNetwork } from '../../src/manager/control/networks.ts'
+import { createNetwork } from '../../src/manager/control/networks/networks.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 
 const PRUNE = { Prune: true }

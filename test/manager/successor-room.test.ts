@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import type { ServiceSpec, TaskSpec } from '../../src/api/spec.ts'
-import { listTasks } from '../../src/manager/control/tasks.ts'
-import { why } from '../../src/manager/control/why.ts'
+import { listTasks } from '../../src/manager/control/services/tasks.ts'
+import { why } from '../../src/manager/control/why/why.ts'
 import { nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 const DATA: TaskSpec = { ContainerSpec: { Image: 'ok', Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] } }

@@ -4,7 +4,7 @@
 import t from 'tap'
 import { isBeforeTurn } from '../../src/api/convergence/slot-task.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
-import { serviceWarnings } from '../../src/manager/control/service-warnings.ts'
+import { serviceWarnings } from '../../src/manager/control/services/service-warnings.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'

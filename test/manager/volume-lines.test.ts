@@ -14,8 +14,8 @@ import {
   type Lineage,
 } from '../../src/api/volumes/lineage.ts'
 import type { FoundCopies, FoundVolume } from '../../src/api/volumes/orders.ts'
-import { clusterEvent } from '../../src/manager/control/events.ts'
-import { isRedundant } from '../../src/manager/control/volume-upkeep.ts'
+import { clusterEvent } from '../../src/manager/control/events/events.ts'
+import { isRedundant } from '../../src/manager/control/volumes/volume-upkeep.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { newVolume, updated } from '../../src/manager/volumes/binding.ts'
 import { choiceText } from '../../src/manager/volumes/choice-texts.ts'

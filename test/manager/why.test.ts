@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import type { WhyJson } from '../../src/api/why.ts'
-import { needsMap, why } from '../../src/manager/control/why.ts'
-import { whySubject } from '../../src/manager/control/why-subject.ts'
+import { needsMap, why } from '../../src/manager/control/why/why.ts'
+import { whySubject } from '../../src/manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 import { nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'

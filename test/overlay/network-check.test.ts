@@ -6,7 +6,7 @@ import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../src/api/data-p
 import { ADDRESS_GONE } from '../../src/api/data-plane.ts'
 import type { ProbeResult } from '../../src/api/network-check.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
-import { type CheckedNode, checkResult, planCheck } from '../../src/manager/control/network-check.ts'
+import { type CheckedNode, checkResult, planCheck } from '../../src/manager/control/networks/network-check.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { planProbes } from '../../src/overlay/probe/probe-plan.ts'
 import { probe } from '../../src/overlay/probe/prober.ts'

@@ -3,7 +3,7 @@
 import { isSpared } from '../../src/api/missing-node.ts'
 import type { Node } from '../../src/api/objects.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
-import { updateNode } from '../../src/manager/control/nodes.ts'
+import { updateNode } from '../../src/manager/control/cluster/nodes.ts'
 import type { StoreEvent } from '../../src/manager/store/types.ts'
 import { SIMULATED_SMALL_UP_TO } from './cluster-data-plane.ts'
 import type { Formation } from './cluster-formation.ts'

@@ -2,7 +2,7 @@
 // lost nodes' records, and new joins. A manager of the old cluster that returns becomes a worker.
 
 import type { SeededRandom } from '../../src/lib/random.ts'
-import { removeNode } from '../../src/manager/control/nodes.ts'
+import { removeNode } from '../../src/manager/control/cluster/nodes.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { issueCertificate, verifies } from './cluster-certificate.ts'
 import { join } from './cluster-formation.ts'

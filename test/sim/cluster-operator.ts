@@ -10,13 +10,18 @@ import { staticAddresses, staticAddressLabel } from '../../src/api/static-addres
 import { formatAddress, parseCidr } from '../../src/lib/cidr.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { SeededRandom } from '../../src/lib/random.ts'
-import { requireCluster, updateCluster } from '../../src/manager/control/cluster.ts'
-import { createNetwork, removeNetwork } from '../../src/manager/control/networks.ts'
-import { removeNode, updateNode } from '../../src/manager/control/nodes.ts'
-import { beginRebalance, planRebalance, rebalanceOrder, stopRebalance } from '../../src/manager/control/rebalance.ts'
+import { requireCluster, updateCluster } from '../../src/manager/control/cluster/cluster.ts'
+import { removeNode, updateNode } from '../../src/manager/control/cluster/nodes.ts'
+import { createNetwork, removeNetwork } from '../../src/manager/control/networks/networks.ts'
 import { createSecret, removeUnused } from '../../src/manager/control/secrets-configs.ts'
-import { createService, removeService, updateService } from '../../src/manager/control/services.ts'
-import type { UpkeepContext } from '../../src/manager/control/volume-upkeep.ts'
+import {
+  beginRebalance,
+  planRebalance,
+  rebalanceOrder,
+  stopRebalance,
+} from '../../src/manager/control/services/rebalance.ts'
+import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
+import type { UpkeepContext } from '../../src/manager/control/volumes/volume-upkeep.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { makeJoinToken } from '../../src/manager/trust/join-token.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'

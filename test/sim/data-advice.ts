@@ -4,7 +4,7 @@
 import type { Task } from '../../src/api/objects.ts'
 import { WRITERS_LABEL } from '../../src/api/volumes/labels.ts'
 import { dataMounts } from '../../src/api/volumes/mounts.ts'
-import { matchingVolumes } from '../../src/manager/control/volumes.ts'
+import { matchingVolumes } from '../../src/manager/control/volumes/volumes.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { admit, type Formation } from './cluster-formation.ts'
 import type { SimMachine } from './cluster-machine.ts'

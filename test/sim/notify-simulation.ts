@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
-import { muteChannel } from '../../src/manager/control/channels.ts'
+import { muteChannel } from '../../src/manager/control/cluster/channels.ts'
 import type { AlertmanagerBody } from '../../src/manager/notify/alertmanager-body.ts'
 import type { SendResult } from '../../src/manager/notify/sender.ts'
 import { ANSWER_MS, type Attempt, DELIVERED, NotifiedCluster } from './notified-cluster.ts'

@@ -2,8 +2,8 @@
 
 import type { Node, Service } from '../../src/api/objects.ts'
 import type { ServiceSpec, TaskSpec } from '../../src/api/spec.ts'
-import { removeNetwork } from '../../src/manager/control/networks.ts'
-import { createService, removeService, updateService } from '../../src/manager/control/services.ts'
+import { removeNetwork } from '../../src/manager/control/networks/networks.ts'
+import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import type { Client } from './cluster-client.ts'
 import { registryChange } from './cluster-disruptions.ts'

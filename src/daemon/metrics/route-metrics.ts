@@ -2,7 +2,7 @@
 
 import type { CertificateJson } from '../../api/http/route-json.ts'
 import { parseTime } from '../../lib/clock.ts'
-import { listRoutes } from '../../manager/control/routes.ts'
+import { listRoutes } from '../../manager/control/routes/routes.ts'
 import { each, type Metric, type Reading, type Scrape } from './metric.ts'
 
 function byHost({ state, wallMs }: Scrape, read: (certificate: CertificateJson) => number): readonly Reading[] {

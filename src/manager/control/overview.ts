@@ -9,7 +9,7 @@ import { servingCount } from '../problems/slot-conditions.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { serviceStatus } from './services.ts'
+import { serviceStatus } from './services/services.ts'
 
 /** With more changed services than this, all are compared. So a reader who has stopped costs no further memory. */
 const MAX_CHANGED = 1_000

@@ -3,22 +3,17 @@
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Release } from '../../api/objects.ts'
-import type { Caller } from '../../api/people/caller.ts'
-import { ADMIN } from '../../api/people/rights.ts'
 import type { CleanedObject } from '../../api/releases/records.ts'
 import { STACK_LABEL, type StackPlan, VERSION_OF_LABEL, type WantedStack } from '../../api/stack-plan.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { compareText } from '../../lib/compare-text.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { withStepRecord } from '../audit/step-record.ts'
-import type { ControlContext } from '../control/context.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { type Asker, judgeRemoval } from '../people/judge-change.ts'
-import { wholeView } from '../people/scoped-view.ts'
 import { checkUnused, requireUnused } from '../specs/in-use.ts'
 import { objectsOf, specsOfReleases } from '../specs/release-needs.ts'
 import type { StackObject } from '../store/assumed-view.ts'
-import { proposeCurrent } from '../store/propose-current.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { replaced } from './new-release.ts'
 import { actingRights } from './step-writes.ts'
@@ -65,28 +60,8 @@ export function cleanUpRelease(view: StoreView, stack: string, context: Reconcil
   return { transactions: [removals.length > 0 ? withStepRecord(view, release, transaction, context) : transaction] }
 }
 
-/** For a deployment that makes no release. */
-export async function cleanUpNow(
-  context: ControlContext,
-  caller: Caller,
-  stack: string,
-  ids: readonly string[] | undefined,
-): Promise<readonly CleanedObject[]> {
-  const asker = (): Asker => ({ caller, rights: context.rights ?? ADMIN })
-  let { cleanUp = [] } = cleanUpOf(context.view, stack, ids)
-  while (cleanUp.some(isWaiting)) {
-    const before = cleanUp
-    await proposeCurrent(context, (view) => {
-      const next = nextRemovals(wholeView(view), stack, before, asker)
-      cleanUp = next.cleanUp
-      return next.removals.length > 0 ? next.removals : undefined
-    })
-  }
-  return cleanUp
-}
-
 /** @returns the list as it is after the removals. Objects that the stack or a release still needs are dropped from it. */
-function nextRemovals(
+export function nextRemovals(
   view: StoreView,
   stack: string,
   objects: readonly CleanedObject[],
@@ -117,6 +92,6 @@ function requireRemovable(view: StoreView, asker: Asker, object: StackObject): v
   else requireUnused(view, object)
 }
 
-function isWaiting({ state }: CleanedObject): boolean {
+export function isWaiting({ state }: CleanedObject): boolean {
   return state === 'waiting'
 }

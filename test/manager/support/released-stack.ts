@@ -7,8 +7,12 @@ import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
-import { updateService } from '../../../src/manager/control/services.ts'
-import { deployRelease, rollBackRelease, type StoredRelease } from '../../../src/manager/releases/store-release.ts'
+import { updateService } from '../../../src/manager/control/services/services.ts'
+import {
+  deployRelease,
+  rollBackRelease,
+  type StoredRelease,
+} from '../../../src/manager/control/stacks/store-release.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { nanos, SmallCluster } from './small-cluster.ts'
 

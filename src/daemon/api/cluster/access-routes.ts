@@ -4,7 +4,12 @@ import { LIMITS } from '../../../api/limits.ts'
 import { hostOf } from '../../../api/people/api-address.ts'
 import { accessRequestDecoder } from '../../../api/remote-access.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
-import { grantAccess, listAccess, managerApiAddresses, revokeAccess } from '../../../manager/control/remote-access.ts'
+import {
+  grantAccess,
+  listAccess,
+  managerApiAddresses,
+  revokeAccess,
+} from '../../../manager/control/users/remote-access.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { type Call, decodeJson, parameter, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'

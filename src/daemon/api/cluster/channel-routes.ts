@@ -2,7 +2,7 @@
 
 import { channelJson, channelSpecDecoder, muteDecoder, type TestJson } from '../../../api/notify/channel-json.ts'
 import { compareText } from '../../../lib/compare-text.ts'
-import { createChannel, muteChannel, removeChannel, testChannel } from '../../../manager/control/channels.ts'
+import { createChannel, muteChannel, removeChannel, testChannel } from '../../../manager/control/cluster/channels.ts'
 import { httpSender } from '../../notify/http-sender.ts'
 import { decodeJson, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'

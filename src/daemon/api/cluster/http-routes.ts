@@ -2,8 +2,8 @@
 // cluster signs for them. `POST /swarmd/routes/renew?host=`: makes a certificate due.
 
 import { CodedError } from '../../../lib/errors.ts'
-import { renewCertificate } from '../../../manager/control/renew-certificate.ts'
-import { listRoutes } from '../../../manager/control/routes.ts'
+import { renewCertificate } from '../../../manager/control/routes/renew-certificate.ts'
+import { listRoutes } from '../../../manager/control/routes/routes.ts'
 import { ROOT_ID } from '../../../manager/http/web-certificates.ts'
 import type { StateAccess } from '../access/state-access.ts'
 import type { StreamAccess } from '../access/stream-access.ts'

@@ -2,8 +2,8 @@
 
 import { userName } from '../../../api/people/audit.ts'
 import type { ControlContext } from '../../../manager/control/context.ts'
-import { jobJson, jobSummaryJson } from '../../../manager/control/job-json.ts'
-import { findJob, listJobs, pauseJob, resumeJob, runJob, stopJob } from '../../../manager/control/jobs.ts'
+import { jobJson, jobSummaryJson } from '../../../manager/control/services/job-json.ts'
+import { findJob, listJobs, pauseJob, resumeJob, runJob, stopJob } from '../../../manager/control/services/jobs.ts'
 import { sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'
 import { controlOf, type ServerContext } from '../server-context.ts'

@@ -3,7 +3,7 @@
 import type { ProbeAnswer } from '../../../api/network-check.ts'
 import { sleep } from '../../../lib/clock.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
-import { checkResult, planCheck } from '../../../manager/control/network-check.ts'
+import { checkResult, planCheck } from '../../../manager/control/networks/network-check.ts'
 import type { NetworkAccess } from '../access/network-access.ts'
 import { type Call, parameter, sendEmpty, sendJson } from '../http/call.ts'
 import type { Route } from '../http/router.ts'

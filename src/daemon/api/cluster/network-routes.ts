@@ -6,15 +6,15 @@ import type { Network } from '../../../api/objects.ts'
 import { managerRefusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { equalsOne, type Filters, parseFilters } from '../../../manager/control/filters.ts'
-import { type NetworkDetails, networkDetails } from '../../../manager/control/network-details.ts'
-import { networkStatus } from '../../../manager/control/network-status.ts'
+import { type NetworkDetails, networkDetails } from '../../../manager/control/networks/network-details.ts'
+import { networkStatus } from '../../../manager/control/networks/network-status.ts'
 import {
   listNetworks,
   NETWORK_FILTERS,
   PRUNE_FILTERS,
   pruneNetworks,
   removeNetwork,
-} from '../../../manager/control/networks.ts'
+} from '../../../manager/control/networks/networks.ts'
 import { encodeNetwork, encodeNetworkSummary } from '../../../manager/render/render.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'
 import { EGRESS_NETWORK_NAME, NETWORK_ID_KEY, PORTS_NETWORK_NAME } from '../../../overlay/records/driver-options.ts'

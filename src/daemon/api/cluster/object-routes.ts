@@ -4,8 +4,8 @@ import type { ConfigSpec, SecretSpec } from '../../../api/spec.ts'
 import type { Decoder } from '../../../api/validation/decode.ts'
 import { configSpecDecoder, nodeSpecDecoder, secretSpecDecoder } from '../../../api/validation/object-decoders.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
+import { listNodes, NODE_FILTERS, updateNode } from '../../../manager/control/cluster/nodes.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
-import { listNodes, NODE_FILTERS, updateNode } from '../../../manager/control/nodes.ts'
 import {
   CONFIG_FILTERS,
   createConfig,

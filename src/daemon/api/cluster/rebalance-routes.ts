@@ -10,7 +10,7 @@ import {
   rebalancePlanJson,
   rebalanceStatus,
   stopRebalance,
-} from '../../../manager/control/rebalance.ts'
+} from '../../../manager/control/services/rebalance.ts'
 import { veiled, wholeView } from '../../../manager/people/scoped-view.ts'
 import { ClusterMap } from '../../../manager/placement/cluster-map.ts'
 import type { ServiceMoves } from '../../../manager/rebalance/rebalance-plan.ts'

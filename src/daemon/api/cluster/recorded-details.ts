@@ -3,7 +3,7 @@
 import type { OverlayEndpoint, OverlayService } from '../../../api/data-plane.ts'
 import { compareText } from '../../../lib/compare-text.ts'
 import { groupBy } from '../../../lib/group-by.ts'
-import { type NetworkDetails, portText, type ServiceInfo } from '../../../manager/control/network-details.ts'
+import { type NetworkDetails, portText, type ServiceInfo } from '../../../manager/control/networks/network-details.ts'
 import type { DesiredState } from '../../../overlay/records/desired-state.ts'
 
 export function recordedDetails(records: DesiredState, networkId: string, verbose: boolean): NetworkDetails {

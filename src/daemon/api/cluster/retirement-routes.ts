@@ -3,9 +3,9 @@
 
 import { type HoldJson, holdsText, retirementRefusal } from '../../../api/retirement.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
-import { leaveRefusal } from '../../../manager/control/cluster.ts'
-import { drainOf } from '../../../manager/control/drain.ts'
-import { dataRefusal, removalRefusal, removeNode } from '../../../manager/control/nodes.ts'
+import { leaveRefusal } from '../../../manager/control/cluster/cluster.ts'
+import { drainOf } from '../../../manager/control/cluster/drain.ts'
+import { dataRefusal, removalRefusal, removeNode } from '../../../manager/control/cluster/nodes.ts'
 import { find, findOptional } from '../../../manager/store/lookup.ts'
 import { volumeHolds } from '../../../manager/volumes/retirement.ts'
 import type { RetirementAccess } from '../access/retirement-access.ts'

@@ -2,9 +2,9 @@
 
 import { sleep } from '../../../lib/clock.ts'
 import { untilAborted } from '../../../lib/scope.ts'
-import { encodeEvent, matchesEvent } from '../../../manager/control/events.ts'
+import { encodeEvent, matchesEvent } from '../../../manager/control/events/events.ts'
+import { type OwnedEvent, shownEvent } from '../../../manager/control/events/shown-events.ts'
 import { parseFilters } from '../../../manager/control/filters.ts'
-import { type OwnedEvent, shownEvent } from '../../../manager/people/shown-events.ts'
 import { eventSpan, MAX_BUFFERED_BYTES } from '../engine/events-route.ts'
 import { type Call, parameter } from '../http/call.ts'
 import { eventFormat } from '../http/event-format.ts'

@@ -13,8 +13,8 @@ import {
   SERVICE_FILTERS,
   serviceStatus,
   updateService,
-} from '../../../manager/control/services.ts'
-import { listTasks, TASK_FILTERS } from '../../../manager/control/tasks.ts'
+} from '../../../manager/control/services/services.ts'
+import { listTasks, TASK_FILTERS } from '../../../manager/control/services/tasks.ts'
 import { withField } from '../../../manager/render/encoding.ts'
 import {
   encodeLegacyService,

@@ -3,7 +3,7 @@
 import type { Node } from '../../../api/objects.ts'
 import { STACK_LABEL } from '../../../api/stack-plan.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { forgetVolume } from '../../../manager/control/volume-upkeep.ts'
+import { forgetVolume } from '../../../manager/control/volumes/volume-upkeep.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 import { removalObstacle, unlistedObstacle } from '../../../manager/volumes/stack-data.ts'
 import { nodeName } from '../../../manager/volumes/volume-texts.ts'

@@ -8,7 +8,7 @@ import {
   updateUser,
   userJson,
   whoamiJson,
-} from '../../../manager/control/users.ts'
+} from '../../../manager/control/users/users.ts'
 import { endOfAccess } from '../../../manager/people/rights-of.ts'
 import { wholeView } from '../../../manager/people/scoped-view.ts'
 import { allUsers } from '../../../manager/people/users.ts'

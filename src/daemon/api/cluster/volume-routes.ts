@@ -5,10 +5,15 @@ import { list as listOf, object, taskCount, text } from '../../../api/validation
 import { refusal } from '../../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../../api/volumes/json.ts'
 import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../manager/control/filters.ts'
-import { checkVolumes } from '../../../manager/control/volume-check.ts'
-import { useVolume } from '../../../manager/control/volume-choice.ts'
-import { claimVolume } from '../../../manager/control/volume-claims.ts'
-import { pruneVolumes, removeVolume, surveyAll, type UpkeepContext } from '../../../manager/control/volume-upkeep.ts'
+import { checkVolumes } from '../../../manager/control/volumes/volume-check.ts'
+import { useVolume } from '../../../manager/control/volumes/volume-choice.ts'
+import { claimVolume } from '../../../manager/control/volumes/volume-claims.ts'
+import {
+  pruneVolumes,
+  removeVolume,
+  surveyAll,
+  type UpkeepContext,
+} from '../../../manager/control/volumes/volume-upkeep.ts'
 import {
   copyVolume,
   findVolume,
@@ -17,7 +22,7 @@ import {
   requireVolumeRecords,
   stopMove,
   volumeRenderer,
-} from '../../../manager/control/volumes.ts'
+} from '../../../manager/control/volumes/volumes.ts'
 import type { VolumeAccess } from '../access/volume-access.ts'
 import { type Call, decodeJson, flagParameter, parameter, sendEmpty, sendJson, sendList } from '../http/call.ts'
 import type { Route } from '../http/router.ts'

@@ -3,7 +3,7 @@
 // with these addresses and networks.
 
 import { CodedError, errorCode } from '../../../lib/errors.ts'
-import { randomName } from '../../../manager/control/random-name.ts'
+import { randomName } from '../../../manager/control/services/random-name.ts'
 import { restoreOwnName } from '../../../overlay/driver/own-name.ts'
 import { DNS_ADDRESS } from '../../../overlay/records/data-plane-config.ts'
 import { asSpares, NAME_SERVER_LABEL } from '../../../overlay/records/driver-options.ts'

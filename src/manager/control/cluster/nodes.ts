@@ -1,0 +1,160 @@
+// Changes, removes and lists nodes. Checks that a demotion leaves a quorum of managers.
+
+import type { Node, Task } from '../../../api/objects.ts'
+import { type HoldJson, retirementRefusal } from '../../../api/retirement.ts'
+import { compareTaskStates, type NodeSpec } from '../../../api/spec.ts'
+import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
+import { validateLabelSize } from '../../../api/validation/sizes.ts'
+import { formatTime } from '../../../lib/clock.ts'
+import type { CodedError } from '../../../lib/errors.ts'
+import type { ManagerSight } from '../../render/render.ts'
+import { find } from '../../store/lookup.ts'
+import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
+import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView } from '../../store/types.ts'
+import { volumeHolds } from '../../volumes/retirement.ts'
+import { nodeName } from '../../volumes/volume-texts.ts'
+import { type ControlContext, proposeRemoval } from '../context.ts'
+import { beginsWithOne, type Filters, hasLabels } from '../filters.ts'
+
+/**
+ * Whether the managers keep a quorum without this node. `managers` counts all managers, including this node;
+ * `reachable` counts the other managers that can be reached. A follower cannot see the state of all managers; those
+ * that it cannot see count as reachable.
+ */
+export function quorumWithout(
+  view: StoreView,
+  nodeId: string,
+  sight: ManagerSight,
+): { readonly managers: number; readonly reachable: number; readonly keepsQuorum: boolean } {
+  const managers = view.managers().filter((node) => node.manager !== undefined)
+  const others = managers.filter((node) => node.id !== nodeId)
+  const reachable = others.filter((node) => sight.leaderId === node.id || sight.reachability(node.id) !== 'unreachable')
+  const quorum = Math.floor(others.length / 2) + 1
+  return { managers: managers.length, reachable: reachable.length, keepsQuorum: reachable.length >= quorum }
+}
+
+export async function updateNode(
+  context: ControlContext,
+  sight: ManagerSight,
+  input: string,
+  version: number,
+  spec: NodeSpec,
+): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const current = find(view, 'node', input)
+    validateLabelSize(spec.Labels, current.spec.Labels)
+    if (current.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(view, sight, current)
+    // The node's own reports also raise its version, often just after it has joined. They conflict with no spec.
+    if (version < view.specUnchangedSince(current) || version > current.meta.version) throw outOfSequence()
+    const { drainedAt = formatTime(context.clock.wallMs()), ...rest } = current
+    const object = { ...rest, spec, ...(spec.Availability === 'drain' && { drainedAt }) }
+    return [{ kind: 'update', object, expectedVersion: current.meta.version }]
+  })
+}
+
+function checkDemotion(view: StoreView, sight: ManagerSight, node: Node): void {
+  // Managers that are already being demoted do not count.
+  const staying = view.managers().filter((each) => each.id !== node.id && each.spec.Role === 'manager')
+  if (!staying.some((each) => each.manager !== undefined)) {
+    throw managerRefusal('FAILED_PRECONDITION', 'attempting to demote the last manager of the swarm')
+  }
+  if (!quorumWithout(view, node.id, sight).keepsQuorum) {
+    throw managerRefusal(
+      'FAILED_PRECONDITION',
+      "can't remove member from the raft: this would result in a loss of quorum",
+    )
+  }
+}
+
+/**
+ * Removes a node. Its tasks become ORPHANED, because no worker will report on them any more. Without `force`, it refuses while a volume
+ * needs the node, even one that is on its way.
+ */
+export async function removeNode(context: ControlContext, input: string, force: boolean): Promise<void> {
+  // If the node has more tasks than fit into one transaction, the first ones become ORPHANED before the removal.
+  const { removal, view: current } = context
+  const isGone = () => removal?.id !== undefined && current.get('node', removal.id) === undefined
+  while (!isGone()) {
+    const { id } = requireRemovable(context, find(current, 'node', removal?.id ?? input), force)
+    const orphans = orphanings(context, current, id)
+    if (orphans.length < MAX_CHANGES_PER_ENTRY) break
+    await context.proposer.propose(orphans.slice(0, MAX_CHANGES_PER_ENTRY))
+  }
+  await proposeRemoval(context, 'node', input, (node, view) => {
+    requireRemovable(context, node, force)
+    return [
+      ...orphanings(context, view, node.id).slice(0, MAX_CHANGES_PER_ENTRY - 1),
+      { kind: 'remove', objectKind: 'node', id: node.id, expectedVersion: node.meta.version },
+    ]
+  })
+}
+
+function requireRemovable({ view, clock }: ControlContext, node: Node, force: boolean): Node {
+  const refused = removalRefusal(node, force)
+  if (refused) throw refused
+  const holds = force ? [] : volumeHolds(view, node.id, clock.wallMs())
+  if (holds.length > 0) throw dataRefusal(view, node.id, holds)
+  return node
+}
+
+/** Docker's reason not to remove the node; undefined if it has none. */
+export function removalRefusal(node: Node, force: boolean): CodedError | undefined {
+  if (node.manager !== undefined) {
+    return managerRefusal(
+      'FAILED_PRECONDITION',
+      `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
+    )
+  }
+  if (force || node.status.state !== 'ready') return undefined
+  return managerRefusal('FAILED_PRECONDITION', `node ${node.id} is not down and can't be removed`)
+}
+
+export function dataRefusal(view: StoreView, nodeId: string, holds: readonly HoldJson[]): CodedError {
+  return managerRefusal('FAILED_PRECONDITION', retirementRefusal(`node ${nodeName(view, nodeId)}`, holds))
+}
+
+function orphanings(context: ControlContext, view: StoreView, nodeId: string): readonly Change[] {
+  const timestamp = formatTime(context.clock.wallMs())
+  const isLive = (task: Task) => compareTaskStates(task.status.state, 'complete') < 0
+  return view
+    .tasksOfNode(nodeId)
+    .filter(isLive)
+    .map((task) => ({
+      kind: 'task-status',
+      taskId: task.id,
+      status: {
+        ...task.status,
+        state: 'orphaned',
+        timestamp,
+        message: 'Task belonged to a node that has been deleted',
+        error: '',
+      },
+    }))
+}
+
+export const NODE_FILTERS = ['name', 'id', 'label', 'role', 'membership', 'node.label']
+
+export function listNodes(view: StoreView, filters: Filters): readonly Node[] {
+  for (const role of filters.get('role') ?? []) {
+    if (!['worker', 'manager', ''].includes(role.toLowerCase())) throw refusal(`Invalid role filter: '${role}'`)
+  }
+  for (const membership of filters.get('membership') ?? []) {
+    if (!['pending', 'accepted', ''].includes(membership.toLowerCase())) {
+      throw refusal(`Invalid membership filter: '${membership}'`)
+    }
+  }
+  const lower = (name: string) => filters.get(name)?.map((value) => value.toLowerCase())
+  const roles = lower('role')
+  const memberships = lower('membership')
+  return view
+    .list('node')
+    .filter(
+      (node) =>
+        beginsWithOne(filters, 'name', node.description.Hostname ?? '') &&
+        beginsWithOne(filters, 'id', node.id) &&
+        hasLabels(filters, 'label', node.description.Engine?.Labels) &&
+        hasLabels(filters, 'node.label', node.spec.Labels) &&
+        (roles === undefined || roles.includes(node.role)) &&
+        (memberships === undefined || memberships.includes('accepted')),
+    )
+}

@@ -1,0 +1,43 @@
+// `swarmctl route renew`: makes the certificate of a host due. The leader's loops then replace it.
+
+import { hostOf, orElse } from '../../../api/http/route-values.ts'
+import { invalidArgument } from '../../../api/validation/refusal.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { orderPlan } from '../../http/order-plan.ts'
+import { proxyObstacle } from '../../http/proxy-service.ts'
+import { routeTable } from '../../http/route-table.ts'
+import { HOST_PREFIX } from '../../http/web-certificates.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import type { ControlContext } from '../context.ts'
+
+/**
+ * Also ends the delay after a failure. Returns the host as routes spell it.
+ * @throws {CodedError} INVALID_ARGUMENT, NO_SUCH_OBJECT
+ */
+export async function renewCertificate(
+  context: Pick<ControlContext, 'view' | 'proposer'>,
+  text: string,
+): Promise<string> {
+  const host = orElse(() => hostOf(text), refuse)
+  await proposeCurrent(context, (view) => {
+    const routes = routeTable(view).get(host)
+    const stored = view.get('certificate', `${HOST_PREFIX}${host}`)
+    if (typeof routes?.certificate === 'object')
+      refuse(`the certificate of ${host} is in the secret ${routes.certificate.name}: give the service a new secret`)
+    if (!routes || routes.certificate === 'none' || !stored)
+      throw new CodedError('NO_SUCH_OBJECT', `no https route has the host ${host}`)
+    const plan = orderPlan(view.cluster()?.spec, routes, stored)
+    const obstacle = plan && !plan.settings.dnsHook && proxyObstacle(view)
+    if (obstacle) refuse(`nothing would answer the challenge for ${host}: ${obstacle}`)
+    // The cluster need not sign anew what serves only until ACME has answered.
+    const renewMs = plan && stored.issuer === '' ? stored.renewMs : 0
+    return [
+      { kind: 'update', object: { ...stored, renewMs, failure: undefined }, expectedVersion: stored.meta.version },
+    ]
+  })
+  return host
+}
+
+function refuse(message: string): never {
+  throw invalidArgument(message)
+}

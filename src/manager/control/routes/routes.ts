@@ -1,0 +1,146 @@
+// Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
+
+import { hasFeature } from '../../../api/feature-levels.ts'
+import { httpSettings } from '../../../api/http/http-settings.ts'
+import { misplacedLabels, unreadLabels } from '../../../api/http/label-mistakes.ts'
+import { olderFate } from '../../../api/http/older-site.ts'
+import { keepsOut, PROXY_SERVICE, routeFeatures, routeUrl } from '../../../api/http/route.ts'
+import type { RouteJson } from '../../../api/http/route-json.ts'
+import type { Service } from '../../../api/objects.ts'
+import { someOf } from '../../../lib/some-of.ts'
+import { type CertificateState, certificateState } from '../../http/certificate-state.ts'
+import { overruledCertificates } from '../../http/overruled-certificates.ts'
+import { lostProxyNodes, proxyNodes, proxyObstacle } from '../../http/proxy-service.ts'
+import { routeErrors, routeErrorsText } from '../../http/route-errors.ts'
+import { routeTable } from '../../http/route-table.ts'
+import { middlewareFinder, routeReader } from '../../http/service-routes.ts'
+import { shortUrl } from '../../http/sites.ts'
+import { isScoped, storedObject, veiledAnswer, wholeView } from '../../people/scoped-view.ts'
+import { shownOrderText } from '../../people/shown-texts.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isServing } from '../../tasks/serving.ts'
+
+const MAX_LINES = 8
+
+/** The routes of the services in the view. Their state depends on all services, because those may share a host. */
+export function listRoutes(view: StoreView, nowMs: number): readonly RouteJson[] {
+  if (!isScoped(view)) return allRoutes(view, nowMs, 'in full')
+  return allRoutes(wholeView(view), nowMs, 'briefly').flatMap((route) => {
+    const service = view.get('service', route.ServiceID)
+    if (!service) return []
+    const { Options, Certificate, Problems } = route
+    return { ...route, ...veiledAnswer(view, { Options, ...(Certificate && { Certificate }), Problems }, service) }
+  })
+}
+
+/** `briefly`: without the words of proxies and of the DNS hook, which may quote anybody's routes or a login. */
+type Telling = 'in full' | 'briefly'
+
+function allRoutes(view: StoreView, nowMs: number, telling: Telling): readonly RouteJson[] {
+  const read = routeReader(view)
+  const general = proxyProblems(view, telling)
+  const older = olderProxies(view)
+  const lost = lostProxies(view)
+  const shared = middlewareFinder(view)
+  const failing = routeErrors(view)
+  const unread = new Map(view.httpBackends().map(({ id, spec }) => [id, unreadLabels(spec.Labels, shared)]))
+  return [...routeTable(view)].flatMap(([host, routes]) => {
+    const state = told(certificateState(view, host, routes, nowMs), telling)
+    const overruled = new Map(overruledCertificates(view, routes).map(({ loser, text }) => [loser, [text]]))
+    return routes.entries.map((entry): RouteJson => {
+      const { service, route, steps, port, tls, problems } = entry
+      const fate = older && olderFate({ when: route.when, steps, tls })
+      const secure = route.scheme === 'https' ? state : undefined
+      // `route ls` shows only the first problem.
+      const isGuarded = steps.some(keepsOut)
+      const errors = failing.get(service.spec.Name ?? '')?.find((one) => one.route === shortUrl(route))
+      return {
+        URL: routeUrl(route),
+        Host: host,
+        Service: service.spec.Name ?? '',
+        ServiceID: service.id,
+        Port: port,
+        Options: routeFeatures(route),
+        Tasks: view.tasksOfService(service.id).filter((task) => task.httpRole && isServing(task)).length,
+        ...(secure && { Certificate: secure.json }),
+        ...(errors && { Errors: errors.json }),
+        Problems: [
+          ...general,
+          ...(isGuarded ? lost : []),
+          ...(unread.get(service.id) ?? []),
+          ...problems,
+          ...(fate ? [`${routeUrl(route)} ${fate} ${older}`] : []),
+          ...(secure?.problems ?? []),
+          ...(overruled.get(entry) ?? []),
+          ...read(service.spec).problems.slice(0, MAX_LINES),
+          ...(errors ? [routeErrorsText(errors)] : []),
+          ...(isGuarded ? [] : lost),
+        ],
+      }
+    })
+  })
+}
+
+/** The sentences of `swarmctl why` about a service's routes, problems first. */
+export function whyRoutes(view: StoreView, service: Service, nowMs: number): readonly string[] {
+  const whole = wholeView(view)
+  if (service.httpRole === 'proxy')
+    return [
+      ...loadProblems(whole, isScoped(view) ? 'briefly' : 'in full'),
+      ...lostProxies(whole),
+      'the cluster runs this proxy while services have routes',
+    ]
+  const routes = service.httpRole ? listRoutes(view, nowMs).filter(({ ServiceID }) => ServiceID === service.id) : []
+  const problems = [...new Set(routes.flatMap(({ Problems }) => Problems))].slice(0, MAX_LINES)
+  const lines = routes.slice(0, MAX_LINES).map(({ URL, Port, Certificate }) => {
+    const certificate = Certificate
+      ? `; its certificate (${Certificate.Issuer}) is valid until ${Certificate.Expires}`
+      : ''
+    return `${URL} leads to port ${Port}${certificate}`
+  })
+  const { spec } = storedObject(view, service)
+  const misplaced = misplacedLabels(spec, httpSettings(whole.cluster()?.spec).readsTraefik)
+  const all = [...misplaced, ...problems, ...routeReader(whole)(spec).problems, ...lines]
+  return [...new Set(veiledAnswer(view, all, service))]
+}
+
+function proxyProblems(view: StoreView, telling: Telling): readonly string[] {
+  const obstacle = proxyObstacle(view)
+  if (obstacle) return [obstacle]
+  return proxyNodes(view).length === 0
+    ? [`no proxy runs yet: see "swarmctl why ${PROXY_SERVICE}"`]
+    : loadProblems(view, telling).slice(0, 1)
+}
+
+function lostProxies(view: StoreView): readonly string[] {
+  const names = lostProxyNodes(view).map(({ id, description }) => description.Hostname ?? id)
+  if (names.length === 0) return []
+  return [`down, but a proxy there may still serve old routes without newer guards: ${someOf(names.sort(), MAX_LINES)}`]
+}
+
+/** Where proxies know only the first steps, as the end of a sentence. */
+function olderProxies(view: StoreView): string | undefined {
+  if (!hasFeature(view.cluster(), 'routeSteps')) return 'until swarmd is upgraded on every manager'
+  const names = proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
+    report && !report.HasAllSteps ? [Hostname] : [],
+  )
+  return names.length > 0 ? `on ${names.slice(0, MAX_LINES).join(', ')}: upgrade swarmd or Caddy there` : undefined
+}
+
+function loadProblems(view: StoreView, telling: Telling): readonly string[] {
+  return proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
+    typeof report?.Problem === 'string' && report.Problem
+      ? [
+          `the proxy on ${Hostname}: ${telling === 'briefly' ? 'it has a problem, which admins can read' : report.Problem}`,
+        ]
+      : [],
+  )
+}
+
+function told(state: CertificateState | undefined, telling: Telling): CertificateState | undefined {
+  if (!state || telling === 'in full') return state
+  return {
+    json: { ...state.json, Issuer: shownOrderText(state.json.Issuer) },
+    problems: state.problems.map(shownOrderText),
+  }
+}

@@ -1,0 +1,92 @@
+// Runs, stops, pauses and resumes jobs. None of these changes a spec.
+
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import type { Service } from '../../../api/objects.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { withEndedRun, withRun, withStartedRun } from '../../cron/run-history.ts'
+import { withoutWaiting, withState } from '../../cron/settle-due-times.ts'
+import { deployedRun, hasWorkingTask } from '../../schedules/run-result.ts'
+import { find } from '../../store/lookup.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import type { StoreView } from '../../store/types.ts'
+import { openRun } from '../../tasks/job-runs.ts'
+import { isJob } from '../../tasks/service-settings.ts'
+import type { ControlContext } from '../context.ts'
+
+export function listJobs(view: StoreView): readonly Service[] {
+  return view.list('service').filter((service) => hasRuns(service) && !service.preStartOf)
+}
+
+/** @throws {CodedError} NO_SUCH_OBJECT, INVALID_ARGUMENT */
+export function findJob(view: StoreView, input: string): Service {
+  const service = find(view, 'service', input)
+  if (hasRuns(service)) return service
+  const message = `service ${service.spec.Name} is no job: its mode is neither replicated-job nor global-job`
+  throw new CodedError('INVALID_ARGUMENT', message)
+}
+
+/** @returns the run's number. A paused job runs too. */
+export async function runJob(context: ControlContext, input: string, user: string): Promise<number> {
+  const { clock, objectId: requestId } = context
+  const { runs } = await changeJob(context, input, (job, view) => {
+    if (job.runs?.history.some((run) => run.requestId === requestId)) return job
+    const { Name } = job.spec
+    if (job.preStartOf) throw new CodedError('INVALID_ARGUMENT', `only a release runs ${Name}, a step of pre_start`)
+    const deployed = deployedRun(view, job)
+    if (openRun(job) || (deployed && !deployed.outcome) || hasWorkingTask(view, job)) {
+      const advice = job.schedule ? `job stop ${Name}\` ends it` : `service update --force ${Name}\` replaces it`
+      throw new CodedError('CONFLICT', `a run of ${Name} has not ended: \`swarmctl ${advice}`)
+    }
+    return withStartedRun(deployed ? withRun(job, deployed) : job, { user, requestId }, clock.wallMs())
+  })
+  return runs!.history.find((run) => run.requestId === requestId)!.number
+}
+
+/** Only scheduled jobs: other services may wait for an ordinary job, and would take its stop for its success. */
+export async function stopJob(context: ControlContext, input: string, user: string): Promise<void> {
+  await changeJob(context, input, (job) =>
+    withEndedRun(scheduled(job), { outcome: 'stopped', reason: `by ${user}` }, context.clock.wallMs()),
+  )
+}
+
+export async function pauseJob(context: ControlContext, input: string, user: string): Promise<void> {
+  await changeJob(context, input, (job) =>
+    scheduled(job).schedule?.pausedBy === undefined
+      ? withState(withoutWaiting(job, 'the job was paused'), { pausedBy: user })
+      : job,
+  )
+}
+
+/** The due times of the pause are not caught up. */
+export async function resumeJob(context: ControlContext, input: string): Promise<void> {
+  await changeJob(context, input, (job) => {
+    const { pausedBy, settledMs = 0 } = scheduled(job).schedule ?? {}
+    if (pausedBy === undefined) return job
+    return withState(job, { pausedBy: undefined, settledMs: Math.max(settledMs, context.clock.wallMs()) })
+  })
+}
+
+function hasRuns({ spec, schedule }: Service): boolean {
+  return isJob(spec) || schedule !== undefined
+}
+
+function scheduled(job: Service): Service {
+  if (job.schedule) return job
+  throw new CodedError('INVALID_ARGUMENT', `job ${job.spec.Name} has no schedule`)
+}
+
+/** @param change returns the job itself if nothing is left to do */
+async function changeJob(
+  context: ControlContext,
+  input: string,
+  change: (job: Service, view: StoreView) => Service,
+): Promise<Service> {
+  requireLevel(context.view.cluster(), LEVELS.schedules, 'this command', 'FEATURE_LEVEL')
+  let object = findJob(context.view, input)
+  await proposeCurrent(context, (view) => {
+    const job = findJob(view, object.id)
+    object = change(job, view)
+    return object === job ? undefined : [{ kind: 'update', object, expectedVersion: job.meta.version }]
+  })
+  return object
+}

@@ -1,0 +1,126 @@
+// Warnings about valid service specs that may not do what the user expects.
+
+import { powerfulLabel } from '../../../api/container-labels.ts'
+import { addressesOfPort, isLoopback6, portName } from '../../../api/publish-addresses.ts'
+import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
+import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
+import type { HealthConfig, ServiceSpec, UpdateConfig } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
+import { type DataMount, dataMounts } from '../../../api/volumes/mounts.ts'
+import { stepVolumeWarnings } from '../../specs/pre-start-warnings.ts'
+import { replicas, updateSettings } from '../../tasks/service-settings.ts'
+
+/** Docker's default, if neither the spec nor the image sets an interval. */
+const DEFAULT_INTERVAL_NS = 30e9
+const DEFAULT_RETRIES = 3
+
+/** Warnings for the client to show. An update does not repeat warnings that already applied to the spec `before`. */
+export function serviceWarnings(spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
+  const said = new Set(before ? allWarnings(before) : [])
+  return [
+    ...serviceLabelWarnings(spec, before),
+    ...allWarnings(spec).filter((warning) => !said.has(warning)),
+    ...lostOptionsWarning(spec, before),
+    ...sharingWarning(spec, before),
+  ]
+}
+
+/**
+ * `docker stack deploy` does not send keys such as `shm_size`, so it removes all labels that `swarmctl stack deploy` has made of them.
+ * Managers must not keep these labels: the request looks the same if the user has deleted `privileged` from the file.
+ */
+function lostOptionsWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  const { Name, Labels = {} } = spec
+  const lost = Object.keys(before?.Labels ?? {}).filter(
+    (label) => label.startsWith(CONTAINER_LABEL_PREFIX) && Labels[label] === undefined,
+  )
+  if (Labels[STACK_LABEL] === undefined) {
+    // A client that sends the whole spec again, as Terraform does, may not know the label either.
+    const powers = lost.filter((label) => powerfulLabel({ [label]: before?.Labels?.[label] ?? '' }))
+    return powers.length === 0 ? [] : [`service ${Name} loses ${powers.join(', ')}, so its tasks are replaced`]
+  }
+  if (lost.length === 0) return []
+  return [
+    `service ${Name} loses ${lost.join(', ')}, so its tasks are replaced. To keep such a setting with "docker stack deploy", write the label below deploy.labels`,
+  ]
+}
+
+function allWarnings(spec: ServiceSpec): readonly string[] {
+  const { TaskTemplate, UpdateConfig, RollbackConfig } = spec
+  const horizonMs = healthHorizonMs(TaskTemplate?.ContainerSpec?.Healthcheck)
+  const always = [...loopbackWarnings(spec), ...overlapWarning(spec), ...stepVolumeWarnings(spec)]
+  if (horizonMs === undefined) return always
+  return [
+    ...always,
+    ...monitorWarning('update', UpdateConfig, horizonMs),
+    ...monitorWarning('rollback', RollbackConfig, horizonMs),
+  ]
+}
+
+function overlapWarning(spec: ServiceSpec): readonly string[] {
+  if (spec.UpdateConfig?.Order !== 'start-first' && spec.RollbackConfig?.Order !== 'start-first') return []
+  return unguardedVolumes(spec)
+    .slice(0, 1)
+    .map(
+      ({ source }) =>
+        `with start-first, the old and the new task of ${spec.Name} write to the volume ${source} at the same time, which damages most databases. The volume's label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`,
+    )
+}
+
+/** A service that had one replica is more likely a database than a cache. */
+function sharingWarning(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  if (before?.Mode?.Replicated?.Replicas !== 1 || replicas(spec) < 2) return []
+  return unguardedVolumes(spec)
+    .filter(({ isPerSlot }) => !isPerSlot)
+    .slice(0, 1)
+    .map(
+      ({ source }) =>
+        `replicas of ${spec.Name} that meet on a node write to one volume ${source}, also while the node of one is away, which damages most databases. The volume's label ${WRITERS_LABEL}=1 keeps them apart; ${WRITERS_LABEL}=any ends this warning`,
+    )
+}
+
+/** The volumes that the service writes to, and of which the user has not said how many writers they bear. */
+function unguardedVolumes({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): readonly DataMount[] {
+  const slot = { spec: TaskTemplate, serviceId: '', serviceName: Name, serviceLabels: Labels, slot: 1 }
+  const written = dataMounts(slot).filter(({ writes, isBind }) => writes && !isBind)
+  if (written.some(({ labels }) => copySettings(labels).hasOneWriter)) return []
+  return written.filter(({ labels }) => labels[WRITERS_LABEL] === undefined)
+}
+
+function loopbackWarnings({ Labels, EndpointSpec }: ServiceSpec): readonly string[] {
+  const ports = (EndpointSpec?.Ports ?? []).filter((port) => addressesOfPort(Labels, port).some(isLoopback6))
+  return ports.map(
+    (port) =>
+      `${portName(port)} is refused at ::1, from which the kernel has no way to a container; it is open on its other addresses`,
+  )
+}
+
+/**
+ * How long a container can be unhealthy before its health check reports it. undefined if the spec has no health check;
+ * one in the image is not known here.
+ */
+function healthHorizonMs(check: HealthConfig | undefined): number | undefined {
+  const { Test = [], Interval, Retries, StartPeriod = 0 } = check ?? {}
+  if (!check || Test[0] === 'NONE' || (Test.length === 0 && !Interval && !Retries && !StartPeriod)) return undefined
+  return (StartPeriod + (Interval || DEFAULT_INTERVAL_NS) * (Retries || DEFAULT_RETRIES)) / 1e6
+}
+
+/**
+ * There is no warning without update settings: Docker's default monitor of 5 s is shorter than nearly every health
+ * check, so nearly every service with a health check would get one.
+ */
+function monitorWarning(
+  what: 'update' | 'rollback',
+  config: UpdateConfig | undefined,
+  horizonMs: number,
+): readonly string[] {
+  if (!config) return []
+  const { monitorMs, failureAction } = updateSettings(config)
+  if (failureAction === 'continue' || monitorMs >= horizonMs) return []
+  return [
+    `the ${what} monitor (${monitorMs / 1e3}s) is shorter than what the health check takes to find a task unhealthy ` +
+      `(${horizonMs / 1e3}s: start period + interval × retries): one that turns unhealthy after the monitor may come too late ` +
+      `to stop the ${what}; --${what}-monitor ${horizonMs / 1e3}s would see it`,
+  ]
+}

@@ -1,0 +1,227 @@
+// Creates, updates, rolls back, removes and lists services.
+
+import { hasFeature } from '../../../api/feature-levels.ts'
+import type { Service } from '../../../api/objects.ts'
+import { ADMIN, type Rights } from '../../../api/people/rights.ts'
+import { hasCredentials } from '../../../api/registry-login.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { invalidArgument, managerRefusal, refusal } from '../../../api/validation/refusal.ts'
+import { formatTime } from '../../../lib/clock.ts'
+import { scheduleWarnings } from '../../cron/schedule-checks.ts'
+import { certificateWarnings } from '../../http/overruled-certificates.ts'
+import { withHiddenValues } from '../../people/hidden-values.ts'
+import { veiled, wholeView } from '../../people/scoped-view.ts'
+import { withStoredOrder } from '../../people/update-of.ts'
+import { checkContainerOptions } from '../../specs/container-options.ts'
+import { skippedStepsWarning } from '../../specs/pre-start-warnings.ts'
+import { routeWarnings } from '../../specs/route-checks.ts'
+import { keepingOpenUpdate } from '../../specs/scale-during-update.ts'
+import {
+  acceptedSpec,
+  creationOf,
+  mayKeepLogin,
+  modeName,
+  newService,
+  nextJob,
+  replacementOf,
+  requireSameMode,
+  type ServiceUpdate,
+  updatedService,
+  type Writer,
+} from '../../specs/service-changes.ts'
+import { find } from '../../store/lookup.ts'
+import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
+import type { StoreView } from '../../store/types.ts'
+import { awaitsFirstRun, isMigration, keepingIdle, withoutRun } from '../../tasks/migrations.ts'
+import { loginAfterRollback } from '../../tasks/next-login.ts'
+import { isDown } from '../../tasks/slots.ts'
+import { type ControlContext, proposeRemoval } from '../context.ts'
+import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
+import { engineWarnings } from './engine-warnings.ts'
+import { randomName } from './random-name.ts'
+import { serviceWarnings } from './service-warnings.ts'
+
+/**
+ * @param registryAuth the X-Registry-Auth header, or ''
+ * @returns the new service's id, and warnings
+ */
+export async function createService(
+  context: ControlContext,
+  spec: ServiceSpec,
+  registryAuth: string,
+): Promise<{ readonly id: string; readonly warnings: readonly string[] }> {
+  const { random, clock, objectId: id, rights = ADMIN } = context
+  await proposeCurrent(context, (view) => {
+    if (view.get('service', id) !== undefined) return undefined
+    const name = spec.Name ?? randomName(random, (one) => view.byName('service', one) !== undefined)
+    const stored = acceptedSpec(view, withHiddenValues(spec, undefined, rights), name)
+    return creationOf(view, newService({ wallMs: clock.wallMs(), rights }, id, stored, registryAuth))
+  })
+  const { view } = context
+  return { id, warnings: [...specWarnings(view, spec), ...skippedStepsWarning(spec), ...certificateWarnings(view, id)] }
+}
+
+/** @returns warnings */
+export async function updateService(context: ControlContext, request: ServiceUpdate): Promise<readonly string[]> {
+  if (!['', 'spec', 'previous-spec'].includes(request.registryAuthFrom)) {
+    throw refusal(`invalid registryAuthFrom '${request.registryAuthFrom}'`)
+  }
+  if (!['', 'none', 'previous'].includes(request.rollback)) {
+    throw refusal(`unrecognized rollback option ${request.rollback}`)
+  }
+  let warnings: readonly string[] = []
+  let id = ''
+  await proposeCurrent(context, (view) => {
+    const current = find(view, 'service', request.service)
+    if (current.preStartOf)
+      throw invalidArgument(`${current.spec.Name} runs a pre_start step, which only a release repeats`)
+    if (request.spec.Name === undefined) throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
+    const { rights = ADMIN } = context
+    const posted = acceptedSpec(view, withHiddenValues(request.spec, current.spec, rights), request.spec.Name, current)
+    // For an admin, the new order counts as it does in Docker.
+    const spec = rights.role === 'admin' ? posted : withStoredOrder(current, posted)
+    requireSameMode(current, spec)
+    if (spec.Name !== current.spec.Name) {
+      throw managerRefusal('UNIMPLEMENTED', 'renaming services is not supported')
+    }
+    // Managers also write to the service (update status, ports), which raises its version. So the version in a request
+    // is outdated only if the spec has changed after it.
+    if (request.version < current.specVersion || request.version > current.meta.version) throw outOfSequence()
+    const rollback = request.rollback === 'previous'
+    const writer = { wallMs: context.clock.wallMs(), rights }
+    const next = rollback
+      ? rolledBack(writer, view, current)
+      : keepingOpenUpdate(
+          wholeView(view),
+          current,
+          keepingIdle(current, updatedService(writer, current, spec, request)),
+        )
+    if (rollback) checkContainerOptions(view, next.spec)
+    const transaction = replacementOf(view, current, next)
+    id = current.id
+    warnings = [
+      ...specWarnings(view, next.spec, current.spec),
+      ...loginWarnings(rights, request.registryAuth, current, next),
+      ...(rollback ? [] : skippedStepsWarning(spec, current)),
+    ]
+    return transaction
+  })
+  return [...warnings, ...certificateWarnings(context.view, id)]
+}
+
+export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
+  // A route may use the middleware of a hidden service.
+  const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => veiled(view, text))
+  return [
+    ...new Set([
+      ...serviceWarnings(spec, before),
+      ...scheduleWarnings(view, spec, before),
+      ...engineWarnings(view, spec),
+      ...ofRoutes,
+    ]),
+  ]
+}
+
+export function loginWarnings(
+  rights: Rights,
+  registryAuth: string,
+  current: Service,
+  next: Service,
+): readonly string[] {
+  if (
+    !mayKeepLogin(rights, current.spec, next.spec) &&
+    hasCredentials(current.registryAuth) &&
+    !hasCredentials(next.registryAuth)
+  )
+    return [
+      `service ${next.spec.Name} loses its registry login, which was for another image: --with-registry-auth sends yours`,
+    ]
+  const isKept = registryAuth !== '' && !hasCredentials(registryAuth) && hasCredentials(next.registryAuth)
+  return isKept
+    ? [`no login for the image's registry was sent: service ${next.spec.Name} keeps the one that it has`]
+    : []
+}
+
+function rolledBack(writer: Writer, view: StoreView, current: Service): Service {
+  if (current.previousSpec === undefined) {
+    throw managerRefusal('FAILED_PRECONDITION', `service ${current.id} does not have a previous spec`)
+  }
+  const next: Service = {
+    ...current,
+    spec: current.previousSpec,
+    specVersion: 0,
+    previousSpec: current.spec,
+    previousSpecVersion: current.specVersion,
+    updateStatus: {
+      State: 'rollback_started',
+      StartedAt: formatTime(writer.wallMs),
+      Message: 'manually requested rollback',
+    },
+    updateProgress: undefined,
+    jobStatus: nextJob(writer, current),
+    registryAuth: loginAfterRollback(current, current.previousSpec, view.tasksOfService(current.id)),
+    previousRegistryAuth: current.registryAuth,
+  }
+  const isOld = isMigration(wholeView(view), { ...next, specVersion: current.specVersion })
+  if (!isOld || !hasFeature(view.cluster(), 'safeUpdates') || awaitsFirstRun(wholeView(view), current)) return next
+  return withoutRun({ ...next, jobStatus: next.jobStatus && current.jobStatus })
+}
+
+export async function removeService(context: ControlContext, input: string): Promise<void> {
+  await proposeRemoval(context, 'service', input, ({ id }) => [{ kind: 'remove', objectKind: 'service', id }])
+}
+
+const MODE_FILTER: Readonly<Record<string, string>> = {
+  Replicated: 'replicated',
+  Global: 'global',
+  ReplicatedJob: 'replicated-job',
+  GlobalJob: 'global-job',
+}
+
+export const SERVICE_FILTERS = ['name', 'id', 'label', 'mode', 'runtime']
+
+export function listServices(view: StoreView, filters: Filters): readonly Service[] {
+  const all = view.list('service')
+  if (filters.size === 0) return all
+  return all.filter(
+    (service) =>
+      beginsWithOne(filters, 'name', service.spec.Name ?? '') &&
+      beginsWithOne(filters, 'id', service.id) &&
+      hasLabels(filters, 'label', service.spec.Labels) &&
+      equalsOne(filters, 'mode', MODE_FILTER[modeName(service.spec.Mode)] ?? '') &&
+      equalsOne(filters, 'runtime', service.spec.TaskTemplate?.Runtime ?? 'container'),
+  )
+}
+
+export interface ServiceStatus {
+  readonly RunningTasks: number
+  readonly DesiredTasks: number
+  readonly CompletedTasks: number
+}
+
+/** The task counts of `service ls` (Swarm's ListServiceStatuses). */
+export function serviceStatus(view: StoreView, service: Service): ServiceStatus {
+  const mode = service.spec.Mode ?? {}
+  const everywhere = mode.Global !== undefined || mode.GlobalJob !== undefined
+  const job = service.jobStatus
+  let running = 0
+  let completed = 0
+  let desired = everywhere ? 0 : (mode.ReplicatedJob?.MaxConcurrent ?? mode.Replicated?.Replicas ?? 0)
+  for (const task of view.tasksOfService(service.id)) {
+    if (job !== undefined && task.jobIteration !== job.iteration) continue
+    // A task on a node that is down does not count as running: it is replaced, although nobody reports its end.
+    if (task.status.state === 'running' && !task.status.isNotReady && !isDown(view.get('node', task.nodeId))) running++
+    if (job !== undefined && task.status.state === 'complete') completed++
+    if (!everywhere) continue
+    if (task.desiredState === 'running') desired++
+    if (task.desiredState === 'complete' && task.status.state !== 'complete') desired++
+  }
+  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed }
+}
+
+/** Refuses `service logs` for a service whose tasks are not containers. */
+export function requireContainerService(service: Service): void {
+  if (service.spec.TaskTemplate?.ContainerSpec === undefined) {
+    throw invalidArgument('logs only supported on container tasks')
+  }
+}

@@ -1,0 +1,67 @@
+// Decides whether a deployment makes a release. The plan and the deployment both ask here, so they cannot differ.
+
+import type { Release } from '../../../api/objects.ts'
+import type { DeployRequest, ReleaseAnswer } from '../../../api/releases/json.ts'
+import type { ReleaseStep } from '../../../api/releases/records.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { isSameSpec } from '../../people/update-of.ts'
+import { revisionsIn } from '../../releases/history.ts'
+import { plannedSteps } from '../../releases/release-steps.ts'
+import type { StoreView } from '../../store/types.ts'
+
+type Options = Pick<DeployRequest, 'Prune' | 'RollbackOnFailure'>
+
+export interface DeployOutcome {
+  readonly outcome: ReleaseAnswer['Outcome']
+  /** empty if the outcome is `unchanged` */
+  readonly steps: readonly ReleaseStep[]
+}
+
+/** @param specs in the form in which services store them */
+export function deployOutcome(
+  view: StoreView,
+  stack: string,
+  specs: readonly ServiceSpec[],
+  options: Options,
+): DeployOutcome {
+  const newest = view.releasesOf(stack).at(-1)
+  if (newest && leadsTo(view, newest, specs, options)) return { outcome: 'unchanged', steps: [] }
+  const { steps, makesRelease } = plannedSteps(view, stack, specs, options.Prune ?? false)
+  if (newest && mustEndFirst(newest, steps)) return { outcome: 'busy', steps }
+  const overtakes = newest?.state === 'running' && newest.asker !== undefined
+  return makesRelease || overtakes ? { outcome: 'new', steps } : { outcome: 'unchanged', steps: [] }
+}
+
+/** Whether the release runs, and will do what the request asks for. */
+function leadsTo(
+  view: StoreView,
+  release: Release,
+  specs: readonly ServiceSpec[],
+  { Prune, RollbackOnFailure }: Options,
+): boolean {
+  if (release.state !== 'running' || release.steps.some(({ state }) => state === 'failed')) return false
+  if (!release.asker || (RollbackOnFailure && !release.rollsBackOnFailure)) return false
+  const revisions = revisionsIn(view, release)
+  const stepped = new Set(release.steps.map(({ service }) => service))
+  const hasSpec = (spec: ServiceSpec): boolean => {
+    const revision = revisions.get(spec.Name ?? '')
+    return revision !== undefined && stepped.has(spec.Name ?? '') && isSameSpec(revision.spec, spec)
+  }
+  return specs.every(hasSpec) && (!Prune || revisions.size === specs.length)
+}
+
+/** Two pipelines that deploy different services of a stack do not overtake each other, because neither wants to undo the other's change. */
+function mustEndFirst(
+  { state, asker, steps, isDetached, rollsBackOnFailure }: Release,
+  next: readonly ReleaseStep[],
+): boolean {
+  if (state !== 'running' || !asker) return false
+  const named = new Set(next.map(({ service }) => service))
+  const isAwaited = !isDetached || rollsBackOnFailure
+  return steps.some(
+    (step) =>
+      step.action !== 'keep' &&
+      !named.has(step.service) &&
+      (step.state === 'waiting' || (isAwaited && step.action !== 'remove')),
+  )
+}

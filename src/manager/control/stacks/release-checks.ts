@@ -1,0 +1,130 @@
+// Finds out before a release is stored what one of its steps would be refused for, so that a refused release changes nothing.
+
+import { LIMITS } from '../../../api/limits.ts'
+import type { Release, Service } from '../../../api/objects.ts'
+import type { ReleasedService } from '../../../api/releases/json.ts'
+import type { ReleaseStep } from '../../../api/releases/records.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { invalidArgument, managerRefusal } from '../../../api/validation/refusal.ts'
+import { checkCount } from '../../../api/validation/sizes.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { withHiddenValues } from '../../people/hidden-values.ts'
+import { type Asker, judgeRemoval, judgeWanted } from '../../people/judge-change.ts'
+import { wholeView } from '../../people/scoped-view.ts'
+import { releasedServices, revisionsIn } from '../../releases/history.ts'
+import { acceptedSpec, requireSameMode } from '../../specs/service-changes.ts'
+import { referenceChecks } from '../../specs/service-checks.ts'
+import { outOfSequence } from '../../store/propose-current.ts'
+import type { StoreView } from '../../store/types.ts'
+import { checkPreStart } from './pre-start-checks.ts'
+import { planStackDeployment } from './stack-plan.ts'
+
+/**
+ * @param view what the asker sees
+ * @returns the specs in the form in which services store them
+ * @throws {CodedError} with the name of the first service that is refused
+ */
+export function acceptedSpecs(
+  view: StoreView,
+  { rights }: Asker,
+  stack: string,
+  wanted: readonly ReleasedService[],
+): readonly ServiceSpec[] {
+  checkCount('services in a release', LIMITS.releaseServices, wanted.length)
+  const services = releasedServices(view, stack)
+  const names = new Set<string>()
+  return wanted.map(({ Spec, Version }, at) => {
+    const name = Spec.Name ?? ''
+    if (name === '') throw invalidArgument(`Services[${at}]: a name is required`)
+    const current = services.get(name)
+    return naming(current, name, () => {
+      if (names.has(name.toLowerCase())) throw invalidArgument('the release has it twice')
+      names.add(name.toLowerCase())
+      if (Spec.Labels?.[STACK_LABEL] !== stack) throw invalidArgument(`it needs the label ${STACK_LABEL}=${stack}`)
+      if (!current && view.byName('service', name))
+        throw managerRefusal('ALREADY_EXISTS', `name conflicts with an existing object: service ${name} already exists`)
+      if (Version !== undefined && (!current || Version < current.specVersion)) throw outOfSequence()
+      const spec = acceptedSpec(view, withHiddenValues(Spec, current?.spec, rights), name, current)
+      if (current) requireSameMode(current, spec)
+      return spec
+    })
+  })
+}
+
+/** @throws {CodedError} FAILED_PRECONDITION if somebody has removed a network, secret or config of the release, or taken a port */
+export function requireRestorable(view: StoreView, release: Release): void {
+  for (const [name, { spec }] of revisionsIn(view, release)) {
+    const { Networks = [], ContainerSpec: { Secrets = [], Configs = [] } = {} } = spec.TaskTemplate ?? {}
+    const [missing] = [
+      ...Secrets.filter(({ SecretID = '' }) => !view.get('secret', SecretID)).map(
+        ({ SecretName }) => `the secret ${SecretName}`,
+      ),
+      ...Configs.filter(({ ConfigID = '' }) => !view.get('config', ConfigID)).map(
+        ({ ConfigName }) => `the config ${ConfigName}`,
+      ),
+      ...Networks.filter(
+        ({ Target = '' }) => !['host', 'none', 'bridge'].includes(Target) && !view.get('network', Target),
+      ).map(() => 'a network'),
+    ]
+    const refusal = (need: string): CodedError =>
+      new CodedError(
+        'FAILED_PRECONDITION',
+        `release ${release.number} cannot be restored: its service ${name} needs ${need}`,
+      )
+    if (missing) throw refusal(`${missing} that was removed. Deploy its files again`)
+    // Within the stack, ports may change hands in any order.
+    for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
+      const holder = view.servicePublishing(Protocol, PublishedPort)
+      if (holder && holder.spec.Labels?.[STACK_LABEL] !== release.stack)
+        throw refusal(`the port ${PublishedPort}, which a service outside the stack publishes now`)
+    }
+  }
+}
+
+/** Checks each step by itself, with the rules for the asker. @throws {CodedError} */
+export function checkSteps(
+  view: StoreView,
+  asker: Asker,
+  stack: string,
+  steps: readonly ReleaseStep[],
+  specs: readonly ServiceSpec[],
+): void {
+  const whole = wholeView(view)
+  const services = releasedServices(whole, stack)
+  const byName = new Map(specs.map((spec) => [spec.Name, spec]))
+  const isRestricted = asker.rights.role !== 'admin'
+  for (const { service: name, action, runsPreStart } of steps.filter((step) => step.action !== 'keep')) {
+    const [current, spec] = [services.get(name), byName.get(name)]
+    if (action === 'remove' && current && isRestricted) judgeRemoval(whole, asker, current)
+    if (!spec) continue
+    naming(current, name, () => {
+      referenceChecks(current ? whole : view, spec)
+      if (current) requireSameMode(current, spec)
+      if (runsPreStart) checkPreStart(whole, spec, current)
+    })
+    if (isRestricted) judgeWanted(whole, asker, { kind: 'service', spec }, current)
+  }
+}
+
+/** Checks the ports and routes of all steps together, as the plan does. @throws {CodedError} */
+export function checkTogether(view: StoreView, stack: string, specs: readonly ServiceSpec[], Prune: boolean): void {
+  planStackDeployment(view, stack, {
+    Networks: [],
+    Secrets: [],
+    Configs: [],
+    Services: specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false })),
+    Prune,
+  })
+}
+
+/** With the words of Docker's client. */
+export function naming<T>(current: Service | undefined, name: string, check: () => T): T {
+  try {
+    return check()
+  } catch (error) {
+    if (!(error instanceof CodedError)) throw error
+    const message = `failed to ${current ? 'update' : 'create'} service ${name}: ${error.message}`
+    throw new CodedError(error.code, message, { details: { ...error.details, service: name }, cause: error })
+  }
+}

@@ -1,0 +1,183 @@
+// Stores a release together with its new networks, secrets and configs. Everything is first tried on a view of the store, so that a
+// refused deployment changes nothing. The objects then pass the caller's proposer, as his own requests would.
+
+import { createHash } from 'node:crypto'
+import { httpStatus } from '../../../api/error-status.ts'
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { LIMITS } from '../../../api/limits.ts'
+import type { Caller } from '../../../api/people/caller.ts'
+import { ADMIN } from '../../../api/people/rights.ts'
+import type { DeployRequest, ReleasedPayload, ReleasedService } from '../../../api/releases/json.ts'
+import type { CleanedObject } from '../../../api/releases/records.ts'
+import { specsEqual } from '../../../api/spec-equality.ts'
+import { withReferences } from '../../../api/stack-plan.ts'
+import { networkSpecOf } from '../../../api/validation/object-decoders.ts'
+import { invalidArgument } from '../../../api/validation/refusal.ts'
+import { checkCount } from '../../../api/validation/sizes.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { judgeChange } from '../../people/judge-change.ts'
+import { visibleView, wholeView } from '../../people/scoped-view.ts'
+import { plannedSteps } from '../../releases/release-steps.ts'
+import { type StackObject, withNewObjects } from '../../store/assumed-view.ts'
+import type { StoreView, Transaction } from '../../store/types.ts'
+import type { ControlContext } from '../context.ts'
+import { createNetwork, removeNetwork } from '../networks/networks.ts'
+import { createConfig, createSecret, removeUnused, updateLabels } from '../secrets-configs.ts'
+import { deployOutcome } from './deploy-outcome.ts'
+import { acceptedSpecs, checkSteps, checkTogether } from './release-checks.ts'
+import { withoutPruned } from './stack-plan.ts'
+import { cleanUpNow, deployRelease, type StoredRelease } from './store-release.ts'
+
+export interface Deployment extends StoredRelease {
+  /** what an unchanged deployment has cleaned up; a new release does that when it is live */
+  readonly cleanUp?: readonly CleanedObject[]
+}
+
+interface ObjectWrite {
+  readonly kind: StackObject['kind']
+  readonly name: string
+  readonly verb: 'create' | 'update'
+  readonly perform: (context: ControlContext) => Promise<unknown>
+}
+
+/** @throws {CodedError} with the first object or service that the cluster would refuse */
+export async function deployWithObjects(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  request: DeployRequest,
+): Promise<Deployment> {
+  const writes = writesOf(request)
+  if (writes.length > 0 || request.CleanUp || request.Restore)
+    requireLevel(context.view.cluster(), LEVELS.releaseObjects, 'a release with its objects')
+  if (request.Restore && (request.Prune || request.RollbackOnFailure))
+    throw invalidArgument('a restore only creates what is missing: it neither prunes nor rolls back')
+  const isRepeated = context.view.get('release', context.objectId) !== undefined
+  let stored: StoredRelease
+  try {
+    const busy = writes.length > 0 && !isRepeated && (await tryOut(context, caller, stack, request, writes))
+    if (busy) return busy
+    if (!isRepeated) await performAll(context, writes)
+    stored = await deployRelease(context, caller, stack, withIds(context.view, request))
+  } catch (error) {
+    // Without a leader nothing can be removed, and the client's next attempt finds its objects.
+    if (error instanceof CodedError && httpStatus(error) !== 503) await removeCreated(context, writes)
+    throw error
+  }
+  if (stored.outcome === 'busy') await removeCreated(context, writes)
+  if (stored.outcome !== 'unchanged') return stored
+  return { ...stored, cleanUp: await cleanUpNow(context, caller, stack, request.CleanUp) }
+}
+
+function writesOf({ Networks = [], Secrets = [], Configs = [] }: DeployRequest): readonly ObjectWrite[] {
+  for (const [kinds, { length }] of Object.entries({ networks: Networks, secrets: Secrets, configs: Configs }))
+    checkCount(`${kinds} in a stack`, LIMITS.stackObjects, length)
+  const networks = Networks.map(
+    (body): ObjectWrite => ({
+      ...{ kind: 'network', name: body.Name, verb: 'create' },
+      perform: (context) => createNetwork(context, networkSpecOf(body)),
+    }),
+  )
+  const writes = [
+    ...networks,
+    ...Secrets.map((secret) => payloadWrite('secret', secret)),
+    ...Configs.map((config) => payloadWrite('config', config)),
+  ]
+  const known = new Set<string>()
+  for (const { kind, name } of writes) {
+    if (known.has(`${kind} ${name}`)) throw invalidArgument(`the release has the ${kind} ${name} twice`)
+    known.add(`${kind} ${name}`)
+  }
+  return writes
+}
+
+function payloadWrite(kind: 'secret' | 'config', { Spec: spec, Version }: ReleasedPayload): ObjectWrite {
+  const name = spec.Name ?? ''
+  const create = kind === 'secret' ? createSecret : createConfig
+  if (Version === undefined) return { kind, name, verb: 'create', perform: (context) => create(context, spec) }
+  const perform = async (context: ControlContext): Promise<void> => {
+    const current = context.view.byName(kind, name)
+    // An earlier attempt of this request may have done it.
+    if (current && spec.Data === undefined && specsEqual(current.spec.Labels, spec.Labels)) return
+    await updateLabels(context, kind, name, Version, spec)
+  }
+  return { kind, name, verb: 'update', perform }
+}
+
+/** @returns the answer, if another release must end first */
+async function tryOut(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  request: DeployRequest,
+  writes: readonly ObjectWrite[],
+): Promise<StoredRelease | undefined> {
+  const { rights = ADMIN } = context
+  const asker = { caller, rights }
+  const trial = withNewObjects(wholeView(context.view))
+  const view = visibleView(trial.view, rights)
+  const propose = (transaction: Transaction): Promise<number> => {
+    for (const change of transaction) {
+      if (rights.role !== 'admin') judgeChange(trial.view, asker, change)
+      if (change.kind === 'create') trial.add(change.object as StackObject)
+    }
+    return Promise.resolve(view.index)
+  }
+  await performAll({ ...context, view, proposer: { propose } }, writes)
+  const { Services, Prune = false } = withIds(view, request)
+  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, Services)
+  if (specs.length === 0) throw invalidArgument('a release needs a service')
+  checkSteps(view, asker, stack, plannedSteps(view, stack, specs, Prune).steps, specs)
+  checkTogether(view, stack, specs, Prune)
+  const release = view.releasesOf(stack).at(-1)
+  const isBusy = release && deployOutcome(view, stack, specs, request).outcome === 'busy'
+  return isBusy ? { outcome: 'busy', release, warnings: new Map() } : undefined
+}
+
+async function performAll(context: ControlContext, writes: readonly ObjectWrite[]): Promise<void> {
+  for (const write of writes) {
+    try {
+      await write.perform({ ...context, objectId: idOf(context, write) })
+    } catch (error) {
+      if (!(error instanceof CodedError)) throw error
+      const message = `failed to ${write.verb} ${write.kind} ${write.name}: ${error.message}`
+      throw new CodedError(error.code, message, { details: error.details, retryable: error.retryable, cause: error })
+    }
+  }
+}
+
+/** The same in each attempt of a request, so that a repetition finds the objects that it has made. */
+function idOf({ objectId }: ControlContext, { kind, name }: ObjectWrite): string {
+  return createHash('sha256').update(`${objectId}/${kind}/${name}`).digest('hex').slice(0, objectId.length)
+}
+
+/** For a deployment that another request has come before. An object stays if that one uses it by now. */
+async function removeCreated(context: ControlContext, writes: readonly ObjectWrite[]): Promise<void> {
+  for (const write of writes.toReversed()) {
+    const id = idOf(context, write)
+    if (!context.view.get(write.kind, id)) continue
+    try {
+      await (write.kind === 'network' ? removeNetwork(context, id) : removeUnused(context, write.kind, id))
+    } catch (error) {
+      if (!(error instanceof CodedError)) throw error
+    }
+  }
+}
+
+/** The client cannot know the ids of the secrets and configs that come with its release. */
+function withIds(view: StoreView, request: DeployRequest): DeployRequest {
+  const sent = new Set([
+    ...(request.Secrets ?? []).map(({ Spec }) => `secret/${Spec.Name}`),
+    ...(request.Configs ?? []).map(({ Spec }) => `config/${Spec.Name}`),
+  ])
+  const idFor = (kind: 'secret' | 'config', name = ''): string =>
+    (sent.has(`${kind}/${name}`) && view.byName(kind, name)?.id) || ''
+  const resolved = (service: ReleasedService): ReleasedService => {
+    const { Secrets = [], Configs = [] } = service.Spec.TaskTemplate?.ContainerSpec ?? {}
+    if (Secrets.every(({ SecretID }) => SecretID) && Configs.every(({ ConfigID }) => ConfigID)) return service
+    const secrets = Secrets.map((one) => ({ ...one, SecretID: one.SecretID || idFor('secret', one.SecretName) }))
+    const configs = Configs.map((one) => ({ ...one, ConfigID: one.ConfigID || idFor('config', one.ConfigName) }))
+    return { ...service, Spec: withReferences(service.Spec, { secrets, configs }) }
+  }
+  return sent.size === 0 ? request : { ...request, Services: request.Services.map(resolved) }
+}

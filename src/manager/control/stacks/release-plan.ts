@@ -1,0 +1,121 @@
+// Adds to the plan of a stack what its release will do beyond changing specs, and takes out the removals that would prevent a rollback.
+
+import { hasFeature } from '../../../api/feature-levels.ts'
+import { type PreStartStep, releaseSteps } from '../../../api/hooks/pre-start.ts'
+import { LIMITS } from '../../../api/limits.ts'
+import type { Release } from '../../../api/objects.ts'
+import type { Rights } from '../../../api/people/rights.ts'
+import type { ReleaseStep } from '../../../api/releases/records.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import type { PlannedAction, StackPlan, WantedStack } from '../../../api/stack-plan.ts'
+import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
+import { groupBy } from '../../../lib/group-by.ts'
+import { isScheduled } from '../../cron/schedule-of.ts'
+import { wantedObjects } from '../../people/judge-plan.ts'
+import { wholeView } from '../../people/scoped-view.ts'
+import { isSameSpec } from '../../people/update-of.ts'
+import { releasedServices } from '../../releases/history.ts'
+import { obstaclesOf } from '../../releases/obstacles.ts'
+import { holdersIn } from '../../releases/step-order.ts'
+import { surplusReleases } from '../../releases/trim-history.ts'
+import { objectsOf, specsOfReleases } from '../../specs/release-needs.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isJob } from '../../tasks/service-settings.ts'
+import { deployOutcome } from './deploy-outcome.ts'
+import { checkPreStart } from './pre-start-checks.ts'
+import { naming } from './release-checks.ts'
+
+/** @param view what the caller sees, as it is stored */
+export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack, plan: StackPlan): StackPlan {
+  const { Stack: stack, Actions } = plan
+  const services = releasedServices(view, stack)
+  const names = new Set([...services.keys(), ...wanted.Services.map(({ Spec }) => Spec.Name)])
+  if (!hasFeature(view.cluster(), 'releases') || names.size > LIMITS.releaseServices) return plan
+  if (wanted.Services.length === 0)
+    return wanted.Prune ? plan : { ...plan, Actions: withoutNeeded(view, stack, Actions, false) }
+
+  const objectOf = wantedObjects(view, rights, wanted, Actions)
+  const named = Actions.filter(({ Kind, Action }) => Kind === 'service' && Action !== 'remove')
+  const specs = new Map(named.map((action): [string, ServiceSpec] => [action.Name, objectOf(action).spec]))
+  const { outcome, steps } = deployOutcome(view, stack, [...specs.values()], wanted)
+  const changing = new Map(steps.filter(({ action }) => action !== 'keep').map((step) => [step.service, step]))
+  const holders = holdersIn(steps, (name) => specs.get(name))
+
+  const withStep = (action: PlannedAction, step: ReleaseStep, spec: ServiceSpec): PlannedAction => {
+    const current = services.get(step.service)
+    const isSame = current !== undefined && isSameSpec(current.spec, spec)
+    const runsAgain = current !== undefined && isJob(spec) && !isScheduled(view, spec)
+    if (step.runsPreStart) naming(current, step.service, () => checkPreStart(wholeView(view), spec, current))
+    const WaitsFor = holders(step).map(({ service }) => service)
+    return {
+      ...action,
+      // A label without a value is a change too, although the list of changes leaves it out.
+      ...(action.Action === 'none' && !isSame && { Action: 'update' }),
+      ...(runsAgain ? { Again: 'job' } : isSame && { Again: 'retry' }),
+      ...(WaitsFor.length > 0 && { WaitsFor }),
+      ...(step.runsPreStart && { PreStart: releaseSteps(spec.Labels).map(stepText) }),
+    }
+  }
+  const newest = view.releasesOf(stack).at(-1)
+  const ordered = hasFeature(view.cluster(), 'safeUpdates')
+    ? inRemovalOrder(view, Actions, [...specs.values()])
+    : Actions
+  return {
+    ...plan,
+    Release: { Outcome: outcome, ...(newest?.state === 'running' && { Running: newest.number }) },
+    Actions: withoutNeeded(view, stack, ordered, outcome !== 'unchanged').map((action) => {
+      const [step, spec] = [changing.get(action.Name), specs.get(action.Name)]
+      return action.Kind === 'service' && step && spec ? withStep(action, step, spec) : action
+    }),
+  }
+}
+
+/** As in removal-order.ts: services are removed after the others have their specs, or just before the one that needs it. */
+function inRemovalOrder(
+  view: StoreView,
+  actions: readonly PlannedAction[],
+  specs: readonly ServiceSpec[],
+): readonly PlannedAction[] {
+  const isRemoval = ({ Action }: PlannedAction): boolean => Action === 'remove'
+  const removals = actions.filter((action) => isRemoval(action) && action.Kind === 'service')
+  const leaving = removals.flatMap(({ ID = '' }) => view.get('service', ID) ?? [])
+  const obstacles = groupBy(obstaclesOf(view, leaving, specs), ({ holder }) => holder)
+  const timed = removals.map((action): PlannedAction => {
+    const [first] = obstacles.get(action.Name) ?? []
+    return { ...action, Goes: first ? { Before: first.neededBy, Frees: `${first.kind} ${first.name}` } : 'last' }
+  })
+  const before = groupBy(timed, ({ Goes }) => (typeof Goes === 'object' ? Goes.Before : ''))
+  return [
+    ...actions
+      .filter((action) => !isRemoval(action))
+      .flatMap((action) => [...((action.Kind === 'service' && before.get(action.Name)) || []), action]),
+    ...(before.get('') ?? []),
+    ...actions.filter((action) => isRemoval(action) && action.Kind !== 'service'),
+  ]
+}
+
+function stepText({ image, command = [] }: PreStartStep): string {
+  return [...(image === undefined ? [] : [repositoryOfImage(image)]), ...command].join(' ')
+}
+
+/** Networks, secrets and configs stay while a release needs them that is still kept after this deployment. */
+function withoutNeeded(
+  view: StoreView,
+  stack: string,
+  actions: readonly PlannedAction[],
+  makesRelease: boolean,
+): readonly PlannedAction[] {
+  const isCleanUp = ({ Kind, Action }: PlannedAction): boolean => Action === 'remove' && Kind !== 'service'
+  if (!actions.some(isCleanUp)) return actions
+  const history = view.releasesOf(stack)
+  const newest = history.at(-1)
+  const next: readonly Release[] = makesRelease && newest ? [{ ...newest, cause: 'deploy', state: 'live' }] : []
+  const expiring = new Set(surplusReleases([...history, ...next]))
+  const kept = wholeView(view)
+    .list('release')
+    .filter((release) => !expiring.has(release))
+  // What runs now becomes a release before it is replaced.
+  const running = view.servicesOfStack(stack).map(({ spec }) => spec)
+  const needed = objectsOf(view, [...specsOfReleases(view, kept), ...running])
+  return actions.filter((action) => !isCleanUp(action) || !needed.has(action.ID ?? ''))
+}

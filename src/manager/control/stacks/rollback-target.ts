@@ -1,0 +1,59 @@
+// Decides to which release `stack rollback` returns.
+
+import type { Release } from '../../../api/objects.ts'
+import { specsEqual } from '../../../api/spec-equality.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { isSameVersion } from '../../people/update-of.ts'
+import { isInPlace, revisionsIn } from '../../releases/history.ts'
+import type { StoreView } from '../../store/types.ts'
+
+/** @throws {CodedError} NO_SUCH_OBJECT, FAILED_PRECONDITION */
+export function rollbackTarget(view: StoreView, history: readonly Release[], number: number | undefined): Release {
+  if (number !== undefined) {
+    const release = history.find((one) => one.number === number)
+    if (release) return release
+    const kept = history.map((one) => one.number).join(', ')
+    throw new CodedError('NO_SUCH_OBJECT', `the stack has no release ${number}. It has: ${kept}`)
+  }
+  const target = defaultTarget(view, history)
+  if (target) return target
+  throw new CodedError(
+    'FAILED_PRECONDITION',
+    'the stack has no earlier release that was live. "swarmctl stack history" lists all, and a rollback takes the number of any',
+  )
+}
+
+/** Whether the release is a rollback that changes nothing but numbers of replicas. */
+export function undoesOnlyScale(view: StoreView, history: readonly Release[], release: Release): boolean {
+  const before = history.findLast(({ number }) => number < release.number)
+  if (release.cause !== 'rollback' || !before || !hasSameVersions(view, before, release)) return false
+  const scaled = revisionsIn(view, before)
+  return [...revisionsIn(view, release)].some(([name, { spec }]) => !specsEqual(spec.Mode, scaled.get(name)?.spec.Mode))
+}
+
+/** The newest good release before this one that differs from it by more than a scale. */
+export function earlierVersion(view: StoreView, history: readonly Release[], release: Release): Release | undefined {
+  return history.findLast(
+    (one) => one.state === 'live' && one.number < release.number && !hasSameVersions(view, one, release),
+  )
+}
+
+function defaultTarget(view: StoreView, history: readonly Release[]): Release | undefined {
+  const newest = history.at(-1)
+  // Otherwise it would redo the scale, and so on for ever.
+  if (newest && undoesOnlyScale(view, history, newest)) return earlierVersion(view, history, newest)
+  const good = history.filter(({ state }) => state === 'live')
+  // After a failure, the way back leads to the last good release, even if its services have already returned to it.
+  return newest?.state === 'live' ? good.findLast((one) => one !== newest && !isInPlace(view, one)) : good.at(-1)
+}
+
+function hasSameVersions(view: StoreView, a: Release, b: Release): boolean {
+  const [ofA, ofB] = [revisionsIn(view, a), revisionsIn(view, b)]
+  return (
+    ofA.size === ofB.size &&
+    [...ofA].every(([name, { spec }]) => {
+      const other = ofB.get(name)
+      return other !== undefined && isSameVersion(spec, other.spec)
+    })
+  )
+}

@@ -1,0 +1,244 @@
+// Plans the deployment of a stack: which of its objects exist already, and which services an update would restart.
+
+import { createHash } from 'node:crypto'
+import { sameContainerOptions } from '../../../api/container-labels.ts'
+import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
+import { socketRoleProblem } from '../../../api/people/socket-checks.ts'
+import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
+import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
+import {
+  ANY_STACK,
+  type CurrentNetwork,
+  type CurrentPayload,
+  type CurrentService,
+  type PlannedAction,
+  planStack,
+  STACK_LABEL,
+  type StackPlan,
+  VERSION_OF_LABEL,
+  type WantedStack,
+} from '../../../api/stack-plan.ts'
+import { serviceLabelProblem, volumeLabelProblem } from '../../../api/validation/labels.ts'
+import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
+import { routedObjects } from '../../http/route-objects.ts'
+import { routeReader } from '../../http/service-routes.ts'
+import { checkInWhole, wholeView } from '../../people/scoped-view.ts'
+import { shownActions } from '../../people/shown-plan.ts'
+import { addressLabelsProblem } from '../../specs/address-labels.ts'
+import { containerOptionsProblem } from '../../specs/container-options.ts'
+import { requireServiceLabelLevels } from '../../specs/required-level.ts'
+import { type RouteOwner, routeClash } from '../../specs/route-checks.ts'
+import { withoutClaimsOf } from '../../store/assumed-view.ts'
+import { findOptional } from '../../store/lookup.ts'
+import type { StoreView } from '../../store/types.ts'
+import { DirtyTasks } from '../../tasks/task-dirty.ts'
+import { checkStackSize, checkSteps } from './stack-checks.ts'
+
+/**
+ * @param stack a stack's name, or ANY_STACK for all objects with one of the wanted names; ANY_STACK cannot be pruned
+ * @throws {CodedError} for the first object without a name, or the first service that this cluster would refuse
+ */
+export function planStackDeployment(view: StoreView, stack: string, wanted: WantedStack): StackPlan {
+  requireNames(wanted)
+  checkStackSize(view, wanted)
+  if (stack === ANY_STACK && wanted.Prune) throw refusal('only a stack can be pruned')
+  const pruned = withoutPruned(view, stack, wanted)
+  for (const { Spec } of wanted.Services) requireAllowed(pruned, Spec)
+  const isOwn = stack === ANY_STACK ? hasWantedName(wanted) : isOfStack(stack)
+  const services = view.list('service').filter((service) => isOwn(service) && !service.preStartOf)
+  const ownIds = new Set(services.map(({ id }) => id))
+  const others = (users: readonly Service[]) => users.some(({ id }) => !ownIds.has(id))
+  const secrets = named(view, 'secret', isOwn, [
+    ...wanted.Secrets.map(({ Name }) => Name),
+    ...wanted.Services.flatMap(({ Secrets }) => Secrets.map(({ SecretName = '' }) => SecretName)),
+  ])
+  const configs = named(view, 'config', isOwn, [
+    ...wanted.Configs.map(({ Name }) => Name),
+    ...wanted.Services.flatMap(({ Configs }) => Configs.map(({ ConfigName = '' }) => ConfigName)),
+  ])
+  const wantedNetworks = new Set(wanted.Networks.map(({ Name }) => Name))
+  const routed = routedObjects(view, [...wanted.Services.map(({ Spec }) => Spec), ...services.map(({ spec }) => spec)])
+  const payloadOf = (object: Secret | Config): CurrentPayload => ({
+    ...currentPayload(object),
+    isRouted: routed.has(object.id),
+  })
+  const plan = planStack(stack, wanted, {
+    networks: view
+      .list('network')
+      .filter((network) => isOwn(network) || wantedNetworks.has(network.spec.Name ?? ''))
+      .map(currentNetwork),
+    secrets: secrets.map(payloadOf),
+    configs: configs.map(payloadOf),
+    services: services.map(currentService),
+    usedByOthers: new Set([
+      ...secrets.filter(({ id }) => others(wholeView(view).servicesUsingSecret(id))).map(({ id }) => id),
+      ...configs.filter(({ id }) => others(wholeView(view).servicesUsingConfig(id))).map(({ id }) => id),
+    ]),
+    networkName: (target) => view.get('network', target)?.spec.Name ?? target,
+    tasksReplaced: ({ ID }, spec) => tasksReplaced(view, view.get('service', ID), spec),
+    tasksOf: ({ ID }) => running(view, ID).length,
+  })
+  checkInWhole(view, (all) => {
+    requireFreeRoutes(all, wanted, plan.Actions)
+    // An import also changes the cluster itself, such as its ingress network, between its plan and these steps.
+    if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
+  })
+  const Warnings = labelMistakes(wanted)
+  return {
+    ...plan,
+    Actions: shownActions(view, plan.Actions),
+    StoreVersion: view.index,
+    ...(Warnings.length > 0 && { Warnings }),
+  }
+}
+
+/** The view in which to check the specs of a deployment: a static address may pass from a pruned service to another one. */
+export function withoutPruned(
+  view: StoreView,
+  stack: string,
+  { Prune, Services }: { readonly Prune?: boolean; readonly Services: readonly { readonly Spec: ServiceSpec }[] },
+): StoreView {
+  const names = new Set(Services.map(({ Spec }) => Spec.Name))
+  return withoutClaimsOf(view, Prune ? view.servicesOfStack(stack).filter(({ spec }) => !names.has(spec.Name)) : [])
+}
+
+/** Stored labels count too, because the files still have the mistake. */
+function labelMistakes({ Networks, Secrets, Configs, Services }: WantedStack): readonly string[] {
+  const of = (kind: 'network' | 'secret' | 'config', objects: readonly Annotations[]): readonly string[] =>
+    objects.flatMap(({ Name, Labels }) => labelWarnings(kind, Labels).map((text) => `${kind} ${Name}: ${text}`))
+  return [
+    ...of('network', Networks),
+    ...of('secret', Secrets),
+    ...of('config', Configs),
+    ...Services.flatMap(({ Spec }) => serviceLabelWarnings(Spec).map((text) => `service ${Spec.Name}: ${text}`)),
+  ]
+}
+
+type IsOwn = (object: { readonly kind: string; readonly spec: Annotations }) => boolean
+
+const isOfStack =
+  (stack: string): IsOwn =>
+  ({ spec }) =>
+    spec.Labels?.[STACK_LABEL] === stack
+
+function hasWantedName({ Networks, Secrets, Configs, Services }: WantedStack): IsOwn {
+  const names: Readonly<Record<string, ReadonlySet<string>>> = {
+    network: new Set(Networks.map(({ Name }) => Name)),
+    secret: new Set(Secrets.map(({ Name }) => Name)),
+    config: new Set(Configs.map(({ Name }) => Name)),
+    service: new Set(Services.map(({ Spec }) => Spec.Name ?? '')),
+  }
+  return ({ kind, spec }) => names[kind]?.has(spec.Labels?.[VERSION_OF_LABEL] ?? spec.Name ?? '') === true
+}
+
+function requireNames({ Networks, Secrets, Configs, Services }: WantedStack): void {
+  const names = { Networks, Secrets, Configs, Services: Services.map(({ Spec }) => ({ Name: Spec.Name })) }
+  for (const [kind, list] of Object.entries(names)) {
+    const at = list.findIndex(({ Name }) => !Name)
+    if (at !== -1) throw refusal(`${kind}[${at}]: a name is required`)
+  }
+}
+
+/**
+ * Refuses a service with labels that the cluster does not accept, before any object of the stack is created. Container
+ * options that the service already has need no permission again.
+ */
+function requireAllowed(view: StoreView, spec: ServiceSpec): void {
+  const current = view.byName('service', spec.Name ?? '')
+  const isKnown = current && sameContainerOptions(current.spec.Labels, spec.Labels)
+  const problem =
+    serviceLabelProblem(spec.Labels, current?.spec.Labels) ??
+    (isKnown ? undefined : containerOptionsProblem(view, spec)) ??
+    volumeLabelProblem(spec, current?.spec) ??
+    socketRoleProblem(spec, current?.spec) ??
+    addressLabelsProblem(view, spec, current)
+  if (problem) throw invalidArgument(`service ${spec.Name}: ${problem}`)
+  requireServiceLabelLevels(view, spec, current?.spec)
+}
+
+/** Refuses a deployment that would stop halfway at a taken route. Like the client, it removes services first and then goes in order. */
+function requireFreeRoutes(view: StoreView, wanted: WantedStack, actions: readonly PlannedAction[]): void {
+  const read = routeReader(view)
+  const specs = new Map(wanted.Services.map(({ Spec }) => [Spec.Name, Spec]))
+  const owners = new Map<string, RouteOwner>(view.list('service').map((service) => [service.spec.Name ?? '', service]))
+  const steps = actions.filter(({ Kind }) => Kind === 'service')
+  for (const { Name, Action } of steps) if (Action === 'remove') owners.delete(Name)
+  for (const { Name } of steps) {
+    const spec = specs.get(Name)
+    if (!spec) continue
+    const before = owners.get(Name)
+    const clash = routeClash(spec, before?.spec, () => owners.values(), read)
+    if (clash) throw invalidArgument(`service ${Name}: ${clash}`)
+    owners.set(Name, { id: before?.id, spec })
+  }
+}
+
+/** Objects of the stack, and other objects with one of the wanted names. */
+function named<K extends 'secret' | 'config'>(
+  view: StoreView,
+  kind: K,
+  isOwn: IsOwn,
+  names: readonly string[],
+): readonly (Secret | Config)[] {
+  const list: readonly (Secret | Config)[] = view.list(kind)
+  const wanted = new Set(names)
+  return list.filter((object) => isOwn(object) || wanted.has(object.spec.Name ?? ''))
+}
+
+function currentNetwork({ id, meta, spec }: Network): CurrentNetwork {
+  return {
+    Id: id,
+    Version: meta.version,
+    Name: spec.Name ?? '',
+    Driver: spec.DriverConfiguration?.Name ?? 'overlay',
+    Options: spec.DriverConfiguration?.Options ?? {},
+    IPAM: { Config: spec.IPAMOptions?.Configs ?? [] },
+    Internal: spec.Internal ?? false,
+    Attachable: spec.Attachable ?? false,
+    EnableIPv6: spec.EnableIPv6 ?? false,
+    Labels: spec.Labels ?? {},
+  }
+}
+
+function currentPayload(object: Secret | Config): CurrentPayload {
+  const { id, meta, spec } = object
+  const driver = object.kind === 'secret' ? object.spec.Driver : undefined
+  return {
+    ID: id,
+    Version: meta.version,
+    Name: spec.Name ?? '',
+    Labels: spec.Labels ?? {},
+    Digest: driver ? '' : digestOf(spec.Data ?? ''),
+    ...(driver ? { Driver: driver } : {}),
+    ...(spec.Templating ? { Templating: spec.Templating } : {}),
+  }
+}
+
+function digestOf(base64: string): string {
+  return createHash('sha256').update(Buffer.from(base64, 'base64')).digest('hex')
+}
+
+function currentService({ id, specVersion, spec, previousSpec }: Service): CurrentService {
+  return { ID: id, Version: specVersion, Spec: spec, PreviousSpec: previousSpec }
+}
+
+function running(view: StoreView, serviceId: string) {
+  return view.tasksOfService(serviceId).filter(({ desiredState }) => desiredState === 'running')
+}
+
+function tasksReplaced(view: StoreView, service: Service | undefined, spec: ServiceSpec): number {
+  if (!service) return 0
+  const Networks = spec.TaskTemplate?.Networks?.map((each) => ({
+    ...each,
+    Target: findOptional(view, 'network', each.Target ?? '')?.id ?? each.Target ?? '',
+  }))
+  const TaskTemplate = { ...spec.TaskTemplate, ...(Networks ? { Networks } : {}) }
+  const role = routeReader(view)(spec).routes.length > 0 && { httpRole: 'backend' as const }
+  const dirty = new DirtyTasks({
+    ...service,
+    ...role,
+    spec: { ...spec, TaskTemplate },
+    specVersion: service.specVersion + 1,
+  })
+  return running(view, service.id).filter((task) => dirty.has(task, view.get('node', task.nodeId ?? ''))).length
+}

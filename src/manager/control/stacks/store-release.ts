@@ -1,0 +1,238 @@
+// The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
+
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { LIMITS } from '../../../api/limits.ts'
+import type { Release } from '../../../api/objects.ts'
+import { userName } from '../../../api/people/audit.ts'
+import type { Caller } from '../../../api/people/caller.ts'
+import { ADMIN } from '../../../api/people/rights.ts'
+import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'
+import type { CleanedObject } from '../../../api/releases/records.ts'
+import { invalidArgument } from '../../../api/validation/refusal.ts'
+import { checkCount } from '../../../api/validation/sizes.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import type { Asker } from '../../people/judge-change.ts'
+import { wholeView } from '../../people/scoped-view.ts'
+import { isSameSpec } from '../../people/update-of.ts'
+import { cleanUpOf, isWaiting, nextRemovals } from '../../releases/clean-up.ts'
+import { releasedServices, revisionsIn } from '../../releases/history.ts'
+import { type Content, type Draft, nextTransaction } from '../../releases/new-release.ts'
+import { outsideChanges, recordOf } from '../../releases/outside-changes.ts'
+import { partialRelease } from '../../releases/partial-release.ts'
+import { plannedSteps, restoringSteps } from '../../releases/release-steps.ts'
+import { isSteady } from '../../releases/step-watches.ts'
+import { redeployed, rightsFor } from '../../releases/step-writes.ts'
+import { isOfRemovedStack, removalOf } from '../../releases/trim-history.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import type { StoreView, Transaction } from '../../store/types.ts'
+import type { ControlContext } from '../context.ts'
+import { loginWarnings, specWarnings } from '../services/services.ts'
+import { deployOutcome } from './deploy-outcome.ts'
+import { acceptedSpecs, checkSteps, checkTogether, requireRestorable } from './release-checks.ts'
+import { rollbackTarget } from './rollback-target.ts'
+import { withoutPruned } from './stack-plan.ts'
+
+export interface StoredRelease {
+  readonly outcome: ReleaseAnswer['Outcome']
+  readonly release: Release
+  /** by the names of services */
+  readonly warnings: ReadonlyMap<string, readonly string[]>
+}
+
+type Wish = Omit<Draft, 'id' | 'stack' | 'user'> | { readonly outcome: 'unchanged' | 'busy'; readonly release: Release }
+
+/** @throws {CodedError} with the first service that the cluster would refuse */
+export async function deployRelease(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  request: DeployRequest,
+): Promise<StoredRelease> {
+  const { view, clock, rights = ADMIN } = context
+  requireLevel(view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
+  const repeated = view.get('release', context.objectId)
+  if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
+  const asker = { caller, rights }
+  const prune = request.Prune ?? false
+  const specs = acceptedSpecs(withoutPruned(view, stack, request), asker, stack, request.Services)
+  if (specs.length === 0) throw invalidArgument('a release needs a service')
+  checkSteps(view, asker, stack, plannedSteps(view, stack, specs, prune).steps, specs)
+  checkTogether(view, stack, specs, prune)
+
+  const services = releasedServices(view, stack)
+  const warnings = new Map<string, readonly string[]>()
+  const named = specs.map((spec, at): Content => {
+    const [name, sent] = [spec.Name ?? '', request.Services[at]?.RegistryAuth ?? '']
+    const current = services.get(name)
+    const next = current && redeployed({ wallMs: clock.wallMs(), rights }, current, spec, sent)
+    warnings.set(name, [
+      ...specWarnings(view, spec, current?.spec),
+      ...(current && next ? loginWarnings(rights, sent, current, next) : []),
+    ])
+    return { spec, registryAuth: next?.registryAuth ?? sent }
+  })
+  const stored = await store(context, caller, stack, (now): Wish => {
+    const newest = now.releasesOf(stack).at(-1)
+    const { outcome, steps } = deployOutcome(now, stack, specs, request)
+    if (newest && outcome !== 'new') return { outcome, release: newest }
+    const stepped = new Set(steps.map(({ service }) => service))
+    const others = [...releasedServices(now, stack)].flatMap(([name, service]) => (stepped.has(name) ? [] : [service]))
+    checkCount('services in a release', LIMITS.releaseServices, steps.length + others.length)
+    const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp) }
+    return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
+  })
+  if (stored.outcome !== 'busy') await renewLogins(context, stack, named)
+  return { ...stored, warnings }
+}
+
+/** @throws {CodedError} NO_SUCH_OBJECT, FAILED_PRECONDITION if there is no such release to return to */
+export async function rollBackRelease(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  request: RollbackRequest,
+  checkOnNodes?: (target: Release) => Promise<void>,
+): Promise<StoredRelease> {
+  const { view, rights = ADMIN } = context
+  requireLevel(view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
+  if (view.servicesOfStack(stack).length === 0)
+    throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${stack}`)
+  const isRepeated = view.get('release', context.objectId) !== undefined
+  if (checkOnNodes && !isRepeated) await checkOnNodes(rollbackTarget(view, view.releasesOf(stack), request.Number))
+  const judged: Asker = { caller, rights: rightsFor('rollback', rights) }
+  const stored = await store(context, caller, stack, (now): Wish => {
+    const history = now.releasesOf(stack)
+    const target = rollbackTarget(now, history, request.Number)
+    requireRestorable(wholeView(now), target)
+    const steps = restoringSteps(now, stack, revisionsIn(now, target))
+    const newest = history.at(-1)!
+    if (newest.state === 'live' && steps.every(({ action }) => action === 'keep'))
+      return { outcome: 'unchanged', release: newest }
+    const contents = [...revisionsIn(now, target).values()]
+    checkSteps(
+      now,
+      judged,
+      stack,
+      steps,
+      contents.map(({ spec }) => spec),
+    )
+    return {
+      cause: 'rollback',
+      restores: target.number,
+      asker: { caller, rights },
+      steps,
+      contents,
+      ...optionsOf(request),
+    }
+  })
+  return { ...stored, warnings: new Map() }
+}
+
+/** A release that runs changes nothing from then on. */
+export async function removeHistory(context: ControlContext, stack: string): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const history = view.releasesOf(stack)
+    return history.length === 0 ? undefined : history.map(removalOf)
+  })
+}
+
+async function store(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  wish: (view: StoreView) => Wish,
+): Promise<Omit<StoredRelease, 'warnings'>> {
+  const { objectId: id, clock, random } = context
+  const user = caller.as ?? userName(caller.identity)
+  let result: Omit<StoredRelease, 'warnings'> | undefined
+  const build = (view: StoreView): Transaction | undefined => {
+    const release = view.get('release', id)
+    if (release) {
+      result = { outcome: 'new', release }
+      return undefined
+    }
+    const moment = { nowMs: clock.wallMs(), random }
+    const history = view.releasesOf(stack)
+    if (isOfRemovedStack(view, history)) return history.map(removalOf)
+    // What runs now must be in the history, or a failed release could not return to it.
+    const changes = outsideChanges(view, stack)
+    if (changes)
+      return nextTransaction(
+        view,
+        judgedAtOnce(view, recordOf(view, stack, changes, random.id()), moment.nowMs),
+        moment,
+      )
+    const wanted = wish(view)
+    if (!('outcome' in wanted)) return nextTransaction(view, { ...wanted, id, stack, user }, moment)
+    result = wanted
+    return undefined
+  }
+  while (!result) await proposeCurrent(context, build)
+  return result
+}
+
+function judgedAtOnce(view: StoreView, draft: Draft, nowMs: number): Draft {
+  const whole = wholeView(view)
+  if (partialRelease(whole, draft.stack)) return draft
+  if (![...releasedServices(whole, draft.stack).values()].every((service) => isSteady(whole, service, nowMs)))
+    return draft
+  return { ...draft, state: 'live', steps: draft.steps.map((step) => ({ ...step, state: 'done' })) }
+}
+
+function optionsOf({
+  Message = '',
+  RollbackOnFailure = false,
+  Detach = false,
+  TimeoutMs = 0,
+}: ReleaseOptions): Partial<Draft> {
+  return { message: Message, rollsBackOnFailure: RollbackOnFailure, isDetached: Detach, timeoutMs: TimeoutMs }
+}
+
+/** A new login is no release, because many registries' tokens change with every deployment. */
+async function renewLogins(context: ControlContext, stack: string, contents: readonly Content[]): Promise<void> {
+  const { clock, rights = ADMIN } = context
+  const waiting = new Set(
+    context.view
+      .releasesOf(stack)
+      .at(-1)
+      ?.steps.filter(({ state }) => state === 'waiting')
+      .map(({ service }) => service),
+  )
+  const renew = ({ spec, registryAuth }: Content): Promise<number> =>
+    proposeCurrent(context, (view) => {
+      const current = view.byName('service', spec.Name ?? '')
+      if (
+        !current ||
+        waiting.has(spec.Name ?? '') ||
+        current.registryAuth === registryAuth ||
+        !isSameSpec(current.spec, spec)
+      )
+        return undefined
+      const next = {
+        ...redeployed({ wallMs: clock.wallMs(), rights }, current, current.spec, registryAuth),
+        jobStatus: current.jobStatus,
+      }
+      return [{ kind: 'update', object: next, expectedVersion: current.meta.version }]
+    })
+  await Promise.all(contents.map(renew))
+}
+
+/** For a deployment that makes no release. */
+export async function cleanUpNow(
+  context: ControlContext,
+  caller: Caller,
+  stack: string,
+  ids: readonly string[] | undefined,
+): Promise<readonly CleanedObject[]> {
+  const asker = (): Asker => ({ caller, rights: context.rights ?? ADMIN })
+  let { cleanUp = [] } = cleanUpOf(context.view, stack, ids)
+  while (cleanUp.some(isWaiting)) {
+    const before = cleanUp
+    await proposeCurrent(context, (view) => {
+      const next = nextRemovals(wholeView(view), stack, before, asker)
+      cleanUp = next.cleanUp
+      return next.removals.length > 0 ? next.removals : undefined
+    })
+  }
+  return cleanUp
+}

@@ -1,0 +1,111 @@
+// `swarmctl stack allow` and `disallow`. Neither touches a service: the rules judge only what a deployer does next.
+
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import type { Stack } from '../../../api/objects.ts'
+import { EXCEPTION_KINDS, mapExceptions, spelledExceptions, undermines } from '../../../api/people/exceptions.ts'
+import { type ChangedExceptionsJson, stackJson } from '../../../api/people/exceptions-json.ts'
+import type { Exceptions } from '../../../api/people/records.ts'
+import { stacksProblem } from '../../../api/people/user-json.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
+import { formatTime } from '../../../lib/clock.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { breachKey, isLocking, type Scope, scopeOf } from '../../people/rules/breach.ts'
+import { serviceBreaches } from '../../people/rules/service-rules.ts'
+import { stackIn } from '../../people/rules/stack-names.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import type { StoreView, Transaction } from '../../store/types.ts'
+import type { ControlContext } from '../context.ts'
+import { exceptionWarnings } from './exception-warnings.ts'
+
+const MAX_WARNINGS = 20
+
+/** The stack need not exist yet. @throws {CodedError} INVALID_PARAMETER, FAILED_PRECONDITION */
+export async function allow(context: ControlContext, stack: string, given: Exceptions): Promise<ChangedExceptionsJson> {
+  const added = requested(context.view, stack, given)
+  await proposeCurrent(context, (view) => {
+    const { exceptions } = scopeOf(view, stack)
+    const next = spelledExceptions(mapExceptions((kind) => [...new Set([...exceptions[kind], ...added[kind]])]))
+    const ingress = added.networks.find((name) => view.byName('network', name)?.spec.Ingress)
+    if (ingress) throw refusal(`invalid network "${ingress}": services join the ingress network by publishing a port`)
+    requireApart(view, stack, next.folders, added.folders)
+    return stored(context, stack, next)
+  })
+  const { view } = context
+  const Warnings = exceptionWarnings(view, stack, added).slice(0, MAX_WARNINGS)
+  return { ...stackJson(stack, scopeOf(view, stack).exceptions), Warnings }
+}
+
+/** Warns of each service that still uses what is taken back. @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT */
+export async function disallow(
+  context: ControlContext,
+  stack: string,
+  given: Exceptions,
+): Promise<ChangedExceptionsJson> {
+  const removed = requested(context.view, stack, given)
+  const before = scopeOf(context.view, stack)
+  await proposeCurrent(context, (view) => {
+    const { exceptions } = scopeOf(view, stack)
+    // A slip that did nothing in silence would leave the stack its right.
+    for (const kind of EXCEPTION_KINDS) {
+      const unknown = removed[kind].find((one) => !exceptions[kind].includes(one))
+      if (unknown === undefined) continue
+      const known = exceptions[kind].join(', ') || 'none'
+      throw new CodedError('NO_SUCH_OBJECT', `stack ${stack} has no exception for ${unknown}; its ${kind}: ${known}`)
+    }
+    const next = mapExceptions((kind) => exceptions[kind].filter((one) => !removed[kind].includes(one)))
+    return stored(context, stack, next)
+  })
+  const after = scopeOf(context.view, stack)
+  return { ...stackJson(stack, after.exceptions), Warnings: remainingUses(before, after).slice(0, MAX_WARNINGS) }
+}
+
+function requested(view: StoreView, stack: string, given: Exceptions): Exceptions {
+  requireLevel(view.cluster(), LEVELS.people, 'an exception for a stack')
+  const problem = stacksProblem([stack])
+  if (problem) throw refusal(problem)
+  if (EXCEPTION_KINDS.every((kind) => given[kind].length === 0))
+    throw refusal('name a network, host, port, folder, secret or config')
+  return spelledExceptions(given)
+}
+
+function requireApart(view: StoreView, stack: string, own: readonly string[], added: readonly string[]): void {
+  const others = view.list('stack').filter(({ name }) => name !== stack)
+  for (const { name, folders } of [
+    { name: stack, folders: own },
+    ...others.map((one) => ({ name: one.name, ...one.exceptions })),
+  ]) {
+    for (const folder of added) {
+      const other = folders.find((one) => undermines(one, folder) || undermines(folder, one))
+      if (other === undefined) continue
+      throw refusal(
+        `invalid folder "${folder}": stack ${name} has ${other}, and whoever writes to the outer folder can replace the inner one by a link to /`,
+      )
+    }
+  }
+}
+
+/** A stack without exceptions needs no object. */
+function stored({ view, clock, objectId }: ControlContext, name: string, exceptions: Exceptions): Transaction {
+  const current = view.byName('stack', name)
+  const now = formatTime(clock.wallMs())
+  const meta = { version: 0, createdAt: now, updatedAt: now }
+  if (!current)
+    return [{ kind: 'create', object: { kind: 'stack', id: objectId, meta, name, exceptions } satisfies Stack }]
+  const expectedVersion = current.meta.version
+  return EXCEPTION_KINDS.every((kind) => exceptions[kind].length === 0)
+    ? [{ kind: 'remove', objectKind: 'stack', id: current.id, expectedVersion }]
+    : [{ kind: 'update', object: { ...current, exceptions }, expectedVersion }]
+}
+
+function remainingUses(before: Scope, after: Scope): readonly string[] {
+  const services = after.view.list('service').filter(({ spec }) => stackIn(spec) === after.stack)
+  return services.flatMap(({ spec }) => {
+    const known = new Set(serviceBreaches(spec, before).map(breachKey))
+    return serviceBreaches(spec, after)
+      .filter((breach) => !known.has(breachKey(breach)))
+      .map(
+        (breach) =>
+          `service ${spec.Name} still ${breach.does}, until an update removes that${isLocking(breach) ? '; deployers cannot change anything else in it' : ''}`,
+      )
+  })
+}

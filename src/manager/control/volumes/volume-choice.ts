@@ -1,0 +1,153 @@
+// `swarmctl volume use`: a user says which data is the valid one. The node writes that beside the data, so that the choice outlasts a restore.
+// The claims then follow as they do after any survey (volumes/line-step.ts).
+
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import type { Volume } from '../../../api/objects.ts'
+import type { VolumeUseJson } from '../../../api/volumes/json.ts'
+import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
+import { keptName } from '../../../api/volumes/orders.ts'
+import { formatTime } from '../../../lib/clock.ts'
+import { compareText } from '../../../lib/compare-text.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import type { StoreView } from '../../store/types.ts'
+import { historyOf } from '../../volumes/history.ts'
+import { relativesOf } from '../../volumes/lines.ts'
+import { nodeName, volumeReference, withoutNodeText } from '../../volumes/volume-texts.ts'
+import { groupOf, isKept, lineageOf, tasksMounting } from '../../volumes/volume-users.ts'
+import { surveyAll, type UpkeepContext } from './volume-upkeep.ts'
+import { findVolume, matchingVolumes } from './volumes.ts'
+
+interface Choice {
+  readonly volume: Volume
+  /** the name under which services mount the data */
+  readonly name: string
+  readonly losers: readonly Volume[]
+}
+
+/** Makes the volume's data the valid one of its name, together with the other volumes of its slot. Nothing is deleted. */
+export async function useVolume(context: UpkeepContext, input: string): Promise<VolumeUseJson> {
+  const { view, orders, surveyor, clock, signal } = context
+  requireLevel(view.cluster()!, LEVELS.lineages, 'volume use')
+  const [meant] = matchingVolumes(view, input)
+  // A choice replaces the other data only as far as the cluster knows it.
+  await surveyAll(context, Number.MAX_SAFE_INTEGER)
+  const later = meant && view.get('volume', meant.id)
+  if (
+    later &&
+    later.nodeId !== meant.nodeId &&
+    !matchingVolumes(view, input).some(({ nodeId }) => nodeId === meant.nodeId)
+  )
+    throw refused(view, meant, `the volume has just gone to node ${nodeName(view, later.nodeId)}`)
+  const choices = choicesFor(view, findVolume(view, input))
+  const [
+    {
+      volume: { nodeId },
+    },
+  ] = choices
+  const Used = choices.map(({ name }) => `${nodeName(view, nodeId)}/${name}`)
+  const Replaced = choices.flatMap(({ losers }) =>
+    losers.filter(({ presence }) => presence !== 'missing').map((loser) => volumeReference(view, loser)),
+  )
+  for (const { volume, name, losers } of choices) {
+    const order = {
+      kind: 'choose',
+      volume: { name: volume.spec.Name, stamp: volume.isReplaced ? '' : volume.stamp },
+      name,
+      keepAs: keptName(name, 'replaced', formatTime(clock.wallMs())),
+      replaces: [...losers, ...(volume.isReplaced ? [volume] : [])].flatMap((loser) => lineageOf(loser) ?? []),
+      history: historyOf(view),
+    } as const
+    await orders.call(nodeId, order, signal)
+  }
+  await surveyor.survey(nodeId, Number.MAX_SAFE_INTEGER, signal)
+  return { Used, Replaced }
+}
+
+function choicesFor(view: StoreView, volume: Volume): readonly [Choice, ...Choice[]] {
+  const first = choiceOf(view, volume)
+  const claimed = [volume, ...first.losers].find(({ slots }) => slots.length > 0)
+  const partners = claimed ? groupOf(view, claimed).filter(({ spec }) => spec.Name !== first.name) : []
+  const counterparts = partners.flatMap((partner) => {
+    const found = counterpartOf(view, partner, volume)
+    if (found) return choiceOf(view, found)
+    // No other choice would have this volume either. The task then waits for it, and says how to go on.
+    if (partner.presence === 'missing' || !view.get('node', partner.nodeId)) return []
+    throw refused(
+      view,
+      volume,
+      `its tasks also need ${partner.spec.Name}, of which node ${nodeName(view, volume.nodeId)} has no data`,
+    )
+  })
+  return [first, ...counterparts]
+}
+
+/** The data of the partner's line that lies beside the chosen volume. */
+function counterpartOf(view: StoreView, partner: Volume, chosen: Volume): Volume | undefined {
+  const { Name } = partner.spec
+  const here = view.volumeAt(chosen.nodeId, Name)
+  const kept = view.volumesKeptFrom(Name).filter(({ nodeId }) => nodeId === chosen.nodeId)
+  const suffix = chosen.spec.Name.slice(chosen.spec.Name.lastIndexOf('.'))
+  const [latest] = kept.toSorted((a, b) => compareText(lineageOf(b)?.stillAt ?? '', lineageOf(a)?.stillAt ?? ''))
+  const present = here?.presence === 'missing' && !here.isReplaced ? undefined : here
+  return isKept(chosen)
+    ? (kept.find(({ spec }) => spec.Name.endsWith(suffix)) ?? latest ?? present)
+    : (present ?? latest)
+}
+
+function choiceOf(view: StoreView, volume: Volume): Choice {
+  const name = volume.spec.Labels[KEPT_LABEL] ?? volume.spec.Name
+  const losers = losersTo(view, volume, name)
+  const obstacle = obstacleTo(view, volume, name, losers)
+  if (obstacle) throw refused(view, volume, obstacle)
+  return { volume, name, losers }
+}
+
+function losersTo(view: StoreView, volume: Volume, name: string): readonly Volume[] {
+  const { line, writers = [] } = lineageOf(volume) ?? {}
+  const others = view.volumesNamed(name).filter((other) => other !== volume && other.storage === 'plain')
+  const related = [
+    ...others.filter((other) => lineageOf(other)?.line === line || (isKept(volume) && other.nodeId === volume.nodeId)),
+    ...relativesOf(view, volume).map(({ other }) => other),
+  ]
+  const withLater = (losers: readonly Volume[]): readonly Volume[] =>
+    [...new Set([...losers, ...losers.flatMap((loser) => relativesOf(view, loser).map(({ other }) => other))])].filter(
+      (other) => other !== volume,
+    )
+  if ([volume, ...related].some(({ slots }) => slots.length > 0)) return withLater(related)
+  const claimed = others.filter(({ slots }) => slots.length > 0)
+  const isIdle = ({ nodeId }: Volume): boolean => tasksMounting(view, nodeId, [name]).length === 0
+  if (claimed.length === 0) return withLater([...related, ...others.filter(isIdle)])
+  const ofWriter = claimed.filter(({ slots }) =>
+    slots.some(({ service, slot }) => writers.some((writer) => writer.service === service && writer.slot === slot)),
+  )
+  const meant = claimed.length === 1 ? claimed : ofWriter
+  if (meant.length === 1) return withLater([...related, ...meant])
+  throw refused(
+    view,
+    volume,
+    `${claimed.length} replicas have a volume ${name} of their own, and this data belongs to none of them`,
+  )
+}
+
+/** Empty if there is none. */
+function obstacleTo(view: StoreView, volume: Volume, name: string, losers: readonly Volume[]): string {
+  const { nodeId, storage, presence, isReplaced, spec, awaits } = volume
+  const node = nodeName(view, nodeId)
+  if (awaits === 'copies')
+    return `it ${withoutNodeText(volume)}${volume.copies.length > 0 ? ': use `swarmctl volume move --from-copy`' : ''}`
+  if (view.get('node', nodeId)?.status.state !== 'ready') return `node ${node} does not answer`
+  if (storage !== 'plain') return 'it is not a volume of the driver local without options'
+  if (presence === 'expected' || (presence === 'missing' && !isReplaced)) return `node ${node} does not have it`
+  if (!volume.lineage && !isReplaced) return `the swarmd of node ${node} is too old for this`
+  const all = [volume, ...losers]
+  if (all.some(({ move }) => move) || view.volumesNamed(name).some(({ move }) => move?.toNodeId === nodeId))
+    return `${name} is being moved: \`swarmctl volume move --stop\` ends that`
+  if (all.some(({ leftBehind }) => leftBehind.some((left) => left.nodeId === nodeId)))
+    return `old data on node ${node} is about to be renamed: try again`
+  const [task] = isKept(volume) ? tasksMounting(view, nodeId, [name, spec.Name]) : []
+  return task ? `the service ${task.serviceName} runs on ${node}/${name}: scale it to 0 first` : ''
+}
+
+function refused(view: StoreView, volume: Volume, reason: string): CodedError {
+  return new CodedError('CONFLICT', `cannot use ${volumeReference(view, volume)}: ${reason}`)
+}

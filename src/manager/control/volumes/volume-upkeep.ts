@@ -1,0 +1,274 @@
+// Requests about volumes that the leader answers with the help of nodes: refreshing the records, `volume rm` and `prune`. Data is deleted
+// only if a node has just shown that it has every write of it, or if the user has named it.
+
+import type { Task, Volume } from '../../../api/objects.ts'
+import type { VolumePruneJson } from '../../../api/volumes/json.ts'
+import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
+import { contains, covers, type Lineage } from '../../../api/volumes/lineage.ts'
+import { dataMounts } from '../../../api/volumes/mounts.ts'
+import { type FoundCopies, type FoundVolume, type Inventory, KEPT_COPY_SUFFIX } from '../../../api/volumes/orders.ts'
+import { CodedError, errorMessage } from '../../../lib/errors.ts'
+import type { Links } from '../../links/links.ts'
+import type { NodeOrders } from '../../links/node-orders.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isDown, isLive } from '../../tasks/slots.ts'
+import { removed, updated } from '../../volumes/binding.ts'
+import { contestedVolumes, isContested, relativesOf } from '../../volumes/lines.ts'
+import { hasWriter } from '../../volumes/slot-data.ts'
+import { eachCopy, type FoundCopy } from '../../volumes/survey-copies.ts'
+import type { Surveyor } from '../../volumes/surveyor.ts'
+import { nodeObstacle } from '../../volumes/targets.ts'
+import type { VolumeKeeper } from '../../volumes/volume-keeper.ts'
+import { nodeName, toSecond, volumeReference } from '../../volumes/volume-texts.ts'
+import {
+  groupOf,
+  isKept,
+  lineageOf,
+  settingsOf,
+  storedAs,
+  tasksMounting,
+  wholeCopies,
+} from '../../volumes/volume-users.ts'
+import type { ControlContext } from '../context.ts'
+import { findVolume, stateOf } from './volumes.ts'
+
+/** What a leader runs for volumes. */
+export interface VolumeLoops {
+  readonly orders: NodeOrders
+  readonly links: Links
+  readonly surveyor: Surveyor
+  readonly keeper: VolumeKeeper
+}
+
+export type UpkeepContext = ControlContext & VolumeLoops & { readonly signal: AbortSignal }
+
+const NODES_AT_ONCE = 8
+const ANSWER_WITHIN_MS = 15_000
+const SAVE = 'save it with `swarmctl volume backup`'
+const ONLY_HERE = 'it may have writes that no volume on a node that answers has'
+
+/** Each node's inventory, or why there is none, by the node's id. */
+export type Answers = ReadonlyMap<string, Inventory | string>
+
+export async function surveyAll(
+  { view, surveyor, clock, signal }: UpkeepContext,
+  maxSizeAgeMs: number,
+): Promise<Answers> {
+  const answers = new Map<string, Inventory | string>()
+  const nodes = view.list('node').values()
+  const ask = async (): Promise<void> => {
+    for (const node of nodes) {
+      const late = new AbortController()
+      const timer = clock.setTimer(ANSWER_WITHIN_MS, () => late.abort())
+      const answer = await surveyor
+        .survey(node.id, maxSizeAgeMs, AbortSignal.any([signal, late.signal]))
+        .catch(errorMessage)
+      timer.cancel()
+      answers.set(
+        node.id,
+        late.signal.aborted ? 'it does not answer' : (answer ?? (nodeObstacle(node) || 'it is not connected')),
+      )
+    }
+  }
+  await Promise.all(Array.from({ length: NODES_AT_ONCE }, ask))
+  return answers
+}
+
+/** Whether another volume, on a node that has just answered, has every write of this one. */
+export function isRedundant(volume: Volume, answers: Answers): boolean {
+  const answer = answers.get(volume.nodeId)
+  const own = typeof answer === 'object' ? answer.volumes.find(({ name }) => name === volume.spec.Name) : undefined
+  if (!own || own.isEmpty) return own !== undefined
+  const { lineage } = own
+  const isDescendant = (other: FoundVolume): boolean =>
+    other !== own && canVouch(other) && other.lineage !== undefined && contains(other.lineage, lineage!)
+  return (
+    lineage !== undefined &&
+    [...answers.values()].some((one) => typeof one === 'object' && one.volumes.some(isDescendant))
+  )
+}
+
+/**
+ * Whether other data may be deleted because this volume has its writes. A kept copy does not count: the original is the better one to keep,
+ * and an older swarmd raises the copy's state as if it were the original's.
+ */
+function canVouch({ isEmpty, name, labels }: FoundVolume): boolean {
+  return !isEmpty && !(KEPT_LABEL in labels && name.endsWith(KEPT_COPY_SUFFIX))
+}
+
+function currentState(view: StoreView, volume: Volume): ReturnType<typeof stateOf> {
+  return stateOf(view, volume, tasksMounting(view, volume.nodeId, [volume.spec.Name]).length > 0)
+}
+
+/**
+ * Deletes a volume and its copies. Data on nodes that are down stays there, and so does the directory of a bind mount.
+ * @param force also if a service returns to the volume, if its node is down, or if it is kept or diverged data with writes of its own
+ */
+export async function removeVolume(context: UpkeepContext, id: string, force: boolean): Promise<void> {
+  const { view } = context
+  const answers = !force && isKept(findVolume(view, id)) ? await surveyAll(context, 0) : undefined
+  const volume = findVolume(view, id)
+  const state = currentState(view, volume)
+  const copies = volume.copies.map(
+    ({ nodeId, takenAt }) => `on node ${nodeName(view, nodeId)} (of ${toSecond(takenAt)})`,
+  )
+  const giveUp = `use --force to give ${state === 'missing' ? 'it' : 'the volume'} up${copies.length > 0 ? `, and to delete its copies ${copies.join(' and ')}` : ''}`
+  const refusals: Partial<Record<typeof state, string>> = {
+    'in use': 'volume is in use',
+    moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
+    ...(!force && {
+      diverged:
+        'it has diverged, and may have writes that no other volume has: choose with `swarmctl volume use`, or use --force to delete them',
+      idle: `a service keeps its data there: ${SAVE}, then use --force to delete the data`,
+      missing: `the volume is gone from its node: see \`swarmctl volume check\` for what is left, or ${giveUp}`,
+      unreachable: `its node is down: start that node, or ${giveUp}`,
+      ...(answers &&
+        !isRedundant(volume, answers) && { kept: `${ONLY_HERE}: ${SAVE}, then use --force to delete them` }),
+      ...(isAwaited(view, volume) && {
+        unused: `a task that waits has written to it: ${SAVE}, then use --force to delete the data`,
+      }),
+      ...((relativesOf(view, volume).length > 0 || hasClaimedTwin(view, volume)) && {
+        unused: `it may have newer data than the volume that its service uses: ${SAVE}, then use --force to delete the data`,
+      }),
+    }),
+  }
+  if (refusals[state]) throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: ${refusals[state]}`)
+  await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
+}
+
+/** A machine that has joined again has its volume under two nodes for a while. Below the level of lineages, only the stamp shows that. */
+function hasClaimedTwin(view: StoreView, { id, spec, stamp }: Volume): boolean {
+  return (
+    stamp !== '' &&
+    view.volumesNamed(spec.Name).some((other) => other.id !== id && other.stamp === stamp && other.slots.length > 0)
+  )
+}
+
+/** After a restore, a slot gets its claim only once all nodes have reported. */
+function isAwaited(view: StoreView, volume: Volume): boolean {
+  const mounts = (task: Task): boolean => dataMounts(task).some(({ name }) => name === volume.spec.Name)
+  return view
+    .list('task')
+    .some((task) => task.nodeId === '' && isLive(task) && mounts(task) && hasWriter(view, volume, task))
+}
+
+async function deleteVolume(context: UpkeepContext, volume: Volume, isOnNode: boolean): Promise<void> {
+  const { Name: name } = volume.spec
+  await context.surveyor.dropping(async () => {
+    if (isOnNode && !name.startsWith('/'))
+      await context.orders.call(volume.nodeId, { kind: 'remove', name }, context.signal)
+    await forgetVolume(context, volume)
+  })
+}
+
+/** Deletes the record and the copies of a volume. A copy that cannot be reached now gets a record of its own when its node returns. */
+export function forgetVolume(context: UpkeepContext, volume: Volume): Promise<void> {
+  const { orders, surveyor, signal } = context
+  return surveyor.dropping(async () => {
+    await proposeCurrent(context, (view) => {
+      const current = view.get('volume', volume.id)
+      if (current && (current.move || current.nodeId !== volume.nodeId))
+        throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: volume has just begun to move`)
+      return current && [removed(current)]
+    })
+    // Other data of the line may have copies under the same id.
+    const known = lineageOf(volume)
+    const coveredBy = known && { ...known, state: Number.MAX_SAFE_INTEGER }
+    await Promise.allSettled(
+      volume.copies.map((copy) =>
+        orders.call(copy.nodeId, { kind: 'drop', id: storedAs(volume, copy), coveredBy }, signal),
+      ),
+    )
+  })
+}
+
+/** Deletes the kept volumes whose writes another volume has, and the copies that nobody needs. */
+export async function pruneVolumes(context: UpkeepContext): Promise<VolumePruneJson> {
+  const { view } = context
+  const [Deleted, Errors, Spared]: [string[], string[], string[]] = [[], [], []]
+  const attempt = (what: string, deletion: Promise<unknown>): Promise<unknown> =>
+    deletion.then(
+      () => Deleted.push(what),
+      (error: unknown) => Errors.push(`${what}: ${errorMessage(error)}`),
+    )
+  const answers = new Map(await surveyAll(context, 0))
+  for (const volume of view.list('volume').filter(isKept)) {
+    const [reference, answer] = [volumeReference(view, volume), answers.get(volume.nodeId)]
+    if (currentState(view, volume) !== 'kept') continue
+    const isOpen = contestedVolumes(view, volume.spec.Labels[KEPT_LABEL]!).length > 0
+    if (isOpen || typeof answer !== 'object' || !isRedundant(volume, answers)) Spared.push(reference)
+    else {
+      // Two kept volumes with the same writes must not vouch for each other.
+      answers.set(volume.nodeId, { ...answer, volumes: answer.volumes.filter(({ name }) => name !== volume.spec.Name) })
+      await attempt(reference, deleteVolume(context, volume, true))
+    }
+  }
+  for (const [nodeId, answer] of answers) {
+    for (const copies of typeof answer === 'string' ? [] : answer.copies) {
+      const found = needlessCopies(context, nodeId, copies, answers)
+      if (found)
+        await attempt(
+          `${listerOf(view, nodeId, copies.id) ? '' : 'superseded '}copy of ${found.name} on ${nodeName(view, nodeId)}`,
+          dropCopies(context, nodeId, copies.id, found.coveredBy),
+        )
+    }
+  }
+  return { Deleted, Errors, Spared }
+}
+
+/** undefined if the copies stay. */
+function needlessCopies(
+  { view, keeper }: UpkeepContext,
+  nodeId: string,
+  copies: FoundCopies,
+  answers: Answers,
+): { readonly name: string; readonly coveredBy: Lineage | undefined } | undefined {
+  const volume = listerOf(view, nodeId, copies.id) ?? view.get('volume', copies.id)
+  if (keeper.isBusy(copies.id) || (volume && needsCopy(view, volume, nodeId))) return undefined
+  const found = eachCopy([copies])
+  const name = volume?.spec.Name ?? found[0]?.lineage?.name ?? 'a removed volume'
+  if (found.length === 0) return { name, coveredBy: undefined }
+  const isOriginal = (at: string, other: FoundVolume): boolean =>
+    at === volume?.nodeId && other.name === name && other.stamp === volume.stamp
+  for (const [at, answer] of answers) {
+    for (const other of typeof answer === 'string' ? [] : answer.volumes) {
+      const hasAll = ({ lineage }: FoundCopy): boolean =>
+        isOriginal(at, other)
+          ? covers(other.lineage, lineage)
+          : other.lineage !== undefined && lineage !== undefined && contains(other.lineage, lineage)
+      if (canVouch(other) && found.every(hasAll)) return { name, coveredBy: other.lineage }
+    }
+  }
+  return undefined
+}
+
+function listerOf(view: StoreView, nodeId: string, id: string): Volume | undefined {
+  return view
+    .volumesCopiedTo(nodeId)
+    .find((volume) => volume.copies.some((copy) => copy.nodeId === nodeId && storedAs(volume, copy) === id))
+}
+
+function dropCopies(context: UpkeepContext, nodeId: string, id: string, coveredBy: Lineage | undefined): Promise<void> {
+  const { view, proposer, orders, surveyor, signal } = context
+  const volume = listerOf(view, nodeId, id)
+  return surveyor.dropping(async () => {
+    if (volume)
+      await proposer.propose([updated(volume, { copies: volume.copies.filter((copy) => copy.nodeId !== nodeId) })])
+    await orders.call(nodeId, { kind: 'drop', id, coveredBy }, signal)
+  })
+}
+
+function needsCopy(view: StoreView, volume: Volume, nodeId: string): boolean {
+  if (
+    volume.move ||
+    volume.presence !== 'present' ||
+    isDown(view.get('node', volume.nodeId)) ||
+    isContested(view, volume)
+  )
+    return true
+  const group = groupOf(view, volume)
+  const reachable = wholeCopies(group).filter((copy) => !isDown(view.get('node', copy.nodeId)))
+  const { copies: wanted } = settingsOf(view, group)
+  return reachable.length < wanted || reachable.slice(0, wanted).some((copy) => copy.nodeId === nodeId)
+}

@@ -1,0 +1,229 @@
+// Requests about volumes that need only the store: finding and showing volumes, and asking for moves and copies.
+
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import type { Volume } from '../../../api/objects.ts'
+import { MAX_COPIES } from '../../../api/settings/volumes.ts'
+import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
+import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
+import { dataMounts } from '../../../api/volumes/mounts.ts'
+import { CodedError } from '../../../lib/errors.ts'
+import { wholeView } from '../../people/scoped-view.ts'
+import { find, findOptional } from '../../store/lookup.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import type { StoreView } from '../../store/types.ts'
+import { isDown, isStarting, mayRun } from '../../tasks/slots.ts'
+import { updated } from '../../volumes/binding.ts'
+import { abandonMove, isFromCopy, withMove } from '../../volumes/moves.ts'
+import { moveObstacle, receiverObstacle, sourceObstacle, targetObstacle, targetsOf } from '../../volumes/targets.ts'
+import { lastUsedAt, nodeName, volumeReference } from '../../volumes/volume-texts.ts'
+import {
+  groupOf,
+  isKept,
+  isLost,
+  lineageOf,
+  namesOf,
+  recoveryGroup,
+  settingsOf,
+  stays,
+  tasksMounting,
+  usersOf,
+  type VolumeGroup,
+  wholeCopies,
+} from '../../volumes/volume-users.ts'
+import type { ControlContext } from '../context.ts'
+
+/** @throws {CodedError} FEATURE_LEVEL */
+export function requireVolumeRecords(view: StoreView): void {
+  requireLevel(view.cluster(), LEVELS.volumes, 'a request about volumes', 'FEATURE_LEVEL')
+}
+
+/** @param input an id, a name, or `node/name` */
+export function matchingVolumes(view: StoreView, input: string): readonly Volume[] {
+  const byId = view.get('volume', input)
+  if (byId) return [byId]
+  const slash = input.indexOf('/')
+  if (slash <= 0) return view.volumesNamed(input)
+  const node = input.slice(0, slash)
+  const isMeant = (nodeId: string): boolean =>
+    nodeName(view, nodeId) === node || findOptional(view, 'node', node)?.id === nodeId
+  return view.volumesNamed(input.slice(slash + 1)).filter(({ nodeId }) => isMeant(nodeId))
+}
+
+/** @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS */
+export function findVolume(view: StoreView, input: string): Volume {
+  const found = matchingVolumes(view, input)
+  if (found.length === 1) return found[0]!
+  if (found.length === 0) throw new CodedError('NO_SUCH_OBJECT', `get ${input}: no such volume`)
+  const examples = found.slice(0, 5).map((volume) => volumeReference(view, volume))
+  throw new CodedError(
+    'AMBIGUOUS',
+    `${found.length} nodes have a volume ${input}: name one, such as ${examples.sort().join(' or ')}`,
+  )
+}
+
+function refused(action: string, [{ spec }]: VolumeGroup, reason: string): CodedError {
+  return new CodedError('CONFLICT', `cannot ${action} the volume ${spec.Name}: ${reason}`)
+}
+
+function idleGroup(view: StoreView, id: string, action: string): VolumeGroup {
+  const group = groupOf(view, findVolume(view, id))
+  const [{ move }] = group
+  if (move) throw refused(action, group, `it is moving to node ${nodeName(view, move.toNodeId)}`)
+  return group
+}
+
+/** Begins a move. Does nothing if the volume is on that node or on its way there. */
+export async function moveVolume(context: ControlContext, id: string, node: string): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const toNodeId = find(view, 'node', node).id
+    const { nodeId, move } = findVolume(view, id)
+    if ((move?.toNodeId ?? nodeId) === toNodeId) return undefined
+    const group = idleGroup(view, id, 'move')
+    const obstacle = moveObstacle(view, group, toNodeId) || looseWriter(view, group)
+    if (obstacle) throw refused('move', group, obstacle)
+    return withMove(group, { id: context.random.id(), toNodeId, cause: 'user', phase: 'copying' })
+  })
+}
+
+function looseWriter(view: StoreView, group: VolumeGroup): string {
+  const loose = tasksMounting(view, group[0].nodeId, namesOf(group), 'writing').find((task) =>
+    dataMounts(task).some((mount) =>
+      group.some((volume) => volume.spec.Name === mount.name && !stays(view, task.serviceId, mount, volume)),
+    ),
+  )
+  return loose
+    ? `the service ${loose.serviceName} would not follow it: give the service the label ${VOLUMES_LABEL}=stay`
+    : ''
+}
+
+/** Replaces the volume by its copy on the node. The volume's own data is kept under another name. */
+export async function recoverVolume(context: ControlContext, id: string, node: string): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const toNodeId = find(view, 'node', node).id
+    idleGroup(view, id, 'replace')
+    const group = recoveryGroup(view, findVolume(view, id))
+    const copy = wholeCopies(group).find(({ nodeId }) => nodeId === toNodeId)
+    if (!copy) throw refused('replace', group, `node ${node} has no copy of ${namesOf(group).join(' with ')}`)
+    const obstacle = targetObstacle(view, group, toNodeId, true)
+    if (obstacle) throw refused('replace', group, `node ${node} cannot take it: ${obstacle}`)
+    return withMove(group, { id: context.random.id(), toNodeId, cause: 'recovery', phase: 'installing', copy })
+  })
+}
+
+export async function stopMove(context: ControlContext, id: string): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const group = groupOf(view, findVolume(view, id))
+    const [{ move }] = group
+    if (!move) return undefined
+    // A stopped recovery gives up its copy, because the target may have turned it into a volume already.
+    const hasOtherCopy = wholeCopies(group).some(({ generation }) => generation !== move.copy?.generation)
+    if (isFromCopy(move) && !hasOtherCopy && group.some((volume) => isLost(view, volume)))
+      throw refused(
+        'stop the recovery of',
+        group,
+        'its last copy would be lost. Wait until the recovery has ended, then move the volume',
+      )
+    // A drain, a rebalancing or a recovery has not reached its aim, but a user has only changed their mind.
+    const reason = move.cause === 'user' ? undefined : 'a user has stopped it'
+    return abandonMove(view, group, move, reason, context.clock.wallMs())
+  })
+}
+
+/** Asks for a fresh copy. @param node empty: on all nodes that have a copy and are up, or else on the best node */
+export async function copyVolume(context: ControlContext, id: string, node: string): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const group = idleGroup(view, id, 'copy')
+    const [first] = group
+    const holders = first.copies.map(({ nodeId }) => nodeId)
+    const reachable = holders.filter((nodeId) => !receiverObstacle(view, nodeId))
+    const wanted = node
+      ? [find(view, 'node', node).id]
+      : reachable.length > 0
+        ? reachable
+        : [targetsOf(view, group).next().value ?? '']
+    const obstacle = sourceObstacle(view, group) || copyObstacle(view, first, wanted[0]!)
+    if (obstacle) throw refused('copy', group, obstacle)
+    const copyRequests = [...new Set([...first.copyRequests, ...wanted])]
+    if (new Set([...holders, ...copyRequests]).size > Math.max(MAX_COPIES, holders.length))
+      throw refused('copy', group, `it has ${MAX_COPIES} copies, which is the limit`)
+    return group.map((volume) => updated(volume, { copyRequests, problem: undefined }))
+  })
+}
+
+function copyObstacle(view: StoreView, volume: Volume, nodeId: string): string {
+  if (nodeId === '') return 'no other node can take it with its tasks'
+  const obstacle = nodeId === volume.nodeId ? 'it has the volume itself' : receiverObstacle(view, nodeId)
+  return obstacle && `node ${nodeName(view, nodeId)} cannot take a copy: ${obstacle}`
+}
+
+/** Returns a function that shows volumes. It reads the tasks of each node only once. */
+export function volumeRenderer(
+  view: StoreView,
+  transferOf: (id: string) => TransferJson | undefined,
+  nowMs: number,
+): (volume: Volume) => VolumeJson {
+  const mounted = new Map<string, ReadonlySet<string>>()
+  const on = (nodeId: string): { NodeID: string; Node: string } => ({ NodeID: nodeId, Node: nodeName(view, nodeId) })
+  return (volume) => {
+    const { id, spec, nodeId, move, recovery, problem, rivals } = volume
+    const WrittenAt = lineageOf(volume)?.writtenAt
+    const names =
+      mounted.get(nodeId) ??
+      new Set(
+        wholeView(view)
+          .tasksOfNode(nodeId)
+          .filter(mayRun)
+          .flatMap(dataMounts)
+          .map(({ name }) => name),
+      )
+    mounted.set(nodeId, names)
+    const Transfer = transferOf(id)
+    return {
+      ID: id,
+      Name: spec.Name,
+      ...on(nodeId),
+      Labels: spec.Labels,
+      State: stateOf(view, volume, names.has(spec.Name)),
+      Slots: shownSlots(view, volume).map(({ service, slot }) => `${service}.${slot}`),
+      UsedAt: lastUsedAt(view, volume, names.has(spec.Name), nowMs),
+      SizeBytes: volume.sizeBytes,
+      CopiesWanted: settingsOf(view, groupOf(view, volume)).copies,
+      Copies: volume.copies.map((copy) => ({ ...on(copy.nodeId), TakenAt: copy.takenAt, PauseMs: copy.pauseMs })),
+      CopyRequests: volume.copyRequests.map((requested) => nodeName(view, requested)),
+      ...(move && { Move: { ...on(move.toNodeId), Phase: move.phase, Cause: move.cause } }),
+      ...(Transfer && { Transfer }),
+      ...(usersOf(view, volume).some(({ service, slot }) => view.tasksOfSlot(service.id, slot).some(isStarting)) && {
+        Starting: true,
+      }),
+      ...(recovery && {
+        Recovery: { From: recovery.fromHostname, TakenAt: recovery.takenAt, LostAt: recovery.lostAt, At: recovery.at },
+      }),
+      ...(WrittenAt && { WrittenAt }),
+      ...(rivals && { DivergedFrom: rivals }),
+      ...(problem && {
+        Problem: {
+          Action: problem.action,
+          Message: problem.message,
+          At: problem.at,
+          Node: problem.nodeId && nodeName(view, problem.nodeId),
+        },
+      }),
+    }
+  }
+}
+
+/** The claims of a renamed service stay, in case it gets its old name back. */
+function shownSlots(view: StoreView, { slots }: Volume): Volume['slots'] {
+  const live = slots.filter(({ service }) => view.byName('service', service))
+  return live.length > 0 ? live : slots
+}
+
+export function stateOf(view: StoreView, volume: Volume, isMounted: boolean): VolumeJson['State'] {
+  if (volume.move) return 'moving'
+  if (volume.presence === 'missing') return 'missing'
+  if (isDown(view.get('node', volume.nodeId))) return 'unreachable'
+  if (isMounted) return 'in use'
+  if (volume.rivals) return 'diverged'
+  if (usersOf(view, volume).length > 0) return 'idle'
+  return isKept(volume) ? 'kept' : 'unused'
+}

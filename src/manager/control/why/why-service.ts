@@ -1,0 +1,184 @@
+// `swarmctl why` for a service: how many of its tasks run, why the others do not, the state of its update, and the last
+// events.
+
+import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
+import type { Service, Task } from '../../../api/objects.ts'
+import type { WhyJson } from '../../../api/why.ts'
+import { errorOf, lastFailure } from '../../diagnosis/why-failure.ts'
+import { newestEvents, newestTasks, slotName, taskEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
+import { awaitsNode, placementOf, placementSummary } from '../../diagnosis/why-placement.ts'
+import { roomHolders } from '../../diagnosis/why-room.ts'
+import { restText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
+import type { ClusterMap } from '../../placement/cluster-map.ts'
+import { loopText } from '../../problems/failure-text.ts'
+import { isLoop, type JudgedSlot, slotConditions } from '../../problems/slot-conditions.ts'
+import type { StoreView } from '../../store/types.ts'
+import { asJob } from '../../tasks/job-runs.ts'
+import { shouldRestart } from '../../tasks/restart-policy.ts'
+import { isGlobal, isJob, jobSize, replicas } from '../../tasks/service-settings.ts'
+import { hasEnded, isLive, isOlder, isRunning, newest } from '../../tasks/slots.ts'
+import { volumeLines } from '../../volumes/problems.ts'
+import { whyRoutes } from '../routes/routes.ts'
+import { rebalanceStatus } from '../services/rebalance.ts'
+import { jobAccount } from './why-job.ts'
+import { whyTraffic } from './why-traffic.ts'
+import { updateAccount, updateEvents } from './why-update.ts'
+
+const MAX_WAITS = 4
+const MAX_LINES = 4
+
+export function whyService(
+  view: StoreView,
+  service: Service,
+  map: ClusterMap | undefined,
+  options: WhyOptions,
+): WhyJson {
+  const { nowMs, limit } = options
+  const tasks = view.tasksOfService(service.id)
+  const slots = slotConditions(view, service, nowMs).toSorted((a, b) => a.task.slot - b.task.slot)
+  const update = updateAccount(view, service, tasks, nowMs)
+  const job = jobAccount(view, service, nowMs)
+  const waiting = tasks.filter(awaitsNode)
+  const placement = map && placementOf(view, waiting, map)
+  const because = [
+    ...(service.problem ? [service.problem.message] : []),
+    ...(placement
+      ? [
+          `${waiting.length} of its tasks ${waiting.length === 1 ? 'waits' : 'wait'} for a node; ${placementSummary(placement)}`,
+          ...roomHolders(view, newest(waiting)!),
+        ]
+      : []),
+    ...waiting
+      .filter((task) => ['volume', 'volume-move'].includes(taskWait(task, nowMs)?.For ?? ''))
+      .map(({ status }) => status.error)
+      .slice(0, MAX_LINES),
+    ...job.because,
+    ...update.because,
+    ...rebalancing(view, service, nowMs),
+    ...loops(view, slots),
+    ...restarting(view, slots),
+    ...hints(slots),
+    ...unready(view, slots),
+    ...draining(view, slots),
+    ...(update.because.length > 0 ? [] : unchecked(view, tasks)),
+    ...whyTraffic(view, tasks).slice(0, MAX_LINES),
+    ...resting(view, asJob(service), slots),
+    ...whyRoutes(view, service, nowMs),
+    ...volumes(view, service, nowMs),
+  ]
+  const waits = [
+    ...job.waits,
+    ...update.waits,
+    ...tasks.flatMap((task) => taskWaits(view, task, nowMs)).slice(0, MAX_WAITS),
+  ]
+  const events = [...updateEvents(service), ...newestTasks(tasks, limit).flatMap((task) => taskEvents(view, task))]
+  return {
+    Kind: 'service',
+    ID: service.id,
+    Name: service.spec.Name ?? '',
+    Now: job.now ?? nowText(asJob(service), tasks, slots),
+    Because: because,
+    Waits: waits,
+    ...(placement ? { Placement: placement } : {}),
+    ...lastFailure(tasks, (task) => slotName(view, task)),
+    History: newestEvents(events, limit),
+  }
+}
+
+function nowText(service: Service, tasks: readonly Task[], slots: readonly JudgedSlot[]): string {
+  const running = slots.filter(({ serving }) => serving).length
+  const { updateStatus } = service
+  const update = updateStatus ? `; ${updateStatus.Message || updateStatus.State}` : ''
+  if (isJob(service.spec)) {
+    const iteration = service.jobStatus?.iteration ?? 0
+    const done = tasks.filter(
+      (task) => (task.jobIteration ?? 0) === iteration && task.status.state === 'complete',
+    ).length
+    const wanted = isGlobal(service.spec) ? 'one on each node' : `${jobSize(service.spec).totalCompletions}`
+    return `${done} completed of ${wanted}, ${running} running`
+  }
+  const wanted = isGlobal(service.spec) ? 'one on each node that may run it' : `${replicas(service.spec)}`
+  return `${running} running of ${wanted}${update}`
+}
+
+/** Volumes with something to report come first. */
+function volumes(view: StoreView, { spec }: Service, nowMs: number): readonly string[] {
+  const lines = view.volumesOfService(spec.Name ?? '').map((volume) => volumeLines(view, volume, nowMs))
+  return lines
+    .sort((a, b) => b.length - a.length)
+    .slice(0, MAX_LINES)
+    .flat()
+}
+
+/** The state of the rebalancing, or why it stopped early. */
+function rebalancing(view: StoreView, service: Service, nowMs: number): readonly string[] {
+  const [run] = rebalanceStatus(view, [service], nowMs)
+  if (!run || run.State === 'completed') return []
+  const { Cause, Planned, Done, UnderWay, Message, EndedAt } = run
+  if (run.State === 'stopped')
+    return [`its rebalancing was stopped at ${EndedAt} after ${Done} of ${Planned} moves: ${Message}`]
+  const moves = UnderWay.slice(0, MAX_LINES).map(
+    ({ Task, TaskID, From, To, Stage }) =>
+      `${Task} from ${From.Hostname || From.ID} to ${To.Hostname || To.ID} (task ${TaskID}: ${Stage})`,
+  )
+  const waits = Message ? [`it waits: ${Message}`] : []
+  return [[`it is being rebalanced as ${Cause}: ${Done} of ${Planned} tasks moved`, ...moves, ...waits].join('; ')]
+}
+
+function loops(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  return few(slots.filter(isLoop), (loop) => {
+    const now = loop.recoversAtMs === undefined ? '' : '; its new task has not run for long yet'
+    return `${slotName(view, loop.task)} keeps failing (${loop.series.times} times in a row): ${loopText(loop)}${now}`
+  })
+}
+
+function restarting(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  const restarted = slots.filter(
+    ({ task, serving }) =>
+      !serving && isLive(task) && task.status.state !== 'running' && task.origin?.kind === 'restart',
+  )
+  return few(restarted, ({ task }) => `${slotName(view, task)} is being restarted: ${task.origin?.detail ?? ''}`)
+}
+
+/** A failure needs no advice once a later task serves. */
+function hints(slots: readonly JudgedSlot[]): ReadonlySet<string> {
+  const open = slots.filter(({ serving, ended }) => ended && (!serving || isOlder(serving, ended)))
+  return new Set(open.flatMap(({ ended }) => failureHint(ended) ?? []))
+}
+
+function unready(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  const tasks = slots.map(({ task }) => task).filter((task) => isRunning(task) && task.status.isNotReady)
+  return few(
+    tasks,
+    (task) => `${slotName(view, task)}: ${[...taskObstacles(view, task), errorOf(task)].filter(Boolean).join(': ')}`,
+  )
+}
+
+function draining(view: StoreView, slots: readonly JudgedSlot[]): readonly string[] {
+  const tasks = slots
+    .flatMap(({ serving }) => serving ?? [])
+    .filter(({ nodeId }) => view.get('node', nodeId)?.spec.Availability === 'drain')
+  return few(tasks, (task) => `${slotName(view, task)}: ${taskObstacles(view, task).join('; ')}`)
+}
+
+/** Tasks that do not count as running, because their health check has not succeeded yet. */
+function unchecked(view: StoreView, tasks: readonly Task[]): readonly string[] {
+  const starting = tasks.filter((task) => isLive(task) && task.status.state === 'starting' && task.status.cause)
+  return few(starting, (task) => `${slotName(view, task)} is starting: ${errorOf(task)}`)
+}
+
+/** Slots whose tasks are not restarted any more. */
+function resting(view: StoreView, service: Service, slots: readonly JudgedSlot[]): readonly string[] {
+  if (isJob(service.spec)) return []
+  const rests = ({ task, tasks, serving }: JudgedSlot) =>
+    !serving && hasEnded(task) && !shouldRestart(service, task, tasks)
+  return few(slots.filter(rests), ({ task }) => {
+    const error = errorOf(task)
+    return `${slotName(view, task)} ${task.status.state}${error ? ` (${error})` : ''} and is not restarted: ${restText(task)}`
+  })
+}
+
+function few<T>(all: readonly T[], line: (one: T) => string): readonly string[] {
+  const lines = all.slice(0, MAX_LINES).map(line)
+  return all.length > MAX_LINES ? [...lines, `and ${all.length - MAX_LINES} more`] : lines
+}
