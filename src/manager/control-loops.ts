@@ -4,6 +4,7 @@
 import { Allocator } from './allocator/allocator.ts'
 import { AuditTrimmer } from './audit/audit-trimmer.ts'
 import { RootRotation } from './ca/root-rotation.ts'
+import { routePorts } from './http/service-routes.ts'
 import type { Controller } from './loop/controller.ts'
 import { KeyedLoop } from './loop/keyed-loop.ts'
 import type { LoopOptions } from './loop/loop-options.ts'
@@ -23,6 +24,7 @@ import { Rebalancer } from './rebalance/rebalancer.ts'
 import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import { ScheduleController } from './schedules/schedule-controller.ts'
+import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
 export interface ControlLoopOptions extends LoopOptions {
   /** default: a new allocator */
@@ -40,9 +42,9 @@ export interface ControlLoopOptions extends LoopOptions {
 export function createControlLoops(options: ControlLoopOptions): readonly KeyedLoop[] {
   const budget = new TurnBudget(options.clock, options.mustYield)
   const allocator = options.allocator ?? new Allocator()
-  const scheduler = new Scheduler()
+  const scheduler = new Scheduler(VOLUME_TIES)
   const controllers: readonly Controller[] = [
-    new ServiceController(allocator, scheduler),
+    new ServiceController({ volumes: VOLUME_TIES, routePorts }, allocator, scheduler),
     allocator,
     scheduler,
     new ConstraintEnforcer(),

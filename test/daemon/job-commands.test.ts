@@ -7,8 +7,10 @@ import { notTaken } from '../../src/cli/commands/swarm/import/not-taken.ts'
 import type { SwarmFile } from '../../src/cli/commands/swarm/import/swarm-file.ts'
 import { JOB_METRICS } from '../../src/daemon/metrics/job-metrics.ts'
 import type { Scrape } from '../../src/daemon/metrics/metric.ts'
+import { routePorts } from '../../src/manager/http/service-routes.ts'
 import { ServiceController } from '../../src/manager/orchestrator/service-controller.ts'
 import { ScheduleController } from '../../src/manager/schedules/schedule-controller.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
@@ -28,7 +30,7 @@ const create = (name: string, schedule: string, flags = '--mode replicated-job')
 const job = (name: string): Service => store.byName('service', name)!
 
 function reconcile(name: string): void {
-  for (const controller of [new ScheduleController(), new ServiceController()])
+  for (const controller of [new ScheduleController(), new ServiceController({ volumes: VOLUME_TIES, routePorts })])
     for (const one of controller.reconcile(store, job(name).id, { nowMs: Date.now(), random }).transactions)
       cluster.apply(one)
 }

@@ -3,6 +3,7 @@
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { needsEndOfPredecessor } from '../../src/manager/scheduler/blocked-successor.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { AllocatorBench } from './support/allocator-bench.ts'
 import { SchedulingBench } from './support/scheduling-bench.ts'
 
@@ -23,7 +24,10 @@ t.test('only successors that all fit after their predecessors exchange their roo
     b.add('a2', 'a', { ...nextA, desiredState: 'ready' })
     b.add('b2', 'b', { ...nextB, desiredState: 'ready' })
     t.same(
-      [needsEndOfPredecessor(b.store, b.task('a2')), needsEndOfPredecessor(b.store, b.task('b2'))],
+      [
+        needsEndOfPredecessor(b.store, b.task('a2'), VOLUME_TIES),
+        needsEndOfPredecessor(b.store, b.task('b2'), VOLUME_TIES),
+      ],
       [exchanges, exchanges],
       name,
     )
@@ -47,7 +51,7 @@ t.test('in a full network, a successor needs the address of its predecessor', (t
   const successors = [1, 2, 4].map((slot) => bench.task(service, { slot, desiredState: 'ready' }))
   bench.settle()
   t.same(
-    successors.map((id) => needsEndOfPredecessor(bench.store, bench.store.get('task', id)!)),
+    successors.map((id) => needsEndOfPredecessor(bench.store, bench.store.get('task', id)!, VOLUME_TIES)),
     [false, true, false],
     'the first has got the last address, and the third has no predecessor',
   )

@@ -5,6 +5,7 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
@@ -57,7 +58,7 @@ t.test('tasks of a removed service get no node, although they wait for nothing a
   const waiting = aTask('t1', 'gone', { slot: 1, status: statusOf('pending') })
   store.restore(1, [aNode('n1'), waiting])
   const decide = () => {
-    const scheduler = new Scheduler()
+    const scheduler = new Scheduler(VOLUME_TIES)
     for (const _ of scheduler.start(store)) void _
     return scheduler.reconcile(store, 'gone', { nowMs: 0, random: new SeededRandom(1) }).transactions.length
   }

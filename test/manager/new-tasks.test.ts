@@ -5,18 +5,20 @@ import type { Node } from '../../src/api/objects.ts'
 import type { TaskSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Allocator } from '../../src/manager/allocator/allocator.ts'
+import { routePorts } from '../../src/manager/http/service-routes.ts'
 import type { Controller } from '../../src/manager/loop/controller.ts'
 import { ServiceController } from '../../src/manager/orchestrator/service-controller.ts'
 import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aCluster, aNetwork, aNode, aService, aTask, statusOf } from '../support/objects.ts'
 
 function newLeader() {
   const store = new Store()
   const allocator = new Allocator()
-  const scheduler = new Scheduler()
-  const orchestrator = new ServiceController(allocator, scheduler)
+  const scheduler = new Scheduler(VOLUME_TIES)
+  const orchestrator = new ServiceController({ volumes: VOLUME_TIES, routePorts }, allocator, scheduler)
   const context = { nowMs: 0, random: new SeededRandom(1) }
   const due = new Set<string>()
   store.subscribe((events) => {

@@ -11,6 +11,7 @@ import { placeTasks, spreadLabels, spreadOver } from '../../src/manager/placemen
 import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Change, Transaction } from '../../src/manager/store/types.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 
@@ -20,7 +21,7 @@ const SERVICES = ['a', 'b', 'c', 'd', 'e']
 /** The scheduler and a plain map, which hear the same events. */
 class Twins {
   readonly store = new Store()
-  readonly #scheduler = new Scheduler()
+  readonly #scheduler = new Scheduler(VOLUME_TIES)
   readonly #plain = new ClusterMap()
   readonly #random: SeededRandom
   #tasks = 0

@@ -4,6 +4,7 @@ import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import type { TaskSpec } from '../../src/api/spec.ts'
 import { hasUntriedNode } from '../../src/manager/scheduler/untried-node.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 const HOURS_MS = 4 * 3_600_000
@@ -24,7 +25,7 @@ async function start(test: Pick<typeof t, 'teardown'>, nodes: number, TaskHistor
     for (const { old, new: next } of events) {
       if (old?.kind !== 'task' || next?.kind !== 'task' || old.status.state === next.status.state) continue
       if (next.status.state === 'rejected')
-        rejections.push({ nodeId: next.nodeId, hasUntried: hasUntriedNode(c.store, next) })
+        rejections.push({ nodeId: next.nodeId, hasUntried: hasUntriedNode(c.store, next, VOLUME_TIES) })
     }
   })
   return { c, rejections }

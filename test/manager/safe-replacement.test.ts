@@ -8,8 +8,10 @@ import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { allocateNetwork } from '../../src/manager/addresses/subnets.ts'
+import { routePorts } from '../../src/manager/http/service-routes.ts'
 import { ServicePlan } from '../../src/manager/orchestrator/service-plan.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNetwork } from '../support/objects.ts'
 import { listed } from './support/problem-watch.ts'
 import { ReleasedStack } from './support/released-stack.ts'
@@ -406,7 +408,7 @@ t.test('of two successors that were created in the same moment, only one starts'
   const cluster = await started(spec(1))
   await cluster.stop()
   const context = { nowMs: cluster.clock.wallMs(), random: new SeededRandom(1) }
-  const plan = new ServicePlan(cluster.store, cluster.service('web'), context)
+  const plan = new ServicePlan(cluster.store, cluster.service('web'), context, { volumes: VOLUME_TIES, routePorts })
   const [first] = serving(cluster)
   const origin = { kind: 'volume', predecessorId: first!.id } as const
   const successor = (followsPredecessor: boolean) =>

@@ -13,6 +13,7 @@ import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { nodeMeetsExpressions, parseConstraint } from '../../src/manager/tasks/constraint.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 
@@ -276,7 +277,7 @@ t.test('generic resources are assigned by name or by quantity', (t) => {
 
 class Bench {
   readonly store = new Store()
-  readonly scheduler = new Scheduler()
+  readonly scheduler = new Scheduler(VOLUME_TIES)
   readonly #random = new SeededRandom(1)
   #index = 0
 
@@ -417,7 +418,7 @@ t.test('a new leader builds the same map as one that has processed every event',
   bench.schedule('a')
   bench.pend('b', 5)
   const context = { nowMs: NOW_MS, random: new SeededRandom(1) }
-  const fresh = new Scheduler()
+  const fresh = new Scheduler(VOLUME_TIES)
   t.same(
     [...fresh.start(bench.store)].filter((key) => key !== undefined),
     ['b'],

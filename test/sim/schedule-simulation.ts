@@ -16,6 +16,7 @@ import { Allocator } from '../../src/manager/allocator/allocator.ts'
 import type { ControlContext } from '../../src/manager/control/context.ts'
 import { pauseJob, resumeJob, runJob } from '../../src/manager/control/services/jobs.ts'
 import { createService, updateService } from '../../src/manager/control/services/services.ts'
+import { routePorts } from '../../src/manager/http/service-routes.ts'
 import { KeyedLoop } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { newHistory } from '../../src/manager/membership/new-history.ts'
@@ -27,6 +28,7 @@ import { ScheduleController } from '../../src/manager/schedules/schedule-control
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { StoreEvent, Transaction } from '../../src/manager/store/types.ts'
+import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 import { ClusterViolation } from './cluster-violation.ts'
 import { type Circumstances, type Ledger, ScheduleJudge, timeOf } from './schedule-judge.ts'
@@ -274,7 +276,12 @@ class ScheduleSimulation {
       log: silentLog,
       budget: new TurnBudget(this.#clock),
     }
-    const ofTasks = [new ServiceController(), new Allocator(), new Scheduler(), new TaskReaper()]
+    const ofTasks = [
+      new ServiceController({ volumes: VOLUME_TIES, routePorts }),
+      new Allocator(),
+      new Scheduler(VOLUME_TIES),
+      new TaskReaper(),
+    ]
     for (const controller of [new ScheduleController(CLOCK_CHECK_MS), ...ofTasks])
       leader.spawn('loop', (signal) => new KeyedLoop({ ...options, controller }).run({ signal }))
     this.#clock.setTimer(2_000, () => {

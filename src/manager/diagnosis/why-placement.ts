@@ -9,9 +9,9 @@ import { type ClusterMap, nodeInfoOf } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import { refusalOf } from '../placement/filters.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
-import { filtersWithVolumes } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
 import { newest } from '../tasks/slots.ts'
+import { filtersWithVolumes } from '../volumes/volume-filter.ts'
 
 const MAX_CANDIDATES = 50
 

@@ -8,7 +8,7 @@ import { traefikRoutes } from '../../api/http/traefik-labels.ts'
 import { type Middleware, sharedMiddlewares } from '../../api/http/traefik-middlewares.ts'
 import type { Service } from '../../api/objects.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
+import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 
 export type RouteReader = (spec: ServiceSpec | undefined) => ServiceRoutes
@@ -98,4 +98,9 @@ function mayNameOthers(backends: readonly Service[]): boolean {
   const result = NAME_OTHERS.get(backends) ?? backends.some(mayName)
   NAME_OTHERS.set(backends, result)
   return result
+}
+
+/** The ports to which the routes in these labels lead, as far as they name one. */
+export function routePorts(view: StoreView, Labels: Labels): readonly number[] {
+  return routeReader(view)({ Labels }).routes.flatMap(({ port }) => port ?? [])
 }

@@ -6,10 +6,10 @@ import type { Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
 import { specsEqual } from '../../api/spec-equality.ts'
 import { groupBy } from '../../lib/group-by.ts'
-import { routeReader } from '../http/service-routes.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isRunning, newest, slotKey } from '../tasks/slots.ts'
+import type { ServiceTies } from './service-ties.ts'
 
 /** Tasks that are known to listen. `moved` and `bySlot` run the service's present program. */
 interface Listeners {
@@ -23,12 +23,14 @@ interface Listeners {
 export class AwaitedPorts {
   readonly #view: StoreView
   readonly #service: Service
+  readonly #routePorts: ServiceTies['routePorts']
   readonly #sameByVersion = new Map<number, boolean>()
   #listeners: Listeners | undefined
 
-  constructor(view: StoreView, service: Service) {
+  constructor(view: StoreView, service: Service, { routePorts }: ServiceTies) {
     this.#view = view
     this.#service = service
+    this.#routePorts = routePorts
   }
 
   /** The field for the new task. It is left out if the predecessor's worker is too old to tell its ports. */
@@ -81,9 +83,9 @@ export class AwaitedPorts {
     return added.length > 0 && kept.length < ports.length ? [...new Set([...kept, ...added])] : ports
   }
 
-  #namedPorts(endpoint: EndpointSpec | undefined, Labels: Labels = {}): readonly number[] {
-    const routes = this.#service.httpRole ? routeReader(this.#view)({ Labels }).routes : []
-    return [...targetPorts(endpoint), ...routes.flatMap(({ port }) => port ?? [])]
+  #namedPorts(endpoint: EndpointSpec | undefined, labels: Labels = {}): readonly number[] {
+    const routed = this.#service.httpRole ? this.#routePorts(this.#view, labels) : []
+    return [...targetPorts(endpoint), ...routed]
   }
 }
 

@@ -19,6 +19,7 @@ import { reconcileGlobal } from './global.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob } from './jobs.ts'
 import { reconcileReplicated } from './replicated.ts'
 import { ServicePlan } from './service-plan.ts'
+import type { ServiceTies } from './service-ties.ts'
 import { reconcileStepJob } from './step-job.ts'
 
 const MAX_REMOVALS_PER_LOOK = 1_000
@@ -27,11 +28,13 @@ export class ServiceController implements Controller {
   readonly name = 'orchestrator'
   /** ids of global services, which every change of a node may concern */
   readonly #globals = new Set<string>()
+  readonly #ties: ServiceTies
   readonly #allocator: Allocator | undefined
   readonly #scheduler: Scheduler | undefined
 
   /** Without an allocator or a scheduler, tasks get their addresses or nodes after their creation. */
-  constructor(allocator?: Allocator, scheduler?: Scheduler) {
+  constructor(ties: ServiceTies, allocator?: Allocator, scheduler?: Scheduler) {
+    this.#ties = ties
     this.#allocator = allocator
     this.#scheduler = scheduler
   }
@@ -98,7 +101,7 @@ export class ServiceController implements Controller {
     const ofRuns = isJob(service.spec) ? [] : tasks.filter((task) => task.jobIteration !== undefined)
     if (ofRuns.some((task) => task.desiredState !== 'remove'))
       return { ...removeTasks(ofRuns, context.nowMs), requeueAtMs: context.nowMs }
-    const plan = new ServicePlan(view, service, context)
+    const plan = new ServicePlan(view, service, context, this.#ties)
     if (service.preStartOf) {
       reconcileStepJob(plan, service.preStartOf, tasks)
       return plan.decision()

@@ -20,10 +20,9 @@ import { isJob } from '../tasks/service-settings.ts'
 import { isInvalidNode, isLive, isRunning } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/starts-first.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
-import { slotsWithData } from '../volumes/seniority.ts'
-import { leavesWithVolumes } from '../volumes/targets.ts'
 import { AwaitedPorts } from './awaited-ports.ts'
 import { type NewTask, newTask } from './new-task.ts'
+import type { ServiceTies, VolumeTies } from './service-ties.ts'
 import { SuccessorRoom } from './successor-room.ts'
 
 /** Maximum number of changes in one pass, so that a pass stays short. The remaining changes follow in the next pass. */
@@ -42,6 +41,7 @@ export class ServicePlan {
   readonly steadySinceMs: number | undefined
   readonly room: SuccessorRoom
   readonly #view: StoreView
+  readonly #volumes: VolumeTies
   readonly #cluster: Cluster | undefined
   readonly #random: Random
   readonly #dirty: DirtyTasks
@@ -52,17 +52,23 @@ export class ServicePlan {
   #serviceWritten = false
   #startsFirst: boolean | undefined
 
-  constructor(view: StoreView, service: Service, { nowMs, random, stalls = [], steadySinceMs }: ReconcileContext) {
+  constructor(
+    view: StoreView,
+    service: Service,
+    { nowMs, random, stalls = [], steadySinceMs }: ReconcileContext,
+    ties: ServiceTies,
+  ) {
     this.service = service
     this.nowMs = nowMs
     this.stalls = stalls
     this.steadySinceMs = steadySinceMs
-    this.room = new SuccessorRoom(view, service)
+    this.room = new SuccessorRoom(view, service, ties.volumes)
     this.#view = view
+    this.#volumes = ties.volumes
     this.#cluster = view.cluster()
     this.#random = random
     this.#dirty = new DirtyTasks(service)
-    this.#ports = new AwaitedPorts(view, service)
+    this.#ports = new AwaitedPorts(view, service, ties)
   }
 
   node(nodeId: string): Node | undefined {
@@ -77,18 +83,18 @@ export class ServicePlan {
   /** Whether the task has to leave its node now. On a drained node, a task runs on while its volumes are copied. */
   hasLostNode(task: Task): boolean {
     if (task.nodeId === '' || !isInvalidNode(this.node(task.nodeId)) || this.isRunningMigration(task)) return false
-    return !(task.status.state === 'running' && leavesWithVolumes(this.#view, task))
+    return !(task.status.state === 'running' && this.#volumes.leavesWithVolumes(this.#view, task))
   }
 
   /** Whether the task was rejected, and a successor is due at once on a node that has not rejected the spec yet. */
   retriesElsewhere(task: Task): boolean {
     if (task.status.state !== 'rejected' || !isLive(task) || this.isDirty(task)) return false
     const ofSlot = this.#view.tasksOfSlot(task.serviceId, task.slot)
-    return shouldRestart(this.service, task, ofSlot) && hasUntriedNode(this.#view, task)
+    return shouldRestart(this.service, task, ofSlot) && hasUntriedNode(this.#view, task, this.#volumes)
   }
 
   needsEndOfPredecessor(successor: Task): boolean {
-    return needsEndOfPredecessor(this.#view, successor)
+    return needsEndOfPredecessor(this.#view, successor, this.#volumes)
   }
 
   /** Whether the node of the task that the successor replaces has the successor's image. */
@@ -115,7 +121,7 @@ export class ServicePlan {
 
   /** The slots that return to data, the most senior first. */
   slotsWithData(): readonly number[] {
-    return slotsWithData(this.#view, this.service)
+    return this.#volumes.slotsWithData(this.#view, this.service)
   }
 
   /** Whether a new task starts before the one that it replaces stops. */

@@ -5,26 +5,27 @@ import type { Node, Service, Task } from '../../api/objects.ts'
 import { networksOfTask } from '../addresses/wanted-networks.ts'
 import { explain, passes, refusalOf } from '../placement/filters.ts'
 import { hostPortsOf, NodeInfo } from '../placement/node-info.ts'
-import { filtersWithVolumes, volumeFilter } from '../scheduler/volume-filter.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { isLive, isStarting, mayRun, slotKey } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
-import { volumeReference } from '../volumes/volume-texts.ts'
 import { newTask } from './new-task.ts'
+import type { VolumeTies } from './service-ties.ts'
 
 /** The room for one service during one pass. A successor that fits takes its room, so that two never count on the same. */
 export class SuccessorRoom {
   readonly #view: StoreView
   readonly #service: Service
+  readonly #volumes: VolumeTies
   readonly #infos = new Map<string, NodeInfo>()
   /** by slot: the successor that has taken room */
   readonly #booked = new Map<string, { readonly task: Task; readonly info: NodeInfo }>()
   #hasBookedWaiting = false
 
-  constructor(view: StoreView, service: Service) {
+  constructor(view: StoreView, service: Service, volumes: VolumeTies) {
     this.#view = view
     this.#service = service
+    this.#volumes = volumes
   }
 
   /** Takes room for a task with the current spec in place of `old`. @returns why there is none; undefined if there is */
@@ -37,7 +38,7 @@ export class SuccessorRoom {
     home?.remove(old.id)
     const successor = this.#successorOf(old)
     if (this.#book(successor, node)) return undefined
-    const filters = filtersWithVolumes(this.#view, successor)
+    const filters = this.#volumes.filtersWithVolumes(this.#view, successor)
     const { text } = explain(filters, this.#candidates(successor, node))
     const there = home && refusalOf(filters, home)
     home?.put(old)
@@ -50,6 +51,7 @@ export class SuccessorRoom {
   }
 
   #moveAdvice(successor: Task): string {
+    const { volumeFilter, volumeReference } = this.#volumes
     const volume = volumeFilter(this.#view, successor, [])?.needed.find(({ storage }) => storage === 'plain')
     return volume ? `; \`swarmctl volume move ${volumeReference(this.#view, volume)} NODE\` moves its data` : ''
   }
@@ -67,7 +69,7 @@ export class SuccessorRoom {
   }
 
   #book(task: Task, home: Node | undefined): boolean {
-    const filters = filtersWithVolumes(this.#view, task)
+    const filters = this.#volumes.filtersWithVolumes(this.#view, task)
     for (const info of this.#candidates(task, home)) {
       if (!passes(filters, info)) continue
       const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []

@@ -9,14 +9,14 @@ import { passes } from '../placement/filters.ts'
 import { tasksInSlotOf } from '../placement/slot-room.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
-import { filtersWithVolumes } from './volume-filter.ts'
+import type { VolumePlacement } from './volume-placement.ts'
 
 /**
  * Whether the successor waits for something that only the end of its predecessor brings: an address in a full network, or room that it
  * exchanges with the waiting successors of other slots. Reads all nodes and services if the scheduler has found no node for the task.
  */
-export function needsEndOfPredecessor(view: StoreView, successor: Task): boolean {
-  return needsItsAddresses(view, successor) || exchangesRoom(view, successor)
+export function needsEndOfPredecessor(view: StoreView, successor: Task, volumes: VolumePlacement): boolean {
+  return needsItsAddresses(view, successor) || exchangesRoom(view, successor, volumes)
 }
 
 function needsItsAddresses(view: StoreView, successor: Task): boolean {
@@ -29,7 +29,7 @@ function needsItsAddresses(view: StoreView, successor: Task): boolean {
   return networksOfTask(view, service, successor).every(({ networkId }) => held.includes(networkId))
 }
 
-function exchangesRoom(view: StoreView, successor: Task): boolean {
+function exchangesRoom(view: StoreView, successor: Task, volumes: VolumePlacement): boolean {
   const isStuck = (task: Task): boolean =>
     task.desiredState === 'ready' &&
     task.status.state === 'pending' &&
@@ -39,18 +39,22 @@ function exchangesRoom(view: StoreView, successor: Task): boolean {
   let stuck: readonly Task[] = view.list('service').flatMap(({ id }) => view.tasksOfService(id).filter(isStuck))
   // The predecessor of a task that fits nowhere stays, which may leave others without room.
   while (stuck.length > 1 && stuck.some(({ id }) => id === successor.id)) {
-    const fitting = fitWithoutPredecessors(view, stuck)
+    const fitting = fitWithoutPredecessors(view, stuck, volumes)
     if (fitting.length === stuck.length) return true
     stuck = fitting
   }
   return false
 }
 
-function fitWithoutPredecessors(view: StoreView, successors: readonly Task[]): readonly Task[] {
+function fitWithoutPredecessors(
+  view: StoreView,
+  successors: readonly Task[],
+  volumes: VolumePlacement,
+): readonly Task[] {
   const infos = new Map(view.list('node').map((node) => [node.id, nodeInfoOf(node, view)]))
   for (const { id, nodeId } of successors.flatMap((task) => predecessorsOf(view, task))) infos.get(nodeId)?.remove(id)
   return successors.filter((task) => {
-    const filters = filtersWithVolumes(view, task)
+    const filters = volumes.filtersWithVolumes(view, task)
     const info = [...infos.values()].find(
       (one) => (!task.nodeId || task.nodeId === one.node.id) && passes(filters, one),
     )

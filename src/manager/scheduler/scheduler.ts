@@ -40,10 +40,7 @@ import { replacedTasks } from '../placement/replaced-tasks.ts'
 import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import type { Change, StoreEvent, StoreView, Transaction } from '../store/types.ts'
 import { hasEnded } from '../tasks/slots.ts'
-import { bindVolumes, claimFoundData } from '../volumes/binding.ts'
-import { trackedMounts } from '../volumes/volume-users.ts'
-import { waitText } from '../volumes/wait-texts.ts'
-import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
+import type { VolumePlacement } from './volume-placement.ts'
 
 /** Maximum number of tasks that are placed in one pass, so that a pass stays short. The remaining tasks follow in the next pass. */
 const MAX_TASKS_PER_PASS = 200
@@ -58,6 +55,7 @@ const SHARED_NAME_MS = 20
 
 export class Scheduler implements Controller {
   readonly name = 'scheduler'
+  readonly #volumes: VolumePlacement
   readonly #map = new ClusterMap()
   /** by service id: the assigned tasks in unanswered proposals */
   readonly #proposed = new Map<string, Pass['proposed']>()
@@ -73,7 +71,11 @@ export class Scheduler implements Controller {
   readonly #dependent = new Map<string, readonly string[]>()
   /** the same by the names */
   readonly #awaited = new SetMap()
-  #hasReadStore = false;
+  #hasReadStore = false
+
+  constructor(volumes: VolumePlacement) {
+    this.#volumes = volumes
+  }
 
   *start(view: StoreView): Iterable<string | undefined> {
     this.#hasReadStore = false
@@ -133,7 +135,7 @@ export class Scheduler implements Controller {
       }
     }
     const batch = waiting.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)
-    const pass = new Pass(this.#map, view, context, (name) =>
+    const pass = new Pass(this.#map, this.#volumes, view, context, (name) =>
       [...this.#proposedNames.values()].some((names) => names.has(name)),
     )
     for (const task of batch) if (task.nodeId) pass.confirm(task)
@@ -164,11 +166,12 @@ export class Scheduler implements Controller {
   ): readonly Transaction[] {
     const changes = transactions.flat()
     const tasks = changes.flatMap((one) => (one.kind === 'create' && one.object.kind === 'task' ? one.object : []))
-    const isPlain = (task: Task): boolean => isWaiting(task) && !task.nodeId && trackedMounts(view, task).length === 0
+    const isPlain = (task: Task): boolean =>
+      isWaiting(task) && !task.nodeId && this.#volumes.trackedMounts(view, task).length === 0
     if (!this.#hasReadStore || tasks.length === 0 || tasks.length < changes.length || !tasks.every(isPlain))
       return transactions
     if (view.tasksOfService(service.id).some(isWaiting) || waitsFor(view, service)) return transactions
-    const pass = new Pass(this.#map, view, context, () => false)
+    const pass = new Pass(this.#map, this.#volumes, view, context, () => false)
     pass.place(tasks.slice(0, MAX_TASKS_PER_PASS))
     this.#creating.set(service.id, pass.proposed)
     const placed = (change: Change): Change => {
@@ -207,13 +210,21 @@ class Pass {
   readonly #view: StoreView
   readonly #context: ReconcileContext
   readonly #map: ClusterMap
+  readonly #volumes: VolumePlacement
   readonly #isProposed: (name: string) => boolean
   readonly #nowMs: number
   readonly #isEncrypted: (networkId: string) => boolean
 
-  constructor(map: ClusterMap, view: StoreView, context: ReconcileContext, isProposed: (name: string) => boolean) {
+  constructor(
+    map: ClusterMap,
+    volumes: VolumePlacement,
+    view: StoreView,
+    context: ReconcileContext,
+    isProposed: (name: string) => boolean,
+  ) {
     this.#isProposed = isProposed
     this.#map = map
+    this.#volumes = volumes
     this.#view = view
     this.#context = context
     this.#nowMs = context.nowMs
@@ -224,7 +235,7 @@ class Pass {
   confirm(task: Task): void {
     const info = this.#map.get(task.nodeId)
     if (!info) return
-    const filters = filtersWithVolumes(this.#view, task)
+    const filters = this.#volumes.filtersWithVolumes(this.#view, task)
     if (passes(filters, info)) this.#assign(task, info, 'scheduler confirmed task can run on preassigned node')
     else {
       const { text, dependsOnTasks } = explain(filters, [info])
@@ -237,7 +248,7 @@ class Pass {
     const first = group[0]!
     const unstored = group.filter(({ id }) => !this.#view.get('task', id))
     this.#replaced = replacedTasks([...this.#view.tasksOfService(first.serviceId), ...unstored])
-    if (trackedMounts(this.#view, first).length > 0) {
+    if (this.#volumes.trackedMounts(this.#view, first).length > 0) {
       for (const task of group)
         if (this.againAtMs !== this.#nowMs) this.#placeWithVolumes(task, filtersOfSlot(this.#view, task))
       return
@@ -299,13 +310,13 @@ class Pass {
 
   /** Each slot has its own data, so such tasks are placed one by one. */
   #placeWithVolumes(task: Task, others: readonly Filter[]): void {
-    const names = trackedMounts(this.#view, task).map(({ name }) => name)
+    const names = this.#volumes.trackedMounts(this.#view, task).map(({ name }) => name)
     // Services that share a volume meet on one node, also if they are deployed at the same moment.
     if (names.some(this.#isProposed)) {
       this.#lookAgainIn(SHARED_NAME_MS)
       return
     }
-    const filter = volumeFilter(this.#view, task, others)
+    const filter = this.#volumes.volumeFilter(this.#view, task, others)
     if (filter?.waitText) {
       this.#leave(task, filter.waitText, true, { For: 'volume' })
       return
@@ -322,12 +333,12 @@ class Pass {
       this.#leaveAll([task], explain(filters, this.#map.nodes()))
       return
     }
-    const claims = claimFoundData(this.#view, task)
+    const claims = this.#volumes.claimFoundData(this.#view, task)
     if (claims.changes.length > 0 && this.#reserve(claims.places)) this.units.push(claims.changes)
     const home = this.#map.get(volume.nodeId)
     const refusal = home?.node.status.state === 'ready' ? refusalOf(filters, home) : undefined
     const obstacle = refusal ? `${refusal.reason}${refusal.detail && ` (${refusal.detail})`}` : ''
-    this.#leave(task, waitText(this.#view, volume, obstacle, this.#nowMs), true, {
+    this.#leave(task, this.#volumes.waitText(this.#view, volume, obstacle, this.#nowMs), true, {
       For: volume.move ? 'volume-move' : 'volume',
     })
     this.#lookAgainIn(WAIT_TEXT_MS)
@@ -396,7 +407,7 @@ class Pass {
   }
 
   #assign(task: Task, info: NodeInfo, message: string, placement?: TaskPlacement): void {
-    const binding = bindVolumes(this.#view, task, info.node.id, this.#context)
+    const binding = this.#volumes.bindVolumes(this.#view, task, info.node.id, this.#context)
     if (!this.#reserve(binding.places)) return
     const wanted = task.spec.Resources?.Reservations?.GenericResources ?? []
     const sharesRoom = info.hasSlotOf(task) && startsAfterOthers(this.#view, task)

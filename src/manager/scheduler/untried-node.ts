@@ -7,14 +7,14 @@ import { filtersOfSlot, passes } from '../placement/filters.ts'
 import { MAX_REJECTING_NODES, rejectionsOf } from '../placement/rejections.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
-import { volumeFilter } from './volume-filter.ts'
+import type { VolumePlacement } from './volume-placement.ts'
 
 /**
  * Whether the scheduler would give the successor of this rejected task a node that has not rejected its spec yet. Each attempt adds a node
  * to those that have, so the answer turns false after at most `MAX_REJECTING_NODES` attempts. It is false below feature level 12, where
  * tasks do not remember these nodes.
  */
-export function hasUntriedNode(view: StoreView, task: Task): boolean {
+export function hasUntriedNode(view: StoreView, task: Task, { volumeFilter }: VolumePlacement): boolean {
   if (!hasFeature(view.cluster(), 'safeUpdates') || isOfGlobalService(view, task)) return false
   const tried = rejectionsOf(view, task).nodeIds
   if (tried.size >= MAX_REJECTING_NODES) return false

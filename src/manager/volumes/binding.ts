@@ -9,6 +9,7 @@ import type { DataMount } from '../../api/volumes/mounts.ts'
 import type { RequiredVolume, VolumeRecord, VolumeSlot } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
+import type { Binding } from '../scheduler/volume-placement.ts'
 import type { Change, StoreView } from '../store/types.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
@@ -26,14 +27,6 @@ import {
   trackedMounts,
   volumeOfSlot,
 } from './volume-users.ts'
-
-export interface Binding {
-  readonly changes: readonly Change[]
-  /** fields to store in the task */
-  readonly fields: Pick<Task, 'requiredVolumes' | 'volumeNotice' | 'soleWriterOf' | 'stopAloneAfterMs'>
-  /** `node/name` of each record that `changes` writes. A second binding with one of these has to wait for the first. */
-  readonly places: readonly string[]
-}
 
 export function newVolume(
   id: string,

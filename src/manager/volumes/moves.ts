@@ -5,6 +5,7 @@ import type { Lineage } from '../../api/volumes/lineage.ts'
 import { keptName } from '../../api/volumes/orders.ts'
 import type { VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { formatTime } from '../../lib/clock.ts'
+import { routePorts } from '../http/service-routes.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { ServicePlan } from '../orchestrator/service-plan.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
@@ -15,6 +16,7 @@ import { removed, unchanged, updated } from './binding.ts'
 import { NOT_REPLACED, uncovered } from './found-data.ts'
 import { isSilent } from './history.ts'
 import { nodeName } from './volume-texts.ts'
+import { VOLUME_TIES } from './volume-ties.ts'
 import type { VolumeGroup } from './volume-users.ts'
 
 export function isFromCopy({ cause }: VolumeMove): boolean {
@@ -28,7 +30,8 @@ export function withMove(group: VolumeGroup, move: VolumeMove): Transaction {
 
 /** Stops a task that has to follow its volume. Its successor waits until it can. The restart policy does not apply, because nothing has failed. */
 export function replaceTask(view: StoreView, group: VolumeGroup, task: Task, context: ReconcileContext): Transaction {
-  const plan = new ServicePlan(view, asJob(view.get('service', task.serviceId)!), context)
+  const service = asJob(view.get('service', task.serviceId)!)
+  const plan = new ServicePlan(view, service, context, { volumes: VOLUME_TIES, routePorts })
   const nodeId = isOfGlobalService(view, task) ? task.nodeId : ''
   const hasSuccessor = view
     .tasksOfSlot(task.serviceId, task.slot)

@@ -10,13 +10,14 @@ import { ConstraintEnforcer } from '../../../src/manager/orchestrator/constraint
 import { Scheduler } from '../../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
+import { VOLUME_TIES } from '../../../src/manager/volumes/volume-ties.ts'
 import { aCluster, aNode, aService, aTask, statusOf } from '../../support/objects.ts'
 
 export class SchedulingBench {
   readonly store = new Store()
   readonly #random = new SeededRandom(1)
   readonly #due = new Set<string>()
-  #scheduler = new Scheduler()
+  #scheduler = new Scheduler(VOLUME_TIES)
   #nowMs = Date.parse('2026-01-02T00:00:00Z')
 
   /** Each node has 4 CPUs, 2 SSDs and 3 named GPUs. */
@@ -36,7 +37,7 @@ export class SchedulingBench {
 
   /** A new leader reads the store. */
   elect(): void {
-    this.#scheduler = new Scheduler()
+    this.#scheduler = new Scheduler(VOLUME_TIES)
     for (const key of this.#scheduler.start(this.store)) if (key) this.#due.add(key)
   }
 

@@ -15,9 +15,9 @@ import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { refusalOf } from '../../placement/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../../placement/node-info.ts'
 import { memoryShortage } from '../../problems/memory.ts'
-import { filtersWithVolumes } from '../../scheduler/volume-filter.ts'
 import type { StoreView } from '../../store/types.ts'
 import { hasEnded, isRunning } from '../../tasks/slots.ts'
+import { filtersWithVolumes } from '../../volumes/volume-filter.ts'
 
 const MAX_SERVICES = 8
 

@@ -7,32 +7,16 @@ import type { Task, Volume } from '../../api/objects.ts'
 import { type DataMount, dataMounts } from '../../api/volumes/mounts.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { type Filter, filtersOfSlot, passes } from '../placement/filters.ts'
+import type { VolumeFilter } from '../scheduler/volume-placement.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountSettings } from '../tasks/mount-settings.ts'
 import { isLive, mayRun } from '../tasks/slots.ts'
-import { nodesInDoubt, unheardNodes } from '../volumes/history.ts'
-import { contestedVolumes, isContested } from '../volumes/lines.ts'
-import { lendersTo, type SlotData, slotData } from '../volumes/slot-data.ts'
-import { nodeName } from '../volumes/volume-texts.ts'
-import {
-  closedNodes,
-  hasLastingSlot,
-  isInTransit,
-  isLost,
-  stays,
-  trackedMounts,
-  volumeOfSlot,
-} from '../volumes/volume-users.ts'
-import { ambiguityText, unheardText } from '../volumes/wait-texts.ts'
-
-export interface VolumeFilter extends Filter {
-  /** the volumes that tie the task to nodes, those that no node can offer first */
-  readonly needed: readonly Volume[]
-  /** set if the task waits, but not for one volume */
-  readonly waitText: string | undefined
-  /** a node that already has data for a new slot; the task goes there if it fits */
-  readonly preferredNodeId: string | undefined
-}
+import { nodesInDoubt, unheardNodes } from './history.ts'
+import { contestedVolumes, isContested } from './lines.ts'
+import { lendersTo, type SlotData, slotData } from './slot-data.ts'
+import { nodeName } from './volume-texts.ts'
+import { closedNodes, hasLastingSlot, isInTransit, isLost, stays, trackedMounts, volumeOfSlot } from './volume-users.ts'
+import { ambiguityText, unheardText } from './wait-texts.ts'
 
 interface Tie {
   readonly volume: Volume

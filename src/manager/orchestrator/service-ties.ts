@@ -1,0 +1,21 @@
+// All that the orchestrator asks about volumes and routes. The wiring hands it the answers, so it imports neither.
+
+import type { Service, Task, Volume } from '../../api/objects.ts'
+import type { Labels } from '../../api/spec.ts'
+import type { VolumePlacement } from '../scheduler/volume-placement.ts'
+import type { StoreView } from '../store/types.ts'
+
+export interface ServiceTies {
+  readonly volumes: VolumeTies
+  /** The ports of a service's tasks to which the routes in its labels lead. */
+  readonly routePorts: (view: StoreView, labels: Labels) => readonly number[]
+}
+
+export interface VolumeTies extends VolumePlacement {
+  /** The slots that return to data, the most senior first. */
+  readonly slotsWithData: (view: StoreView, service: Service) => readonly number[]
+  /** Whether a task on a drained node keeps running until its volumes have moved. */
+  readonly leavesWithVolumes: (view: StoreView, task: Task) => boolean
+  /** How a command names the volume. */
+  readonly volumeReference: (view: StoreView, volume: Volume) => string
+}

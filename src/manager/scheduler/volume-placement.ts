@@ -1,0 +1,39 @@
+// All that the scheduler asks about volumes. The wiring hands it the answers, so it does not import volumes/.
+
+import type { Task, Volume } from '../../api/objects.ts'
+import type { DataMount, SlotSpec } from '../../api/volumes/mounts.ts'
+import type { ReconcileContext } from '../loop/controller.ts'
+import type { Filter } from '../placement/filters.ts'
+import type { Change, StoreView } from '../store/types.ts'
+
+export interface VolumePlacement {
+  /** The mounts whose data the cluster keeps track of. A task without any is placed like every other. */
+  readonly trackedMounts: (view: StoreView, slot: SlotSpec) => readonly DataMount[]
+  /** undefined if the task has no local data */
+  readonly volumeFilter: (view: StoreView, task: Task, others: readonly Filter[]) => VolumeFilter | undefined
+  /** All filters of the task, with that of its volumes. */
+  readonly filtersWithVolumes: (view: StoreView, task: Task) => readonly Filter[]
+  /** What has to be stored together with the task's assignment to the node. */
+  readonly bindVolumes: (view: StoreView, task: Task, nodeId: string, context: ReconcileContext) => Binding
+  /** What has to be stored for a task that waits for its data. */
+  readonly claimFoundData: (view: StoreView, task: Task) => Pick<Binding, 'changes' | 'places'>
+  /** Tells the user why a task waits for the volume. */
+  readonly waitText: (view: StoreView, volume: Volume, obstacle: string, nowMs: number) => string
+}
+
+export interface VolumeFilter extends Filter {
+  /** the volumes that tie the task to nodes, those that no node can offer first */
+  readonly needed: readonly Volume[]
+  /** set if the task waits, but not for one volume */
+  readonly waitText: string | undefined
+  /** a node that already has data for a new slot; the task goes there if it fits */
+  readonly preferredNodeId: string | undefined
+}
+
+export interface Binding {
+  readonly changes: readonly Change[]
+  /** fields to store in the task */
+  readonly fields: Pick<Task, 'requiredVolumes' | 'volumeNotice' | 'soleWriterOf' | 'stopAloneAfterMs'>
+  /** `node/name` of each record that `changes` writes. A second binding with one of these has to wait for the first. */
+  readonly places: readonly string[]
+}

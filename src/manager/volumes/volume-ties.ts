@@ -1,0 +1,22 @@
+// The answers about volumes that the scheduler and the orchestrator get.
+
+import type { VolumeTies } from '../orchestrator/service-ties.ts'
+import { bindVolumes, claimFoundData } from './binding.ts'
+import { slotsWithData } from './seniority.ts'
+import { leavesWithVolumes } from './targets.ts'
+import { filtersWithVolumes, volumeFilter } from './volume-filter.ts'
+import { volumeReference } from './volume-texts.ts'
+import { trackedMounts } from './volume-users.ts'
+import { waitText } from './wait-texts.ts'
+
+export const VOLUME_TIES: VolumeTies = {
+  trackedMounts,
+  volumeFilter,
+  filtersWithVolumes,
+  bindVolumes,
+  claimFoundData,
+  waitText,
+  slotsWithData,
+  leavesWithVolumes,
+  volumeReference,
+}
